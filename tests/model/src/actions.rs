@@ -7,6 +7,7 @@
 
 use crate::config::Policy;
 use crate::register::Ops;
+use crate::rules::Rule;
 use crate::state::{Card, Cut, Frame, Id, NESTS, Name, Phase, Stage};
 use crate::step::Step;
 
@@ -20,6 +21,15 @@ pub enum Action {
     Deliver { from: u8, to: u8 },
     /// A nest receives all registry operations that another nest knows.
     Gossip { from: u8, to: u8 },
+    /// A nest receives one registry operation from the nest that issued it, perhaps before earlier
+    /// operations of other nests.
+    Push { to: u8, op: u8 },
+    /// The placement rule changes.
+    ChangeRule,
+    /// A nest learns the current placement rule.
+    LearnRule { me: u8 },
+    /// A nest sends a new `Seal` message, because it lacked operations when it sent the last one.
+    Reseal { from: u8, to: u8 },
     /// A nest learns another nest's state: joining, up, leaving or left. The other nest may be in a
     /// later state by now.
     Learn { me: u8, other: u8, card: Card },
@@ -95,7 +105,20 @@ impl Step<'_> {
             self.repeats(&mut next.due, |request| Action::Repeat { request });
         }
         self.chance(&mut next.chance);
+        if self.config.profiles {
+            next.chance.extend(next.due.iter().filter_map(|&due| self.push_instead_of(due)));
+        }
         next
+    }
+
+    /// For a `Gossip` step with several operations: the step that delivers only the sender's next
+    /// own operation.
+    fn push_instead_of(&self, due: Action) -> Option<Action> {
+        let Action::Gossip { from, to } = due else { return None };
+        let new = self.nest(from.into()).known & !self.nest(to.into()).known;
+        let own = self.world.register.of(new, from.into());
+        (own != 0 && new.count_ones() > 1)
+            .then(|| Action::Push { to, op: own.trailing_zeros() as u8 })
     }
 
     fn frames_due(&self, due: &mut Vec<Action>) {
@@ -121,6 +144,9 @@ impl Step<'_> {
             let present = matches!(card, Card::Joining | Card::Up | Card::Leaving);
             if nest.alive.has(other) && present && (them.dead || parted) {
                 due.push(Action::LoseSight { me: id, other: to });
+            }
+            if self.owes_seal(me, other) {
+                due.push(Action::Reseal { from: id, to });
             }
             if !parted && self.may_hold(me, other) {
                 due.push(Action::Hold { me: id, joiner: to });
@@ -157,6 +183,9 @@ impl Step<'_> {
             {
                 due.push(Action::Release { me: id, request: request as u8 });
             }
+        }
+        if nest.rule != self.world.rule {
+            due.push(Action::LearnRule { me: id });
         }
         if self.may_come_up(me) {
             due.push(Action::ComeUp { me: id });
@@ -262,6 +291,9 @@ impl Step<'_> {
         for request in (0..self.config.requests.len()).filter(|&request| self.may_ask(request)) {
             chance.push(Action::Ask { request: request as u8 });
         }
+        if budget.rule_changes > 0 {
+            chance.push(Action::ChangeRule);
+        }
         if budget.repeats > 0 {
             self.repeats(chance, |request| Action::RepeatEarly { request });
         }
@@ -280,6 +312,20 @@ impl Step<'_> {
                 self.learn(id(to), known, false);
                 self.round(id(to));
             }
+            Action::Push { to, op } => {
+                self.learn(id(to), 1 << op, false);
+                self.round(id(to));
+            }
+            Action::Reseal { from, to } => self.send_seal(id(from), id(to)),
+            Action::ChangeRule => {
+                self.world.budget.rule_changes -= 1;
+                let next = self.world.rule + 1;
+                self.world.rule = if self.follows(Rule::VersionRules) { next } else { next % 2 };
+            }
+            Action::LearnRule { me } => {
+                self.nest_mut(id(me)).rule = self.world.rule;
+                self.round(id(me));
+            }
             Action::Learn { me, other, card } => self.learn_card(id(me), id(other), card),
             Action::Hold { me, joiner } => self.hold(id(me), id(joiner)),
             Action::LoseSight { me, other } => self.lose_sight(id(me), id(other)),
@@ -291,7 +337,10 @@ impl Step<'_> {
             Action::Reopen { one, other } => self.reopen(id(one), id(other)),
             Action::Heal => self.heal(),
             Action::Release { me, request } => self.release(id(me), id(request)),
-            Action::Repeat { request } => self.repeat(id(request)),
+            Action::Repeat { request } => {
+                self.check_retry(id(request));
+                self.repeat(id(request));
+            }
             Action::StopBirds { me } => self.stop(id(me)),
             Action::CeaseWaiting { me } => self.stop_waiting(id(me)),
             Action::Join { me, contact } => self.join(id(me), id(contact)),
@@ -334,15 +383,24 @@ impl Step<'_> {
                 self.on_refused(me, from, name.into(), life, view)
             }
             Frame::Ended(ended) => self.on_ended(me, from, ended),
-            Frame::Request { request, hops, again } => {
+            Frame::Delegated { request, birth, claimed } => {
+                self.on_delegated(me, request.into(), birth, claimed);
+            }
+            Frame::Request { request, hops, again, ops } => {
+                self.learn(me, ops, false);
                 let fresh = !self.world.asks[usize::from(request)].repeated;
                 self.on_request(me, request.into(), hops, again, fresh);
             }
-            Frame::Response { request, outcome, op, ops } => {
-                self.on_response(me, from, request.into(), outcome, op, ops);
+            Frame::Response { request, answer, ops } => {
+                self.on_response(me, from, request.into(), answer, ops);
             }
-            Frame::Claim { request } => self.on_claim(me, from, request.into()),
-            Frame::Claimed { request, granted } => self.on_claimed(me, request.into(), granted),
+            Frame::Claim { request, number, ops } => {
+                self.learn(me, ops, false);
+                self.on_claim(me, from, request.into(), number);
+            }
+            Frame::Claimed { request, number, granted } => {
+                self.on_claimed(me, request.into(), number, granted)
+            }
         }
         self.round(me);
     }

@@ -11,6 +11,12 @@ impl Step<'_> {
     /// Hatches, ends or moves the bird of this name, as this nest's view and registry require.
     /// Returns `false` if there is nothing to do.
     pub(crate) fn consider(&mut self, me: Id, name: Name) -> bool {
+        if !self.is_uniform(me) {
+            self.follow_owner(me, name);
+        }
+        if self.config.profiles && self.follows(Rule::LostStatesFollowOwners) {
+            self.redirect_lost(me, name);
+        }
         match self.here(me, name).bird {
             Some(bird) if bird.phase == Phase::Running => self.consider_living(me, name, bird),
             Some(_) => false,
@@ -20,6 +26,10 @@ impl Step<'_> {
 
     fn consider_living(&mut self, me: Id, name: Name, bird: Bird) -> bool {
         let birth = bird.life.birth;
+        if self.is_stopping(me, name) && self.winner_birth(me, name) == Some(birth) {
+            self.here_mut(me, name).bird = Some(Bird { ends_here: true, ..bird });
+            return self.end(me, name);
+        }
         if !self.is_alive(me, name, birth) {
             let lost = self.winner_birth(me, name).is_some();
             self.check_end(me, name, birth);
@@ -55,7 +65,7 @@ impl Step<'_> {
 
     fn consider_absent(&mut self, me: Id, name: Name) -> bool {
         if !self.owns(me, name) {
-            return self.return_offers(me, name) | self.move_on(me, name);
+            return self.move_on(me, name);
         }
         if self.nest(me).stopped || !self.may_hatch(me, name) || !self.is_accounted_for(me, name) {
             return false;
@@ -78,8 +88,19 @@ impl Step<'_> {
         if winner.is_some() && offer.is_none() && !self.may_take_over(me) {
             return had_offers;
         }
+        let stopping = self.is_stopping(me, name);
+        if let Some(birth) = winner.filter(|&birth| !stopping && !self.eligible(birth).has(me))
+            && self.follows(Rule::HatchOnlyEligible)
+        {
+            self.keep_unplaced(me, name, birth, offer);
+            return had_offers;
+        }
         let kept = self.here_mut(me, name).snap.take();
         let Some(birth) = winner else { return had_offers || kept.is_some() };
+        if stopping {
+            self.finish_stop(me, name, birth);
+            return true;
+        }
         let kept = kept.map(|snap| Before::kept(snap, birth));
         self.check_hatch(me, name, birth, moves);
         self.hatch(me, name, birth, offer.or(kept).unwrap_or_default());
@@ -146,7 +167,8 @@ impl Step<'_> {
             if winner == Some(bird.life.birth) {
                 self.issue(me, Deed::End, name, None, records, None);
             } else {
-                self.issue(me, Deed::Overwrite, name, winner, records, None);
+                let deed = if self.is_stopping(me, name) { Deed::Mark } else { Deed::Overwrite };
+                self.issue(me, deed, name, winner, records, None);
             }
         }
         // The bird has ended for good, so losing its state is allowed.
@@ -161,17 +183,24 @@ impl Step<'_> {
         let left = self.left_by(me, name, bird);
         self.report_ended(me, name, bird.life, left);
         if self.winner_birth(me, name).is_some() || self.here(me, name).lost.is_some() {
-            self.here_mut(me, name).lost = Some(Lost { life: bird.life, left });
+            let reported_to =
+                self.owner(me, name).filter(|_| self.config.profiles).map(|id| id as u8);
+            self.here_mut(me, name).lost = Some(Lost { life: bird.life, reported_to, left });
         }
     }
 
     /// Rule 3: reports to the name's current owner that an instance has ended. The owner may need
     /// this report before it can hatch the bird.
     pub(crate) fn report_ended(&mut self, me: Id, name: Name, life: Life, left: Option<Snapshot>) {
-        let Some(owner) = self.owner(me, name).filter(|&owner| owner != me) else { return };
-        if self.follows(Rule::TellEnds) {
-            let after = self.world.register.of(self.nest(me).known, me);
-            self.send(me, owner, Frame::Ended(Ended { name: name as u8, life, after, left }));
+        let owner = self.owner(me, name).filter(|&owner| owner != me);
+        let former = self.here_mut(me, name).listed_to.take_if(|id| Some(Id::from(*id)) != owner);
+        let after = self.world.register.of(self.nest(me).known, me);
+        let ended = Ended { name: name as u8, life, after, left };
+        if let Some(owner) = owner.filter(|_| self.follows(Rule::TellEnds)) {
+            self.send(me, owner, Frame::Ended(ended));
+        }
+        if let Some(former) = former.filter(|_| self.follows(Rule::TellFormerOwners)) {
+            self.send(me, former.into(), Frame::Ended(Ended { left: None, ..ended }));
         }
     }
 
@@ -216,7 +245,8 @@ impl Step<'_> {
             kept.seal.listing[name] = None;
         }
         let goes_on = self.owns(me, name) && self.winner_birth(me, name).is_some();
-        if let Some(left) = ended.left.filter(|_| goes_on) {
+        let may_own = !self.is_uniform(me) && self.follows(Rule::KeepEarlyStates);
+        if let Some(left) = ended.left.filter(|_| goes_on || may_own) {
             self.merge(me, name, left);
         }
     }
@@ -238,7 +268,7 @@ impl Step<'_> {
 
     pub(crate) fn tell_lost_life(&mut self, me: Id, name: Name) {
         let here = self.here(me, name);
-        if let Some(Lost { life, left }) = here.lost
+        if let Some(Lost { life, left, .. }) = here.lost
             && here.bird.is_none()
             && here.snap.is_none()
             && self.follows(Rule::RepeatLost)

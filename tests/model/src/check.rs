@@ -13,6 +13,25 @@ impl Step<'_> {
         self.record_ready();
         for name in 0..self.config.names {
             self.check_lives(name);
+            self.check_eligible(name);
+        }
+    }
+
+    /// Checks that birds run only on eligible nests.
+    fn check_eligible(&mut self, name: Name) {
+        for id in 0..self.config.nests {
+            if self.here(id, name).bird.is_some_and(|bird| !self.eligible(bird.life.birth).has(id))
+            {
+                let what = format!("bird {} runs on nest {id}, which isn't eligible", letter(name));
+                self.fail("eligible", what);
+            }
+        }
+    }
+
+    /// Checks that the configuration allows a request to remain unanswered until it is retried.
+    pub(crate) fn check_retry(&mut self, request: usize) {
+        if self.config.prompt {
+            self.fail("no delay", format!("request {request} needs a retry"));
         }
     }
 
@@ -57,7 +76,7 @@ impl Step<'_> {
                 if nest.names[name].bird.is_none() {
                     continue;
                 }
-                let Some(owner) = nest.view.owner(name).filter(|&owner| owner != me) else {
+                let Some(owner) = self.owner(me, name).filter(|&owner| owner != me) else {
                     continue;
                 };
                 let them = self.nest(owner);
@@ -90,7 +109,12 @@ impl Step<'_> {
             .each(known)
             .filter(|(_, op)| !op.writes() && usize::from(op.name) == name);
         let only_ends = ops.into_iter().all(|(_, op)| op.deed == Deed::End);
-        if only_ends && self.winner_birth(me, name).is_none() {
+        let lost = self
+            .world
+            .register
+            .each(known)
+            .any(|(_, op)| op.writes() && op.birth != birth && op.covers >> birth & 1 == 1);
+        if only_ends && !lost && self.winner_birth(me, name).is_none() {
             let what = format!(
                 "bird {} (#{birth}) on nest {me} must end because another instance ended by itself",
                 letter(name)
@@ -187,11 +211,12 @@ impl Step<'_> {
             || self.config.side != 0
             || self.config.budget.misjudged > 0;
         let known = self.running().fold(0, |known, id| known | self.nest(id).known);
-        // A second start is allowed if another user stopped the bird before the request was
-        // answered.
+        // After a view change, a second start is allowed if another user stopped the bird before
+        // the request was answered.
+        let changed = self.running().any(|id| self.nest(id).entered > 1);
         let again = self.world.register.each(known).any(|(birth, op)| {
             let same = op.deed == Deed::Start && op.request == Some(request as u8);
-            same && !self.world.register.is_over(birth)
+            same && !(changed && self.world.register.is_over(birth))
         });
         if again && !parted {
             self.fail("requests", format!("request {request} is executed twice"));
@@ -279,14 +304,24 @@ impl Step<'_> {
     }
 
     /// Checks that every bird with a record runs exactly once, on the nest that owns its name, and
-    /// that no hand-over is unfinished.
+    /// that no hand-over is unfinished. If no nest is eligible, the owner may keep the state.
     fn check_place(&mut self, running: &[Id], name: Name) {
         let Some(owner) = self.owner(running[0], name) else { return };
         let winner = self.winner_birth(owner, name);
         let called = letter(name);
+        let unplaced =
+            winner.is_some_and(|birth| !running.iter().any(|&id| self.eligible(birth).has(id)));
+        if self.is_stopping(owner, name) {
+            return self.fail("no deadlock", format!("the stop of bird {called} never completes"));
+        }
         for &id in running {
             let here = self.here(id, name);
-            if here.snap.is_some() || !here.offers.is_empty() {
+            if self.config.profiles && here.listed.iter().any(Option::is_some) {
+                // The entry would block the next bird of this name that the nest owns.
+                let what = format!("nest {id} waits for an instance of {called} that never comes");
+                return self.fail("no deadlock", what);
+            }
+            if (here.snap.is_some() && !(unplaced && id == owner)) || !here.offers.is_empty() {
                 return self.fail(
                     "no deadlock",
                     format!("nest {id} keeps the stopped bird {called} and never hands it over"),
@@ -301,7 +336,7 @@ impl Step<'_> {
                 );
             }
         }
-        if winner.is_some() && self.here(owner, name).bird.is_none() {
+        if winner.is_some() && !unplaced && self.here(owner, name).bird.is_none() {
             self.fail(
                 "at its owner",
                 format!("bird {called} has a record but doesn't run on its owner, nest {owner}"),
@@ -321,7 +356,7 @@ impl Step<'_> {
         if known >> op & 1 == 0 {
             // The request was answered only after two nests had stored its registry operation, so a
             // single crash can't lose it.
-            if self.config.budget.crashes < 2 {
+            if self.config.budget.crashes < 2 && self.world.abandoned >> op & 1 == 0 {
                 self.fail(
                     "promises",
                     format!("request {request} was answered, but no nest has its operation"),
@@ -335,7 +370,12 @@ impl Step<'_> {
                 let over = self.world.register.is_over(birth);
                 // If the name was started on both sides of a partition, one of the two birds must
                 // end.
-                let lost = self.config.side != 0 && self.winner_birth(first, it.name).is_some();
+                let replaced =
+                    self.world.register.each(known).any(|(_, by)| {
+                        by.writes() && by.birth != birth && by.covers >> op & 1 == 1
+                    });
+                let lost = self.config.side != 0
+                    && (replaced || self.winner_birth(first, it.name).is_some());
                 if !over && !lost && !self.is_alive(first, it.name, birth) {
                     self.fail(
                         "promises",
@@ -349,7 +389,14 @@ impl Step<'_> {
                 let is_back = stopped
                     .map(|(_, op)| op.birth)
                     .any(|birth| self.is_alive(first, it.name, birth));
-                if is_back {
+                // A removal doesn't cover a record that the other side of a partition writes
+                // to resolve a conflict.
+                let register = &self.world.register;
+                let rewritten = register
+                    .each(register.records(known, it.name))
+                    .any(|(_, op)| op.deed == Deed::Overwrite);
+                let excused = rewritten && self.config.profiles && !self.is_whole();
+                if is_back && !excused {
                     self.fail(
                         "promises",
                         format!("request {request} was answered, but the stopped bird is back"),
@@ -375,18 +422,27 @@ impl Step<'_> {
             let over =
                 self.world.register.is_over(birth) || self.winner_birth(first, name).is_none();
             let excused = self.world.excused >> thing & 1 == 1;
-            if !over && !excused && lives >> thing & 1 == 0 {
+            // The state of a bird that lost a conflict ends with the winner.
+            let register = &self.world.register;
+            let winner_over = self.config.profiles
+                && register.each(self.nest(first).known).any(|(_, op)| {
+                    op.deed == Deed::Overwrite
+                        && op.covers >> birth & 1 == 1
+                        && register.is_over(op.birth)
+                });
+            if !over && !excused && !winner_over && lives >> thing & 1 == 0 {
                 self.fail("states", format!("bird {} has lost a part of its state", letter(name)));
             }
         }
     }
 
+    /// The updates in a nest's running birds, and in the states that it keeps for unplaced birds.
     fn lives_memory(&self, id: Id) -> u8 {
-        self.nest(id)
-            .names
-            .iter()
-            .filter_map(|here| here.bird)
-            .fold(0, |all, bird| all | bird.memory)
+        let names = &self.nest(id).names;
+        let running = names.iter().filter_map(|here| here.bird).map(|bird| bird.memory);
+        let kept = names.iter().filter_map(|here| here.snap.clone());
+        let kept = kept.flat_map(|snap| snap.carried.into_all()).map(|state| state.memory);
+        running.chain(kept).fold(0, |all, memory| all | memory)
     }
 }
 

@@ -1,6 +1,6 @@
 //! Configurations: what may happen in a run of the model.
 
-use crate::state::{Budget, Id, NAMES, Name};
+use crate::state::{Budget, Id, NAMES, Name, Set, View};
 
 /// Which side of a network partition keeps running birds.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -41,6 +41,8 @@ pub struct Request {
     pub at: Id,
     /// When the user may send the request.
     pub when: When,
+    /// For a start: the nests that can't run the bird, one bit each.
+    pub ineligible: u8,
 }
 
 /// The initial state, and how often each kind of event may happen. Events may come in any order.
@@ -68,6 +70,13 @@ pub struct Config {
     pub policy: Policy,
     /// Whether birds take their states along when they move.
     pub migrates: bool,
+    /// Whether nests announce which birds they can run. If not, all nests are eligible and every
+    /// stop takes one step, as in a flock with a nest of version 0.1.0.
+    pub profiles: bool,
+    /// For each bird that exists at the beginning: the nests that can't run it, one bit each.
+    pub ineligible: [u8; NAMES],
+    /// Whether every request must be answered without a retry.
+    pub prompt: bool,
     /// The requests that users may send.
     pub requests: Vec<Request>,
 }
@@ -156,7 +165,7 @@ impl Config {
 
     fn with(mut self, wish: Wish, name: Name, at: Id, when: When) -> Self {
         self.names = self.names.max(name + 1);
-        self.requests.push(Request { wish, name, at, when });
+        self.requests.push(Request { wish, name, at, when, ineligible: 0 });
         self
     }
 
@@ -178,6 +187,54 @@ impl Config {
     /// Lets a user of this nest stop a bird while the network is cut.
     pub fn stop_in_cut(self, name: Name, at: Id) -> Self {
         self.with(Wish::Stop, name, at, When::Cut)
+    }
+
+    /// Makes nests announce which birds they can run.
+    pub const fn profiles(mut self) -> Self {
+        self.profiles = true;
+        self
+    }
+
+    /// Lets only these nests (one bit each) run the bird that has this name at the beginning.
+    pub const fn bird_on(mut self, name: Name, nests: u8) -> Self {
+        self.ineligible[name] = !nests;
+        self.profiles()
+    }
+
+    /// Lets only these nests (one bit each) run the bird of the start that was added last.
+    pub fn on(mut self, nests: u8) -> Self {
+        if let Some(start) = self.requests.last_mut() {
+            start.ineligible = !nests;
+        }
+        self.profiles()
+    }
+
+    /// Lets the placement rule change up to this many times.
+    pub const fn rule_changes(mut self, changes: u8) -> Self {
+        self.budget.rule_changes = changes;
+        self.profiles()
+    }
+
+    /// Requires that every request is answered without a retry.
+    pub const fn prompt(mut self) -> Self {
+        self.prompt = true;
+        self
+    }
+
+    /// The nests that may run the bird that a request starts. With `None`, the bird is the one that
+    /// has this name at the beginning.
+    pub(crate) fn eligible(&self, name: Name, request: Option<usize>) -> Set {
+        Set(!request.map_or(self.ineligible[name], |request| self.requests[request].ineligible))
+    }
+
+    /// Whether all nests in the ring of this view can run the same birds.
+    pub(crate) fn is_uniform(&self, view: View) -> bool {
+        if !self.profiles {
+            return true;
+        }
+        let ups = view.ups().0;
+        let mut sets = self.requests.iter().map(|it| it.ineligible).chain(self.ineligible);
+        sets.all(|set| set & ups == 0 || set & ups == ups)
     }
 
     /// The side of the network partition on which a nest is: 0 or 1.

@@ -147,6 +147,7 @@ impl Step<'_> {
         if self.nest(me).view.others(me).is_empty() {
             // No other nest can take over the birds' states, so losing them is allowed.
             self.world.excused |= self.memory_at(me);
+            self.world.abandoned |= self.world.register.of(self.nest(me).known, me);
         }
         let gone = Nest { cards, ..Nest::default() };
         self.world.nests[me] = Rc::new(gone.into());

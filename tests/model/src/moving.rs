@@ -13,7 +13,7 @@ impl Step<'_> {
     /// until then.
     pub(crate) fn depart_when_ready(&mut self, me: Id, name: Name) -> bool {
         let nest = self.nest(me);
-        let Some(owner) = nest.view.owner(name) else { return false };
+        let Some(owner) = self.owner(me, name) else { return false };
         let ready = nest.ready[owner] == nest.view || !self.follows(Rule::AwaitReady);
         if !ready || nest.names[name].snap.is_some() {
             return false;
@@ -43,7 +43,7 @@ impl Step<'_> {
         else {
             return false;
         };
-        let Some(owner) = nest.view.owner(name) else { return false };
+        let Some(owner) = self.owner(me, name) else { return false };
         let life = snap.life;
         if !self.is_alive(me, name, life.birth) {
             let memory = self.memory_at(me);
@@ -53,7 +53,12 @@ impl Step<'_> {
         }
         // Hand the bird over only to an owner with the same view. In another view, that nest might
         // regard this nest as the owner, and send the bird back.
-        let agrees = nest.seals[owner].is_some_and(|kept| kept.seal.view == nest.view);
+        // With profiles, the owner also depends on the registry, so it must have sent `Ready`.
+        let agrees = if self.config.profiles {
+            nest.ready[owner] == nest.view
+        } else {
+            nest.seals[owner].is_some_and(|kept| kept.seal.view == nest.view)
+        };
         if !agrees && self.follows(Rule::DepartToSealed) {
             return false;
         }
@@ -118,7 +123,16 @@ impl Step<'_> {
             snap.sent_to = None;
         }
         let mine = self.nest(me).view;
-        if self.follows(Rule::RefusalsUnseal)
+        if self.config.profiles {
+            // The refusal may come from the same view. Ask for new `Seal` and `Ready` messages.
+            let nest = self.nest_mut(me);
+            if std::mem::take(&mut nest.ready[from]) == mine
+                && let Some(kept) = &mut nest.seals[from]
+            {
+                kept.seal.view = View::default();
+                self.send_seal(me, from);
+            }
+        } else if self.follows(Rule::RefusalsUnseal)
             && self.nest(me).seals[from].is_some_and(|kept| kept.seal.view == mine)
         {
             // The refusal shows that the other nest's view has changed since its last `Seal`
@@ -218,7 +232,7 @@ impl Step<'_> {
         }
         let mut carried = best.carried;
         carried.others.extend(others);
-        Some(Before { carried })
+        Some(Before { carried, fence: Some(best.life.fence) })
     }
 
     /// Refuses birds that were handed over to this nest although it doesn't own their name. If the
@@ -232,6 +246,10 @@ impl Step<'_> {
             let from = usize::from(from);
             let here = self.here(me, name);
             let kept = here.snap.is_none() && here.bird.is_none() && !view.has(from);
+            if self.config.profiles && view.has(from) && self.nest(from).dead {
+                // The sender has crashed unnoticed, so the state is lost with it.
+                carried.clone().into_all().for_each(|state| self.world.excused |= state.memory);
+            }
             if view.has(from) || self.follows(Rule::RefuseAll) {
                 self.send(me, from, Frame::Refused { name: name as u8, life, view });
             }

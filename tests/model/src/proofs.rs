@@ -61,7 +61,38 @@ impl Rule {
             Self::CarryStates | Self::MergeStates => States("cut-told"),
             Self::MergeOnce => Ways("misjudged-4", 1, 1_000_000),
             Self::MinorityIdle => States("majority-start-3"),
+            Self::EligibleOwners | Self::RememberDelegations => States("delegate-stop"),
+            Self::HatchOnlyEligible | Self::KeepUnplaced => States("unplaced"),
+            Self::SealsNameRules => States("rule"),
+            Self::VersionRules => States("rules-start"),
+            Self::GainAllInMixed => States("mixed-leave-3"),
+            Self::GainAllAfterMixed => States("unplaced-restart"),
+            Self::KeepListings | Self::RunnersMark => States("mixed-join-stop"),
+            Self::TellFormerOwners => States("mixed-join-3"),
+            Self::ResealNewOwners => Ways("conflict-ends-3", 2, 4_000_000),
+            Self::ResealFormerOwners => States("mixed-conflict-ends"),
+            Self::KeepEarlyStates => Ways("mixed-conflict-3", 19, 4_000_000),
+            Self::LostStatesFollowOwners => Ways("mixed-conflict-leave", 6, 4_000_000),
+            Self::AwaitMissingRunners => States("mixed-majority-3"),
+            Self::ResealAfterLateOps => Ways("majority-restart-3", 3, 4_000_000),
+            Self::ResealAfterNewcomers => Ways("majority-restart-3", 9, 4_000_000),
+            Self::RefenceUnplaced => Ways("unplaced-4", 12, 4_000_000),
+            Self::UnplacedKeepLeftovers => Ways("mixed-cut-4", 1, 4_000_000),
+            Self::MarkMovingBirds => Ways("mixed-requests-4", 23, 4_000_000),
+            Self::MarksLose => States("mixed-cut-marks"),
+            Self::EndsDelayRequests => States("ring-restart"),
+            Self::EndsDelayUniformRequests => Ways("leave-restart-3", 1, 4_000_000),
+            Self::DelegateStarts | Self::AwaitDelegatedRecords | Self::RunnersAnswer => {
+                States("delegate")
+            }
+            Self::RunnersAnswerFirstClaim => Ways("runner-repeat-3", 1, 4_000_000),
+            Self::ForwardToRequesters => States("delegate-twice"),
+            Self::PinFirstCopies => States("delegate-rule-3"),
+            Self::FreshGrants => States("delegate-repeat-3"),
+            Self::GrantOnlyOwners => Ways("runner-repeat-3", 1, 4_000_000),
             Self::RefusalsUnseal
+            | Self::FormerOwnersRefuse
+            | Self::MarksDelayRequests
             | Self::SentSnapsWait
             | Self::KeepOrphans
             | Self::RememberAccepted

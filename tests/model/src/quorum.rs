@@ -8,7 +8,7 @@
 
 use crate::config::Policy;
 use crate::rules::Rule;
-use crate::state::{Card, Id, NESTS, Name, Set, View};
+use crate::state::{Card, Id, NAMES, NESTS, Name, Set, View};
 use crate::step::Step;
 
 impl Step<'_> {
@@ -33,22 +33,39 @@ impl Step<'_> {
             return;
         }
         for id in gone.iter().filter(|&id| id != me) {
+            let profiles = self.config.profiles;
             let nest = self.nest_mut(me);
-            if nest.cards[id] != Card::Left {
-                nest.missing.insert(id);
-                for name in (0..crate::state::NAMES).filter(|&name| before.owner(name) == Some(id))
-                {
-                    nest.awaited |= 1 << name;
+            if nest.cards[id] == Card::Left {
+                continue;
+            }
+            nest.missing.insert(id);
+            for name in (0..NAMES).filter(|&name| before.ring_owner(name) == Some(id)) {
+                nest.awaited |= 1 << name;
+            }
+            if profiles {
+                nest.last_seen[id] = before;
+                let listed = nest.names.iter().any(|here| here.listed[id].is_some());
+                if listed || nest.gained != 0 || !nest.newcomers.is_empty() {
+                    nest.awaited = u8::MAX;
                 }
             }
         }
+    }
+
+    /// Whether an unreachable nest owned this name, and may still run its bird.
+    pub(crate) fn may_run_on_missing(&self, me: Id, name: Name) -> bool {
+        let nest = self.nest(me);
+        let owned = |id: Id| self.owner_in(me, nest.last_seen[id], name) == Some(id);
+        nest.awaited >> name & 1 == 1
+            || (self.follows(Rule::AwaitMissingRunners) && nest.missing.iter().any(owned))
     }
 
     /// Makes this nest also wait for the unreachable nests that a peer has reported, because they
     /// may still run birds. This nest may never have seen them.
     pub(crate) fn add_missing(&mut self, me: Id, missing: Set) {
         let missing = Set(missing.0 & !self.nest(me).view.members().0);
-        if !missing.is_empty() && self.follows(Rule::TellMissing) {
+        let known = if self.config.profiles { self.nest(me).missing.0 } else { 0 };
+        if missing.0 & !known != 0 && self.follows(Rule::TellMissing) {
             let nest = self.nest_mut(me);
             nest.missing.0 |= missing.0;
             nest.awaited = u8::MAX;
@@ -56,9 +73,10 @@ impl Step<'_> {
     }
 
     /// Whether this nest may hatch birds that ran on unreachable nests. It must have a quorum, and
-    /// those nests must have had enough time to stop their birds.
+    /// those nests must have had enough time to stop their birds. With profiles,
+    /// [`Self::may_run_on_missing`] checks the latter for each name.
     pub(crate) fn may_take_over(&self, me: Id) -> bool {
-        self.nest(me).missing.is_empty() && !self.must_stay_idle(me)
+        (self.config.profiles || self.nest(me).missing.is_empty()) && !self.must_stay_idle(me)
     }
 
     /// Stops waiting for unreachable nests that are back in the view, and lets this nest run birds
@@ -80,6 +98,7 @@ impl Step<'_> {
         nest.missing.0 &= !over.0;
         if nest.missing.is_empty() {
             nest.awaited = 0;
+            nest.last_seen = Default::default();
         }
     }
 

@@ -22,6 +22,8 @@ pub(crate) enum Deed {
     Overwrite,
     /// Writes the record again for a bird that ended on another nest but still runs here.
     ReAdd,
+    /// Replaces the records with one that marks the bird as being stopped.
+    Mark,
     /// Removes the records because a user stopped the bird.
     Stop,
     /// Removes the records because the bird ended by itself.
@@ -44,7 +46,7 @@ pub(crate) struct Op {
 
 impl Op {
     pub(crate) const fn writes(&self) -> bool {
-        matches!(self.deed, Deed::Start | Deed::Overwrite | Deed::ReAdd)
+        matches!(self.deed, Deed::Start | Deed::Overwrite | Deed::ReAdd | Deed::Mark)
     }
 }
 
@@ -52,6 +54,8 @@ impl Op {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub(crate) struct Register {
     ops: Vec<Op>,
+    /// The records that lose a conflict even against earlier ones.
+    pub(crate) yielding: Ops,
 }
 
 impl Register {
@@ -93,9 +97,11 @@ impl Register {
         live & !covered
     }
 
-    /// The record that wins if there are several: the latest.
+    /// The record that wins if there are several: the latest, preferably one that doesn't yield.
     pub(crate) fn winner(&self, known: Ops, name: Name) -> Option<u8> {
         let records = self.records(known, name);
+        let records =
+            if records & !self.yielding == 0 { records } else { records & !self.yielding };
         (records != 0).then(|| (Ops::BITS - 1 - records.leading_zeros()) as u8)
     }
 
@@ -121,7 +127,7 @@ impl Register {
     pub(crate) fn is_over(&self, birth: Birth) -> bool {
         self.ops
             .iter()
-            .filter(|op| !op.writes())
+            .filter(|op| !op.writes() || op.deed == Deed::Mark)
             .any(|op| self.each(op.covers).any(|(_, it)| it.birth == birth))
     }
 }

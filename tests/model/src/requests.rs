@@ -4,18 +4,20 @@
 use crate::config::Wish;
 use crate::register::{Deed, Ops};
 use crate::rules::Rule;
-use crate::state::{Ask, Card, Claim, Cut, Frame, Id, NESTS, Name, Outcome, Phase, Served, Stage};
+use crate::state::{
+    Answer, Ask, Card, Claim, Cut, Frame, Id, NESTS, Name, Outcome, Phase, Served, Stage,
+};
 use crate::step::Step;
 
 /// Maximum number of times that a request is forwarded.
 const MAX_HOPS: u8 = 3;
 
 impl Step<'_> {
-    fn asker(&self, request: usize) -> Id {
+    pub(crate) fn asker(&self, request: usize) -> Id {
         self.config.requests[request].at
     }
 
-    fn name_of(&self, request: usize) -> Name {
+    pub(crate) fn name_of(&self, request: usize) -> Name {
         self.config.requests[request].name
     }
 
@@ -47,13 +49,15 @@ impl Step<'_> {
     fn send_ask(&mut self, request: usize) {
         let me = self.asker(request);
         let Some(owner) = self.owner(me, self.name_of(request)) else { return };
+        let pins = !self.is_uniform(me) && self.follows(Rule::PinFirstCopies);
         let ask = &mut self.world.asks[request];
         ask.to = Some(owner as u8);
+        ask.pinned = pins && !ask.again;
         let again = std::mem::replace(&mut ask.again, true);
         if owner == me {
             self.on_request(me, request, 0, again, true);
         } else {
-            self.send(me, owner, Frame::Request { request: request as u8, hops: 0, again });
+            self.send(me, owner, Frame::Request { request: request as u8, hops: 0, again, ops: 0 });
         }
     }
 
@@ -77,6 +81,7 @@ impl Step<'_> {
             if self.asker(request) == me
                 && self.is_open(request)
                 && self.world.asks[request].to != owner
+                && !self.world.asks[request].pinned
                 && self.world.asks[request].pending.is_none()
             {
                 self.send_ask(request);
@@ -106,26 +111,29 @@ impl Step<'_> {
         if asker == me && !self.is_open(request) {
             return;
         }
-        if let Some((outcome, op)) = self.nest(me).answered[request]
+        if let Some(answer) = self.nest(me).answered[request]
             && self.follows(Rule::RememberAnswers)
         {
             if asker != me && self.follows(Rule::ClaimAnswers) {
-                self.send(me, asker, Frame::Claim { request: request as u8 });
+                self.claim(me, request);
             }
-            return self.send_response(me, request, outcome, op);
+            return self.send_response(me, request, answer);
         }
         if !self.owns(me, name) {
             return self.forward(me, request, hops, again);
         }
         let claim = if fresh && !again && hops == 0 { Claim::Unneeded } else { Claim::Due };
-        self.nest_mut(me).served[request] = Some(Served { hops, again, claim, stage: Stage::New });
+        self.nest_mut(me).served[request] =
+            Some(Served { hops, again, claim, stage: Stage::New, delegated: false });
     }
 
     fn forward(&mut self, me: Id, request: usize, hops: u8, again: bool) {
         let Some(owner) = self.owner(me, self.name_of(request)) else { return };
         let hops = hops + 1;
-        if hops <= MAX_HOPS && owner != self.asker(request) {
-            self.send(me, owner, Frame::Request { request: request as u8, hops, again });
+        let returns = !self.is_uniform(me) && self.follows(Rule::ForwardToRequesters);
+        if hops <= MAX_HOPS && (owner != self.asker(request) || returns) {
+            let ops = self.flushed(me);
+            self.send(me, owner, Frame::Request { request: request as u8, hops, again, ops });
         }
     }
 
@@ -139,6 +147,7 @@ impl Step<'_> {
         }
         match served.stage {
             Stage::New if !self.owns(me, name) => {
+                self.void_claims(me, request);
                 self.forget(me, request);
                 self.forward(me, request, served.hops, served.again);
                 true
@@ -155,7 +164,10 @@ impl Step<'_> {
             Stage::Hatching(op, birth) => self.check_hatched(me, request, op, birth),
             // This nest no longer owns the name, so it isn't told when instances on other nests
             // end. The request will be sent again to the new owner, which answers it.
-            Stage::Ending(_) if !self.owns(me, name) => self.forget(me, request),
+            Stage::Ending(_) | Stage::Stopping(_) if !self.owns(me, name) => {
+                self.forget(me, request)
+            }
+            Stage::Stopping(birth) => self.check_stop(me, request, birth),
             Stage::Ending(_) if !self.is_over(me, name) && self.follows(Rule::StopAfterEnd) => {
                 false
             }
@@ -169,16 +181,24 @@ impl Step<'_> {
     }
 
     /// Whether this nest may execute requests for a name. It needs a quorum, the members' `Seal`
-    /// messages, and the start operation of each instance that they list for the name.
-    fn may_decide(&self, me: Id, name: Name) -> bool {
+    /// messages, and the start operation of each instance that they list for the name. Earlier
+    /// stops must be complete.
+    pub(crate) fn may_decide(&self, me: Id, name: Name) -> bool {
         let listed = &self.here(me, name).listed;
         let known =
             |birth: u8| self.nest(me).known >> birth & 1 == 1 || !self.follows(Rule::KnowListed);
+        let awaits_ends = if self.is_uniform(me) {
+            Rule::EndsDelayUniformRequests
+        } else {
+            Rule::EndsDelayRequests
+        };
         let settled = self.is_settled(me, name) || !self.follows(Rule::ServeSettled);
         settled
             && listed.iter().flatten().all(|life| known(life.birth))
             && !self.must_stay_idle(me)
             && !self.nest(me).stopped
+            && !(self.is_stopping(me, name) && self.follows(Rule::MarksDelayRequests))
+            && (!self.config.profiles || self.is_over(me, name) || !self.follows(awaits_ends))
     }
 
     /// Executes a request. If several copies may exist, asks the requesting nest for permission
@@ -189,7 +209,7 @@ impl Step<'_> {
             if !self.is_open(request) {
                 return self.forget(me, request);
             }
-            self.world.asks[request].decider = Some(me as u8);
+            self.grant(request, me);
             return self.decide(me, request, served);
         }
         if served.claim == Claim::Unneeded || !self.follows(Rule::ClaimCopies) {
@@ -197,31 +217,62 @@ impl Step<'_> {
         }
         if served.claim == Claim::Due {
             self.nest_mut(me).served[request] = Some(Served { claim: Claim::Made, ..served });
-            self.send(me, asker, Frame::Claim { request: request as u8 });
+            self.claim(me, request);
         }
         false
     }
 
+    /// Makes this nest ignore the answers to its earlier claims, because it has lost the name.
+    pub(crate) fn void_claims(&mut self, me: Id, request: usize) {
+        if self.config.profiles && self.follows(Rule::FreshGrants) {
+            self.nest_mut(me).claim_numbers[request] += 1;
+        }
+    }
+
+    fn claim(&mut self, me: Id, request: usize) {
+        let number = self.nest(me).claim_numbers[request];
+        self.send(
+            me,
+            self.asker(request),
+            Frame::Claim { request: request as u8, number, ops: self.flushed(me) },
+        );
+    }
+
+    fn grant(&mut self, request: usize, to: Id) {
+        let ask = &mut self.world.asks[request];
+        ask.decider = Some(to as u8);
+        ask.grants = (ask.grants + u8::from(self.config.profiles)).min(2);
+    }
+
     /// Handles a `Claim` message on the requesting nest: permits the sender to execute the request
     /// if the request is still unanswered.
-    pub(crate) fn on_claim(&mut self, me: Id, from: Id, request: usize) {
+    pub(crate) fn on_claim(&mut self, me: Id, from: Id, request: usize, number: u8) {
+        let is_former = !self.is_uniform(me)
+            && self.owner(me, self.name_of(request)) != Some(from)
+            && self.follows(Rule::GrantOnlyOwners);
         let ask = &mut self.world.asks[request];
         let other = Some(from as u8);
         let open = ask.answer.is_none() && ask.pending.is_none();
+        if open && is_former {
+            return;
+        }
         if open && ask.to != other && ask.decider.is_some_and(|decider| Some(decider) != other) {
             // The sender is a former owner of the name, and another nest already has permission to
             // execute the request.
             return;
         }
         if open {
-            ask.decider = other;
+            self.grant(request, from);
         }
-        self.send(me, from, Frame::Claimed { request: request as u8, granted: open });
+        self.send(me, from, Frame::Claimed { request: request as u8, number, granted: open });
     }
 
     /// Handles a `Claimed` message: executes the request if the requesting nest permits it, and
     /// drops it otherwise. A permission that can't be used at once must be requested again.
-    pub(crate) fn on_claimed(&mut self, me: Id, request: usize, granted: bool) {
+    pub(crate) fn on_claimed(&mut self, me: Id, request: usize, number: u8, granted: bool) {
+        if number != self.nest(me).claim_numbers[request] {
+            return;
+        }
         let Some(served) = self.nest(me).served[request] else { return };
         if served.stage != Stage::New || served.claim != Claim::Made {
             return;
@@ -253,20 +304,26 @@ impl Step<'_> {
                     self.check_refusal(request, born);
                     return self.respond(me, request, Outcome::AlreadyExists, None);
                 }
+                if let Some(birth) = self.nest(me).delegated[request] {
+                    return self.set_stage(me, request, Stage::Hatching(birth, birth));
+                }
                 self.check_start(request);
                 self.check_denial(me, name);
+                let eligible = self.config.eligible(name, Some(request));
+                let Some(runner) = self.nest(me).view.first(name, eligible) else {
+                    return self.respond(me, request, Outcome::NoEligibleNest, None);
+                };
                 let op = self.issue(me, Deed::Start, name, None, 0, Some(request as u8));
+                if runner != me {
+                    self.delegate(me, request, runner, op);
+                }
                 self.set_stage(me, request, Stage::Hatching(op, op));
                 while self.consider(me, name) {}
                 true
             }
             Wish::Stop => {
-                let records = self.world.register.records(known, name);
-                if records != 0 {
-                    let op = self.issue(me, Deed::Stop, name, None, records, Some(request as u8));
-                    self.set_stage(me, request, Stage::Ending(Some(op)));
-                    while self.consider(me, name) {}
-                    true
+                if let Some(birth) = self.winner_birth(me, name) {
+                    self.begin_stop(me, request, birth)
                 } else if served.again {
                     // An earlier copy of this request may have stopped the bird.
                     self.set_stage(me, request, Stage::Ending(None))
@@ -284,12 +341,18 @@ impl Step<'_> {
         if bird.is_some_and(|bird| bird.life.birth == birth && bird.phase == Phase::Running) {
             return self.answer_held(me, request, op, Outcome::Started);
         }
+        if self.awaits_record(me, birth) {
+            return false;
+        }
         if !self.owns(me, name) {
             // The new owner hatches the bird. When the request is sent again, the new owner
             // recognises it by the idempotency key in the bird's record.
             return self.forget(me, request);
         }
         let another = bird.is_none_or(|bird| bird.life.birth != birth);
+        if self.config.profiles {
+            return another && self.answer_unhatched(me, request, birth);
+        }
         // If another user stopped the bird before it hatched, the start still succeeded.
         another
             && !self.is_alive(me, name, birth)
@@ -310,7 +373,7 @@ impl Step<'_> {
     /// Answers a request, but only after a second nest has stored the registry operation that it
     /// caused. If the request came from another nest, that nest is the second one: it gets the
     /// operation with the answer.
-    fn answer_held(&mut self, me: Id, request: usize, op: u8, outcome: Outcome) -> bool {
+    pub(crate) fn answer_held(&mut self, me: Id, request: usize, op: u8, outcome: Outcome) -> bool {
         let own = usize::from(self.world.register.op(op).origin) == me;
         if self.asker(request) != me || !own || !self.follows(Rule::TwoHolders) {
             return self.respond(me, request, outcome, Some(op));
@@ -344,7 +407,7 @@ impl Step<'_> {
         self.round(me);
     }
 
-    fn set_stage(&mut self, me: Id, request: usize, stage: Stage) -> bool {
+    pub(crate) fn set_stage(&mut self, me: Id, request: usize, stage: Stage) -> bool {
         if let Some(served) = &mut self.nest_mut(me).served[request] {
             served.stage = stage;
         }
@@ -356,31 +419,34 @@ impl Step<'_> {
         true
     }
 
-    fn respond(&mut self, me: Id, request: usize, outcome: Outcome, op: Option<u8>) -> bool {
-        self.forget(me, request);
+    pub(crate) fn respond(
+        &mut self,
+        me: Id,
+        request: usize,
+        outcome: Outcome,
+        op: Option<u8>,
+    ) -> bool {
+        let delegated = self.nest_mut(me).served[request].take().is_some_and(|it| it.delegated);
+        let answer = Answer { outcome, op, delegated };
         if self.asker(request) == me {
-            self.on_response(me, me, request, outcome, op, 0);
+            self.on_response(me, me, request, answer, 0);
         } else {
-            self.nest_mut(me).answered[request] = Some((outcome, op));
-            self.send_response(me, request, outcome, op);
+            self.nest_mut(me).answered[request] = Some(answer);
+            self.send_response(me, request, answer);
         }
         true
     }
 
     /// Sends the answer to a request, together with all registry operations of this nest up to the
     /// one that the request caused.
-    fn send_response(&mut self, me: Id, request: usize, outcome: Outcome, op: Option<u8>) {
-        let own = op.filter(|op| usize::from(self.world.register.op(*op).origin) == me);
+    fn send_response(&mut self, me: Id, request: usize, answer: Answer) {
+        let own = answer.op.filter(|op| usize::from(self.world.register.op(*op).origin) == me);
         let upto = |op: u8| {
             let prefix = if self.follows(Rule::WholePrefix) { (2 << op) - 1 } else { 1 << op };
             self.world.register.of(self.nest(me).known & prefix, me)
         };
         let ops = own.map_or(0, upto);
-        self.send(
-            me,
-            self.asker(request),
-            Frame::Response { request: request as u8, outcome, op, ops },
-        );
+        self.send(me, self.asker(request), Frame::Response { request: request as u8, answer, ops });
     }
 
     /// Completes a request with its answer, or buffers the answer until this nest has the registry
@@ -390,14 +456,15 @@ impl Step<'_> {
         me: Id,
         from: Id,
         request: usize,
-        outcome: Outcome,
-        op: Option<u8>,
+        answer: Answer,
         ops: Ops,
     ) {
         self.learn(me, ops, from == me);
         let ask = self.world.asks[request];
-        if !self.is_open(request) || ask.decider.is_some_and(|decider| usize::from(decider) != from)
-        {
+        let Answer { outcome, op, delegated } = answer;
+        let permitted = ask.decider.is_none_or(|decider| usize::from(decider) == from)
+            || (delegated && self.accepts_runner(request));
+        if !self.is_open(request) || !permitted {
             return;
         }
         match op.filter(|op| self.nest(me).known >> op & 1 == 0) {
@@ -419,8 +486,9 @@ impl Step<'_> {
     }
 
     fn finish(&mut self, request: usize, outcome: Outcome, op: Option<u8>) {
-        let asked = self.world.asks[request].asked;
-        self.world.asks[request] = Ask { asked, answer: Some((outcome, op)), ..Ask::default() };
+        let Ask { asked, repeated, .. } = self.world.asks[request];
+        self.world.asks[request] =
+            Ask { asked, repeated, answer: Some((outcome, op)), ..Ask::default() };
         self.check_answer(request, outcome, op);
     }
 

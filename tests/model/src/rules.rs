@@ -213,6 +213,97 @@ rules! {
     /// A `Seal` message lists the unreachable nests that may still run birds. The receiver then
     /// also waits for them to stop their birds. A new member might otherwise not know these nests.
     TellMissing,
+
+    // Rules of placement. A view is *mixed* if the nests in its ring can't all run the same birds.
+    /// A bird belongs to the first nest that is eligible according to its winning record.
+    EligibleOwners,
+    /// An owner that isn't eligible doesn't hatch the bird.
+    HatchOnlyEligible,
+    /// A `Seal` message confirms a view only if both nests follow the same placement rule.
+    SealsNameRules,
+    /// A view that returns to an earlier placement rule differs from the earlier view, so delayed
+    /// `Seal` messages don't confirm it.
+    VersionRules,
+    /// A nest that enters a mixed view needs the confirmation of all members for all names.
+    GainAllInMixed,
+    /// A nest whose previous view was mixed needs the confirmation of all members for all names.
+    GainAllAfterMixed,
+    /// In a mixed view, a nest records a listed instance even if it doesn't own the name. The
+    /// record that makes it the owner may arrive later.
+    KeepListings,
+    /// The end of an instance is also reported to the nest to which the instance was listed.
+    TellFormerOwners,
+    /// If the owner of a name changes within a view, a nest with an instance lists it to the new
+    /// owner in a new `Seal` message.
+    ResealNewOwners,
+    /// If the owner of a name changes within a view, a nest with an instance sends the former owner
+    /// a `Seal` message without that instance.
+    ResealFormerOwners,
+    /// A nest that loses a name within a view refuses the hand-overs that it has queued.
+    /// (No tested configuration fails without this rule: see `docs/internals/model-checker.md`.)
+    FormerOwnersRefuse,
+    /// In a mixed view, a nest keeps the state in an `Ended` message even if it doesn't own the
+    /// name. The record that makes it the owner may arrive later.
+    KeepEarlyStates,
+    /// The state of an instance that lost a conflict is passed to each new owner of the name.
+    LostStatesFollowOwners,
+    /// Under the policy `Majority`, a nest also waits for an unreachable nest that owned a bird
+    /// without being its ring owner.
+    AwaitMissingRunners,
+    /// Under the policy `Majority`, an operation of a nest outside the view makes a nest in a mixed
+    /// view wait for `Seal` messages whose senders knew that operation.
+    ResealAfterLateOps,
+    /// Under the policy `Majority`, a nest that has received a new member's operations needs `Seal`
+    /// messages whose senders knew them, before it is settled in a mixed view.
+    ResealAfterNewcomers,
+
+    // Rules for *unplaced* birds, which no nest in the ring can run.
+    /// The ring owner keeps the state of an unplaced bird.
+    KeepUnplaced,
+    /// The kept state gets a new fencing token, so that a later hand-over isn't taken for a
+    /// duplicate.
+    RefenceUnplaced,
+    /// States that wait to be merged into an unplaced bird are kept and handed over with its state.
+    UnplacedKeepLeftovers,
+
+    // Rules for stops in two steps: the owner marks the record, and removes it after the end.
+    /// A stop takes two steps if the bird's owner isn't the ring owner.
+    RunnersMark,
+    /// A stop takes two steps if the bird is moving.
+    MarkMovingBirds,
+    /// A marked record loses every conflict with an unmarked one.
+    MarksLose,
+    /// No request for a name is executed while its record is marked.
+    /// (No tested configuration fails without this rule: see `docs/internals/model-checker.md`.)
+    MarksDelayRequests,
+    /// In a mixed view, no request for a name is executed while an instance without a record is
+    /// left.
+    EndsDelayRequests,
+    /// Requests also wait for such an instance if the view isn't mixed, because the next view may
+    /// be.
+    EndsDelayUniformRequests,
+
+    // Rules for requests whose bird runs on another nest than the ring owner, its *runner*.
+    /// The ring owner passes an executed start to the runner, which answers it.
+    DelegateStarts,
+    /// A runner keeps a delegated start until the bird's record arrives.
+    AwaitDelegatedRecords,
+    /// The requesting nest accepts a runner's answer although the ring owner claimed the request.
+    RunnersAnswer,
+    /// The requesting nest ignores such an answer if it has granted another claim since.
+    RunnersAnswerFirstClaim,
+    /// In a mixed view, a request is also forwarded to the requesting nest, which may not have
+    /// known that it owns the name.
+    ForwardToRequesters,
+    /// A view change doesn't resend a request whose only copy was sent in a mixed view. That copy
+    /// needs no claim, and the name may leave its receiver and return without a `Seal` message.
+    PinFirstCopies,
+    /// A nest ignores the answer to a claim that it made before it lost the name.
+    FreshGrants,
+    /// In a mixed view, the requesting nest grants a claim only to the name's current owner.
+    GrantOnlyOwners,
+    /// The ring owner remembers the starts that it has delegated, and doesn't execute them again.
+    RememberDelegations,
 }
 
 impl Rule {
@@ -224,12 +315,12 @@ impl Rule {
 
 /// A set of rules that are followed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Rules(u64);
+pub struct Rules(u128);
 
 impl Rules {
     /// All rules.
     pub const fn all() -> Self {
-        Self(u64::MAX)
+        Self(u128::MAX)
     }
 
     /// All these rules except one.

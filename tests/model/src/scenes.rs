@@ -1,6 +1,8 @@
 //! The configurations: small ones, which every test run checks completely, large ones, which take
 //! minutes, and vast ones, which are only checked with random runs.
 
+mod placement;
+
 use crate::config::Config;
 
 fn called(called: &'static str, nests: usize, up: u8, birds: u8) -> Config {
@@ -13,6 +15,7 @@ pub fn small() -> Vec<Config> {
     all.extend(two_nests_and_a_cut());
     all.extend(three_nests());
     all.extend(three_nests_apart());
+    all.extend(placement::small());
     all
 }
 
@@ -101,7 +104,7 @@ pub fn large() -> Vec<Config> {
     let none = |name| called(name, 3, 0b111, 0).cut(1);
     let three = |name| called(name, 3, 0b111, 0b1);
     let joins = |name| called(name, 3, 0b110, 0b1).joins(1);
-    vec![
+    let mut all = vec![
         joins("join-leave-3").leaves(1),
         joins("join-misjudged-3").misjudged(1),
         joins("join-stop-start-3").stop(0, 2).start(0, 1),
@@ -115,13 +118,15 @@ pub fn large() -> Vec<Config> {
         none("majority-start-3").majority().start_in_cut(0, 0),
         none("majority-starts-3").majority().start_in_cut(0, 0).start_in_cut(0, 1),
         called("names-3", 3, 0b111, 0b11).leaves(1).breaks(1),
-    ]
+    ];
+    all.extend(placement::large());
+    all
 }
 
-/// Configurations with four nests and up to two names, which are only checked with random runs.
+/// Configurations with three or four nests, which are only checked with random runs.
 pub fn vast() -> Vec<Config> {
     let four = |name, up, birds| called(name, 4, up, birds);
-    vec![
+    let mut all = vec![
         four("smooth-4", 0b1100, 0b11)
             .joins(2)
             .leaves(2)
@@ -174,7 +179,9 @@ pub fn vast() -> Vec<Config> {
         four("majority-join-4", 0b1110, 0b11).cut(0b10).majority().joins(1).leaves(1).told(2),
         four("frozen-4", 0b1111, 0b11).cut(0b1).frozen().majority().breaks(1).leaves(1).told(3),
         four("misjudged-4", 0b1110, 0b11).joins(1).leaves(1).breaks(2).misjudged(2).told(3),
-    ]
+    ];
+    all.extend(placement::vast());
+    all
 }
 
 /// The configuration with this name.

@@ -31,14 +31,18 @@ impl Step<'_> {
     /// Stores a `Seal` message in place of the sender's previous one, and applies it if it is for
     /// the current view. A message for another view is kept, because this nest may enter that view.
     pub(crate) fn on_seal(&mut self, me: Id, from: Id, mut seal: Seal) {
+        if !self.follows(Rule::SealsNameRules) {
+            seal.view = seal.view.with_rule(self.nest(me).rule);
+        }
         let fits = seal.view == self.nest(me).view;
         if !fits && !self.follows(Rule::KeepSeals) {
             return;
         }
         let wanted = std::mem::take(&mut seal.wanted);
+        let knew = if self.minds_late_ops() { seal.known } else { 0 };
         let keep = self.follows(Rule::SealsKeepStates);
         let nest = self.nest_mut(me);
-        nest.seals[from] = Some(Kept { seal, readied: false });
+        nest.seals[from] = Some(Kept { seal, readied: false, knew });
         // The `Seal` message lists the birds that the sender still has, so it supersedes the
         // sender's buffered `Ended` messages. Keep those that carry a bird's state.
         nest.early_ends
@@ -56,13 +60,14 @@ impl Step<'_> {
     pub(crate) fn apply_seal(&mut self, me: Id, from: Id) {
         let Some(Kept { seal, .. }) = self.nest(me).seals[from] else { return };
         self.add_missing(me, seal.missing);
+        let may_own = !self.is_uniform(me) && self.follows(Rule::KeepListings);
         let behind = self.lacks(me, seal.known);
         for name in 0..NAMES {
             let (before, now) = (self.here(me, name).listed[from], seal.listing[name]);
             match (before, now) {
                 (_, Some(life)) => {
                     let taken = self.was_accepted(me, name, from, life.fence);
-                    if self.owns(me, name) && !taken {
+                    if (may_own || self.owns(me, name)) && !taken {
                         self.here_mut(me, name).listed[from] = Some(life);
                     }
                 }
@@ -100,6 +105,7 @@ impl Step<'_> {
         for id in self.nest(me).newcomers.iter() {
             if !self.is_waited_for(me, id) {
                 self.nest_mut(me).newcomers.remove(id);
+                self.require_informed_seals(me, Rule::ResealAfterNewcomers);
             }
         }
     }
@@ -112,8 +118,11 @@ impl Step<'_> {
         let nest = self.nest(me);
         if nest.gained != 0 && nest.newcomers.is_empty() {
             let mut others = nest.view.others(me).iter();
-            if others.all(|id| !self.is_waited_for(me, id)) {
+            if others.all(|id| !self.is_waited_for(me, id) && !self.is_uninformed(me, id)) {
                 self.nest_mut(me).gained = 0;
+                if !self.is_uniform(me) {
+                    self.nest_mut(me).must_know = 0;
+                }
             }
         }
         let nest = self.nest(me);
@@ -139,7 +148,9 @@ impl Step<'_> {
     /// Whether this nest may start and stop birds of this name.
     pub(crate) fn is_settled(&self, me: Id, name: usize) -> bool {
         let nest = self.nest(me);
-        nest.newcomers.is_empty() && nest.gained >> name & 1 == 0 && nest.awaited >> name & 1 == 0
+        nest.newcomers.is_empty()
+            && nest.gained >> name & 1 == 0
+            && !self.may_run_on_missing(me, name)
     }
 
     /// Rule 4: sends a `Ready` message to each member whose `Seal` message lists birds, so that the
@@ -147,12 +158,16 @@ impl Step<'_> {
     fn report_ready(&mut self, me: Id) {
         let view = self.nest(me).view;
         for id in view.others(me).iter() {
-            let due = self.nest(me).seals[id].filter(|Kept { seal, readied }| {
+            let due = self.nest(me).seals[id].filter(|Kept { seal, readied, .. }| {
                 let covered = seal.known == 0 || !self.follows(Rule::CoverSeals);
                 seal.view == view && !readied && covered && seal.listing.iter().any(Option::is_some)
             });
             if let Some(mut kept) = due {
                 kept.readied = true;
+                if self.config.profiles {
+                    // The message also counts for birds that this nest owns only later in the view.
+                    self.world.were_ready[id].insert(me);
+                }
                 self.nest_mut(me).seals[id] = Some(kept);
                 self.send(me, id, Frame::Ready { view, entered: kept.seal.entered });
             }

@@ -79,7 +79,7 @@ impl Model {
         }
         for name in (0..config.names).filter(|name| config.birds >> name & 1 == 1) {
             let (birth, origin) =
-                (register.len() as u8, view.owner(name).unwrap_or_default() as u8);
+                (register.len() as u8, view.ring_owner(name).unwrap_or_default() as u8);
             register.push(Op {
                 deed: Deed::Start,
                 name: name as u8,
@@ -105,11 +105,11 @@ impl Model {
             }
             let mut nest = nest.clone();
             for other in view.others(id).iter() {
-                nest.seals[other] = Some(Kept { seal, readied: false });
+                nest.seals[other] = Some(Kept { seal, readied: false, knew: 0 });
             }
             for (birth, op) in register.each(nest.known) {
                 let name = usize::from(op.name);
-                if view.owner(name) == Some(id) {
+                if view.first(name, config.eligible(name, None)) == Some(id) {
                     fence += 1;
                     let life = Life { birth, fence };
                     let bird =
@@ -126,11 +126,13 @@ impl Model {
             broken: Default::default(),
             apart: false,
             cut: Cut::Not,
+            rule: 0,
             fences: [fence; 2],
             asks: Default::default(),
             budget: config.budget,
             were_ready: Default::default(),
             excused: 0,
+            abandoned: 0,
             told: Default::default(),
         }
     }
@@ -172,6 +174,10 @@ impl Model {
             if let Some(violation) = violation {
                 return search.broken(found, violation, at, None);
             }
+            // Nests with different registries may repeat an offer and its refusal until gossip
+            // arrives. Such a cycle isn't a livelock.
+            let transient = self.config.profiles
+                && next.due.iter().any(|action| matches!(action, Action::Gossip { .. }));
             let due = next.due.iter().map(|action| (*action, true));
             for (action, due) in due.chain(next.chance.iter().map(|action| (*action, false))) {
                 let (after, violation) = self.after(&world, action);
@@ -179,7 +185,7 @@ impl Model {
                     return search.broken(found, violation, at, Some(action));
                 }
                 let (to, new) = search.add(at, action, Mix::of(&after));
-                if due {
+                if due && !transient {
                     search.edges.push((at, to));
                 }
                 if new {
@@ -207,6 +213,9 @@ impl Model {
         const CHANCES: u64 = 6;
         /// Maximum length of a run. A longer run counts as a livelock.
         const LONGEST: usize = 2000;
+        // With profiles, each run postpones a quarter of the steps, such as the deliveries on one
+        // link. Many races between owners need a message that is overtaken by dozens of steps.
+        let redraws = if self.config.profiles { 8 } else { 0 };
         let mut walked = Walked::default();
         let mut chance = seed.wrapping_mul(0x9E37_79B9_7F4A_7C15) | 1;
         let mut draw = move |below: usize| {
@@ -228,7 +237,13 @@ impl Model {
                 let by_chance = next.due.is_empty() || draw(CHANCES as usize) == 0;
                 let from =
                     if by_chance && !next.chance.is_empty() { &next.chance } else { &next.due };
-                let Some(&action) = from.get(draw(from.len())) else { break };
+                let Some(mut action) = from.get(draw(from.len())).copied() else { break };
+                for _ in 0..redraws {
+                    if !Mix::of(&(seed, walked.ways, action)).is_multiple_of(4) {
+                        break;
+                    }
+                    action = from[draw(from.len())];
+                }
                 walked.steps += 1;
                 way.push(action);
                 if way.len() == LONGEST {

@@ -25,6 +25,11 @@ impl Model {
                     let _ = writeln!(text, "       {line}");
                 }
             }
+            let issued = before.as_ref().map_or(0, |before| before.register.len());
+            for (at, op) in world.register.each(u16::MAX << issued) {
+                let (deed, name, covers) = (op.deed, letter(op.name.into()), op.covers);
+                let _ = writeln!(text, "       operation {at}: {deed:?} {name}, covers {covers:b}");
+            }
             for (from, to, frame) in news(before.as_ref(), &world) {
                 let _ = writeln!(text, "       {from} → {to}: {}", told(frame));
             }
@@ -61,6 +66,10 @@ impl Action {
             Self::Gossip { from, to } => {
                 format!("nest {to} gets all operations that {from} knows")
             }
+            Self::Push { to, op } => format!("nest {to} gets operation {op}"),
+            Self::Reseal { from, to } => format!("nest {from} confirms its view to {to} again"),
+            Self::ChangeRule => "the placement rule changes".to_owned(),
+            Self::LearnRule { me } => format!("nest {me} learns the placement rule"),
             Self::Learn { me, other, card } => {
                 format!("nest {me} learns that nest {other} is {}", state(card))
             }
@@ -126,7 +135,8 @@ fn view(view: View) -> String {
         _ => None,
     };
     let members: Vec<String> = (0..NESTS).filter_map(member).collect();
-    format!("{{{}}}", members.join(" "))
+    let rule = if view.rule() == 0 { String::new() } else { format!(" rule {}", view.rule()) };
+    format!("{{{}}}{rule}", members.join(" "))
 }
 
 fn life(life: Life) -> String {
@@ -176,14 +186,17 @@ fn told(frame: &Frame) -> String {
                 ended.after
             )
         }
-        Frame::Request { request, hops, again } => format!(
+        Frame::Request { request, hops, again, .. } => format!(
             "Request {request}{}{}",
             if *again { " again" } else { "" },
             if *hops > 0 { " passed on" } else { "" }
         ),
-        Frame::Response { request, outcome, .. } => format!("Response {request} {outcome:?}"),
-        Frame::Claim { request } => format!("Claim {request}"),
-        Frame::Claimed { request, granted } => {
+        Frame::Response { request, answer, .. } => {
+            format!("Response {request} {:?}", answer.outcome)
+        }
+        Frame::Delegated { request, birth, .. } => format!("Delegated {request} #{birth}"),
+        Frame::Claim { request, .. } => format!("Claim {request}"),
+        Frame::Claimed { request, granted, .. } => {
             format!("Claimed {request} {}", if *granted { "granted" } else { "closed" })
         }
     }

@@ -28,6 +28,8 @@ pub(crate) type Birth = u8;
 pub(crate) struct Set(pub u8);
 
 impl Set {
+    pub(crate) const ALL: Self = Self(u8::MAX);
+
     pub(crate) const fn has(self, id: Id) -> bool {
         self.0 >> id & 1 == 1
     }
@@ -75,11 +77,22 @@ pub enum Card {
     Left,
 }
 
-/// A nest's view: the nests in the ring, and those that are leaving. Each nest has two bits.
+/// A nest's view: the nests in the ring, those that are leaving, and the placement rule. Each nest
+/// has two bits, and the upper byte is the rule's version.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
-pub(crate) struct View(pub u8);
+pub(crate) struct View(pub u16);
 
 impl View {
+    /// The same members under this version of the placement rule.
+    pub(crate) const fn with_rule(self, version: u8) -> Self {
+        Self(self.0 & 0xFF | (version as u16) << 8)
+    }
+
+    /// The version of the placement rule. Even versions are plain, and odd ones balanced.
+    pub(crate) const fn rule(self) -> u8 {
+        (self.0 >> 8) as u8
+    }
+
     /// Adds a nest to the view, if it is up or leaving.
     pub(crate) const fn with(self, id: Id, card: Card) -> Self {
         match card {
@@ -114,11 +127,19 @@ impl View {
         (0..NESTS).filter(|&id| self.is_up(id)).collect()
     }
 
-    /// The owner of a name. Instead of a hash ring, each name has a fixed order of nests. The
-    /// orders differ, so a change of the view may move one name but not the other.
-    pub(crate) fn owner(self, name: Name) -> Option<Id> {
-        const ORDERS: [[Id; NESTS]; NAMES] = [[0, 1, 2, 3], [1, 2, 0, 3]];
-        ORDERS[name].into_iter().find(|&id| self.is_up(id))
+    /// The nest that owns a name while no bird has it.
+    pub(crate) fn ring_owner(self, name: Name) -> Option<Id> {
+        self.first(name, Set::ALL)
+    }
+
+    /// The first of these nests in the ring. Instead of a hash ring, each name has a fixed order of
+    /// nests for each placement rule. The orders differ, so a change of the view may move one name
+    /// but not the other.
+    pub(crate) fn first(self, name: Name, among: Set) -> Option<Id> {
+        const PLAIN: [[Id; NESTS]; NAMES] = [[0, 1, 2, 3], [1, 2, 0, 3]];
+        const BALANCED: [[Id; NESTS]; NAMES] = [[2, 1, 3, 0], [1, 3, 0, 2]];
+        let orders = if self.rule() % 2 == 1 { &BALANCED } else { &PLAIN };
+        orders[name].into_iter().find(|&id| self.is_up(id) && among.has(id))
     }
 }
 
@@ -210,6 +231,8 @@ pub(crate) struct Offer {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct Lost {
     pub(crate) life: Life,
+    /// With profiles: the owner to which the end was last reported.
+    pub(crate) reported_to: Option<u8>,
     /// The state that the instance left behind.
     pub(crate) left: Option<Snapshot>,
 }
@@ -232,6 +255,15 @@ pub(crate) struct Here {
     pub(crate) accepted: Lives,
     /// The last instance that ended here because another instance won a conflict.
     pub(crate) lost: Option<Lost>,
+    /// In a view whose nests differ: the nest to which this nest lists its instance.
+    pub(crate) listed_to: Option<u8>,
+}
+
+impl Here {
+    /// Whether an instance runs here, or has stopped and waits to be handed over.
+    pub(crate) const fn has_instance(&self) -> bool {
+        self.bird.is_some() || self.snap.is_some()
+    }
 }
 
 /// The message by which a nest confirms its view to another member. It lists the registry
@@ -259,6 +291,8 @@ pub(crate) struct Kept {
     pub(crate) seal: Seal,
     /// Whether this nest has answered with a `Ready` message.
     pub(crate) readied: bool,
+    /// If late operations matter: the operations that the sender knew. Never cleared.
+    pub(crate) knew: Ops,
 }
 
 /// A report that an instance has ended.
@@ -279,6 +313,18 @@ pub(crate) enum Outcome {
     AlreadyExists,
     Stopped,
     NoSuchBird,
+    NoEligibleNest,
+    HatchFailed,
+}
+
+/// The answer to a request.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub(crate) struct Answer {
+    pub(crate) outcome: Outcome,
+    /// The registry operation that the request caused.
+    pub(crate) op: Option<u8>,
+    /// Whether a runner answers for the ring owner that claimed the request.
+    pub(crate) delegated: bool,
 }
 
 /// The progress of a request on the owner of the bird's name.
@@ -292,6 +338,8 @@ pub(crate) enum Stage {
     /// A stop request waits until no instance of its bird runs. The field is the operation that
     /// removed the bird's record. It is `None` for a retried request that found no record.
     Ending(Option<u8>),
+    /// A stop request has marked the record of this bird, and waits for its removal.
+    Stopping(Birth),
     /// The request is done, but a second nest must store its registry operation before the answer
     /// is sent.
     Holding(u8, Outcome),
@@ -318,6 +366,8 @@ pub(crate) struct Served {
     pub(crate) again: bool,
     pub(crate) claim: Claim,
     pub(crate) stage: Stage,
+    /// Whether the ring owner has claimed and executed the request, and this nest answers for it.
+    pub(crate) delegated: bool,
 }
 
 /// A member's confirmation that a joining nest is in the member's view.
@@ -361,8 +411,13 @@ pub(crate) struct Nest {
     pub(crate) names: [Here; NAMES],
     /// The requests that this nest has received and not yet answered.
     pub(crate) served: [Option<Served>; REQUESTS],
+    /// For each request: the number that a `Claimed` message must echo. It grows when this nest
+    /// passes the request to a new owner.
+    pub(crate) claim_numbers: [u8; REQUESTS],
+    /// For each start that this nest has passed to a runner: the bird.
+    pub(crate) delegated: [Option<Birth>; REQUESTS],
     /// Cached answers, which are resent if a request is retried.
-    pub(crate) answered: [Option<(Outcome, Option<u8>)>; REQUESTS],
+    pub(crate) answered: [Option<Answer>; REQUESTS],
     /// Whether this nest has stopped its birds because it has no quorum.
     pub(crate) stopped: bool,
     /// Unreachable nests that may not have stopped their birds yet.
@@ -370,6 +425,12 @@ pub(crate) struct Nest {
     /// Names that the nests in `missing` owned, one bit each. This nest may not start or stop their
     /// birds yet.
     pub(crate) awaited: u8,
+    /// The operations that members must have known when they confirmed a view whose nests differ.
+    pub(crate) must_know: Ops,
+    /// With profiles, for each nest in `missing`: the last view that contained it.
+    pub(crate) last_seen: [View; NESTS],
+    /// The version of the placement rule, as far as this nest knows it.
+    pub(crate) rule: u8,
 }
 
 impl Nest {
@@ -427,10 +488,11 @@ pub(crate) enum Frame {
     Refused { name: u8, life: Life, view: View },
     Gone { name: u8, life: Life },
     Ended(Ended),
-    Request { request: u8, hops: u8, again: bool },
-    Response { request: u8, outcome: Outcome, op: Option<u8>, ops: Ops },
-    Claim { request: u8 },
-    Claimed { request: u8, granted: bool },
+    Request { request: u8, hops: u8, again: bool, ops: Ops },
+    Delegated { request: u8, birth: Birth, claimed: bool },
+    Response { request: u8, answer: Answer, ops: Ops },
+    Claim { request: u8, number: u8, ops: Ops },
+    Claimed { request: u8, number: u8, granted: bool },
 }
 
 /// The state of a request on the requesting nest.
@@ -444,8 +506,13 @@ pub(crate) struct Ask {
     /// Whether the request was resent because no answer had arrived. If so, a receiver needs the
     /// requesting nest's permission to execute it.
     pub(crate) repeated: bool,
+    /// Whether a view change must not resend the request, because its first copy may still be
+    /// executed without permission.
+    pub(crate) pinned: bool,
     /// The nest that has permission to execute the request. Answers from other nests are ignored.
     pub(crate) decider: Option<u8>,
+    /// With profiles: how often the permission was given. Counts up to 2.
+    pub(crate) grants: u8,
     /// An answer that this nest can't use yet, because it lacks the registry operation that the
     /// request caused: sender, result, operation.
     pub(crate) pending: Option<(u8, Outcome, u8)>,
@@ -484,6 +551,8 @@ pub struct Budget {
     pub repeats: u8,
     /// How many more times birds' states may be updated.
     pub told: u8,
+    /// How many times the placement rule may still change.
+    pub rule_changes: u8,
 }
 
 /// A state of the whole flock, including messages in transit.
@@ -501,6 +570,8 @@ pub(crate) struct World {
     /// flocks until they meet.
     pub(crate) apart: bool,
     pub(crate) cut: Cut,
+    /// The version of the placement rule, which each nest learns in a step of its own.
+    pub(crate) rule: u8,
     /// The last fencing token that was used on each side of the network partition.
     pub(crate) fences: [u8; 2],
     /// All users' requests.
@@ -512,6 +583,8 @@ pub(crate) struct World {
     /// The state updates that birds may lose, because of a crash or because the bird was stopped.
     /// One bit each.
     pub(crate) excused: u8,
+    /// The registry operations that may be lost, because their nest left while it saw no other.
+    pub(crate) abandoned: Ops,
     /// For each state update: the bird that received it.
     pub(crate) told: [Birth; 4],
 }

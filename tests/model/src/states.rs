@@ -9,6 +9,8 @@ use crate::step::Step;
 #[derive(Debug, Default)]
 pub(crate) struct Before {
     pub(crate) carried: Carried,
+    /// The fencing token of the bird's previous instance.
+    pub(crate) fence: Option<u8>,
 }
 
 impl Before {
@@ -21,7 +23,7 @@ impl Before {
         } else {
             Carried { snapshot: None, others: snap.carried.into_all().collect() }
         };
-        Self { carried }
+        Self { carried, fence: (snap.life.birth == birth).then_some(snap.life.fence) }
     }
 }
 
@@ -51,18 +53,25 @@ impl Step<'_> {
     }
 
     /// The state that an instance leaves for the winner after losing a conflict. If this nest owns
-    /// the name, merges the state here and returns `None`.
+    /// the name, also merges the state here.
     pub(crate) fn left_by(&mut self, me: Id, name: Name, bird: Bird) -> Option<Snapshot> {
         let winner = self.winner_birth(me, name)?;
+        if self.config.profiles && winner == bird.life.birth {
+            // Flock drops the state if the bird that won the conflict ends before this instance.
+            self.world.excused |= bird.memory;
+        }
         if bird.ends_here || winner == bird.life.birth || !self.follows(Rule::LeaveStates) {
             return None;
         }
-        let mut carried = self.carried_by(me, name, bird);
-        if !self.owns(me, name) {
-            return carried.snapshot.take();
+        let carried = self.carried_by(me, name, bird);
+        if self.owns(me, name) {
+            carried.clone().into_all().for_each(|state| self.merge(me, name, state));
         }
-        carried.into_all().for_each(|state| self.merge(me, name, state));
-        None
+        carried.into_all().reduce(|all, it| Snapshot {
+            past: all.past | it.past | it.life,
+            memory: all.memory | it.memory,
+            ..all
+        })
     }
 
     /// Merges the states from which a new instance starts. Returns the instances that contributed

@@ -10,7 +10,7 @@ use std::rc::Rc;
 use crate::config::Config;
 use crate::register::{Deed, Op, Ops};
 use crate::rules::{Rule, Rules};
-use crate::state::{Card, Cut, Frame, Here, Id, Life, Lives, NAMES, NESTS, Name, Nest, World};
+use crate::state::{Card, Cut, Frame, Here, Id, Life, Lives, NAMES, NESTS, Name, Nest, Set, World};
 
 /// A violated invariant.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -29,11 +29,13 @@ pub(crate) struct Step<'m> {
     pub(crate) world: World,
     /// The first violation in this step.
     pub(crate) violation: Option<Violation>,
+    /// The nests that get a new `Seal` message at the end of the current round.
+    pub(crate) outdated: Set,
 }
 
 impl<'m> Step<'m> {
     pub(crate) const fn new(config: &'m Config, rules: Rules, world: World) -> Self {
-        Self { config, rules, world, violation: None }
+        Self { config, rules, world, violation: None, outdated: Set(0) }
     }
 
     pub(crate) const fn follows(&self, rule: Rule) -> bool {
@@ -61,7 +63,7 @@ impl<'m> Step<'m> {
     }
 
     pub(crate) fn owner(&self, me: Id, name: Name) -> Option<Id> {
-        self.nest(me).view.owner(name)
+        self.owner_in(me, self.nest(me).view, name)
     }
 
     pub(crate) fn owns(&self, me: Id, name: Name) -> bool {
@@ -81,8 +83,9 @@ impl<'m> Step<'m> {
         for name in 0..self.config.names {
             while self.consider(me, name) {}
         }
-        for request in 0..self.config.requests.len() {
-            while self.serve(me, request) {}
+        while (0..self.config.requests.len()).any(|request| self.serve(me, request)) {}
+        for id in std::mem::take(&mut self.outdated).iter() {
+            self.send_seal(me, id);
         }
         self.finish_responses(me);
     }
@@ -137,8 +140,15 @@ impl<'m> Step<'m> {
     ) -> u8 {
         let next = self.world.register.len() as u8;
         let birth = birth.unwrap_or(next);
-        let op = Op { deed, name: name as u8, origin: me as u8, birth, covers, request };
-        let op = Rc::make_mut(&mut self.world.register).push(op);
+        let mut op = Op { deed, name: name as u8, origin: me as u8, birth, covers, request };
+        if self.config.profiles && !op.writes() {
+            // A removal also covers the starts, because it may overtake the operations in between.
+            self.world.register.each(covers).for_each(|(_, it)| op.covers |= 1 << it.birth);
+        }
+        let yields = deed == Deed::Mark && self.follows(Rule::MarksLose);
+        let register = Rc::make_mut(&mut self.world.register);
+        let op = register.push(op);
+        register.yielding |= Ops::from(yields) << op;
         self.learn(me, 1 << op, true);
         op
     }
@@ -154,6 +164,9 @@ impl<'m> Step<'m> {
             let name = usize::from(op.name);
             let before = self.winner_birth(me, name);
             self.nest_mut(me).known |= 1 << at;
+            if !self.nest(me).view.has(op.origin.into()) {
+                self.require_informed_seals(me, Rule::ResealAfterLateOps);
+            }
             let after = self.winner_birth(me, name);
             self.on_change(me, name, before, after, op, own);
         }
@@ -187,8 +200,13 @@ impl<'m> Step<'m> {
     pub(crate) fn listing_for(&self, me: Id, to: Id) -> [Option<Life>; NAMES] {
         let mut listing = [None; NAMES];
         for (name, listed) in listing.iter_mut().enumerate().take(self.config.names) {
-            if self.owner(me, name) == Some(to) {
-                let here = self.here(me, name);
+            let here = self.here(me, name);
+            let owner = if self.is_uniform(me) {
+                self.owner(me, name)
+            } else {
+                here.listed_to.map(Id::from)
+            };
+            if owner == Some(to) {
                 let snap = here.snap.as_ref().map(|snap| snap.life);
                 let snap = snap.filter(|_| self.follows(Rule::ListSnaps));
                 *listed = here.bird.map(|bird| bird.life).or(snap);

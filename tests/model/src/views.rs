@@ -11,6 +11,7 @@ impl Step<'_> {
         let nest = self.nest(me);
         let present = (0..NESTS).filter(|&id| id == me || nest.alive.has(id));
         let view = present.fold(View::default(), |view, id| view.with(id, nest.cards[id]));
+        let view = view.with_rule(nest.rule);
         if view != nest.view {
             self.enter(me, view);
         }
@@ -28,10 +29,17 @@ impl Step<'_> {
             self.forget_member(me, id);
         }
         let new = Set(view.others(me).0 & !before.members().0);
+        let gains_all = if self.config.is_uniform(view) {
+            !self.config.is_uniform(before) && self.follows(Rule::GainAllAfterMixed)
+        } else {
+            self.follows(Rule::GainAllInMixed)
+        };
         let all_new = self.follows(Rule::NewcomersSeal);
         let nest = self.nest_mut(me);
         for name in 0..NAMES {
-            if view.owner(name) == Some(me) && before.owner(name) != Some(me) {
+            if gains_all
+                || (view.ring_owner(name) == Some(me) && before.ring_owner(name) != Some(me))
+            {
                 nest.gained |= 1 << name;
             }
         }
@@ -49,6 +57,7 @@ impl Step<'_> {
                 self.here_mut(me, name).listed = [None; NESTS];
                 self.return_offers(me, name);
             }
+            self.here_mut(me, name).listed_to = self.destination(me, name);
         }
         if self.follows(Rule::SealsOnce) {
             // The other nests' confirmations of the previous view must not count again if this nest

@@ -28,7 +28,7 @@ fn three_nests_violate_no_invariant() {
 }
 
 #[test]
-fn random_runs_of_four_nests_violate_no_invariant() {
+fn random_runs_of_vast_configurations_violate_no_invariant() {
     for config in vast() {
         let model = Model::new(config);
         let walked = model.walk(7, 200_000);

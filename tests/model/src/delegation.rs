@@ -1,0 +1,57 @@
+//! Starts of birds that don't run on their ring owner. The ring owner writes the record, and passes
+//! the request to the runner, which answers after the hatch.
+
+use crate::rules::Rule;
+use crate::state::{Birth, Claim, Frame, Id, Outcome, Served, Stage};
+use crate::step::Step;
+
+impl Step<'_> {
+    /// Passes an executed start to the bird's runner.
+    pub(crate) fn delegate(&mut self, me: Id, request: usize, runner: Id, birth: Birth) {
+        let Some(served) = self.nest_mut(me).served[request].take() else { return };
+        self.void_claims(me, request);
+        let claimed = served.claim != Claim::Unneeded || self.asker(request) == me;
+        if self.follows(Rule::RememberDelegations) {
+            self.nest_mut(me).delegated[request] = Some(birth);
+        }
+        if self.follows(Rule::DelegateStarts) {
+            self.send(me, runner, Frame::Delegated { request: request as u8, birth, claimed });
+        }
+    }
+
+    pub(crate) fn on_delegated(&mut self, me: Id, request: usize, birth: Birth, claimed: bool) {
+        let stage = Stage::Hatching(birth, birth);
+        self.nest_mut(me).served[request] =
+            Some(Served { hops: 0, again: false, claim: Claim::Due, stage, delegated: claimed });
+    }
+
+    /// Whether the record of a delegated start has yet to arrive.
+    pub(crate) fn awaits_record(&self, me: Id, birth: Birth) -> bool {
+        let nest = self.nest(me);
+        self.config.profiles
+            && nest.known >> birth & 1 == 0
+            && nest.view.has(self.world.register.op(birth).origin.into())
+            && self.follows(Rule::AwaitDelegatedRecords)
+    }
+
+    /// Whether the requesting nest accepts a runner's answer in place of the ring owner's.
+    pub(crate) const fn accepts_runner(&self, request: usize) -> bool {
+        self.follows(Rule::RunnersAnswer)
+            && (self.world.asks[request].grants == 1
+                || !self.follows(Rule::RunnersAnswerFirstClaim))
+    }
+
+    /// Answers a start whose bird won't hatch here, because the bird is gone or no nest can run it.
+    pub(crate) fn answer_unhatched(&mut self, me: Id, request: usize, birth: Birth) -> bool {
+        let name = self.name_of(request);
+        if !self.may_decide(me, name) {
+            return false;
+        }
+        let winner = self.winner_birth(me, name);
+        if winner == Some(birth) && !self.eligible(birth).has(me) {
+            return self.answer_held(me, request, birth, Outcome::Started);
+        }
+        let outcome = if winner.is_some() { Outcome::AlreadyExists } else { Outcome::HatchFailed };
+        !self.is_alive(me, name, birth) && self.respond(me, request, outcome, None)
+    }
+}
