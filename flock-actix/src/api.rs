@@ -5,6 +5,7 @@
 //! - `bulk`: starts, stops or revives many birds with one call.
 //! - `request`: the type of the requests to start, stop or revive birds.
 //! - `info`: reports on birds and nests.
+//! - `placement`: labels of starts, and where a bird would run.
 //! - `rebalance`: decides when birds move to new nests, and how many.
 //! - `quorum`: waits until enough nests are up, and forgets dead nests.
 //! - `leave`: leaves the flock.
@@ -14,6 +15,7 @@ pub(crate) mod bulk;
 pub(crate) mod flock;
 pub(crate) mod info;
 pub(crate) mod leave;
+mod placement;
 pub(crate) mod quorum;
 pub(crate) mod rebalance;
 pub(crate) mod request;

@@ -149,6 +149,9 @@ pub trait Bird: Actor<Context = Context<Self>> + SpeciesInfo {
     /// arguments for as long as the bird exists, so keep them small.
     type Args: Serialize + DeserializeOwned + Send + 'static;
 
+    /// The [labels](crate::Builder::label) that a nest needs to run birds of this species.
+    const NEST_LABELS: &'static [&'static str] = &[];
+
     /// Builds the actor for a new instance: the first one, or a later one after a crash or a move.
     ///
     /// It runs on the bird's own thread, so the future need not be `Send`. If the bird is stopped

@@ -110,6 +110,11 @@ pub enum StartError {
     /// The weight is larger than 64.
     #[error("the weight {0} is too large; the largest is {max}", max = flock_proto::MAX_WEIGHT)]
     BadWeight(u32),
+    /// A label or the zone isn't a valid name.
+    #[error(
+        "the label or zone {0:?} is invalid: it needs 1 to 255 bytes and no control characters"
+    )]
+    BadLabel(String),
     /// The operating system refused to start a thread.
     #[error("can't start a thread; the process may have reached its thread limit")]
     Thread(#[source] io::Error),
@@ -154,9 +159,21 @@ pub enum RequestError {
     /// the bird is grounded again.
     #[error("the bird couldn't hatch: {}", Shown(.0))]
     HatchFailed(String),
-    /// The nest that owns the name can't run this species. Nothing changed.
+    /// No nest has the species and all labels that the bird needs. Nothing changed.
+    #[error("no nest is eligible for the bird; start one with its species and labels")]
+    NoEligibleNest,
+    /// A label isn't a valid name. Nothing was sent.
+    #[error("the label {0:?} is invalid: it needs 1 to 255 bytes and no control characters")]
+    BadLabel(String),
+    /// A member runs a version of Flock without labels and reminders. Nothing changed.
     #[error(
-        "the nest {} owns the name, but doesn't know the species; register it with `.species::<B>()` on every nest",
+        "labels and reminders are unavailable while a nest runs an older version of Flock; upgrade all nests"
+    )]
+    OldNests,
+    /// The nest that owns the name doesn't know this species, and no other nest can take the bird.
+    /// Nothing changed.
+    #[error(
+        "the nest {} owns the name, but doesn't know the species, and no other nest can take the bird; register the species with `.species::<B>()`",
         Shown(nest.as_str())
     )]
     UnknownSpecies {
@@ -294,7 +311,13 @@ pub enum CallError {
     /// was sent.
     #[error("the `BirdRef` isn't bound to a flock; get one from `Flock::bird`")]
     Unbound,
-    /// The nest that owns the name can't run this species. Nothing was handled.
+    /// No nest has the species and all labels that the bird needs. Nothing was handled.
+    #[error(
+        "no nest is eligible for the bird; start one with `.species::<B>()` and the labels that the bird needs"
+    )]
+    NoEligibleNest,
+    /// The nest that owns the name can't run this species, and an older member keeps the flock from
+    /// choosing another nest. Nothing was handled.
     #[error(
         "the nest that owns the name doesn't know the bird's species; register it with `.species::<B>()` on every nest"
     )]
@@ -325,6 +348,7 @@ impl CallError {
             Self::Unbound => "unbound",
             Self::UnknownSpecies => "unknown_species",
             Self::NoQuorum => "no_quorum",
+            Self::NoEligibleNest => "no_eligible_nest",
         }
     }
 
@@ -348,6 +372,7 @@ impl CallError {
             Self::Unbound => 13,
             Self::UnknownSpecies => 14,
             Self::NoQuorum => 15,
+            Self::NoEligibleNest => 16,
         }
     }
 
@@ -381,6 +406,7 @@ impl CallError {
             13 => Self::Unbound,
             14 => Self::UnknownSpecies,
             15 => Self::NoQuorum,
+            16 => Self::NoEligibleNest,
             _ => Self::OutcomeUnknown,
         }
     }
@@ -397,6 +423,11 @@ pub enum CheckpointError {
     /// No other nest of the flock can own birds.
     #[error("no other nest of the flock can own birds, so none can hold the checkpoint")]
     NoOtherNest,
+    /// The species needs a standby in [another zone](crate::Standby::spread), and no nest is in one.
+    #[error(
+        "no nest is in another zone; set `Builder::zone` on all nests, with at least two zones"
+    )]
+    NoOtherZone,
     /// The nest that would hold the copy has reached its limit for copies:
     /// [`Builder::standby_bytes`](crate::Builder::standby_bytes).
     #[error(
@@ -431,6 +462,7 @@ impl From<Unheld> for CheckpointError {
     fn from(unheld: Unheld) -> Self {
         match unheld {
             Unheld::Full => Self::Full,
+            Unheld::NoOtherZone => Self::NoOtherZone,
             _ => Self::NoOtherNest,
         }
     }

@@ -99,8 +99,8 @@ async fn a_nest_whose_seeds_are_all_down_reports_that_and_joins_when_one_is_up()
 }
 
 #[tokio::test]
-async fn a_start_of_a_species_that_the_owner_does_not_know_fails_and_names_the_owner() {
-    let plain = lone("species").name("plain").join().await.expect("up");
+async fn a_start_of_a_species_that_an_old_owner_does_not_know_fails_and_names_the_owner() {
+    let plain = lone("species").name("plain").as_first_release().join().await.expect("up");
     let seed = plain.address().expect("an address").to_string();
     let knows = Flock::builder("species").name("knows").seeds([seed]).species::<Picky>();
     let knows = knows.species::<Counter>().join().await.expect("up");
@@ -121,13 +121,14 @@ async fn a_start_of_a_species_that_the_owner_does_not_know_fails_and_names_the_o
 }
 
 #[tokio::test]
-async fn a_bird_that_moves_to_a_nest_without_its_species_is_an_event_and_a_typed_error() {
+async fn a_bird_that_moves_to_an_old_nest_without_its_species_is_an_event_and_a_typed_error() {
     let knows = lone("moved").name("knows").species::<Picky>().join().await.expect("up");
     for name in names("picky", 24) {
         knows.start::<Picky>(&name, 1).await.expect("it starts");
     }
     let seed = knows.address().expect("an address").to_string();
-    let plain = Flock::builder("moved").name("plain").seeds([seed]).species::<Counter>();
+    let plain =
+        Flock::builder("moved").name("plain").as_first_release().seeds([seed]).species::<Counter>();
     let mut events = plain.events();
     let plain = in_time(plain.join()).await.expect("up");
     until(&mut events, |e| matches!(e, Event::UnknownSpecies(_)).then_some(())).await;

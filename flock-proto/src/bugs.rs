@@ -45,6 +45,24 @@ macro_rules! bugs {
 }
 
 bugs! {
+    /// Bug: the labels that a start asks for are ignored.
+    IgnoredLabels "ignored-labels" "I20",
+    /// Bug: the standby of a species with `spread` may be in the bird's zone.
+    SharedZones "shared-zones" "I20",
+    /// Bug: a nest waits for confirmations only for arcs that it gained, although nests differ.
+    RingGainsOnly "ring-gains-only" "L3",
+    /// Bug: a nest ignores a listed bird whose record hasn't arrived yet.
+    FilteredListings "filtered-listings" "I1",
+    /// Bug: a runner removes a stopped bird's record before the instance has ended.
+    OneStepStops "one-step-stops" "I1",
+    /// Bug: a name is started on another nest while its old instance is still ending.
+    EarlyRestarts "early-restarts" "I1",
+    /// Bug: the end of an instance isn't reported to the nest that owned the bird until then.
+    UntoldFormerOwners "untold-former-owners" "I13",
+    /// Bug: the state of a bird is dropped if no nest is eligible.
+    DroppedUnplaced "dropped-unplaced" "I15",
+    /// Bug: calls follow a cached route after the bird's record has changed.
+    StaleRoutes "stale-routes" "L4",
     /// Bug: removals of birds by other nests are ignored.
     DroppedRemove "dropped-remove" "I6",
     /// Bug: a nest that already has a record of a name silently ignores a second record, so that
@@ -225,6 +243,10 @@ bugs! {
     ForgottenHatches "forgotten-hatches" "an unavailable database costs no bird",
     /// Bug: a joining nest whose name still belongs to a leaving nest forms a flock alone.
     ImpatientSuccessors "impatient-successors" "a nest joins once the previous nest of its name has left",
+    /// Bug: `Seal` messages don't cover the placement rule.
+    UnsealedRule "unsealed-rule" "the ring becomes balanced at a rebalance",
+    /// Bug: passive nests change the placement rule as soon as the last old nest has left.
+    HastyRule "hasty-rule" "passive nests keep the plain ring until a rebalance",
     /// Bug: every nest passes each change of a member on to all its neighbours.
     FloodedCards "flooded-cards" "a mass join sends each nest only a few hundred member updates",
 }

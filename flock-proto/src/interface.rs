@@ -5,6 +5,7 @@ pub(crate) mod config;
 pub(crate) mod event;
 pub(crate) mod features;
 pub(crate) mod histogram;
+pub(crate) mod hosting;
 pub(crate) mod ids;
 pub(crate) mod io;
 pub(crate) mod rng;

@@ -27,6 +27,7 @@
 //!     weight: 1,
 //!     species: Default::default(),
 //!     fenced: Default::default(),
+//!     hosting: Default::default(),
 //!     seeds: Vec::new(),
 //! };
 //! let now = Time::from_micros(1_800_000_000_000_000);
@@ -52,12 +53,13 @@ pub mod wire;
 
 #[cfg(feature = "planted-bugs")]
 pub use crate::bugs::{Bug, plant};
-pub use crate::calls::call_route::{Local, MAX_CALL_HOPS, Step, pass_on, route};
+pub use crate::calls::call_route::{Callee, Local, MAX_CALL_HOPS, Step, pass_on, route};
 pub use crate::calls::pending_calls::Pending;
 pub use crate::interface::config::{Config, Me, Policy, Rebalancing, RegistryConfig, SwimConfig};
 pub use crate::interface::event::{Cause, Event, TooFew};
 pub use crate::interface::features::Features;
 pub use crate::interface::histogram::Histogram;
+pub use crate::interface::hosting::{Hosting, SpeciesRules};
 pub use crate::interface::ids::{
     BirdName, Dot, Fence, Fingerprint, MessageId, NameError, NestId, NestName, ReqId, SpeciesId,
     hash64,
@@ -72,7 +74,8 @@ pub use crate::nest::{
     BirdInfo, BirdSummary, Counters, Forecast, LostNest, Move, MoveReason, Moves, Nest, Plan,
     Share, WhatIf, WhatIfError,
 };
-pub use crate::placement::ring::{Arc, MAX_WEIGHT, POINTS_PER_WEIGHT, Ring};
+pub use crate::placement::profile::{Needs, Profile, with_labels};
+pub use crate::placement::ring::{Arc, MAX_WEIGHT, POINTS_PER_WEIGHT, Ring, Rule};
 pub use crate::placement::view::{Member, NestState, Via, View};
 pub use crate::registry::{
     Change, Changes, Compared, DecodeError, Delta, Grounding, Joined, Opening, Ranges,

@@ -79,8 +79,7 @@ pub struct Nest {
     snapshots: Snapshots,
     sync: Sync,
     out: Vec<Effect>,
-    /// Whether anybody listens to start and hatch events. If not, these events aren't created.
-    audience: bool,
+
     counters: Counters,
 }
 
@@ -146,7 +145,7 @@ impl Nest {
             }
             Input::Observed { stamp } => self.observe(stamp),
             Input::SystemClock { ahead } => self.on_system_clock(ahead),
-            Input::Audience(audience) => self.audience = audience,
+            Input::Audience(audience) => self.ownership.audience = audience,
             Input::Post { to, body } => self.send(to, &crate::wire::Frame::Post(body)),
             Input::Tick => self.on_tick(),
         }

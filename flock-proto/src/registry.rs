@@ -47,6 +47,7 @@ use std::ops::RangeInclusive;
 
 use bytes::Bytes;
 
+use crate::Needs;
 pub use crate::registry::changes::{Change, Changes};
 use crate::registry::changes::{RecordEvent, Touched};
 pub use crate::registry::codec::DecodeError;
@@ -97,6 +98,21 @@ pub struct Grounding {
     pub reason: String,
     /// How often the bird crashed before it was grounded.
     pub crashes: u32,
+}
+
+/// The grounding reason that marks a bird as being stopped. A real grounding has at least one crash.
+const STOPPING: (&str, u32) = ("the bird is being stopped", 0);
+
+impl Record {
+    /// What a nest needs to run the bird.
+    pub fn needs(&self) -> Needs<'_> {
+        Needs::new(self.species, &self.args)
+    }
+
+    /// Whether the bird must end, after which its owner removes the record.
+    pub(crate) fn is_stopping(&self) -> bool {
+        self.entry().grounded == Some(STOPPING)
+    }
 }
 
 /// One nest's replica of the registry.
@@ -237,6 +253,25 @@ impl Registry {
         self.winning(name.hash64(), name).map(|entry| entry.life())
     }
 
+    /// What a nest needs to run the bird of this name.
+    pub(crate) fn needs<'a>(&'a self, hash: u64, name: &'a BirdName) -> Option<Needs<'a>> {
+        self.winning(hash, name).map(|entry| Needs::new(entry.species, entry.args))
+    }
+
+    /// Whether the bird of this name is marked as being stopped.
+    pub(crate) fn is_stopping(&self, hash: u64, name: &BirdName) -> bool {
+        self.winning(hash, name).is_some_and(|entry| entry.grounded == Some(STOPPING))
+    }
+
+    /// Marks a bird as being stopped. The marked record loses every conflict.
+    pub(crate) fn mark_stopping(&mut self, name: &BirdName) -> Option<Change> {
+        self.overwrite(
+            name,
+            Hlc(0),
+            Some(Grounding { reason: STOPPING.0.into(), crashes: STOPPING.1 }),
+        )
+    }
+
     fn winning<'a>(&'a self, hash: u64, name: &'a BirdName) -> Option<Entry<'a>> {
         let siblings = self.live.siblings(hash, name.as_str());
         siblings.reduce(|a, b| if (a.hlc, a.dot) > (b.hlc, b.dot) { a } else { b })
@@ -258,10 +293,12 @@ impl Registry {
         self.first_records_in(hashes).map(|entry| BirdName::trusted(entry.name))
     }
 
-    /// Iterates over the hashes of the names in this hash range, in ascending order. If several
-    /// names have the same hash, it appears once for each of them.
-    pub fn hashes_in(&self, hashes: RangeInclusive<u64>) -> impl Iterator<Item = u64> + '_ {
-        self.first_records_in(hashes).map(|entry| entry.hash())
+    /// Iterates over the birds in this hash range: the hash of the name, and what the bird needs.
+    pub(crate) fn needs_in(
+        &self,
+        hashes: RangeInclusive<u64>,
+    ) -> impl Iterator<Item = (u64, Needs<'_>)> {
+        self.first_records_in(hashes).map(|it| (it.hash(), Needs::new(it.species, it.args)))
     }
 
     /// Iterates over the birds in this hash range: name, species, and whether the bird is grounded.
@@ -270,7 +307,9 @@ impl Registry {
         hashes: RangeInclusive<u64>,
     ) -> impl Iterator<Item = (BirdName, SpeciesId, bool)> {
         let entries = self.first_records_in(hashes);
-        entries.map(|it| (BirdName::trusted(it.name), it.species, it.grounded.is_some()))
+        entries.map(|it| {
+            (BirdName::trusted(it.name), it.species, it.grounded.is_some_and(|it| it != STOPPING))
+        })
     }
 
     /// The species of which at least one bird exists.
@@ -472,6 +511,9 @@ impl Registry {
         if let Some(removal) = removal {
             self.note_outdone(hash, &covers, removal);
         }
+        // A peer that receives a mark only after the removal must still learn that it was a stop.
+        let marks = matches!(op, Op::Add(entry) if entry.grounded == Some(STOPPING));
+        let removal = removal.or(marks.then_some(Removal::new(&Cause::Stopped, Fence(0))));
         self.log(Logged { dot, hash, covers, removal });
     }
 

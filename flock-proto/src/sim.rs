@@ -13,6 +13,7 @@
 //! - `calls.rs`: the data plane: routing calls and casts between hosts.
 //! - `memory.rs`: the state of simulated birds.
 //! - `standby.rs`: checkpoints of birds' states on other nests.
+//! - `placement.rs`: nests with different species, labels and zones.
 //! - `many.rs`: batched requests.
 //! - `facts.rs`: which birds must exist, according to the answers that users received.
 //! - `check.rs`, `check/`: the invariants.
@@ -34,6 +35,7 @@ mod many;
 mod memory;
 mod net;
 mod perform;
+mod placement;
 mod plan;
 mod queue;
 mod rings;
@@ -47,6 +49,7 @@ mod world;
 pub use crate::sim::check::Broken;
 pub use crate::sim::host::CallEnd;
 pub use crate::sim::perform::{Deeds, Told, perform};
+pub use crate::sim::placement::Build;
 pub use crate::sim::plan::{Kind, Story, plan};
 pub(crate) use crate::sim::rings::shared_ring;
 pub use crate::sim::script::{Deed, Line, Script, ScriptError};

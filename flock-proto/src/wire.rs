@@ -26,7 +26,7 @@ pub use crate::wire::control::{
 };
 pub use crate::wire::data::{CallHead, CallId, CallKind, DataFrame, HeadError, ReplyHead};
 pub use crate::wire::requests::{
-    Claimed, Claims, Outcome, Request, Requests, Response, Responses, Wish,
+    Claimed, Claims, Delegated, Outcome, Request, Requests, Response, Responses, Wish,
 };
 pub use crate::wire::trace::TraceContext;
 pub use crate::wire::walk::{MAX_DEPTH, check_payload};

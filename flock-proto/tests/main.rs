@@ -12,6 +12,7 @@ mod leaving;
 mod many;
 mod membership;
 mod outages;
+mod placement;
 mod rebalancing;
 mod requests;
 mod retirement;

@@ -89,6 +89,7 @@ impl Cores {
             weight: 1,
             species: [SPECIES].into(),
             fenced: Default::default(),
+            hosting: Default::default(),
             seeds: if n == 0 { Vec::new() } else { vec!["0".into()] },
         };
         self.nests.push(Some(Nest::new(me, config.clone(), n as u64, self.now)));

@@ -95,7 +95,7 @@ pub fn control_frames() -> Vec<Frame> {
         Outcome::UnknownSpecies,
         Outcome::NoSuchBird,
     ];
-    let response = |outcome| Response { id: 8, outcome, op: Some(dot(2)) };
+    let response = |outcome| Response { delegated: false, id: 8, outcome, op: Some(dot(2)) };
     let card = Card {
         id: NestId(7),
         name: NestName::new("sample").expect("the name is valid"),
@@ -136,6 +136,7 @@ pub fn control_frames() -> Vec<Frame> {
         }),
         Frame::Listing(Listing { seal: 5, part: 1, listing: listing.clone() }),
         Frame::Seal(Seal {
+            rule: 0,
             view: Fingerprint(7),
             seq: 5,
             known: 6,
@@ -175,10 +176,28 @@ pub fn control_frames() -> Vec<Frame> {
             responses: outcomes.map(response).into(),
             delta: Some(delta),
         }),
-        Frame::Claims(Claims { ids: vec![8, 70_000] }),
-        Frame::Claimed(Claimed { granted: vec![8], closed: vec![9], made: vec![Hlc(7)] }),
+        Frame::Claims(Claims { ids: vec![8, 70_000], number: Some(3) }),
+        Frame::Claimed(Claimed {
+            granted: vec![8],
+            closed: vec![9],
+            made: vec![Hlc(7)],
+            number: Some(3),
+        }),
         Frame::SystemClock(SystemClock { micros: 1_800_000_000_000_000 }),
         Frame::Post(Bytes::from_static(b"{}")),
+        Frame::Profile(flock_proto::Profile {
+            species: [TALLY].into(),
+            labels: ["gpu".into()].into(),
+            zone: Some("a".into()),
+            keeps_plain_ring: true,
+            version: 1,
+        }),
+        Frame::Delegated(flock_proto::wire::Delegated {
+            origin: NestId(2),
+            request: request(Wish::Stop),
+            birth: dot(3),
+            claimed: true,
+        }),
     ];
     frames.extend(told.into_iter().map(Frame::Ranges));
     frames

@@ -1,9 +1,11 @@
 //! [`Builder`], which configures and starts a nest.
 //!
+//! - `hosting`: where and when birds run.
 //! - `http`: health probes, metrics and the live page.
 //! - `listen`: the address to listen on, and the key or certificates.
 //! - `seeds`: the addresses through which a nest finds its flock.
 
+mod hosting;
 #[cfg(feature = "http")]
 mod http;
 pub(crate) mod listen;
@@ -96,6 +98,7 @@ pub struct Builder {
     advertise: Option<String>,
     seeds: Vec<String>,
     species: SpeciesTable,
+    hosting: flock_proto::Hosting,
     duplicate: Option<&'static str>,
     weight: u32,
     workers: usize,
@@ -125,6 +128,7 @@ impl Builder {
             seeds: Vec::new(),
             species: SpeciesTable::default(),
             duplicate: None,
+            hosting: flock_proto::Hosting::default(),
             weight: 1,
             workers: 1,
             insecure: false,
@@ -412,6 +416,7 @@ impl Builder {
     async fn start(mut self, networked: bool) -> Result<Flock, StartError> {
         self.check_seeds()?;
         self.check_keys()?;
+        self.prepare_hosting()?;
         self.check_certificate()?;
         if let Some(name) = self.duplicate {
             return Err(StartError::DuplicateSpecies(name));
@@ -513,6 +518,7 @@ impl Builder {
             address: advertised.clone(),
             weight: self.weight,
             species: self.species.keys().copied().collect(),
+            hosting: self.hosting,
             fenced,
             seeds: self.seeds.clone(),
         };

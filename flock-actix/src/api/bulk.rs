@@ -17,6 +17,7 @@ use flock_proto::{BirdName, Input, SpeciesId};
 
 pub use crate::api::bulk::result::{Outcomes, SomeFailed};
 use crate::api::bulk::window::{End, ask_all};
+use crate::api::placement::labelled;
 use crate::api::request::{DEADLINE, Pending, Request, ReviveAll, StopMany};
 use crate::bird::Bird;
 use crate::calls::bird_ref::BirdRef;
@@ -34,6 +35,7 @@ pub struct StartMany<B: Bird> {
     flock: Flock,
     birds: List<Bytes>,
     within: Duration,
+    labels: Vec<String>,
     roll_back: bool,
     species: PhantomData<fn() -> B>,
 }
@@ -102,12 +104,25 @@ impl<B: Bird> StartMany<B> {
             let args = codec::encode_args(B::SPECIES, format, &args);
             (name.into(), args.map_err(RequestError::NotEncodable))
         }));
-        Self { flock, birds, within: DEADLINE, roll_back: false, species: PhantomData }
+        Self {
+            flock,
+            birds,
+            within: DEADLINE,
+            roll_back: false,
+            labels: Vec::new(),
+            species: PhantomData,
+        }
     }
 
     /// Sets how long to wait for all birds together. Default: 10 s.
     pub const fn deadline(mut self, within: Duration) -> Self {
         self.within = within;
+        self
+    }
+
+    /// Runs these birds only on nests with this [label](crate::Builder::label).
+    pub fn on(mut self, label: impl Into<String>) -> Self {
+        self.labels.push(label.into());
         self
     }
 
@@ -136,12 +151,18 @@ impl<B: Bird> StartMany<B> {
     }
 
     async fn run(self) -> Outcomes<BirdRef<B>> {
-        let Self { flock, birds: List { names, requests }, within, roll_back, .. } = self;
+        let Self { flock, birds: List { names, requests }, within, roll_back, labels, .. } = self;
         // There are fewer requests than names if a name is invalid or repeated, or if its arguments
         // can't be encoded. That is an error, so no bird is started.
-        let ends = if roll_back && requests.len() < names.len() {
+        let ends = if let Err(error) = labelled(Bytes::new(), &labels) {
+            vec![End::unanswered(error); requests.len()]
+        } else if roll_back && requests.len() < names.len() {
             vec![End::unanswered(RequestError::RolledBack); requests.len()]
         } else {
+            let requests = requests
+                .into_iter()
+                .map(|(name, args)| (name, flock_proto::with_labels(args, &labels)))
+                .collect();
             let start = |req, deadline, (name, args)| {
                 let species = SpeciesId::of(B::SPECIES);
                 Input::Start { req, name, species, args, or_get: false, deadline }
@@ -153,9 +174,10 @@ impl<B: Bird> StartMany<B> {
             }
             ends
         };
+        let labels: Vec<_> = labels.iter().map(String::as_str).collect();
         let repeated = |name: &str| RequestError::AlreadyExists {
             species: Some(B::SPECIES.into()),
-            nest: flock.owner_of(name),
+            nest: flock.nest_for::<B>(name, &labels).unwrap_or_else(|_| flock.plane().name.clone()),
         };
         outcomes(names, &ends, |name| Ok(flock.bird(name)?), repeated)
     }
@@ -233,7 +255,8 @@ impl Flock {
     /// of thousands of names, or for slow hatches. Dropping the future stops no bird that was
     /// started, and starts in progress may still succeed.
     ///
-    /// # Errors Each bird has an outcome of its own, with the errors of [`start`](Self::start). An
+    /// # Errors
+    /// Each bird has an outcome of its own, with the errors of [`start`](Self::start). An
     /// invalid name, or arguments that can't be encoded, affect only that bird. A name that is
     /// given twice is started once, with the arguments given first. The second outcome is
     /// [`AlreadyExists`](RequestError::AlreadyExists), or the error of the first start.
@@ -246,7 +269,8 @@ impl Flock {
 
     /// Stops many birds, and returns the outcome of each. The requests are sent together.
     ///
-    /// # Errors Each bird has an outcome of its own, with the errors of [`stop`](Self::stop). A
+    /// # Errors
+    /// Each bird has an outcome of its own, with the errors of [`stop`](Self::stop). A
     /// name that is given twice is stopped once. The second outcome is
     /// [`NoSuchBird`](RequestError::NoSuchBird), or the error of the first stop.
     pub fn stop_many(&self, names: impl IntoIterator<Item = impl Into<String>>) -> StopMany {

@@ -10,6 +10,7 @@ use actix_rt::ArbiterHandle;
 use flock_proto::{Answer, BirdName, Input, NameError, ReqId, SpeciesId, Time};
 
 use crate::api::builder::Builder;
+use crate::api::placement::labelled;
 use crate::api::request::{Request, Start, StartOrGet};
 use crate::bird::Bird;
 use crate::calls::bird_ref::BirdRef;
@@ -76,7 +77,7 @@ impl Flock {
         parts.map(|parts| parts.threads.arbiters()).unwrap_or_default()
     }
 
-    /// Starts a bird on the nest that owns the name.
+    /// Starts a bird on the first nest on the hash ring that can run it.
     ///
     /// Await the returned request. It resolves after the bird has hatched and two nests have stored
     /// its name (one, in a flock of one nest). From then on, the bird can be called from every nest
@@ -90,14 +91,17 @@ impl Flock {
     ///   again.
     /// - [`TimedOut`](RequestError::TimedOut): the deadline passed, 10 s unless set. The bird may
     ///   still start.
-    /// - [`UnknownSpecies`](RequestError::UnknownSpecies): the nest that owns the name can't run
-    ///   this species.
+    /// - [`UnknownSpecies`](RequestError::UnknownSpecies): no nest has registered this species.
+    /// - [`NoEligibleNest`](RequestError::NoEligibleNest): no nest has the labels that the bird needs.
     ///
     /// See [`RequestError`] for the other errors. Except for [`Closed`](RequestError::Closed), they
     /// mean that nothing has changed.
     pub fn start<B: Bird>(&self, name: &str, args: B::Args) -> Start<B> {
-        let start = self.start_one::<B>(name, &args, false);
-        Request::new(|within| async move { Ok(start.deadline(within).await?.0) })
+        let mut start = self.start_one::<B>(name, &args, false);
+        Request::with_labels(|within, labels| async move {
+            start.labels = labels;
+            Ok(start.deadline(within).await?.0)
+        })
     }
 
     /// Starts a bird as [`start`](Self::start) does, or returns the existing bird of this name and
@@ -113,8 +117,9 @@ impl Flock {
     fn start_one<B: Bird>(&self, name: &str, args: &B::Args, or_get: bool) -> StartOrGet<B> {
         let (flock, name) = (self.clone(), BirdName::new(name));
         let args = codec::encode_args(B::SPECIES, self.plane().format(), args);
-        Request::new(move |within| async move {
-            let (name, args) = (name?, args.map_err(RequestError::NotEncodable)?);
+        Request::with_labels(move |within, labels| async move {
+            let (name, args) =
+                (name?, labelled(args.map_err(RequestError::NotEncodable)?, &labels)?);
             let bird = BirdRef::new(name.clone(), Some(flock.plane().clone()));
             let species = SpeciesId::of(B::SPECIES);
             let start =
@@ -247,6 +252,8 @@ impl Flock {
             Answer::NotGrounded => RequestError::NotGrounded,
             Answer::TimedOut => RequestError::TimedOut,
             Answer::Leaving => RequestError::Leaving,
+            Answer::NoEligibleNest => RequestError::NoEligibleNest,
+            Answer::OldNests => RequestError::OldNests,
             Answer::NoOwner => RequestError::NoOwner,
             Answer::NoQuorum => RequestError::NoQuorum,
             Answer::NoSuchNest => RequestError::NoSuchNest,

@@ -14,7 +14,7 @@ use crate::flock::Flock;
 pub struct BirdInfo {
     /// The bird's name.
     pub name: BirdName,
-    /// The nest that owns the bird; `None` while no nest can own birds.
+    /// The nest that owns the bird; `None` while no nest is eligible for it.
     pub nest: Option<NestName>,
     /// The wire name of the bird's species; `None` if this nest doesn't know the species.
     pub species: Option<String>,
@@ -26,7 +26,7 @@ pub struct BirdInfo {
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Whereabouts {
-    /// The nest that owns the bird; `None` while no nest can own birds.
+    /// The nest that owns the bird; `None` while no nest is eligible for it.
     pub nest: Option<NestName>,
     /// The wire name of the bird's species; `None` if this nest doesn't know the species.
     pub species: Option<String>,
@@ -37,6 +37,8 @@ pub struct Whereabouts {
     /// Why the last hatch failed, if the bird's nest keeps trying to hatch it. Only that nest knows
     /// the reason. On all others this is `None`.
     pub retrying: Option<String>,
+    /// The labels that the bird's start asked for.
+    pub labels: Vec<String>,
 }
 
 /// What this nest knows about a live nest of the flock. Returned by [`Flock::nests`].
@@ -64,6 +66,10 @@ pub struct NestInfo {
     pub share: f64,
     /// Whether this is the nest on which [`Flock::nests`] was called.
     pub me: bool,
+    /// The nest's [labels](crate::Builder::label).
+    pub labels: Vec<String>,
+    /// The nest's [zone](crate::Builder::zone).
+    pub zone: Option<String>,
 }
 
 /// Counters of a nest. Returned by [`Flock::counters`]. `pending_calls`, `copies` and `copy_bytes`
@@ -142,6 +148,7 @@ impl Flock {
                 nest: owner(nest, &bird),
                 species: plane.species(bird.species).map(|species| species.name.into()),
                 birth: bird.birth,
+                labels: bird.labels,
                 grounded: bird.grounded,
             })
         };
@@ -218,14 +225,6 @@ impl Flock {
         watch.ok_or(RequestError::NoSuchBird)?.await.map_err(|_| RequestError::Closed)
     }
 
-    /// Returns the nest that owns a name, or this nest if no nest can own names.
-    pub(crate) fn owner_of(&self, name: &str) -> NestName {
-        let view = self.plane().view();
-        let owner = BirdName::new(name).ok().and_then(|name| view.owner(name.hash64()));
-        let member = owner.and_then(|id| view.member(id));
-        member.map_or_else(|| self.plane().name.clone(), |member| member.name.clone())
-    }
-
     /// Returns the birds that run on this nest.
     pub async fn local_birds(&self) -> Vec<BirdName> {
         self.plane().local_birds()
@@ -240,7 +239,9 @@ impl Flock {
 }
 
 fn owner(nest: &Nest, bird: &flock_proto::BirdInfo) -> Option<NestName> {
-    bird.owner.and_then(|id| nest.view().member(id).map(|m| m.name.clone()))
+    bird.owner
+        .filter(|_| !bird.unplaced)
+        .and_then(|id| nest.view().member(id).map(|m| m.name.clone()))
 }
 
 fn info(nest: &Nest, plane: &DataPlane, bird: flock_proto::BirdInfo) -> BirdInfo {
@@ -268,6 +269,8 @@ fn nests(nest: &Nest) -> Vec<NestInfo> {
             birds,
             share: if all == 0 { 0.0 } else { birds as f64 / all as f64 },
             me: member.id == view.me(),
+            labels: member.profile.iter().flat_map(|it| &it.labels).cloned().collect(),
+            zone: member.profile.as_ref().and_then(|it| it.zone.clone()),
         }
     };
     let mut nests: Vec<_> = view.members().iter().map(info).collect();
@@ -291,6 +294,8 @@ mod tests {
             birds: 331,
             share: 0.331,
             me: false,
+            labels: Vec::new(),
+            zone: None,
         };
         assert_eq!(info.to_string(), "nest-3 has 33.1 % of the load, 331 of 1000");
     }

@@ -19,8 +19,12 @@ pub(crate) type Pending<T> = Pin<Box<dyn Future<Output = T> + Send>>;
 #[must_use = "a request does nothing until it is awaited"]
 pub struct Request<T = Result<(), RequestError>> {
     within: Duration,
-    run: Box<dyn FnOnce(Duration) -> Pending<T> + Send + Sync>,
+    /// The labels that a start asks for.
+    pub(super) labels: Vec<String>,
+    run: Run<T>,
 }
+
+type Run<T> = Box<dyn FnOnce(Duration, Vec<String>) -> Pending<T> + Send + Sync>;
 
 /// A request to start a bird, made by [`Flock::start`](crate::Flock::start).
 pub type Start<B> = Request<Result<BirdRef<B>, RequestError>>;
@@ -40,7 +44,15 @@ impl<T> Request<T> {
     pub(crate) fn new<F: Future<Output = T> + Send + 'static>(
         run: impl FnOnce(Duration) -> F + Send + Sync + 'static,
     ) -> Self {
-        Self { within: DEADLINE, run: Box::new(|within| Box::pin(run(within))) }
+        Self::with_labels(|within, _| run(within))
+    }
+
+    /// Like [`Request::new`], for a start. `run` also receives the labels.
+    pub(crate) fn with_labels<F: Future<Output = T> + Send + 'static>(
+        run: impl FnOnce(Duration, Vec<String>) -> F + Send + Sync + 'static,
+    ) -> Self {
+        let run: Run<T> = Box::new(|within, labels| Box::pin(run(within, labels)));
+        Self { within: DEADLINE, labels: Vec::new(), run }
     }
 
     /// Sets how long to wait for the outcome. A bulk request has this time for all birds together.
@@ -56,7 +68,7 @@ impl<T> IntoFuture for Request<T> {
     type IntoFuture = Pending<T>;
 
     fn into_future(self) -> Self::IntoFuture {
-        (self.run)(self.within)
+        (self.run)(self.within, self.labels)
     }
 }
 

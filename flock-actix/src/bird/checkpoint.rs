@@ -14,7 +14,10 @@ use crate::error::CheckpointError;
 /// that runs the bird dies, the bird goes on from the last checkpoint. Set it with
 /// [`Migrate::STANDBY`](crate::Migrate::STANDBY).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Standby(When);
+pub struct Standby {
+    when: When,
+    pub(crate) spread: bool,
+}
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum When {
@@ -25,10 +28,10 @@ enum When {
 
 impl Standby {
     /// No checkpoints: the state is lost with the process.
-    pub const OFF: Self = Self(When::Never);
+    pub const OFF: Self = Self { when: When::Never, spread: false };
 
     /// Checkpoints only when the bird requests them by [`Checkpoints::checkpoint`].
-    pub const WHEN_ASKED: Self = Self(When::Asked);
+    pub const WHEN_ASKED: Self = Self { when: When::Asked, spread: false };
 
     /// Checkpoints at most once per `period`, and whenever the bird requests one.
     ///
@@ -37,15 +40,22 @@ impl Standby {
     /// `period` at the latest. Other changes, for example in `run_interval`, don't trigger a
     /// checkpoint. Request one after such a change.
     pub const fn every(period: Duration) -> Self {
-        Self(When::Every(period))
+        Self { when: When::Every(period), spread: false }
+    }
+
+    /// Stores checkpoints only in another [zone](crate::Builder::zone) than that of the bird. If no
+    /// nest is there, they fail as [`CheckpointError::NoOtherZone`].
+    #[must_use]
+    pub const fn spread(self) -> Self {
+        Self { spread: true, ..self }
     }
 
     pub(crate) const fn is_on(self) -> bool {
-        !matches!(self.0, When::Never)
+        !matches!(self.when, When::Never)
     }
 
     pub(crate) const fn period(self) -> Option<Duration> {
-        match self.0 {
+        match self.when {
             When::Every(period) => Some(period),
             When::Never | When::Asked => None,
         }

@@ -268,6 +268,7 @@ impl<B: Hears<M>, M: Wire> Unsent<B, M> {
             completion,
             id: info.id,
             room,
+            species: info.species,
             measurement,
             #[cfg(feature = "testing")]
             as_sent: |plane, answer| as_sent::<B, _>(plane, answer),
@@ -318,6 +319,7 @@ pub struct Reply<R> {
     /// `None` once the outcome was returned. Until then, dropping the reply cancels the call.
     to: Option<Target>,
     completion: Arc<Completion<R>>,
+    species: SpeciesId,
     id: CallId,
     room: Option<Room>,
     measurement: Option<Box<Measurement>>,
@@ -334,6 +336,7 @@ impl<R> Reply<R> {
             to: None,
             completion: Completion::failed(error),
             id: CallId::default(),
+            species: SpeciesId(0),
             room: None,
             measurement: None,
             #[cfg(feature = "testing")]
@@ -393,7 +396,7 @@ impl<R> Drop for Reply<R> {
         if self.completion.is_pending_call()
             && let Some(plane) = to.home()
         {
-            plane.give_up(self.id, to.name(), to.hash());
+            plane.give_up(self.id, to.name(), to.hash(), self.species);
         }
     }
 }

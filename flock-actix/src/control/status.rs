@@ -13,6 +13,8 @@ pub(crate) struct Status {
     pub(crate) has_settled: bool,
     pub(crate) lacks_quorum: bool,
     pub(crate) lacks_species: bool,
+    /// How many birds this nest owns for which no nest is eligible.
+    pub(crate) unplaced: usize,
     /// The seeds with the results of their dials. Empty unless this nest is the only member.
     pub(crate) unreached_seeds: Vec<(String, String)>,
     pub(crate) lost: Vec<LostNest>,
@@ -30,6 +32,7 @@ impl Status {
             if view.members().len() > 1 { Vec::new() } else { nest.other_seeds() };
         self.lacks_species = nest.lacks_species();
         self.lost = nest.lost_nests();
+        self.unplaced = if view.has_profiles() { nest.unplaced() } else { 0 };
         let members = view.members().iter().map(|member| {
             let state = match member.state {
                 _ if suspects.iter().any(|(id, _)| *id == member.id) => "suspected",

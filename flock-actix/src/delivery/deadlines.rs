@@ -123,7 +123,7 @@ impl DataPlane {
     /// if calls wait for the answer.
     fn waits_on(&self, entry: &Entry, asked: Time, now: Time) -> bool {
         let view = self.view.load();
-        if view.owner(entry.hash).is_some_and(|owner| owner != view.me()) {
+        if view.is_uniform() && view.owner(entry.hash).is_some_and(|owner| owner != view.me()) {
             return false;
         }
         if now.since(asked) < ASK_EVERY {

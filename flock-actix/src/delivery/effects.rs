@@ -22,6 +22,10 @@ use crate::runtime::lock;
 /// grounded.
 const GROUNDED_FOR: Duration = Duration::from_secs(1);
 
+/// How long calls are redirected to a name's ring owner. Most such names have no bird, so their
+/// entries must not pile up.
+const TO_RING_OWNER_FOR: Duration = Duration::from_secs(1);
+
 /// The parts of [`flock_proto::Effect::Hatch`] that a hatch needs.
 #[derive(Clone, Debug)]
 pub(crate) struct HatchOrder {
@@ -217,19 +221,26 @@ impl DataPlane {
     /// while an instance of the bird is on this nest.
     pub(crate) fn route(self: &Arc<Self>, name: &BirdName, route: Route) {
         let Some(entry) = self.table.find(name.as_str(), name.hash64()) else { return };
-        let now = self.now();
+        let (now, view) = (self.now(), self.view.load());
+        let ring_owner = view.owner(entry.hash);
         let (phase, error) = match route {
-            Route::To(to) if self.view.load().owner(entry.hash) == Some(self.me()) => {
-                (Phase::Moved(Box::new((to, now + self.settings.forward_for))), None)
+            Route::To(to) if ring_owner == Some(self.me()) || !view.is_uniform() => {
+                let time = if ring_owner == Some(to) {
+                    TO_RING_OWNER_FOR
+                } else {
+                    self.settings.forward_for
+                };
+                (Phase::Moved(Box::new((to, now + time))), None)
             }
             // Another nest owns the name, so calls can be routed by the membership view alone, and
             // the entry isn't needed.
-            Route::To(_) | Route::Leaving => (Phase::Gone, None),
+            Route::To(_) | Route::Leaving | Route::Outdated => (Phase::Gone, None),
             Route::Grounded { reason } => {
                 let phase = Phase::Grounded(Box::new((reason.clone(), now + GROUNDED_FOR)));
                 (phase, Some(CallError::Grounded { reason }))
             }
             Route::UnknownSpecies(_) => (Phase::Gone, Some(CallError::UnknownSpecies)),
+            Route::NoEligibleNest => (Phase::Gone, Some(CallError::NoEligibleNest)),
             Route::NoQuorum => (Phase::Gone, Some(CallError::NoQuorum)),
             _ => (Phase::Gone, Some(CallError::NoSuchBird)),
         };
@@ -251,7 +262,9 @@ impl DataPlane {
         let ageing = lock(&self.ageing).clone();
         for entry in ageing {
             let Phase::Moved(moved) = entry.phase() else { continue };
-            let owned = [&before, &view].iter().all(|v| v.owner(entry.hash) == Some(view.me()));
+            let owned = [&before, &view]
+                .iter()
+                .all(|v| v.is_uniform() && v.owner(entry.hash) == Some(view.me()));
             if !owned || view.member(moved.0).is_none() {
                 self.table
                     .enter(&entry, Phase::Gone, |state| matches!(state.phase, Phase::Moved(..)));

@@ -2,6 +2,7 @@
 
 use std::sync::{Arc, Weak};
 
+use flock_proto::Callee;
 use flock_proto::wire::TraceContext;
 use flock_proto::{
     CallHead, CallId, CallKind, DataFrame, Local, NestId, ReplyHead, Step, hash64, pass_on, route,
@@ -185,7 +186,7 @@ impl DataPlane {
                 let Phase::Moved(moved) = entry.phase() else { return };
                 local = Local::Moved(moved.0);
             }
-            route(&view, local, hash, head.hop)
+            route(&view, local, Callee { hash, species: head.species, received: true }, head.hop)
         } else {
             pass_on(&view, head.dest, head.hop)
         };

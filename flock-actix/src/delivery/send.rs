@@ -6,6 +6,7 @@ use std::sync::atomic::Ordering;
 use std::task::Waker;
 use std::time::Duration;
 
+use flock_proto::Callee;
 use flock_proto::{
     BirdName, CallHead, CallId, CallKind, DataFrame, Fingerprint, Input, Local, MessageId, NestId,
     NestState, SpeciesId, Step, Time, hash64, route,
@@ -119,7 +120,7 @@ impl Target {
         waker: Option<&Waker>,
         message: (&str, &M),
     ) -> Option<AddedCall<R>> {
-        let route = self.remote_route(plane);
+        let route = self.remote_route(plane, info.species);
         let link = route.as_ref().map(|route| route.link.id());
         let completion = plane.pending.add(info, within, waker, link)?;
         Some((completion, plane.send_to(route, self.name(), info, within, message)))
@@ -135,17 +136,17 @@ impl Target {
         within: Duration,
         message: (&str, &M),
     ) -> Result<bool, CallError> {
-        plane.send_to(self.remote_route(plane), self.name(), info, within, message)
+        plane.send_to(self.remote_route(plane, info.species), self.name(), info, within, message)
     }
 
     /// Returns the route to the bird if it is on another nest. `None` if this process has an entry
     /// for the bird, or if there is no route at the moment.
-    fn remote_route(&self, plane: &DataPlane) -> Option<RemoteRoute> {
+    fn remote_route(&self, plane: &DataPlane, species: SpeciesId) -> Option<RemoteRoute> {
         let has_entry = match self {
             Self::Here(entry) if !entry.is_gone() => true,
             _ => plane.table.find(self.name().as_str(), self.hash()).is_some(),
         };
-        if has_entry { None } else { plane.remote_route(self.hash()) }
+        if has_entry { None } else { plane.remote_route(self.hash(), species) }
     }
 
     /// Pushes the message into the bird's inbox if the bird has an entry in this process, otherwise
@@ -168,12 +169,13 @@ impl Target {
 impl DataPlane {
     /// Returns the route to a bird that this nest's table doesn't know. Only covers the usual case,
     /// in which another nest owns the name and the link to it has room. `None` otherwise.
-    fn remote_route(&self, hash: u64) -> Option<RemoteRoute> {
+    fn remote_route(&self, hash: u64, species: SpeciesId) -> Option<RemoteRoute> {
         if self.is_closed() {
             return None;
         }
         let view = self.view.load();
-        let Step::Forward { dest, link } = route(&view, Local::Unknown, hash, 0) else {
+        let callee = Callee { hash, species, received: false };
+        let Step::Forward { dest, link } = route(&view, Local::Unknown, callee, 0) else {
             return None;
         };
         let link = self.link(link, (link == dest).then_some(hash))?;
@@ -277,7 +279,9 @@ impl DataPlane {
                 envelope.fail(CallError::NoSuchBird);
                 return Ok(());
             };
-            match route(&self.view.load(), local, hash, envelope.info().hop) {
+            let &CallInfo { species, origin, hop, .. } = envelope.info();
+            let callee = Callee { hash, species, received: origin != self.me() };
+            match route(&self.view.load(), local, callee, hop) {
                 Step::Want if self.waiting.load(Ordering::Relaxed) >= MAX_WAITING => {
                     return Err(NoRoom { envelope, full: Full::Queues });
                 }
@@ -418,11 +422,22 @@ impl DataPlane {
 
     /// Removes a pending call whose caller stopped waiting. If the call has left for another nest,
     /// asks that nest not to handle it. Nests of older builds ignore this frame.
-    pub(crate) fn give_up(&self, id: CallId, name: &BirdName, hash: u64) {
-        if self.pending.remove(id)
-            && let Some(RemoteRoute { dest, link, fingerprint }) = self.remote_route(hash)
+    pub(crate) fn give_up(&self, id: CallId, name: &BirdName, hash: u64, species: SpeciesId) {
+        if !self.pending.remove(id) {
+            return;
+        }
+        let view = self.view.load();
+        let local = match self.table.find(name.as_str(), hash).map(|entry| entry.phase()) {
+            Some(Phase::Moved(moved)) => Local::Moved(moved.0),
+            _ => Local::Unknown,
+        };
+        if let Step::Forward { dest, link } =
+            route(&view, local, Callee { hash, species, received: false }, 0)
+            && let Some(link) = self.link(link, (link == dest).then_some(hash))
+            && !link.is_over_high_water()
         {
-            let info = CallInfo::new(self.me(), SpeciesId(0), MessageId(0));
+            let (info, fingerprint) =
+                (CallInfo::new(self.me(), species, MessageId(0)), view.fingerprint());
             let info = CallInfo { id, is_call: true, ..info };
             let head = self.head(&info, name.as_str(), dest, fingerprint, Duration::ZERO);
             let _ = DataFrame::Cancelled(head).write(|head, body| link.append(head, body));

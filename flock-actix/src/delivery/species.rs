@@ -23,6 +23,7 @@ pub(crate) struct Species {
     /// The wire name of the species.
     pub(crate) name: &'static str,
     pub(crate) fenced: bool,
+    pub(crate) rules: flock_proto::SpeciesRules,
     /// Whether birds of this species have checkpoints on another nest.
     pub(crate) has_checkpoints: bool,
     /// Returns the wire name of a message that the species accepts.

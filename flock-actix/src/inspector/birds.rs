@@ -15,8 +15,8 @@ use crate::inspector::{Inspector, Query};
 use crate::monitor::census;
 
 /// The states that a search can ask for.
-pub(crate) const STATES: [&str; 7] =
-    ["running", "hatching", "retrying", "ending", "pending", "grounded", "unknown"];
+pub(crate) const STATES: [&str; 8] =
+    ["running", "hatching", "retrying", "ending", "pending", "grounded", "unplaced", "unknown"];
 
 /// The parameters of a search. An empty text matches every bird.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -92,6 +92,9 @@ fn state_of(plane: &DataPlane, bird: &BirdSummary, owner: NestId) -> &'static st
     if bird.grounded {
         return "grounded";
     }
+    if bird.unplaced {
+        return "unplaced";
+    }
     if owner != plane.me() {
         return "unknown";
     }
@@ -163,6 +166,7 @@ fn waits_for(
         None if !is_owner => return None,
         None if bird.grounded.is_some() => "somebody to revive it",
         None if nest.lacks_quorum() => "enough nests to be up",
+        None if bird.unplaced => "an eligible nest, which has its species and labels",
         None if !knows_species => "a nest that knows its species",
         None if !nest.is_settled_everywhere() => "all nests to agree on the members",
         None => "its previous instance to end",
@@ -197,7 +201,7 @@ impl Inspector {
         let (view, mut bird) =
             (self.flock.plane().view(), self.flock.whereis(name.as_str()).await.ok()??);
         let (mut instances, mut waits_for, mut events) = (Vec::new(), Vec::new(), Vec::new());
-        let mut state = "pending";
+        let mut state = if bird.nest.is_some() { "pending" } else { "unplaced" };
         for (member, answer) in self.ask_all::<Details>(&view, |_| Query::Bird(name.clone())).await
         {
             match answer {
@@ -224,6 +228,7 @@ impl Inspector {
             "nest": bird.nest,
             "state": if bird.grounded.is_some() { "grounded" } else { state },
             "grounded": bird.grounded,
+            "labels": bird.labels,
             "instances": instances,
             "waits_for": waits_for,
             "events": events,

@@ -22,6 +22,8 @@ pub(crate) struct Census {
     pub(crate) birds: BTreeMap<(SpeciesId, &'static str), usize>,
     /// How many names the hash ring assigns to this nest.
     pub(crate) owned: usize,
+    /// How many of these birds no nest can run.
+    pub(crate) unplaced: usize,
     /// How many messages wait in inboxes.
     pub(crate) queued: usize,
 }
@@ -45,6 +47,7 @@ impl Census {
         }
         scan(flock, &view, view.me(), |bird| {
             census.owned += 1;
+            census.unplaced += usize::from(bird.unplaced);
             if bird.grounded {
                 *census.birds.entry((bird.species, "grounded")).or_default() += 1;
             }
@@ -72,13 +75,17 @@ pub(crate) fn scan(
     owner: NestId,
     mut visit: impl FnMut(BirdSummary),
 ) -> Option<()> {
-    let mut ranges: Vec<_> = view.ring().arcs(owner).flat_map(|arc| arc.ranges()).collect();
+    let mut ranges = if view.is_uniform() {
+        view.ring().arcs(owner).flat_map(|arc| arc.ranges()).collect()
+    } else {
+        vec![(0, u64::MAX)]
+    };
     while !ranges.is_empty() {
         let birds;
         (birds, ranges) = flock
             .core()?
             .inspect_blocking(|nest| (nest.scan(&mut ranges, BIRDS_PER_STEP), ranges))?;
-        birds.into_iter().for_each(&mut visit);
+        birds.into_iter().filter(|bird| bird.owner == Some(owner)).for_each(&mut visit);
     }
     Some(())
 }

@@ -47,8 +47,13 @@ pub enum Problem {
     /// Too few nests are up for the flock's [policy](crate::Policy).
     NoQuorum,
     /// The flock has birds of a species that this nest doesn't know. Those that the hash ring assigns
-    /// to this nest don't run.
+    /// to this nest don't run, because a member's version doesn't support eligibility.
     UnknownSpecies,
+    /// No nest has the species and the labels that some birds need.
+    NoEligibleNest {
+        /// How many such birds this nest owns.
+        birds: usize,
+    },
     /// Birds can't hatch, and the nest keeps trying.
     HatchesFail {
         /// The wire name of the birds' species.
@@ -85,6 +90,7 @@ impl Flock {
             is_alone.then_some(Problem::Alone { seeds: status.unreached_seeds }),
             status.lacks_quorum.then_some(Problem::NoQuorum),
             status.lacks_species.then_some(Problem::UnknownSpecies),
+            (status.unplaced > 0).then_some(Problem::NoEligibleNest { birds: status.unplaced }),
         ];
         let mut problems: Vec<_> = problems.into_iter().flatten().collect();
         for (species, birds) in plane.all_species().map(|it| (it.name, it.outage.birds())) {
@@ -125,6 +131,10 @@ impl fmt::Display for Problem {
                 f,
                 "this nest can't run its share of a species that it doesn't know; register the \
                  species with `.species::<B>()`, or give the nest weight 0"
+            ),
+            Self::NoEligibleNest { birds } => write!(
+                f,
+                "birds without an eligible nest: {birds}; start a nest with their species and labels"
             ),
             Self::HatchesFail { species, birds } => {
                 write!(f, "birds of species {species} can't hatch and keep retrying: {birds}")

@@ -45,6 +45,10 @@ pub(crate) fn species<B: Bird>() -> Species {
     Species {
         name: B::SPECIES,
         fenced: B::FENCED,
+        rules: flock_proto::SpeciesRules {
+            labels: B::NEST_LABELS,
+            spread: B::MIGRATION.is_some_and(|migration| migration.standby.spread),
+        },
         has_checkpoints: B::MIGRATION.is_some_and(|migration| migration.standby.is_on()),
         message: message::<B>,
         run: bird_task::run::<B>,

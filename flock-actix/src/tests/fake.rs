@@ -127,6 +127,7 @@ pub(super) fn view(me: NestId, nests: &[NestId], via: impl Fn(NestId) -> Via) ->
         state: NestState::Up,
         weight: 1,
         due: 0,
+        profile: None,
         via: if id == me { Via::Me } else { via(id) },
     });
     Arc::new(View::new(me, members.collect()))
@@ -151,6 +152,7 @@ fn plane(me: NestId, nests: &[NestId], net: &Arc<MemNet>, settings: Settings) ->
         restarts: Default::default(),
         name: NEVER_BEGINS,
         fenced: false,
+        rules: Default::default(),
         has_checkpoints: false,
         message: |_| None,
         run: |_| panic!("no instance can start"),

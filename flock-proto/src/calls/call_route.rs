@@ -1,6 +1,7 @@
 //! Decides where a call goes next. Pure functions, used by drivers and by the simulator.
 
 use crate::bugs::{Bug, planted};
+use crate::{Needs, SpeciesId};
 use crate::{NestId, Via, View};
 
 /// How many times a call may be forwarded. After that, the call returns to the nest that made it,
@@ -41,13 +42,27 @@ pub enum Step {
     Retry,
 }
 
+/// The bird to which a call goes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Callee {
+    /// The hash of the bird's name.
+    pub hash: u64,
+    /// The species that the caller expects.
+    pub species: SpeciesId,
+    /// Whether another nest made the call.
+    pub received: bool,
+}
+
 /// Decides what to do next with a call that was made here or received from another nest.
 ///
 /// `hop` is the number of times that the call was forwarded; 0 if it was made here.
-pub fn route(view: &View, local: Local, hash: u64, hop: u8) -> Step {
-    let owner = view.owner(hash);
+pub fn route(view: &View, local: Local, callee: Callee, hop: u8) -> Step {
+    let owner = view.owner_for(callee.hash, Needs::new(callee.species, &[]));
     let dest = match (local, owner) {
         (Local::Here, _) => return Step::Deliver,
+        // If nests differ, the species gives only a first guess. The core knows the bird's record.
+        (Local::Moved(to), Some(_)) if !view.is_uniform() => to,
+        (_, Some(_)) if !view.is_uniform() && (callee.received || hop > 0) => view.me(),
         // Only the owner of a name knows whether the bird still runs on another nest. All other
         // nests forward the call to the owner.
         (Local::Moved(to), Some(owner)) if owner == view.me() => to,
@@ -77,6 +92,10 @@ mod tests {
     use crate::calls::call_route::*;
     use crate::{Member, NestName, NestState};
 
+    fn route(view: &View, local: Local, hash: u64, hop: u8) -> Step {
+        super::route(view, local, Callee { hash, species: SpeciesId(0), received: false }, hop)
+    }
+
     const ME: NestId = NestId(1);
     const OTHER: NestId = NestId(2);
 
@@ -88,6 +107,7 @@ mod tests {
             state,
             weight: 1,
             due: 0,
+            profile: None,
             via,
         };
         View::new(

@@ -22,6 +22,8 @@ pub struct Me {
     /// birds wait for [`Config::clock_skew`] before they hatch again. Must be a subset of
     /// [`species`](Self::species).
     pub fenced: BTreeSet<SpeciesId>,
+    /// The nest's labels and zone, and the rules of its species.
+    pub hosting: crate::Hosting,
     /// Addresses of nests through which to join the flock, as `host:port` each.
     pub seeds: Vec<String>,
 }

@@ -131,6 +131,12 @@ pub enum Event {
     /// This nest owns a bird whose species it wasn't built with. The bird doesn't run until another
     /// nest owns it.
     UnknownSpecies(BirdName),
+    /// No nest has the species and the labels that this bird needs. The bird hatches when such a nest
+    /// joins.
+    NoEligibleNest(BirdName),
+    /// This member runs an older version of Flock. Until it leaves, the flock ignores eligibility, and
+    /// birds on demand, idle ends and new reminders are unavailable.
+    OldNest(NestName),
     /// A nest tried to join under the name of a nest that is alive, and was refused.
     NameTaken(NestName),
     /// This nest refused a connection with a peer, or the peer refused it.
@@ -253,6 +259,14 @@ impl Event {
                      species with `.species::<B>()` on every nest"
                 )
             }
+            Self::NoEligibleNest(b) => {
+                write!(f, "no nest is eligible for {b}; start a nest with its species and labels")
+            }
+            Self::OldNest(n) => write!(
+                f,
+                "{n} runs an older version of Flock; until it is upgraded, the plain ring places all \
+                 birds, and labels, birds on demand, idle ends and new reminders are unavailable"
+            ),
             Self::NameTaken(n) => write!(f, "a second nest with the name {n} was refused"),
             Self::Refused { peer, why } => write!(f, "no connection with {peer}: {why}"),
             Self::Alone { why } => {

@@ -20,8 +20,12 @@ impl Features {
     /// The nest's driver answers the queries of the live status page, which are sent as
     /// [`Input::Post`](crate::Input::Post).
     pub const QUERIES: Self = Self(2);
+
+    /// The nest sends a [`Profile`](crate::Profile), and supports eligibility, the balanced ring, birds
+    /// on demand and reminders.
+    pub const PROFILES: Self = Self(4);
     /// The features that every build of this release supports.
-    pub const OURS: Self = Self::PAYLOADS_2;
+    pub const OURS: Self = Self::PAYLOADS_2.and(Self::PROFILES);
 
     /// Whether the set contains all of these features.
     pub const fn has(self, features: Self) -> bool {

@@ -299,12 +299,15 @@ pub enum Unheld {
     /// The nest that should hold the checkpoint has no room: see
     /// [`Config::standby_bytes`](crate::Config::standby_bytes).
     Full,
+    /// The species needs a standby in another zone, and no nest is known to be in one.
+    NoOtherZone,
 }
 
 impl fmt::Display for Unheld {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
             Self::Alone => "no other nest owns names",
+            Self::NoOtherZone => "no nest is in another zone",
             Self::Full => "the nest that should hold it has no room (`standby_bytes`)",
         })
     }
@@ -356,6 +359,10 @@ pub enum Route {
     },
     /// Nowhere: this nest owns the bird but wasn't built with its species.
     UnknownSpecies(SpeciesId),
+    /// Nowhere: no nest has the species and the labels that the bird needs.
+    NoEligibleNest,
+    /// The last route may be outdated. Forget it, and route the calls again.
+    Outdated,
     /// Nowhere: too few nests are up for the flock's [`Policy`](crate::Policy).
     NoQuorum,
     /// Nowhere: this nest leaves, and no other nest can run the bird.
@@ -424,6 +431,10 @@ pub enum Answer {
     Leaving,
     /// No nest owns names, because all known nests have weight 0. Nothing changed.
     NoOwner,
+    /// No nest has the species and the labels that the bird needs. Nothing changed.
+    NoEligibleNest,
+    /// A member runs a version that doesn't support the request. Nothing changed.
+    OldNests,
 }
 
 /// Everything that a nest asks its driver to do.

@@ -3,10 +3,12 @@
 //!
 //! - `seals.rs`: the messages by which nests confirm a view and list the birds that they run.
 //! - `ended_instances.rs`: the messages by which nests report that an instance has ended.
+//! - `gained.rs`: the names that need the confirmation of all members.
 //! - `unreachable.rs`: nests that disappeared and may still be running.
 //! - `quorum.rs`: whether this nest has the quorum that it needs to keep its birds running.
 
 pub(crate) mod ended_instances;
+mod gained;
 pub(crate) mod quorum;
 pub(crate) mod seals;
 pub(crate) mod unreachable;
@@ -18,7 +20,6 @@ use crate::collections::nest_map::NestMap;
 use crate::nest::agreement::quorum::Quorum;
 use crate::nest::agreement::seals::{Parts, Sealed};
 use crate::nest::agreement::unreachable::Missing;
-use crate::placement::ring;
 use crate::registry::Vector;
 use crate::wire::{Ended, Listed};
 use crate::{BirdName, NestId};
@@ -41,9 +42,10 @@ pub(crate) struct Agreement {
     /// this nest first saw them. Each is removed when it enters the ring, because the partition has
     /// then ended.
     strangers: BTreeSet<NestId>,
-    /// Arcs of the hash ring that this nest has gained. It may hatch or stop the birds there only
-    /// after all other members have confirmed the view.
-    gained: Vec<ring::Arc>,
+    /// This nest may hatch or stop these birds only after all other members have confirmed the view.
+    gained: gained::Gained,
+    /// The nests that need a new `Seal` message, because their list of birds has changed.
+    outdated: BTreeSet<NestId>,
     /// Ranges of hashes that this nest has gained, and whose names it hasn't checked yet. Birds of
     /// these names may have to hatch here.
     unchecked: VecDeque<(u64, u64)>,
@@ -101,6 +103,11 @@ impl Agreement {
         !self.unchecked.is_empty()
     }
 
+    /// Schedules a new `Seal` message to a nest.
+    pub(crate) fn reseal(&mut self, to: NestId) {
+        self.outdated.insert(to);
+    }
+
     /// Records the digest of a nest's version vector.
     pub(crate) fn note_knowledge(&mut self, id: NestId, digest: u64) {
         self.knowledge.insert(id, digest);
@@ -130,7 +137,7 @@ impl Agreement {
 
     /// Clears the state of the current view, before this nest rejoins the flock.
     pub(crate) fn forget_view(&mut self) {
-        self.gained.clear();
+        self.gained = gained::Gained::default();
         self.newcomers.clear();
         self.strangers.clear();
         self.listed.clear();

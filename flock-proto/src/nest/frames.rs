@@ -117,6 +117,8 @@ impl Nest {
             Frame::Probed(probed) => self.on_probed(from, probed.target, probed.refused),
             Frame::Goodbye(()) => self.on_goodbye(from),
             Frame::Knows(knows) => self.on_knows(from, knows.features),
+            Frame::Profile(profile) => self.on_profile(from, profile),
+            Frame::Delegated(start) => self.on_delegated(start),
             Frame::Suspected(suspected) => self.on_suspected(suspected.incarnation),
             Frame::SystemClock(clock) => self.on_peers_system_clock(from, clock),
             Frame::Post(body) => self.out.push(Effect::Posted { from, body }),

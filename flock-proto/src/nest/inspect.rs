@@ -60,6 +60,10 @@ pub struct BirdSummary {
     pub species: SpeciesId,
     /// Whether the bird was stopped after too many crashes.
     pub grounded: bool,
+    /// The nest that owns the bird.
+    pub owner: Option<NestId>,
+    /// Whether this nest owns the bird but can't run it.
+    pub unplaced: bool,
 }
 
 /// A former member that was declared dead.
@@ -87,6 +91,10 @@ pub struct BirdInfo {
     pub grounded: Option<String>,
     /// The nest that owns the bird. `None` if no nest has a share of the ring.
     pub owner: Option<NestId>,
+    /// Whether no nest is eligible for the bird.
+    pub unplaced: bool,
+    /// The labels that the bird's start asked for.
+    pub labels: Vec<String>,
 }
 
 impl Nest {
@@ -151,7 +159,9 @@ impl Nest {
                     ranges.push((hash, to));
                     return birds;
                 }
-                birds.push(BirdSummary { name, species, grounded });
+                let (owner, unplaced) =
+                    (self.owner_at(&name, hash), self.ownership.unplaced.contains(&name));
+                birds.push(BirdSummary { name, species, grounded, owner, unplaced });
             }
         }
         birds
@@ -179,7 +189,8 @@ impl Nest {
 
     /// Whether this nest takes birds although it can't run every species that the flock has.
     pub fn lacks_species(&self) -> bool {
-        self.view.member(self.id).is_some_and(|me| me.weight > 0)
+        !self.view.has_profiles()
+            && self.view.member(self.id).is_some_and(|me| me.weight > 0)
             && self.registry.species().any(|species| !self.me.species.contains(&species))
     }
 
@@ -197,9 +208,12 @@ impl Nest {
 
     /// How many birds each nest owns. Goes through all names, so it is slow in a large flock.
     pub fn shares(&self) -> BTreeMap<NestId, usize> {
-        let arcs = |id| self.view.ring().arcs(id).flat_map(|arc| arc.ranges());
-        let names = |(from, to)| self.registry.names_in(from..=to).count();
-        self.view.ids().map(|id| (id, arcs(id).map(names).sum())).collect()
+        let mut shares: BTreeMap<_, _> = self.view.ids().map(|id| (id, 0)).collect();
+        let birds = self.registry.needs_in(0..=u64::MAX);
+        for owner in birds.filter_map(|(hash, needs)| self.view.owner_for(hash, needs)) {
+            *shares.entry(owner).or_default() += 1;
+        }
+        shares
     }
 
     /// Whether this nest has just started a bird although the name may be taken. That is the case
@@ -266,12 +280,15 @@ impl Nest {
     }
 
     fn info(&self, record: Record) -> BirdInfo {
-        let owner = self.view.owner(record.name.hash64());
+        let owner = self.owner_of(&record.name);
+        let is_stopping = record.is_stopping();
         BirdInfo {
+            unplaced: owner.is_some_and(|owner| !self.view.is_eligible(owner, record.needs())),
+            labels: record.needs().labels().map(String::from).collect(),
             name: record.name,
             species: record.species,
             birth: record.birth,
-            grounded: record.grounded.map(|grounding| grounding.reason),
+            grounded: record.grounded.filter(|_| !is_stopping).map(|grounding| grounding.reason),
             owner,
         }
     }

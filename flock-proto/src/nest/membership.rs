@@ -5,6 +5,7 @@
 //! - `name_claim.rs`: how a joining nest waits while another nest has its name.
 //! - `card_gossip.rs`: gossip of cards, the metadata that each nest publishes.
 //! - `features.rs`: the protocol features that all nests of a view support.
+//! - `profiles.rs`: what each nest can run, and when the placement rule changes.
 //! - `view_change.rs`: from the list of members to the view.
 //! - `leave.rs`: leaving the flock.
 //!
@@ -15,14 +16,17 @@ pub(crate) mod features;
 pub(crate) mod join;
 pub(crate) mod leave;
 pub(crate) mod name_claim;
+pub(crate) mod profiles;
 pub(crate) mod view_change;
 
+use crate::Profile;
 use crate::collections::nest_map::NestMap;
 use crate::nest::membership::leave::Leave;
 use crate::nest::membership::name_claim::NameWait;
 use crate::registry::Vector;
 use crate::wire::Held;
 use crate::{Features, NestId, Time};
+use std::sync::Arc;
 
 /// What this nest publishes about itself, and when its view changes.
 #[derive(Debug, Default)]
@@ -43,14 +47,18 @@ pub(crate) struct Membership {
     /// The protocol features of other nests: of those that have a link to this nest, and of all
     /// members of the view.
     features: NestMap<Features>,
+    /// This nest's own profile.
+    profile: Option<Arc<Profile>>,
+    /// The profiles of the nests in `features`.
+    profiles: NestMap<Arc<Profile>>,
     leave: Option<Box<Leave>>,
     /// Former members for which neither `NestLeft` nor `NestDown` has been reported yet.
     unreported: Vec<crate::Member>,
 }
 
 impl Membership {
-    pub(crate) fn new() -> Self {
-        Self { changed: true, ring_change_at: Time::NEVER, ..Self::default() }
+    pub(crate) fn new(profile: Option<Arc<Profile>>) -> Self {
+        Self { profile, changed: true, ring_change_at: Time::NEVER, ..Self::default() }
     }
 
     /// Marks the view for an update, because members or links may have changed.

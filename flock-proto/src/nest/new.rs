@@ -9,6 +9,7 @@ use crate::nest::agreement::Agreement;
 use crate::nest::clocks::Clocks;
 use crate::nest::connections::Connections;
 use crate::nest::inspect::Counters;
+use crate::nest::membership::profiles::own_profile;
 use crate::nest::membership::{Joining, Membership};
 use crate::nest::ownership::Ownership;
 use crate::nest::ownership::rebalance::Balance;
@@ -39,7 +40,7 @@ impl Nest {
             dirty: NameList::new(),
             connections: Connections::default(),
             joining: Joining::new(now),
-            membership: Membership::new(),
+            membership: Membership::new(own_profile(&me, &config)),
             balance: Balance::new(me.weight, &config),
             agreement: Agreement::default(),
             ownership: Ownership::default(),
@@ -47,7 +48,7 @@ impl Nest {
             snapshots: Snapshots::default(),
             sync: Sync::default(),
             out: Vec::new(),
-            audience: true,
+
             counters: Counters::default(),
             timers: Timers {
                 redial: now + config.redial_every,
@@ -65,6 +66,7 @@ impl Nest {
             config,
             rng,
         };
+        nest.ownership.audience = true;
         nest.write_card();
         nest.dial_seeds();
         nest.round();

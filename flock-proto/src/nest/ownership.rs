@@ -1,5 +1,6 @@
 //! Which nest runs which bird, and how birds move.
 //!
+//! - `owners.rs`: which nest owns a name.
 //! - `bird_lifecycle.rs`: the next step for one name: hatching and ending instances.
 //! - `registry_changes.rs`: reactions to changes of a bird's registry record.
 //! - `redirects.rs`: where calls for a name go.
@@ -18,6 +19,7 @@ pub(crate) mod hand_over;
 pub(crate) mod in_transit;
 pub(crate) mod move_log;
 pub(crate) mod move_plan;
+pub(crate) mod owners;
 pub(crate) mod rebalance;
 pub(crate) mod redirects;
 pub(crate) mod registry_changes;
@@ -45,13 +47,16 @@ pub(crate) struct Ownership {
     /// Names that this nest owns, but whose birds it may not hatch or stop yet. They are checked
     /// again later.
     on_hold: NameSet,
+    /// Birds that this nest owns but can't run.
+    pub(super) unplaced: NameSet,
+    /// Whether anybody listens to start and hatch events. If not, these events aren't created.
+    pub(super) audience: bool,
     /// Names for which calls have arrived although the bird doesn't run here. If this nest owns the
     /// name and another nest still runs the bird, the value is that nest, and the calls are sent
     /// there.
     callers: NameMap<Option<NestId>>,
     /// Birds on this nest, running or in transit, whose names other nests own. They are grouped by
-    /// owner when this nest enters a view. No birds are added later, because a nest hatches and
-    /// accepts only birds whose names it owns.
+    /// owner when this nest enters a view.
     away: NestMap<NameSet>,
     /// Birds that will move once the limits on moves allow it, grouped by new owner.
     queue: NestMap<NameSet>,
@@ -124,6 +129,13 @@ impl Ownership {
         self.away.get(&owner).into_iter().flat_map(NameSet::iter)
     }
 
+    /// Removes a name from the lists for all nests except `owner`. Returns the nests whose lists
+    /// changed.
+    pub(crate) fn unlist_except(&mut self, name: &BirdName, owner: Option<NestId>) -> Vec<NestId> {
+        let others = self.away.iter_mut().filter(|(id, _)| Some(**id) != owner);
+        others.filter_map(|(id, names)| names.remove(name).then_some(*id)).collect()
+    }
+
     /// Clears the state of the current view, before this nest rejoins the flock.
     pub(crate) fn forget_view(&mut self) {
         self.in_flight.clear();
@@ -138,7 +150,7 @@ impl Ownership {
         [
             ("wanted", self.callers.len()),
             ("on hold", self.on_hold.len()),
-            ("in transit", self.snaps.len()),
+            ("in transit", self.snaps.keys().filter(|it| !self.unplaced.contains(it)).count()),
             ("offered", self.offers.len()),
             ("departing", self.in_flight.values().map(NameSet::len).sum()),
             ("queued", self.queue.values().map(NameSet::len).sum()),

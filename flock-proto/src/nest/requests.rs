@@ -3,20 +3,24 @@
 //! - `requester.rs`: on the nest whose user made the request.
 //! - `batching.rs`: sending requests and answers together.
 //! - `owner.rs`: on the nest that owns the name and executes the request.
+//! - `delegation.rs`, `two_step_stop.rs`: starts and stops that change the owner of a name.
 //! - `claims.rs`: ensuring that only one of several copies of a request is carried out.
 //! - `replicated_ack.rs`: answering a request only when two nests have stored its effect on the
 //!   registry.
 
 pub(crate) mod batching;
 pub(crate) mod claims;
+mod delegation;
 pub(crate) mod owner;
 pub(crate) mod replicated_ack;
 pub(crate) mod requester;
+mod two_step_stop;
 
 use std::collections::BTreeMap;
 
 use litemap::LiteMap;
 
+use crate::NestId;
 use crate::collections::deadline_queue::DeadlineQueue;
 use crate::collections::name_map::NameMap;
 use crate::collections::nest_map::NestMap;
@@ -43,12 +47,15 @@ pub(crate) struct Requests {
     /// requesting nest permits only this nest to execute the request, so that duplicates on other
     /// nests aren't executed too.
     claimed: BTreeMap<Key, BirdName>,
+    claims_sent: u64,
     askers: NestMap<Asker>,
     responses: NestMap<Vec<Response>>,
     /// Answers for local users that wait until a second nest has stored the registry operation. The
     /// key starts with the operation's sequence number.
     held: BTreeMap<(u64, ReqId), Response>,
     ack_turn: usize,
+    /// Answers that wait for a registry operation of a third nest, each with its sender.
+    early: Vec<(NestId, Response)>,
 }
 
 impl Requests {

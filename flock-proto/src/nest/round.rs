@@ -96,7 +96,10 @@ impl Nest {
             }
             self.dirty.reuse(due);
         }
+        self.flush_owner_changes();
+        self.send_outdated_seals();
         self.release_held();
+        self.retry_early_responses();
         self.flush_batches();
         self.schedule_flush();
         self.try_leave();

@@ -6,6 +6,8 @@ use std::hash::{BuildHasherDefault, Hash, Hasher};
 use hashring::HashRing;
 use xxhash_rust::xxh3::xxh3_64;
 
+use crate::collections::nest_map::NestMap;
+use crate::placement::slots::{Slots, probes};
 use crate::{NestId, NestName};
 
 /// Number of points on the ring per unit of weight.
@@ -18,8 +20,16 @@ pub const POINTS_PER_WEIGHT: u32 = 256;
 /// ring.
 pub const MAX_WEIGHT: u32 = 64;
 
-/// A consistent hash ring. A name belongs to the nest with the first point at or after the name's
-/// hash.
+/// How the owner of a name follows from the points on the ring.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Rule {
+    /// The first point at or after the name's hash decides. Version 0.1.0 knows only this rule.
+    Plain = 1,
+    /// The closest point after any of 48 probes decides, which gives more even shares.
+    Balanced = 2,
+}
+
+/// A consistent hash ring, which assigns each name to a nest by a [`Rule`].
 ///
 /// The same members with the same weights give the same owners on every machine and in every build:
 /// positions are xxh3 hashes of bytes, and a test compares them with fixed values.
@@ -33,12 +43,20 @@ pub struct Ring {
     points: Vec<Point>,
     /// Set if all points belong to one nest, which saves the search.
     only: Option<NestId>,
+    /// The nests that have points, with their weights.
+    weights: NestMap<u32>,
+    rule: Rule,
+    /// Set under [`Rule::Balanced`], if there are several nests.
+    slots: Option<Slots>,
 }
 
 impl Ring {
     /// Creates a ring over these nests, in any order. A nest with weight 0 gets no points.
     pub fn new<'a>(nests: impl IntoIterator<Item = (NestId, &'a NestName, u32)>) -> Self {
-        let points = nests.into_iter().flat_map(|(nest, name, weight)| {
+        let mut weights = NestMap::new();
+        let nests = nests.into_iter().filter(|(_, _, weight)| *weight > 0);
+        let points = nests.flat_map(|(nest, name, weight)| {
+            weights.insert(nest, weight.min(MAX_WEIGHT));
             let count = weight.min(MAX_WEIGHT) * POINTS_PER_WEIGHT;
             (0..count).map(move |index| Point { at: position(name, index), nest })
         });
@@ -47,34 +65,68 @@ impl Ring {
         // Two points practically never have the same position. If they do, every machine keeps the
         // same one.
         points.dedup_by_key(|point| point.at);
-        Self::with(points)
+        Self::with(points, weights)
     }
 
-    fn with(points: Vec<Point>) -> Self {
+    /// Returns the same ring under another rule. A new ring has [`Rule::Plain`].
+    #[must_use]
+    pub fn with_rule(self, rule: Rule) -> Self {
+        let slots = (rule == Rule::Balanced && self.weights.len() > 1).then(|| {
+            let index = |nest| self.weights.find_index(&nest).unwrap_or_default() as u16;
+            Slots::new(&self.points.iter().map(|it| (it.at, index(it.nest))).collect::<Vec<_>>())
+        });
+        Self { rule, slots, ..self }
+    }
+
+    /// Returns the ring with only these nests, which must be sorted.
+    pub(super) fn only(&self, nests: &[NestId]) -> Self {
+        let mut weights = self.weights.clone();
+        weights.retain(|nest, _| nests.binary_search(nest).is_ok());
+        let points = self.points.iter().filter(|it| weights.contains_key(&it.nest));
+        Self::with(points.copied().collect(), weights).with_rule(self.rule)
+    }
+
+    /// The rule by which the ring assigns names.
+    pub const fn rule(&self) -> Rule {
+        self.rule
+    }
+
+    fn with(points: Vec<Point>, weights: NestMap<u32>) -> Self {
         let mut circle = HashRing::with_hasher(BuildHasherDefault::new());
         // `add` would sort the whole ring again for each point.
         circle.batch_add(points.clone());
         let first = points.first().map(|point| point.nest);
         let only = first.filter(|&nest| points.iter().all(|point| point.nest == nest));
-        Self { circle, points, only }
+        Self { circle, points, only, weights, rule: Rule::Plain, slots: None }
     }
 
     /// The owner of the names with this hash; `None` if the ring is empty.
     pub fn owner(&self, hash: u64) -> Option<NestId> {
-        self.only.or_else(|| self.circle.get(&hash).map(|point| point.nest))
+        match &self.slots {
+            Some(slots) => self.weights.get_indexed(slots.owner(hash)?).map(|(nest, _)| *nest),
+            None => self.only.or_else(|| self.circle.get(&hash).map(|point| point.nest)),
+        }
     }
 
-    /// The nests in the order in which their points follow this hash, each nest once. The first
-    /// nest owns the hash.
-    pub fn successors(&self, hash: u64) -> impl Iterator<Item = NestId> + '_ {
-        let mut seen = Vec::new();
-        self.points_from(hash).map(|point| point.nest).filter(move |nest| {
-            let is_new = !seen.contains(nest);
-            if is_new {
-                seen.push(*nest);
+    /// The nest that would own this hash if the ring had only the nests that `accepts` selects.
+    pub fn first(&self, hash: u64, accepts: &dyn Fn(NestId) -> bool) -> Option<NestId> {
+        let owner = self.owner(hash)?;
+        if accepts(owner) {
+            return Some(owner);
+        }
+        self.weights.keys().find(|&&nest| accepts(nest))?;
+        if self.rule == Rule::Plain {
+            return self.points_from(hash).map(|point| point.nest).find(|&nest| accepts(nest));
+        }
+        let (mut best, mut distance) = (None, u64::MAX);
+        for probe in probes(hash) {
+            let mut closer =
+                self.points_from(probe).take_while(move |it| it.at.wrapping_sub(probe) < distance);
+            if let Some(point) = closer.find(|it| accepts(it.nest)) {
+                (best, distance) = (Some(point.nest), point.at.wrapping_sub(probe));
             }
-            is_new
-        })
+        }
+        best
     }
 
     /// All points, beginning with the first one at or after this hash. The corresponding function
@@ -92,14 +144,20 @@ impl Ring {
 
     /// The nest's weight in the ring; 0 if the nest isn't part of it.
     pub fn weight(&self, nest: NestId) -> u32 {
-        let points = self.points.iter().filter(|point| point.nest == nest).count() as u32;
-        // Rounded up, because points with equal positions are dropped.
-        points.div_ceil(POINTS_PER_WEIGHT)
+        self.weights.get(&nest).copied().unwrap_or(0)
     }
 
     /// Whether each name has the same owner in both rings.
     pub(crate) fn is_same(&self, other: &Self) -> bool {
-        self.points == other.points
+        self.rule == other.rule && self.weights == other.weights
+    }
+
+    /// Whether `nest` may own names in this ring that it didn't own in `before`.
+    pub(crate) fn may_gain(&self, before: &Self, nest: NestId) -> bool {
+        let shrank = |(id, weight): (&NestId, &u32)| *id != nest && self.weight(*id) < *weight;
+        let grew = self.weight(nest) > before.weight(nest);
+        self.weight(nest) > 0
+            && (grew || self.rule != before.rule || before.weights.iter().any(shrank))
     }
 
     /// The fraction of all hashes that a nest owns, from 0 to 1.
@@ -110,13 +168,33 @@ impl Ring {
 
     /// The arcs that a nest owns, in ascending order.
     pub fn arcs(&self, nest: NestId) -> impl Iterator<Item = Arc> + '_ {
-        let previous = self.points.last().into_iter().chain(&self.points);
-        let arcs = previous.zip(&self.points).filter(move |(_, point)| point.nest == nest);
-        arcs.map(|(previous, point)| Arc { after: previous.at, to: point.at })
+        let mut arcs = Vec::<Arc>::new();
+        if let (Some(slots), Ok(index)) = (&self.slots, self.weights.find_index(&nest)) {
+            for (first, to) in slots.owned_by(index) {
+                let after = first.wrapping_sub(1);
+                match arcs.last_mut() {
+                    Some(last) if last.to == after => last.to = to,
+                    _ => arcs.push(Arc { after, to }),
+                }
+            }
+        } else {
+            let previous = self.points.last().into_iter().chain(&self.points);
+            let owned = previous.zip(&self.points).filter(|(_, point)| point.nest == nest);
+            arcs.extend(owned.map(|(previous, point)| Arc { after: previous.at, to: point.at }));
+        }
+        arcs.into_iter()
     }
 
-    /// The arcs that `nest` owns in this ring but didn't own in `before`.
+    /// The arcs that `nest` owns in this ring but didn't own in `before`. If the rules differ,
+    /// returns all arcs of the nest.
     pub fn gained(&self, before: &Self, nest: NestId) -> Vec<Arc> {
+        if self.slots.is_some() != before.slots.is_some() {
+            return self.arcs(nest).collect();
+        }
+        if let (Some(slots), Ok(index)) = (&self.slots, self.weights.find_index(&nest)) {
+            let gained = slots.owned_by(index).filter(|&(_, to)| before.owner(to) != Some(nest));
+            return gained.map(|(first, to)| Arc { after: first.wrapping_sub(1), to }).collect();
+        }
         let parts = self.arcs(nest).flat_map(|arc| before.split(arc));
         parts.filter(|part| before.owner(part.to) != Some(nest)).collect()
     }
@@ -300,7 +378,10 @@ mod tests {
             let count = 1 + rng.below(12);
             let points: std::collections::BTreeMap<u64, NestId> =
                 (0..count).map(|_| (rng.below(40), NestId(1 + rng.below(3)))).collect();
-            Ring::with(points.into_iter().map(|(at, nest)| Point { at, nest }).collect())
+            Ring::with(
+                points.into_iter().map(|(at, nest)| Point { at, nest }).collect(),
+                NestMap::new(),
+            )
         };
         let (nest, mut found) = (NestId(1), 0);
         for _ in 0..3_000 {
@@ -327,7 +408,7 @@ mod tests {
         let names = names(2);
         let ring = Ring::new([(NestId(1), &names[0], 0), (NestId(2), &names[1], 1)]);
         assert!(hashes(100).into_iter().all(|h| ring.owner(h) == Some(NestId(2))));
-        assert_eq!(ring.successors(7).count(), 1);
+        assert_eq!(ring.first(7, &|nest| nest == NestId(1)), None);
         assert_eq!([1, 2, 3].map(|id| ring.weight(NestId(id))), [0, 1, 0]);
         assert_eq!(Ring::new([]).owner(7), None);
     }

@@ -6,6 +6,8 @@ use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::Xxh3;
 
 use crate::bugs::{Bug, planted};
+use crate::placement::eligibility::{Placement, agreed_rule};
+use crate::placement::profile::{Needs, Profile};
 use crate::{Features, Fingerprint, NestId, NestName, Ring};
 
 /// The state that a nest announces. There is no state for a dead nest, because its peers detect its
@@ -52,6 +54,8 @@ pub struct Member {
     pub due: u32,
     /// How frames from this nest reach the member.
     pub via: Via,
+    /// What the nest can run. `None` if the nest's version sends no profile, or none has arrived yet.
+    pub profile: Option<Arc<Profile>>,
 }
 
 /// An immutable snapshot of the flock's members, from which any thread can route calls.
@@ -60,7 +64,7 @@ pub struct View {
     me: NestId,
     /// Sorted by incarnation.
     members: Vec<Member>,
-    ring: Arc<Ring>,
+    placement: Arc<Placement>,
     fingerprint: Fingerprint,
     features: Features,
 }
@@ -72,7 +76,7 @@ impl View {
         let empty = Self {
             me,
             members: Vec::new(),
-            ring: Arc::new(Ring::new([])),
+            placement: Arc::new(Placement::new(&[], |_| 0)),
             fingerprint: fingerprint(&[]),
             features: Features::NONE,
         };
@@ -86,12 +90,12 @@ impl View {
         members.sort_unstable_by_key(|m| m.id);
         members.dedup_by_key(|m| m.id);
         let fingerprint = fingerprint(&members);
-        let ring = if fingerprint == self.fingerprint {
-            self.ring.clone()
+        let placement = if fingerprint == self.fingerprint {
+            self.placement.clone()
         } else {
-            new_ring(fingerprint, || Ring::new(up(&members)))
+            new_placement(fingerprint, || Placement::new(&members, weight_in_ring(&members)))
         };
-        Self { me: self.me, members, ring, fingerprint, features }
+        Self { me: self.me, members, placement, fingerprint, features }
     }
 
     /// The nest that this view belongs to.
@@ -133,10 +137,42 @@ impl View {
     /// The ring over the members that are `Up`, by weight. If all of them have weight 0, the ring
     /// uses their pending weights (`due`), because the names need owners.
     pub fn ring(&self) -> &Ring {
-        &self.ring
+        &self.placement.ring
     }
 
-    /// The nest that owns the names with this hash. `None` if the ring is empty.
+    /// Whether all members that have joined have sent their profiles. If not, the flock works like
+    /// version 0.1.0: eligibility is ignored, and the ring has the plain rule.
+    pub fn has_profiles(&self) -> bool {
+        self.placement.has_profiles()
+    }
+
+    /// Whether the ring alone determines the owner of every bird, because all nests can run the same
+    /// birds or eligibility is ignored.
+    #[inline]
+    pub fn is_uniform(&self) -> bool {
+        self.placement.is_uniform()
+    }
+
+    /// Whether a nest may run a bird with these needs.
+    pub fn is_eligible(&self, nest: NestId, needs: Needs<'_>) -> bool {
+        self.placement.is_eligible(nest, needs)
+    }
+
+    /// The nest that runs a bird with this hash and these needs. `None` if no nest is eligible.
+    pub fn runner(&self, hash: u64, needs: Needs<'_>) -> Option<NestId> {
+        self.placement.runner(hash, needs)
+    }
+
+    /// The owner of an existing bird: its runner, or the ring owner if no nest is eligible.
+    pub fn owner_for(&self, hash: u64, needs: Needs<'_>) -> Option<NestId> {
+        if self.is_uniform() {
+            return self.owner(hash);
+        }
+        self.runner(hash, needs).or_else(|| self.owner(hash))
+    }
+
+    /// The *ring owner* of a hash, which owns a name while no bird has it.
+    /// `None` if the ring is empty.
     pub fn owner(&self, hash: u64) -> Option<NestId> {
         if planted(Bug::SelfishRing) && hash.is_multiple_of(4) {
             return Some(self.me);
@@ -146,10 +182,10 @@ impl View {
             let count = ups.clone().count().max(1) as u64;
             return ups.clone().nth((hash % count) as usize);
         }
-        self.ring.owner(hash)
+        self.ring().owner(hash)
     }
 
-    /// A hash of the members that are `Up` or `Leaving`, with their states and weights.
+    /// A hash of the members that are `Up` or `Leaving`, with their states, weights and profiles.
     pub const fn fingerprint(&self) -> Fingerprint {
         self.fingerprint
     }
@@ -158,13 +194,6 @@ impl View {
     pub fn via(&self, id: NestId) -> Via {
         self.member(id).map_or(Via::Nothing, |m| m.via)
     }
-}
-
-/// The nests that form the ring, with their weights.
-fn up(members: &[Member]) -> impl Iterator<Item = (NestId, &NestName, u32)> {
-    let weight = weight_in_ring(members);
-    let up = members.iter().filter(|m| m.state == NestState::Up);
-    up.map(move |m| (m.id, &m.name, weight(m)))
 }
 
 /// Returns a function that gives each member's weight in the ring. If all `Up` nests have weight 0,
@@ -177,7 +206,7 @@ fn weight_in_ring(members: &[Member]) -> impl Fn(&Member) -> u32 + use<> {
 
 /// Creates the ring of a view. In a simulation, a hundred nests enter the same view one after the
 /// other, so they share one ring.
-fn new_ring(view: Fingerprint, make: impl FnOnce() -> Ring) -> Arc<Ring> {
+fn new_placement(view: Fingerprint, make: impl FnOnce() -> Placement) -> Arc<Placement> {
     #[cfg(feature = "sim")]
     return crate::sim::shared_ring(view, make);
     #[cfg(not(feature = "sim"))]
@@ -191,13 +220,23 @@ fn new_ring(view: Fingerprint, make: impl FnOnce() -> Ring) -> Arc<Ring> {
 /// on a view even if some of them don't see a joining nest yet.
 pub(crate) fn fingerprint(members: &[Member]) -> Fingerprint {
     let weight = weight_in_ring(members);
-    let mut hash = Xxh3::new();
+    let (mut hash, rule) = (Xxh3::new(), agreed_rule(members));
     for member in members.iter().filter(|m| m.state != NestState::Joining) {
         hash.update(&member.id.0.to_le_bytes());
         hash.update(&[u8::from(member.state == NestState::Up)]);
         hash.update(&weight(member).to_le_bytes());
         hash.update(member.name.as_str().as_bytes());
         hash.update(&[0]);
+        // Without profiles, the result must equal that of version 0.1.0.
+        if let (Some(rule), Some(profile)) = (rule, &member.profile) {
+            if !planted(Bug::UnsealedRule) {
+                hash.update(&[rule as u8]);
+                // If the rule changes and changes back, the first view must not recur.
+                hash.update(&profile.version.to_le_bytes());
+            }
+            hash.update(&[u8::from(weight(member) == 0 && member.due > 0)]);
+            profile.hash_into(&mut hash);
+        }
     }
     Fingerprint(hash.digest())
 }
@@ -208,7 +247,16 @@ mod tests {
 
     fn member(id: u64, state: NestState, weight: u32, due: u32) -> Member {
         let name = NestName::new(&format!("nest-{id}")).expect("a valid name");
-        Member { id: NestId(id), name, address: "".into(), state, weight, due, via: Via::Link }
+        Member {
+            profile: None,
+            id: NestId(id),
+            name,
+            address: "".into(),
+            state,
+            weight,
+            due,
+            via: Via::Link,
+        }
     }
 
     fn owners(view: &View) -> Vec<Option<NestId>> {

@@ -72,7 +72,7 @@ pub(super) struct Logged {
     pub(super) hash: u64,
     /// The operations whose records this operation removed or replaced.
     pub(super) covers: Vec<Dot>,
-    /// Set if the operation is a removal.
+    /// Set if the operation is a removal, or marks a bird as being stopped.
     pub(super) removal: Option<Removal>,
 }
 
@@ -278,7 +278,7 @@ impl Registry {
     fn encode_op(&self, logged: &Logged, blob: &mut Writer, dead: &mut Vec<u64>) {
         let &Logged { dot, hash, ref covers, removal } = logged;
         let added = || self.live.group(hash).find(|entry| entry.dot == dot);
-        let op = removal.map(Op::Remove).or_else(|| added().map(Op::Add)).unwrap_or_else(|| {
+        let op = added().map(Op::Add).or(removal.map(Op::Remove)).unwrap_or_else(|| {
             dead.push(hash);
             Op::Void
         });

@@ -117,7 +117,9 @@ impl World {
                 _ => return entry.queue.push_back(envelope),
             }
         }
-        match route(&view, local, envelope.name.hash64(), envelope.hop) {
+        let received = !self.is_me(host, envelope.origin);
+        let callee = crate::Callee { hash: envelope.name.hash64(), species: SPECIES, received };
+        match route(&view, local, callee, envelope.hop) {
             Step::Deliver | Step::Wait => self.park(host, envelope),
             Step::Want => self.want(host, envelope),
             Step::Forward { dest, link } => self.forward(host, envelope, dest, link, &view),
@@ -416,6 +418,7 @@ const fn code_of(end: CallEnd) -> (u8, Fence) {
         CallEnd::NoSuchBird => (1, Fence(0)),
         CallEnd::Grounded => (5, Fence(0)),
         CallEnd::NoQuorum => (6, Fence(0)),
+        CallEnd::NoEligibleNest => (7, Fence(0)),
         _ => (4, Fence(0)),
     }
 }
@@ -426,6 +429,7 @@ const fn end_of(code: u8, fence: Fence) -> CallEnd {
         1 => CallEnd::NoSuchBird,
         5 => CallEnd::Grounded,
         6 => CallEnd::NoQuorum,
+        7 => CallEnd::NoEligibleNest,
         _ => CallEnd::Crashed,
     }
 }

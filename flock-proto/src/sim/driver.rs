@@ -72,7 +72,8 @@ impl World {
             Effect::HangUp { peer, .. } => self.hang_up(host, peer, true),
             Effect::Release { peer } => self.hang_up(host, peer, false),
             Effect::Renamed { id } => self.on_renamed(host, id),
-            Effect::Hatch { name, birth, fence, why, crashes, snapshot, merges, .. } => {
+            Effect::Hatch { name, birth, fence, why, crashes, snapshot, merges, args, .. } => {
+                self.check_eligible(host, &name, &args);
                 let memory = self.on_inheritance(&name, ((host, fence), birth), snapshot, merges);
                 self.on_hatch(host, name.clone(), birth, fence, why, &crashes);
                 if let Some(entry) = self.hosts[host].body.table.get_mut(&name) {
@@ -102,7 +103,8 @@ impl World {
                 let stops = |nest: &crate::Nest| nest.is_stopped() || nest.leaves_nobody();
                 let stops = self.hosts[host].nest.as_ref().is_some_and(stops);
                 if let Some(view) = self.hosts[host].body.view.clone().filter(|_| !stops) {
-                    self.checks.on_depart(host, &name, &view);
+                    let owner = self.nest(host).and_then(|nest| nest.owner_of(&name));
+                    self.checks.on_depart(host, &name, owner, &view);
                 }
                 if let Some(fence) = self.turn(host, &name, State::Departing) {
                     let delay = Duration::from_millis(1 + self.rng.below(50));
@@ -338,9 +340,11 @@ impl World {
         }
         let waiting: Vec<Envelope> = entry.queue.drain(..).collect();
         let end = match route {
-            Route::To(to) => {
+            Route::To(_) | Route::Outdated => {
                 let view = self.hosts[host].body.view.as_ref();
-                if view.is_some_and(|view| view.owner(name.hash64()) == Some(view.me())) {
+                let keeps = view
+                    .is_some_and(|it| !it.is_uniform() || it.owner(name.hash64()) == Some(it.me()));
+                if let (Route::To(to), true) = (route, keeps) {
                     self.turn(host, name, State::Moved(to));
                 } else {
                     self.hosts[host].body.table.remove(name);
@@ -352,6 +356,7 @@ impl World {
             }
             Route::NoSuchBird => CallEnd::NoSuchBird,
             Route::NoQuorum => CallEnd::NoQuorum,
+            Route::NoEligibleNest => CallEnd::NoEligibleNest,
             _ => CallEnd::Grounded,
         };
         self.hosts[host].body.table.remove(name);

@@ -132,6 +132,8 @@ pub enum CallEnd {
     Grounded,
     /// The flock requires a majority of its nests, and too few of them are reachable.
     NoQuorum,
+    /// No nest can run the bird.
+    NoEligibleNest,
     /// The bird crashed while handling the call.
     Crashed,
     /// The link broke after the call was sent. The bird may have handled the call.
@@ -257,8 +259,9 @@ impl Body {
         self.table.retain(|name, entry| {
             let State::Moved(to) = entry.state else { return true };
             let hash = name.hash64();
-            let was_mine = before.as_ref().is_some_and(|old| old.owner(hash) == Some(me));
-            let is_mine = view.owner(hash) == Some(me);
+            let was_mine =
+                before.as_ref().is_some_and(|old| old.is_uniform() && old.owner(hash) == Some(me));
+            let is_mine = view.is_uniform() && view.owner(hash) == Some(me);
             view.member(to).is_some() && was_mine && is_mine
         });
     }

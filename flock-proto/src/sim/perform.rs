@@ -202,6 +202,7 @@ impl<'a> ScriptRunner<'a> {
         world.set_slow_hatches(script.slow_hatches);
         world.set_passive_by_halves(script.passive == 2);
         world.set_standby(script.standby);
+        world.variety.random = script.mixed;
         let at_first = |line: &crate::sim::script::Line| match line.deed {
             Deed::Boot { .. } => 1,
             Deed::BootMany { count } => count as usize,

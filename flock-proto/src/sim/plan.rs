@@ -111,6 +111,7 @@ impl Planner {
             pace: if one_in(6, 1) { 20 } else { 0 },
             majority: story.kind == Kind::Rough && story.seed % 5 == 2,
             standby,
+            mixed: !steady && story.seed % 11 >= 7,
             names: story.names,
             smooth: !matches!(story.kind, Kind::Rough | Kind::Thawing),
             lines: Vec::new(),

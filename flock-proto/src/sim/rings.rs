@@ -5,14 +5,15 @@ use std::cell::RefCell;
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-use crate::{Fingerprint, Ring};
+use crate::Fingerprint;
+use crate::placement::eligibility::Placement;
 
 /// The capacity of the cache: somewhat more than the number of views that exist in a flock at the
 /// same time.
 const KEPT: usize = 64;
 
 /// The cached rings, the latest first.
-type Rings = VecDeque<(Fingerprint, Arc<Ring>)>;
+type Rings = VecDeque<(Fingerprint, Arc<Placement>)>;
 
 thread_local! {
     /// `None` if no simulation was created in this thread. Nests then don't share rings.
@@ -25,7 +26,7 @@ pub(super) fn share() {
 }
 
 /// Returns the ring of this view. Builds the ring unless it is cached.
-pub(crate) fn shared_ring(view: Fingerprint, make: impl FnOnce() -> Ring) -> Arc<Ring> {
+pub(crate) fn shared_ring(view: Fingerprint, make: impl FnOnce() -> Placement) -> Arc<Placement> {
     let of_view = |rings: &Option<Rings>| {
         let known = rings.iter().flatten().find(|(of, _)| *of == view);
         known.map(|(_, ring)| ring.clone())

@@ -177,6 +177,8 @@ pub struct Script {
     pub majority: bool,
     /// On average, a bird takes one checkpoint per this many calls. 0 disables checkpoints.
     pub standby: u64,
+    /// Whether nests differ in species, labels and zones, and some starts ask for a label.
+    pub mixed: bool,
     /// The number of bird names.
     pub names: u32,
     /// Whether crashes and partitions are excluded. Two instances of a bird must then never
@@ -206,7 +208,7 @@ impl fmt::Display for Script {
 
 impl Script {
     /// Returns the optional settings. The text format omits settings with value 0.
-    fn later(&self) -> [(&'static str, u64); 6] {
+    fn later(&self) -> [(&'static str, u64); 7] {
         let (passive, pace) = (self.passive.into(), self.pace.into());
         let (slow, cool) = (self.slow_hatches, self.cool_ms);
         let majority = self.majority.into();
@@ -217,6 +219,7 @@ impl Script {
             ("pace", pace),
             ("majority", majority),
             ("standby", self.standby),
+            ("mixed", self.mixed.into()),
         ]
     }
 }
@@ -267,6 +270,7 @@ fn head(text: &str) -> Result<Script, String> {
         pace: 0,
         majority: false,
         standby: 0,
+        mixed: false,
         lines: Vec::new(),
     };
     while let Some(word) = words.next() {
@@ -275,6 +279,7 @@ fn head(text: &str) -> Result<Script, String> {
             "slow" => script.slow_hatches = value.into(),
             "passive" => script.passive = value,
             "cool" => script.cool_ms = value.into(),
+            "mixed" => script.mixed = value > 0,
             "pace" => script.pace = value,
             "majority" => script.majority = value > 0,
             "standby" => script.standby = value.into(),
@@ -298,6 +303,7 @@ mod tests {
     fn a_script_round_trips_through_text() {
         let line = |deed| Line { deed, then: Duration::from_micros(1500) };
         let script = Script {
+            mixed: false,
             seed: 7,
             log_len: 64,
             retire_ms: 0,

@@ -54,6 +54,7 @@ impl World {
     ) {
         let Ok(by) = by else { return };
         let Some(holder) = self.hosts.iter().position(|it| it.name == *by) else { return };
+        self.check_zones(host, holder, name);
         if let Some(entry) = self.hosts[host].body.table.get_mut(name)
             && let Some(birth) = entry.birth
             && let Some(numbers) = entry.taken.remove(&number)

@@ -3,8 +3,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use bytes::Bytes;
-
 use crate::sim::check::{Broken, Checks};
 use crate::sim::facts::Facts;
 use crate::sim::host::{CRASH_WINDOW, CallEnd, Host, MAX_CRASHES, State};
@@ -54,6 +52,7 @@ pub struct World {
     /// The seeds of new nests, besides the first two hosts. If `None`, each new nest uses a random
     /// running nest instead.
     pub(super) seeds: Option<Vec<usize>>,
+    pub(super) variety: super::placement::Variety,
     pub(super) next_number: u64,
     pub(super) next_req: u64,
     pub(super) facts: Facts,
@@ -101,6 +100,7 @@ impl World {
             whims: Rng::new(seed ^ 0x0057_a7e5),
             passive_by_halves: false,
             seeds: None,
+            variety: Default::default(),
             next_number: 0,
             next_req: 0,
             facts: Facts::default(),
@@ -171,11 +171,13 @@ impl World {
         if self.hosts[host].nest.is_some() {
             return;
         }
+        let (species, hosting) = self.hosting(host);
         let me = Me {
             name: self.hosts[host].name.clone(),
             address: Self::address(host),
             weight: 1,
-            species: BTreeSet::from([SPECIES]),
+            species,
+            hosting,
             fenced: BTreeSet::new(),
             seeds: self.seeds_for(host),
         };
@@ -186,6 +188,9 @@ impl World {
         let mut config = self.config.clone();
         if !self.is_passive(host) {
             config.rebalancing = Rebalancing::Active;
+        }
+        if self.build(host).old {
+            config.features = crate::Features::NONE;
         }
         let nest = Nest::new(me, config, seed, now);
         self.by_id.insert(nest.id(), host);
@@ -288,7 +293,7 @@ impl World {
     pub fn start(&mut self, host: usize, name: &BirdName) -> ReqId {
         let req = self.ask(host, name);
         let deadline = self.local(host) + Duration::from_secs(5);
-        let args = Bytes::copy_from_slice(name.as_str().as_bytes());
+        let args = self.args(name);
         let (name, species) = (name.clone(), SPECIES);
         self.feed(host, Input::Start { req, name, species, args, or_get: false, deadline });
         req
@@ -339,7 +344,7 @@ impl World {
     fn is_home(&self, host: usize, name: &BirdName) -> bool {
         let id = self.hosts[host].id();
         let nests = self.hosts.iter().filter_map(|host| host.nest.as_ref());
-        nests.map(Nest::view).all(|view| view.owner(name.hash64()) == id)
+        nests.map(|nest| nest.owner_of(name)).all(|owner| owner == id)
     }
 
     /// Makes a random bird on `host` crash. Returns its name, or `None` if no bird runs there.

@@ -188,6 +188,10 @@ frames! {
     46 SystemClock(SystemClock),
     /// A query of the live status page, or its answer. The core passes it to the driver unread.
     47 Post(Bytes),
+    /// The species, labels and zone of the author.
+    48 Profile(crate::Profile),
+    /// The author has registered a bird that the receiver must run. The receiver answers the start.
+    49 Delegated(super::Delegated),
 }
 
 /// Whether an encoded frame belongs to the replication of the registry.
@@ -434,6 +438,10 @@ pub struct Seal {
     /// `listing`.
     #[serde(default)]
     pub parts: u32,
+    /// The author's placement [`Rule`](crate::Rule) as a number, or 0 if its version has no profiles.
+    /// `view` covers the rule and all profiles.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub rule: u8,
 }
 
 /// The body of [`Frame::Listing`]: birds that didn't fit into the list of a `Seal` message.

@@ -80,6 +80,9 @@ pub struct Claims {
     /// The requests that the author wants to execute, by the ids that the receiver assigned.
     #[serde(deserialize_with = "sparing")]
     pub ids: Vec<u64>,
+    /// The sequence number of this message. Version 0.1.0 sends none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub number: Option<u64>,
 }
 
 /// The body of [`Frame::Claimed`](super::Frame::Claimed), which says which requests the receiver
@@ -98,6 +101,9 @@ pub struct Claimed {
     /// `granted`. Empty if the author runs an earlier release.
     #[serde(default, deserialize_with = "sparing", skip_serializing_if = "Vec::is_empty")]
     pub made: Vec<Hlc>,
+    /// The number of the `Claims` message that this message answers.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub number: Option<u64>,
 }
 
 /// The body of [`Frame::Responses`](super::Frame::Responses), the answers to users' requests.
@@ -120,6 +126,9 @@ pub struct Response {
     pub outcome: Outcome,
     /// The registry operation that the result relies on.
     pub op: Option<Dot>,
+    /// Whether the author answers for the ring owner, which had claimed the request.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub delegated: bool,
 }
 
 /// The result of a request.
@@ -152,6 +161,24 @@ pub enum Outcome {
     NotGrounded,
     /// The nest that owns the name has no quorum.
     NoQuorum,
+    /// No nest has the species and the labels that the bird needs.
+    NoEligibleNest,
+    /// The start asks for labels, and a member's version doesn't support them.
+    OldNests,
+}
+
+/// The body of [`Frame::Delegated`](super::Frame::Delegated), which passes an executed start to the
+/// nest that runs the bird.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Delegated {
+    /// The nest whose user made the request.
+    pub origin: NestId,
+    /// The start request, without the bird's arguments.
+    pub request: Request,
+    /// The registry operation that started the bird. It arrives after this frame.
+    pub birth: Dot,
+    /// Whether the author had claimed the request.
+    pub claimed: bool,
 }
 
 /// Maximum encoded size of a request or answer in bytes, not counting its strings and arguments.
@@ -216,7 +243,7 @@ mod tests {
         assert_eq!((bytes[1], &bytes[HEADER..]), (42, &golden.concat()[..]));
         assert_eq!(Frame::decode(&bytes), Ok(frame));
 
-        let frame = Frame::Claims(Claims { ids: vec![8] });
+        let frame = Frame::Claims(Claims { number: None, ids: vec![8] });
         let bytes = encode(&frame);
         assert_eq!((bytes[1], &bytes[HEADER..]), (44, &b"\x81\xa3ids\x91\x08"[..]));
         assert_eq!(Frame::decode(&bytes), Ok(frame));
@@ -225,7 +252,8 @@ mod tests {
         for (made, map, more) in
             [(vec![], b"\x82", &b""[..]), (vec![Hlc(7)], b"\x83", b"\xa4made\x91\x07")]
         {
-            let frame = Frame::Claimed(Claimed { granted: vec![8], closed: vec![9], made });
+            let frame =
+                Frame::Claimed(Claimed { number: None, granted: vec![8], closed: vec![9], made });
             let bytes = encode(&frame);
             let golden = [map, &b"\xa7granted\x91\x08\xa6closed\x91\x09"[..], more].concat();
             assert_eq!((bytes[1], &bytes[HEADER..]), (45, &golden[..]));
@@ -233,7 +261,7 @@ mod tests {
         }
 
         let op = Some(Dot { origin: NestId(3), seq: 2 });
-        let response = Response { id: 8, outcome: Outcome::Stopped, op };
+        let response = Response { delegated: false, id: 8, outcome: Outcome::Stopped, op };
         let frame = Frame::Responses(Responses { responses: vec![response], delta: None });
         let bytes = encode(&frame);
         let golden = [
@@ -270,7 +298,7 @@ mod tests {
         let empty = encode(&frame(Vec::new())).len();
         for outcome in outcomes {
             let op = Some(Dot { origin: NestId(most), seq: most });
-            let one = Response { id: most, outcome, op };
+            let one = Response { delegated: false, id: most, outcome, op };
             let size = one.size();
             assert!(encode(&frame(vec![one])).len() - empty <= size);
         }

@@ -102,6 +102,7 @@ impl Direct {
             weight: 1,
             species: [SPECIES].into(),
             fenced: BTreeSet::new(),
+            hosting: Default::default(),
             seeds: (0..n).map(|seed| seed.to_string()).collect(),
         };
         tune(&mut me, &mut config);

@@ -62,6 +62,7 @@ fn nest(now: Time) -> Nest {
         weight: 1,
         species: [SpeciesId(5)].into(),
         fenced: BTreeSet::new(),
+        hosting: Default::default(),
         seeds: Vec::new(),
     };
     Nest::new(me, Config::default(), 7, now)

@@ -107,6 +107,8 @@ const fn occurs_in_masses(event: &Event) -> bool {
             | Event::NotCheckpointed { .. }
             | Event::Merged(_)
             | Event::UnknownSpecies(_)
+            | Event::NoEligibleNest(_)
+            | Event::OldNest(_)
             | Event::NameTaken(_)
             | Event::Refused { .. }
             | Event::ClockSkew { .. }
@@ -134,6 +136,8 @@ pub(super) const fn level(event: &Event) -> Level {
         | Event::Grounded { .. }
         | Event::Conflict { .. }
         | Event::UnknownSpecies(_)
+        | Event::NoEligibleNest(_)
+        | Event::OldNest(_)
         | Event::NameTaken(_)
         | Event::Outnumbered { .. }
         | Event::Refused { .. }

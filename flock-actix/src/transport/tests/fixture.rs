@@ -138,6 +138,7 @@ impl Body {
             state: NestState::Up,
             weight: 1,
             due: 0,
+            profile: None,
             via: Via::Link,
         };
         let view = View::new(self.id, others.iter().map(member).collect());

@@ -12,21 +12,23 @@ impl Nest {
     /// another instance of the bird.
     pub(crate) fn report_ended(&mut self, life: Life, left: Vec<Snapshot>) {
         let Life { name, birth, fence } = life;
-        if let Some(owner) = self.view.owner(name.hash64()).filter(|&owner| owner != self.id)
-            && !planted(Bug::UntoldEnds)
-        {
-            // Send this nest's registry operations first. One of them says why the bird ended, and
-            // the owner would otherwise have to ask for it.
-            self.flush();
-            let after = self.registry.last_dot().seq;
-            let ended = Ended { name, birth, fence, after, left: None };
-            if left.is_empty() {
-                return self.send(owner, &Frame::Ended(ended));
-            }
-            for state in left {
-                self.send(owner, &Frame::Ended(Ended { left: Some(state), ..ended.clone() }));
-            }
+        let owner = self.owner_of(&name).filter(|&owner| owner != self.id);
+        // The end may have changed the owner, while the former owner still waits for the instance.
+        let mut waiting = self.ownership.unlist_except(&name, owner);
+        waiting.retain(|_| !planted(Bug::UntoldFormerOwners));
+        if (owner.is_none() && waiting.is_empty()) || planted(Bug::UntoldEnds) {
+            return;
         }
+        // Send this nest's registry operations first. One of them says why the bird ended, and the
+        // owner would otherwise have to ask for it.
+        self.flush();
+        let after = self.registry.last_dot().seq;
+        let ended = Ended { name, birth, fence, after, left: None };
+        waiting.extend(owner.filter(|_| left.is_empty()));
+        for state in left {
+            self.send_to_all(owner, &Frame::Ended(Ended { left: Some(state), ..ended.clone() }));
+        }
+        self.send_to_all(waiting, &Frame::Ended(ended));
     }
 
     pub(crate) fn on_listed_ended(&mut self, from: NestId, ended: Ended) {
@@ -59,10 +61,11 @@ impl Nest {
         }
         self.ensure_fence_above(&name, fence);
         if let Some(left) = left
-            && self.owns(name.hash64())
-            && self.registry.winner_birth(&name).is_some()
+            // If nests differ, the record that makes this nest the owner may arrive later.
+&& (self.owns_name(&name) || !self.view.is_uniform()) && self.registry.winner_birth(&name).is_some()
         {
             self.merge(&name, left);
+            self.dirty.insert(name);
         }
     }
 

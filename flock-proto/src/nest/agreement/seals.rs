@@ -16,10 +16,12 @@
 //! same bird.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
 use crate::bugs::{Bug, planted};
 use crate::collections::nest_map::NestMap;
 use crate::nest::Nest;
+use crate::nest::ownership::owners::owner_in;
 use crate::placement::ring;
 use crate::registry::Vector;
 use crate::wire::{Ended, Frame, Listed, Listing, Ready, Seal};
@@ -63,8 +65,8 @@ impl Nest {
 
     /// Starts the agreement on a new hash ring: records the hash ranges that this nest gained,
     /// invalidates the received `Seal` messages, and sends new ones.
-    pub(crate) fn enter_ring(&mut self, before: &View, view: &View) {
-        self.agreement.gained.extend(view.ring().gained(before.ring(), self.id));
+    pub(crate) fn enter_ring(&mut self, before: &Arc<View>, view: &View) {
+        self.agreement.gained.add(before, view);
         let is_new = |id: &NestId| {
             before.member(*id).is_none_or(|member| member.state == NestState::Joining)
                 || self.agreement.newcomers.contains(id)
@@ -77,13 +79,16 @@ impl Nest {
             self.agreement.strangers.retain(|id| !self.agreement.newcomers.contains(id));
             self.on_reunion(self.agreement.strangers.len() < strangers);
         }
+        self.report_lost(None);
         for (_, seal) in &mut self.agreement.seals {
             seal.is_current = false;
         }
         // Keep only names that this nest still owns. The other names have new owners, which keep
         // track of the birds themselves.
-        self.agreement.listed.retain(|name, _| view.owner(name.hash64()) == Some(self.id));
-        self.on_new_owners(view);
+        self.agreement
+            .listed
+            .retain(|name, _| owner_in(view, &self.registry, name, name.hash64()) == Some(self.id));
+        self.on_new_owners();
         // Forget which nests are ready to take over birds. They may not be ready in this view, even
         // if it has the same members as an earlier one.
         //
@@ -121,6 +126,7 @@ impl Nest {
             self.send(to, &Frame::Listing(part));
             parts += 1;
         }
+        let view_rule = self.view.ring().rule() as u8;
         let seal = Seal {
             view: self.view.fingerprint(),
             seq: self.agreement.seal_seq,
@@ -129,6 +135,7 @@ impl Nest {
             vector: (!same).then(|| self.registry.vector().clone()),
             listing: rest.collect(),
             parts,
+            rule: self.profile_of(self.id).map_or(0, |_| view_rule),
         };
         self.send(to, &Frame::Seal(seal));
     }
@@ -216,6 +223,9 @@ impl Nest {
             return self.send_seal_and(from, true);
         }
         self.note_known(from, seal.vector.as_ref().filter(|_| !same));
+        if seal.rule == 0 && !self.agreement.seals.contains_key(&from) {
+            self.on_old_nest(from);
+        }
         let Seal { view, seq, wanted, vector, .. } = seal;
         let vector = vector.filter(|v| !same && !self.registry.vector().covers_all(v));
         let after = vector.as_ref().map(|vector| vector.seq(from));
@@ -242,8 +252,11 @@ impl Nest {
         // The new list replaces earlier reports of ended birds from the same nest. Reports that
         // contain a bird's state are kept, because each state is sent only once.
         self.agreement.early_ends.retain(|(by, ended)| *by != from || ended.left.is_some());
+        // If nests differ, this nest may own a bird whose record hasn't arrived yet.
+        let may_own = !self.view.is_uniform() && !planted(Bug::FilteredListings);
         listing.retain(|entry| {
-            self.owns(entry.name.hash64()) && !self.was_accepted(&entry.name, from, entry.fence)
+            (may_own || self.owns_name(&entry.name))
+                && !self.was_accepted(&entry.name, from, entry.fence)
         });
         let mut over = self.listed_by(from);
         if !over.is_empty() {
@@ -272,7 +285,8 @@ impl Nest {
             if self.sealing().any(|id| self.is_waited_for(id)) {
                 return;
             }
-            let gained = std::mem::take(&mut self.agreement.gained);
+            let gained = std::mem::take(&mut self.agreement.gained)
+                .arcs(&self.view, self.registry.records());
             self.agreement.unchecked.extend(gained.iter().flat_map(|arc| arc.ranges()));
             self.check_waiting_names();
         }
@@ -321,7 +335,11 @@ impl Nest {
             let last = to.min(from.saturating_add(room));
             room -= last - from;
             let names = self.registry.names_in(from..=last);
-            self.dirty.extend(names.filter(|name| view.owner(name.hash64()) == Some(me)));
+            self.dirty.extend(
+                names.filter(|name| {
+                    owner_in(&view, &self.registry, name, name.hash64()) == Some(me)
+                }),
+            );
             if last < to {
                 self.agreement.unchecked.push_front((last + 1, to));
             }
@@ -363,15 +381,18 @@ impl Nest {
         }
     }
 
-    /// Whether this nest may hatch and stop birds whose names have this hash.
-    pub(crate) fn is_settled(&self, hash: u64) -> bool {
+    /// Whether this nest may hatch and stop the bird of a name that it owns.
+    pub(crate) fn is_settled(&self, name: &BirdName, hash: u64) -> bool {
         self.agreement.newcomers.is_empty()
-            && !self.agreement.gained.iter().any(|arc| arc.contains(hash))
-            && !self.may_run_on_missing_nest(hash)
+            && !self.agreement.gained.contains(&self.registry, name, hash)
+            && !self.may_run_on_missing_nest(name)
     }
 
-    pub(crate) fn owns(&self, hash: u64) -> bool {
-        self.view.owner(hash) == Some(self.id)
+    /// Sends a new `Seal` message to each nest whose list of birds has changed.
+    pub(crate) fn send_outdated_seals(&mut self) {
+        while let Some(to) = self.agreement.outdated.pop_first() {
+            self.send_seal(to);
+        }
     }
 
     /// Invalidates the last `Seal` message of nest `from` and requests a new one. That nest has

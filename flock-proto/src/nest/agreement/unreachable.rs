@@ -13,8 +13,10 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use crate::BirdName;
 use crate::bugs::{Bug, planted};
 use crate::nest::Nest;
+use crate::nest::ownership::owners::owner_in;
 use crate::{Member, NestId, NestName, NestState, Policy, SpeciesId, Time, View};
 
 /// A nest that was up and disappeared without leaving.
@@ -95,20 +97,25 @@ impl Nest {
         }
     }
 
-    /// Whether a missing nest owned the names with this hash, and may still run their birds.
-    pub(crate) fn may_run_on_missing_nest(&self, hash: u64) -> bool {
-        !planted(Bug::HastyTakeOver) && self.is_owned_by_missing_nest(hash, false)
+    /// Whether a missing nest owned this name, and may still run its bird.
+    pub(crate) fn may_run_on_missing_nest(&self, name: &BirdName) -> bool {
+        !planted(Bug::HastyTakeOver) && self.is_owned_by_missing_nest(name, false)
     }
 
     /// Whether an unreachable nest may have given this bird a fencing token whose timestamp is
     /// ahead of this nest's clock.
-    pub(crate) fn may_have_greater_fence(&self, hash: u64, species: SpeciesId) -> bool {
-        self.me.fenced.contains(&species) && self.is_owned_by_missing_nest(hash, true)
+    pub(crate) fn may_have_greater_fence(&self, name: &BirdName, species: SpeciesId) -> bool {
+        self.me.fenced.contains(&species) && self.is_owned_by_missing_nest(name, true)
     }
 
-    fn is_owned_by_missing_nest(&self, hash: u64, only_fenced: bool) -> bool {
-        let owned =
-            |it: &Missing| it.view.as_ref().is_none_or(|view| view.owner(hash) == Some(it.id));
+    fn is_owned_by_missing_nest(&self, name: &BirdName, only_fenced: bool) -> bool {
+        let owned = |it: &Missing| {
+            it.view.as_ref().is_none_or(|view| {
+                let hash = name.hash64();
+                [view.owner(hash), owner_in(view, &self.registry, name, hash)]
+                    .contains(&Some(it.id))
+            })
+        };
         self.agreement.missing.iter().any(|it| it.only_fenced == only_fenced && owned(it))
     }
 

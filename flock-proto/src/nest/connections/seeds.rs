@@ -175,6 +175,7 @@ mod tests {
 
     fn nest(seeds: &[&str], founds: bool) -> Nest {
         let me = Me {
+            hosting: Default::default(),
             name: NestName::new("robin").expect("a name"),
             address: "here:1".into(),
             weight: 1,

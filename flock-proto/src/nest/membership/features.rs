@@ -14,6 +14,7 @@ impl Nest {
         if self.config.features != Features::NONE {
             let features = self.config.features;
             self.send(to, &Frame::Knows(Knows { features }));
+            self.send_profile(to);
         }
     }
 
@@ -29,6 +30,7 @@ impl Nest {
     pub(crate) fn forget_features(&mut self, of: NestId) {
         if !self.connections.is_linked(of) && self.view.member(of).is_none() {
             self.membership.features.remove(&of);
+            self.membership.profiles.remove(&of);
         }
     }
 

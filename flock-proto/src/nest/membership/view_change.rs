@@ -75,6 +75,7 @@ impl Nest {
             state: card.state,
             weight: card.weight,
             due: card.due,
+            profile: self.profile_of(card.id).cloned(),
             via: if card.id == self.id {
                 Via::Me
             } else if self.connections.is_linked(card.id) {
@@ -135,6 +136,9 @@ impl Nest {
             self.forget_member(gone.id);
         }
         for new in view.members().iter().filter(|m| before.member(m.id).is_none()) {
+            if !self.connections.is_linked(new.id) {
+                self.send_profile(new.id);
+            }
             self.send_held(new.id);
             // Read the state from the nest's metadata, because the view may still show an `Up` nest
             // as joining.

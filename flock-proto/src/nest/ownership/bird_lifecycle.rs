@@ -11,6 +11,7 @@ use crate::collections::nest_map::NestMap;
 use crate::nest::Nest;
 use crate::nest::ownership::in_transit::Snap;
 use crate::nest::snapshots::lineage::Lineage;
+use crate::placement::profile::without_labels;
 use crate::registry::{Grounding, Record};
 use crate::wire::{Carried, Life, Snapshot};
 use crate::{
@@ -55,6 +56,10 @@ impl Bird {
         !self.born && (self.first || planted(Bug::ForgottenHatches))
     }
 
+    pub(crate) fn needs(&self) -> crate::Needs<'_> {
+        crate::Needs::new(self.species, &self.args)
+    }
+
     /// The fencing token with which this instance hatched.
     pub(crate) const fn first_fence(&self) -> Fence {
         self.lineage.own.1
@@ -97,6 +102,9 @@ pub(crate) enum Phase {
 
 impl Nest {
     pub(crate) fn consider(&mut self, name: &BirdName, hash: u64) {
+        if !self.view.is_uniform() {
+            self.follow_owner(name, hash);
+        }
         let bird = self.ownership.birds.get(name);
         match bird.map(|bird| (bird.phase, bird.birth)) {
             None => self.consider_absent(name, hash),
@@ -106,6 +114,9 @@ impl Nest {
                 // this instance and isn't grounded. Then there is no conflict to check for.
                 let sound = self.registry.is_sound(hash, name, birth);
                 if !sound && self.registry.winner_birth(name) == Some((birth, true)) {
+                    if self.registry.is_stopping(hash, name) {
+                        return self.end_stopped(name);
+                    }
                     // The record says that the bird was stopped after too many crashes, but an
                     // instance runs here. The crashes happened on the other side of a partition and
                     // must not end this instance, so clear `grounded`.
@@ -119,7 +130,8 @@ impl Nest {
     }
 
     fn consider_absent(&mut self, name: &BirdName, hash: u64) {
-        if !self.owns(hash) {
+        if !self.owns(name, hash) {
+            self.ownership.unplaced.remove(name);
             return self.move_on(name, hash);
         }
         if self.is_stopped() {
@@ -129,7 +141,7 @@ impl Nest {
             }
             return;
         }
-        if !self.is_settled(hash) {
+        if !self.is_settled(name, hash) {
             self.ownership.on_hold.insert(name.clone());
             return;
         }
@@ -165,10 +177,18 @@ impl Nest {
             self.ownership.offers.get_or_insert_with(name, NestMap::new).insert(self.id, snap);
         }
         let (snap, givers) = self.take_offers(name, winner.as_ref().map(|winner| winner.birth));
-        let Some(winner) = winner.filter(|winner| winner.grounded.is_none()) else { return };
-        if !self.me.species.contains(&winner.species) {
-            return self.report(Event::UnknownSpecies(name.clone()));
+        if let Some(record) = &winner
+            && record.grounded.is_none()
+            && !self.can_run(record.needs())
+        {
+            return self.keep_unplaced(record, snap);
         }
+        self.ownership.unplaced.remove(name);
+        let winner = match winner {
+            Some(winner) if winner.grounded.is_none() => winner,
+            Some(winner) if winner.is_stopping() => return self.finish_stop(&winner),
+            _ => return,
+        };
         let birth = winner.birth;
         let starts = match &snap {
             // If the first hatch of a bird fails, the start request fails. If a later hatch fails,
@@ -201,7 +221,7 @@ impl Nest {
         if offers.any(|(_, offer)| offer.birth == birth) {
             return false;
         }
-        if self.lacks_quorum() || self.may_have_greater_fence(name.hash64(), winner.species) {
+        if self.lacks_quorum() || self.may_have_greater_fence(name, winner.species) {
             // Wait even if the bird's state is still here. This nest may have offered the bird to
             // another nest, which then hatched it, and whose answer was lost.
             return true;
@@ -229,13 +249,13 @@ impl Nest {
             birth: record.birth,
             fence,
             species: record.species,
-            args: record.args.clone(),
+            args: without_labels(&record.args),
             why,
             crashes: snap.crashes,
             snapshot,
             merges,
         });
-        if self.audience {
+        if self.ownership.audience {
             self.report(Event::Hatching { bird: name.clone(), why });
         }
         let Record { birth, species, token, args, .. } = record;
@@ -244,6 +264,14 @@ impl Nest {
         let bird =
             Bird { birth, species, token, args, fence, lineage, phase, born, first, ends_here };
         self.ownership.birds.insert(name, Box::new(bird));
+    }
+
+    /// Ends the instance of a bird that is marked as being stopped.
+    fn end_stopped(&mut self, name: &BirdName) {
+        if let Some(bird) = self.ownership.bird_mut(name).filter(|bird| bird.is_alive()) {
+            bird.ends_here = true;
+            self.end(name, EndWhy::Stopped);
+        }
     }
 
     pub(crate) fn end(&mut self, name: &BirdName, why: EndWhy) {
@@ -345,7 +373,9 @@ impl Nest {
             // The bird moved here before its first hatch, and a start request still waits for it.
             // Fail that request instead of grounding the bird.
             self.drop_unhatched(&name, bird.birth, &reason);
-        } else if self.is_winner(&name, bird.birth) {
+        } else if self.is_winner(&name, bird.birth)
+            && !self.registry.is_stopping(name.hash64(), &name)
+        {
             self.rewrite(&name, Some(Grounding { reason, crashes }));
         }
         self.forget_instance(bird.life(&name), Vec::new());

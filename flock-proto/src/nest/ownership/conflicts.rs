@@ -27,10 +27,10 @@ impl Nest {
         if self.is_stopped() || self.leaves_nobody() {
             return self.suspend(name);
         }
-        if !self.owns(hash) {
+        if !self.owns(name, hash) {
             return self.depart_when_ready(name, hash);
         }
-        if !self.is_settled(hash) {
+        if !self.is_settled(name, hash) {
             self.ownership.on_hold.insert(name.clone());
             return;
         }
@@ -41,6 +41,10 @@ impl Nest {
             // This bird's record lost a conflict with another bird's record. Once this instance has
             // ended, the other bird can hatch.
             return self.end(name, EndWhy::LostConflict);
+        }
+        if self.ownership.bird(name).is_some_and(|bird| !self.can_run(bird.needs())) {
+            // The bird hatched while an old nest made the flock ignore eligibility.
+            return self.suspend(name);
         }
         self.merge_offers(name, birth);
         // While this bird hatches, keep the records of birds that lost a conflict about this name.

@@ -57,8 +57,8 @@ impl Nest {
         }
     }
 
-    /// Handles new members in the view: raises the fencing tokens of local birds if necessary, and
-    /// reports recently ended instances again. `merged` is true if some new members were already
+    /// Handles new members in the view: raises the fencing tokens of local birds if necessary.
+    /// `merged` is true if some new members were already
     /// up, which means that a partition has healed.
     pub(crate) fn on_reunion(&mut self, merged: bool) {
         if merged {
@@ -74,7 +74,6 @@ impl Nest {
         if merged || self.now < self.ownership.contested_until {
             self.raise_all_fences();
         }
-        self.report_lost(None);
     }
 
     /// Raises the fencing tokens of all local birds after peers have wrongly declared this nest
@@ -93,7 +92,7 @@ impl Nest {
     /// Reports instances that ended here to the owners of their names. If `to` is given, reports
     /// only to that owner. Repeated when a link opens, because earlier reports may have been lost.
     pub(crate) fn report_lost(&mut self, to: Option<NestId>) {
-        let is_due = |name: &&BirdName| to.is_none() || self.view.owner(name.hash64()) == to;
+        let is_due = |name: &&BirdName| to.is_none() || self.owner_of(name) == to;
         for name in self.ownership.lost.keys().filter(is_due).cloned().collect::<Vec<_>>() {
             self.report_lost_instance(&name);
         }
@@ -104,6 +103,9 @@ impl Nest {
     pub(crate) fn report_lost_instance(&mut self, name: &BirdName) {
         let Some(Lost { life, left, .. }) = self.ownership.lost.get(name).cloned() else { return };
         if !self.ownership.birds.contains_key(name) && !self.ownership.snaps.contains_key(name) {
+            if self.owns_name(name) && self.registry.winner_birth(name).is_some() {
+                left.iter().for_each(|state| self.merge(name, state.clone()));
+            }
             self.report_ended(life, left);
         }
     }

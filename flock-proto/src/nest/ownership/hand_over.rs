@@ -16,7 +16,7 @@ use crate::nest::Nest;
 use crate::nest::ownership::bird_lifecycle::Bird;
 use crate::nest::ownership::in_transit::Snap;
 use crate::wire::{Carried, Depart, Frame, Life, LifeId, Refused, Snapshot};
-use crate::{BirdName, Dot, Effect, Event, Fence, Hlc, NestId, Route, View};
+use crate::{BirdName, Dot, Effect, Event, Fence, Hlc, NestId, Route};
 
 impl Nest {
     /// Whether nest `owner` can take over birds whose names it owns.
@@ -27,7 +27,7 @@ impl Nest {
     /// Begins to move a local bird to the owner of its name, if the owner is ready. Queues the bird
     /// if a limit on moves is reached.
     pub(crate) fn depart_when_ready(&mut self, name: &BirdName, hash: u64) {
-        let Some(owner) = self.view.owner(hash) else { return };
+        let Some(owner) = self.owner_at(name, hash) else { return };
         if !self.may_offer_to(owner) && !planted(Bug::EarlyDeparts) {
             return;
         }
@@ -71,7 +71,7 @@ impl Nest {
     /// Offers a suspended bird to the owner of its name. If the bird's registry record is gone,
     /// drops the hand-over data instead.
     pub(crate) fn move_on(&mut self, name: &BirdName, hash: u64) {
-        let Some(owner) = self.view.owner(hash) else { return };
+        let Some(owner) = self.owner_at(name, hash) else { return };
         let snap = self.ownership.snaps.get(name);
         let Some(snap) = snap.filter(|snap| snap.sent_to.is_none()) else { return };
         if !self.registry.is_alive(name, snap.birth) {
@@ -152,6 +152,7 @@ impl Nest {
         if !planted(Bug::LeakingWindow) {
             self.release_window(name);
         }
+        let route = if self.view.is_uniform() { route } else { Route::Outdated };
         self.out.push(Effect::Route { name: name.clone(), route });
         self.stop_keeping(name);
         // The name's current owner may still be waiting for this instance to end.
@@ -199,7 +200,7 @@ impl Nest {
         let left: Vec<_> = carried.into_iter().flat_map(Carried::into_all).collect();
         self.drop_snap(name, route, left.clone());
         if !left.is_empty() {
-            if self.owns(name.hash64()) {
+            if self.owns_name(name) {
                 left.iter().for_each(|state| self.merge(name, state.clone()));
             }
             self.note_lost(life, left);
@@ -230,7 +231,7 @@ impl Nest {
         } else if self.registry.vector().covers(life.birth) && !is_alive {
             self.unlist(&depart.life.name, from);
             self.send(from, &Frame::Gone(depart.life));
-        } else if self.owns(life.name.hash64()) {
+        } else if self.owns_name(&life.name) {
             let (name, offer) = Snap::offered(depart);
             self.dirty.insert(name.clone());
             self.ownership.offers.get_or_insert_with(&name, NestMap::new).insert(from, offer);
@@ -333,38 +334,42 @@ impl Nest {
     }
 
     /// Refuses all offered birds whose names `which` selects.
+    pub(crate) fn refuse_offers_of(&mut self, which: fn(&Self, &BirdName) -> bool) {
+        let names = self.ownership.offers.keys().filter(|name| which(self, name));
+        for name in names.cloned().collect::<Vec<_>>() {
+            self.refuse_offers(&name);
+        }
+    }
+
+    /// Refuses all offers of one bird.
     ///
     /// If the nest that offered a bird isn't in the view, it may be dead, and the offer may be all
     /// that is left of the bird. So this nest keeps the offered state, and offers it to the owner
     /// of the name. It sends the refusal anyway, in case the other nest is alive.
-    pub(crate) fn refuse_offers_of(&mut self, which: impl Fn(&BirdName) -> bool) {
-        let names = self.ownership.offers.keys().filter(|name| which(name));
-        for name in names.cloned().collect::<Vec<_>>() {
-            for (from, offer) in self.ownership.offers.remove(&name).into_iter().flatten() {
-                self.refuse(from, offer.life(&name));
-                let has_another = self.ownership.snaps.contains_key(&name)
-                    || self.ownership.birds.contains_key(&name);
-                if self.view.member(from).is_none() && !has_another {
-                    self.ownership.snaps.insert(name.clone(), offer);
-                }
+    pub(super) fn refuse_offers(&mut self, name: &BirdName) {
+        for (from, offer) in self.ownership.offers.remove(name).into_iter().flatten() {
+            self.refuse(from, offer.life(name));
+            let has_another =
+                self.ownership.snaps.contains_key(name) || self.ownership.birds.contains_key(name);
+            if self.view.member(from).is_none() && !has_another {
+                self.ownership.snaps.insert(name.clone(), offer);
             }
         }
     }
 
     /// Recomputes which local birds must move after a change of the hash ring, and refuses offers
     /// for names that this nest no longer owns.
-    pub(crate) fn on_new_owners(&mut self, view: &View) {
+    pub(crate) fn on_new_owners(&mut self) {
         // Some names may have waited for a nest that is gone, and others may have a new owner.
         self.check_local_names();
         // Refuse offers before `away` is computed. If an offer's sender is gone, the bird's state
         // stays here, and must be reported to the new owner too.
-        let me = self.id;
-        self.refuse_offers_of(|name| view.owner(name.hash64()) != Some(me));
+        self.refuse_offers_of(|nest, name| !nest.owns_name(name));
         self.ensure_copies();
         let here = self.ownership.birds.keys().chain(self.ownership.snaps.keys());
         let mut away = NestMap::<NameSet>::new();
         for name in here {
-            if let Some(owner) = view.owner(name.hash64()).filter(|&owner| owner != self.id) {
+            if let Some(owner) = self.owner_of(name).filter(|&owner| owner != self.id) {
                 away.entry(owner).or_default().insert(name.clone());
             }
         }

@@ -53,7 +53,7 @@ impl Nest {
     /// The move of this bird, if the bird is moving away from this nest.
     pub fn move_of(&self, name: &BirdName) -> Option<Move> {
         let &(since, reason) = self.ownership.moving.get(name)?;
-        let (to, elapsed) = (self.view.owner(name.hash64()), self.now.since(since));
+        let (to, elapsed) = (self.owner_of(name), self.now.since(since));
         Some(Move { bird: name.clone(), to, reason, elapsed })
     }
 

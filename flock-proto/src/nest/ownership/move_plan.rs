@@ -13,7 +13,8 @@ use crate::{MAX_WEIGHT, Member, NestId, NestName, NestState, Via, View};
 /// A change of the flock whose effect can be predicted.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum WhatIf {
-    /// A nest with this name and weight joins and takes its share of the birds.
+    /// A nest with this name and weight joins and takes its share of the birds. It has the species and
+    /// labels of the nest that makes the prediction.
     Join {
         /// The name of the new nest.
         name: NestName,
@@ -130,7 +131,7 @@ impl Nest {
     /// - [`WhatIfError::BadWeight`]: the new weight is greater than [`MAX_WEIGHT`].
     pub fn forecast(&self, what: &WhatIf) -> Result<Forecast, WhatIfError> {
         let now = self.view.clone();
-        let then = View::new(self.id, members_after(now.members(), what)?);
+        let then = View::new(self.id, members_after(&now, what)?);
         Ok(Forecast { now, then, birds: BTreeMap::new(), next: Some(0) })
     }
 
@@ -142,8 +143,9 @@ impl Nest {
         }
         if let Some(first) = forecast.next {
             let last = first.saturating_add(self.span_of(names));
-            for hash in self.registry.hashes_in(first..=last) {
-                let owners = (forecast.now.owner(hash), forecast.then.owner(hash));
+            for (hash, needs) in self.registry.needs_in(first..=last) {
+                let owners =
+                    (forecast.now.owner_for(hash, needs), forecast.then.owner_for(hash, needs));
                 *forecast.birds.entry(owners).or_default() += 1;
             }
             forecast.next = last.checked_add(1);
@@ -181,8 +183,8 @@ impl Forecast {
     }
 }
 
-fn members_after(members: &[Member], what: &WhatIf) -> Result<Vec<Member>, WhatIfError> {
-    let mut members = members.to_vec();
+fn members_after(view: &View, what: &WhatIf) -> Result<Vec<Member>, WhatIfError> {
+    let mut members = view.members().to_vec();
     let at = |members: &[Member], nest: &NestName| {
         let at = members.iter().position(|member| member.name == *nest);
         at.ok_or_else(|| WhatIfError::NoSuchNest(nest.clone()))
@@ -202,6 +204,7 @@ fn members_after(members: &[Member], what: &WhatIf) -> Result<Vec<Member>, WhatI
             weight: *weight,
             due: 0,
             via: Via::Nothing,
+            profile: view.member(view.me()).and_then(|me| me.profile.clone()),
         }),
         WhatIf::Leave(nest) => {
             let gone = members.remove(at(&members, nest)?);
@@ -216,7 +219,12 @@ fn members_after(members: &[Member], what: &WhatIf) -> Result<Vec<Member>, WhatI
                 (member.weight, member.due) = if waits { (0, *weight) } else { (*weight, 0) };
             }
         }
-        WhatIf::Rebalance => take_shares(&mut members),
+        WhatIf::Rebalance => {
+            take_shares(&mut members);
+            for profile in members.iter_mut().filter_map(|it| it.profile.as_mut()) {
+                Arc::make_mut(profile).keeps_plain_ring = false;
+            }
+        }
     }
     Ok(members)
 }

@@ -71,20 +71,34 @@ const fn waits(config: &Config) -> bool {
 
 impl Nest {
     /// Enters the hash ring by publishing this nest's configured weight instead of 0, once the wait
-    /// for a rebalancing is over. Returns true if this call published the weight.
+    /// for a rebalancing is over. Also ends the wait for the balanced ring. Returns true if the
+    /// view must be updated.
     pub(crate) fn take_share(&mut self) -> bool {
+        let kept = self.keeps_plain_ring();
+        if kept && (self.registry.is_empty() || self.has_cooled_down()) {
+            self.allow_balanced_ring();
+        }
         let takes = self.balance.waits && self.state == NestState::Up && self.may_take_share();
         if takes {
             self.balance.waits = false;
             self.write_card();
         }
-        takes
+        takes || kept != self.keeps_plain_ring()
+    }
+
+    pub(crate) const fn delays_rebalancing(&self) -> bool {
+        waits(&self.config)
+    }
+
+    fn has_cooled_down(&self) -> bool {
+        self.config.rebalancing == Rebalancing::Active && self.now >= self.cooled_at()
     }
 
     /// Decides, as this nest becomes `Up`, whether it stays out of the hash ring at first. Earlier
     /// requests to rebalance are discarded.
     pub(crate) fn begin_to_wait(&mut self) {
         self.balance.called = false;
+        self.inherit_rule();
         self.balance.waits = self.balance.weight > 0
             && waits(&self.config)
             && !planted(Bug::HastyShares)
@@ -96,7 +110,7 @@ impl Nest {
             // If the flock has no birds, none have to move.
             || self.registry.records() == 0
             || !self.has_another_a_share()
-            || (self.config.rebalancing == Rebalancing::Active && self.now >= self.cooled_at())
+            || self.has_cooled_down()
     }
 
     fn cooled_at(&self) -> Time {
@@ -160,7 +174,7 @@ impl Nest {
     /// hash ring. `calls` is that nest's request counter. The first value from an unknown nest is
     /// ignored, because it may count only old requests.
     pub(crate) fn is_called_by(&self, id: NestId, calls: u64) -> bool {
-        self.balance.waits
+        (self.balance.waits || self.keeps_plain_ring())
             && self.roster.card(id).is_some_and(|card| calls > card.rebalances)
             && !planted(Bug::DeafShares)
     }
@@ -169,6 +183,7 @@ impl Nest {
         // A joining nest ignores requests to rebalance. It decides whether to enter the hash ring
         // when it becomes `Up`.
         self.balance.called |= self.state == NestState::Up;
+        self.allow_balanced_ring();
     }
 
     /// Handles a user's request to rebalance, which makes all waiting nests enter the hash ring.

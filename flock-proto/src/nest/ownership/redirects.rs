@@ -22,7 +22,7 @@ impl Nest {
         let Some(&sent_to) = self.ownership.callers.get(name) else { return };
         let Some(route) = self.route_of(name, hash) else { return };
         match route {
-            Route::To(nest) if self.owns(hash) => {
+            Route::To(nest) if self.owns(name, hash) => {
                 if sent_to == Some(nest) {
                     return;
                 }
@@ -37,7 +37,7 @@ impl Nest {
         if self.ownership.birds.contains_key(name) {
             return None;
         }
-        match self.view.owner(hash) {
+        match self.owner_at(name, hash) {
             Some(owner) if owner != self.id => return Some(Route::To(owner)),
             Some(_) => {}
             None => return None,
@@ -50,7 +50,15 @@ impl Nest {
         if let Some(nest) = self.runs_on(name) {
             return Some(Route::To(nest));
         }
-        let settled = self.is_settled(hash) || planted(Bug::UnsettledDenial);
+        let settled = self.is_settled(name, hash) || planted(Bug::UnsettledDenial);
+        if settled
+            && self.ownership.unplaced.contains(name)
+            && let Some(needs) = self.registry.needs(hash, name)
+            && !self.can_run(needs)
+        {
+            let unknown = Route::UnknownSpecies(needs.species);
+            return Some(if self.view.has_profiles() { Route::NoEligibleNest } else { unknown });
+        }
         if !settled
             || self.ownership.offers.contains_key(name)
             || self.ownership.snaps.contains_key(name)
@@ -59,12 +67,11 @@ impl Nest {
         }
         match self.registry.winner(name) {
             None => Some(Route::NoSuchBird),
+            Some(record) if record.is_stopping() => None,
             Some(Record { grounded: Some(Grounding { reason, .. }), .. }) => {
                 Some(Route::Grounded { reason })
             }
-            Some(record) if !self.me.species.contains(&record.species) => {
-                Some(Route::UnknownSpecies(record.species))
-            }
+
             Some(_) => None,
         }
     }

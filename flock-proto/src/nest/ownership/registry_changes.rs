@@ -1,9 +1,11 @@
 //! Reacts to changes of the registry: reports events, answers requests, and marks the changed names
 //! to be checked.
 
+use crate::bugs::{Bug, planted};
 use crate::nest::Nest;
 use crate::registry::{Change, Grounding};
 use crate::{BirdName, Cause, Event, Fence};
+use crate::{Effect, Record, Route};
 
 impl Nest {
     /// Handles changes that were caused by other nests' operations.
@@ -20,7 +22,7 @@ impl Nest {
     pub(crate) fn matters(&self, change: &Change) -> bool {
         let Change { name, hash, before, after, conflict, .. } = change;
         let is_start = before.is_none() && after.is_some() && conflict.is_none();
-        !is_start || self.audience || self.concerns(name, *hash)
+        !is_start || self.ownership.audience || self.concerns(name, *hash)
     }
 
     /// Handles the change of one name. `own` is true if this nest issued the operation that caused
@@ -35,9 +37,12 @@ impl Nest {
             self.ownership.snaps.note_end(&name, birth);
         }
         self.forget_stopped(&name);
+        if !self.view.is_uniform() && !planted(Bug::StaleRoutes) {
+            self.forget_route(&name);
+        }
         match (before, after) {
             (None, Some(_)) => {
-                if self.audience {
+                if self.ownership.audience {
                     self.report(Event::Started(name.clone()));
                 }
                 if !own {
@@ -63,7 +68,11 @@ impl Nest {
                 }
             }
             (Some((_, false)), Some((_, true))) => {
-                let grounding = self.registry.winner(&name).and_then(|record| record.grounded);
+                let grounding = self
+                    .registry
+                    .winner(&name)
+                    .filter(|it| !it.is_stopping())
+                    .and_then(|it| it.grounded);
                 if let Some(Grounding { reason, crashes }) = grounding {
                     self.report(Event::Grounded { bird: name.clone(), reason, crashes });
                 }
@@ -73,8 +82,11 @@ impl Nest {
         }
         if let Some((winner, loser)) = conflict {
             self.on_conflict(&name, winner);
+            self.report_lost_instance(&name);
             let (winner, loser) = (self.nest_name(winner.origin), self.nest_name(loser.origin));
-            self.report(Event::Conflict { bird: name.clone(), winner, loser });
+            if !self.registry.siblings(&name).iter().any(Record::is_stopping) {
+                self.report(Event::Conflict { bird: name.clone(), winner, loser });
+            }
         }
         // Skip names that don't concern this nest. Most changed names belong to other nests.
         if self.concerns(&name, hash) {
@@ -82,15 +94,28 @@ impl Nest {
         }
     }
 
+    /// Makes the driver forget where it sends the calls for a name, because the owner may have changed.
+    fn forget_route(&mut self, name: &BirdName) {
+        let ownership = &self.ownership;
+        // Names in `callers` get a new route anyway.
+        if !(ownership.callers.contains_key(name)
+            || ownership.birds.contains_key(name)
+            || ownership.snaps.contains_key(name))
+        {
+            self.out.push(Effect::Route { name: name.clone(), route: Route::Outdated });
+        }
+    }
+
     /// Whether this nest must check a name when its record changes. Names that this nest will own
     /// only in a later view don't count: they are all checked when that view is entered.
     fn concerns(&self, name: &BirdName, hash: u64) -> bool {
-        self.owns(hash)
+        self.owns(name, hash)
             || self.ownership.birds.contains_key(name)
             || self.ownership.snaps.contains_key(name)
             || self.ownership.offers.contains_key(name)
             || self.ownership.callers.contains_key(name)
             || self.requests.concern(name)
+            || self.ownership.unplaced.contains(name)
             || self.ownership.lost.contains_key(name)
     }
 
@@ -136,6 +161,7 @@ impl Nest {
     /// requests are waiting.
     pub(crate) fn check_local_names(&mut self) {
         self.dirty.extend(self.ownership.birds.keys().cloned());
+        self.dirty.extend(self.ownership.unplaced.iter().cloned());
         self.check_waiting_names();
     }
 

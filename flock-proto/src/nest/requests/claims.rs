@@ -45,7 +45,10 @@ impl Nest {
     }
 
     pub(crate) fn claim(&mut self, (asker, id): Key) {
-        self.send(asker, &Frame::Claims(Claims { ids: vec![id] }));
+        self.flush_owner_changes();
+        self.requests.claims_sent += 1;
+        let number = Some(self.requests.claims_sent);
+        self.send(asker, &Frame::Claims(Claims { ids: vec![id], number }));
     }
 
     pub(crate) fn on_claims(&mut self, from: NestId, claims: Claims) {
@@ -55,6 +58,9 @@ impl Nest {
             // from another nest. The former owner may have dropped the request, and the new owner's
             // answer would then be ignored.
             let is_late = self.requests.asks.get(id).is_some_and(|ask| {
+                if !self.view.is_uniform() {
+                    return self.owner_of(&ask.name) != Some(from);
+                }
                 ask.to != Some(from) && ask.decider.is_some_and(|decider| decider != from)
             });
             if is_late {
@@ -68,7 +74,7 @@ impl Nest {
                 None => closed.push(id),
             }
         }
-        self.send(from, &Frame::Claimed(Claimed { granted, closed, made }));
+        self.send(from, &Frame::Claimed(Claimed { granted, closed, made, number: claims.number }));
     }
 
     pub(crate) fn on_claimed(&mut self, from: NestId, stamp: Hlc, claimed: Claimed) {
@@ -78,11 +84,19 @@ impl Nest {
         let made = claimed.made.into_iter().map(Some).chain(std::iter::repeat(None));
         for (id, made) in claimed.granted.into_iter().zip(made) {
             let key = (from, id);
+            let served =
+                self.requests.claimed.get(&key).and_then(|name| self.requests.served(name, key));
+            if served
+                .zip(claimed.number)
+                .is_some_and(|(served, number)| number < served.first_claim)
+            {
+                continue;
+            }
             let Some(name) = self.requests.claimed.remove(&key) else { continue };
             let hash = name.hash64();
             // If this nest can't execute the request now, it must ask the requesting nest for
             // permission again later, because another nest may own the name by then.
-            if self.owns(hash) && self.may_decide(&name, hash) {
+            if self.owns(&name, hash) && self.may_decide(&name, hash) {
                 self.decide(&name, key, made.filter(|_| !is_behind));
             }
         }
@@ -98,6 +112,7 @@ impl Nest {
     fn grant(&mut self, id: u64, to: NestId) -> Option<Hlc> {
         let ask = self.requests.asks.get_mut(id)?;
         ask.decider = Some(to);
+        ask.grants = ask.grants.saturating_add(1);
         Some(ask.made)
     }
 

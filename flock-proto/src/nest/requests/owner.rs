@@ -44,11 +44,15 @@ pub(crate) struct Served {
     /// Whether executing the request needs the requesting nest's permission, because another nest
     /// may have a duplicate.
     pub(crate) needs_claim: bool,
-    stage: Stage,
+    pub(super) stage: Stage,
+    /// Whether the ring owner has claimed and executed the request, and this nest answers for it.
+    pub(super) delegated: bool,
+    /// Grants for `Claims` messages with lower numbers concern earlier copies of the request.
+    pub(super) first_claim: u64,
 }
 
 #[derive(Clone, Copy, Debug)]
-enum Stage {
+pub(super) enum Stage {
     /// The request hasn't been executed. Either this nest doesn't know yet which instances of the
     /// bird run, or it waits for the requesting nest's permission.
     New,
@@ -59,8 +63,12 @@ enum Stage {
     /// that revived the bird, and the one that started it.
     Reviving(Dot, Dot),
     /// The request waits for an instance to end. Contains the operation that removed the bird's
-    /// record, or `None` if an earlier owner of the name removed it.
+    /// record, or a later one.
     Ending(Option<Dot>),
+    /// The record is marked as being stopped. Contains the operation that started the bird.
+    Stopping(Dot),
+    /// The bird has ended, and this operation has removed its marked record.
+    Stopped(Dot),
 }
 
 /// The state for deduplicating the requests from one nest.
@@ -69,6 +77,8 @@ pub(crate) struct Asker {
     /// The ID of that nest's oldest open request. All requests with lower IDs were answered or have
     /// timed out.
     oldest: u64,
+    /// The starts that this nest has delegated: until when copies may arrive, and the started bird.
+    pub(super) delegated: BTreeMap<u64, (Time, Dot)>,
     /// Recent answers, each with the time until which it is kept, because copies of the request may
     /// still arrive.
     pub(crate) answered: BTreeMap<u64, (Time, Response)>,
@@ -85,6 +95,7 @@ impl Nest {
             asker.oldest = oldest;
             asker.answered = asker.answered.split_off(&oldest);
         }
+
         let first = hops == 0 && self.wall_time().since(stamp.time()) < self.config.retry_every;
         for request in requests {
             self.on_request(origin, hops, first, request);
@@ -121,27 +132,46 @@ impl Nest {
                 return;
             }
         }
-        if !self.owns(name.hash64()) {
+        if !self.owns_name(&name) {
             return self.forward_request(origin, hops, request);
         }
-        if self.requests.serving >= MAX_SERVED {
-            return;
+        if let Some(served) = self.enqueue_request(origin, request) {
+            (served.hops, served.needs_claim) = (hops, !first || served.request.again);
         }
-        let deadline = self.now + request.remaining.min(MAX_PATIENCE);
-        let needs_claim = !first || request.again;
-        let served = Box::new(Served { request, hops, deadline, needs_claim, stage: Stage::New });
-        self.requests
-            .served
-            .get_or_insert_with(&name, || LiteMap::with_capacity(1))
-            .insert(key, served);
+    }
+
+    /// Adds a new request, unless too many are open.
+    pub(super) fn enqueue_request(
+        &mut self,
+        origin: NestId,
+        request: Request,
+    ) -> Option<&mut Served> {
+        if self.requests.serving >= MAX_SERVED {
+            return None;
+        }
         self.requests.serving += 1;
-        self.dirty.insert(name);
+        self.dirty.insert(request.name.clone());
+        let (key, deadline) =
+            ((origin, request.id), self.now + request.remaining.min(MAX_PATIENCE));
+        let all =
+            self.requests.served.get_or_insert_with(&request.name, || LiteMap::with_capacity(1));
+        let served = Served {
+            request,
+            hops: 0,
+            deadline,
+            needs_claim: true,
+            stage: Stage::New,
+            delegated: false,
+            first_claim: self.requests.claims_sent + 1,
+        };
+        Some(all.entry(key).or_insert(Box::new(served)))
     }
 
     fn forward_request(&mut self, origin: NestId, hops: u8, request: Request) {
-        let Some(owner) = self.view.owner(request.name.hash64()) else { return };
+        let Some(owner) = self.owner_of(&request.name) else { return };
         let hops = hops.saturating_add(1);
-        if hops <= MAX_HOPS && origin != owner {
+        if hops <= MAX_HOPS && (origin != owner || !self.view.is_uniform()) {
+            self.flush_owner_changes();
             let oldest = self.requests.askers.get(&origin).map_or(0, |asker| asker.oldest);
             // `known` is 0, because this nest can't know which of the owner's registry operations
             // nest `origin` has.
@@ -168,7 +198,7 @@ impl Nest {
             self.requests.remove(name, key);
             return;
         }
-        let (stage, mine) = (served.stage, self.owns(hash));
+        let (stage, mine) = (served.stage, self.owns(name, hash));
         let bird = || self.ownership.bird(name);
         let runs =
             |birth| bird().is_some_and(|bird| bird.birth == birth && bird.phase == Phase::Running);
@@ -189,6 +219,10 @@ impl Nest {
             Stage::Reviving(op, birth) if runs(birth) => {
                 self.answer(name, key, Outcome::Revived, Some(op));
             }
+            // The start was delegated, and the bird's record hasn't arrived yet.
+            Stage::Hatching(_, birth)
+                if !self.registry.covers(birth) && self.view.member(birth.origin).is_some() => {}
+            Stage::Stopped(op) => self.answer(name, key, Outcome::Stopped, Some(op)),
             // The name has a new owner, and only that nest learns what becomes of the bird. Drop
             // the request: it will be repeated, and the new owner will answer it.
             _ if !mine => drop(self.requests.remove(name, key)),
@@ -198,13 +232,17 @@ impl Nest {
                 self.answer(name, key, Outcome::Stopped, op);
             }
             Stage::Ending(_) => {}
+            Stage::Stopping(birth) => self.check_stop(name, hash, key, birth),
         }
     }
 
     /// Whether this nest knows all instances of this name and their starts, and so may execute
     /// requests for the name.
     pub(crate) fn may_decide(&self, name: &BirdName, hash: u64) -> bool {
-        planted(Bug::UnsettledAnswers) || (self.is_settled(hash) && self.knows_listed(name))
+        planted(Bug::UnsettledAnswers)
+            || (self.is_settled(name, hash) && self.knows_listed(name) && !self.registry.is_stopping(hash, name)
+// The runner of a new bird wouldn't know that an old instance is still ending.
+&& (!self.view.has_profiles() || self.is_over(name) || planted(Bug::EarlyRestarts)))
     }
 
     /// Whether no instance of a stopped bird of this name is left. A bird that was started later
@@ -245,14 +283,19 @@ impl Nest {
     /// Executes a stop request. Removes the bird's record if `removes` is true. `again` marks a
     /// retry, whose first attempt may already have removed the record. A retry succeeds once no
     /// nest runs the bird any more.
-    fn decide_stop(&mut self, name: &BirdName, key: Key, removes: bool, again: bool) {
+    pub(super) fn decide_stop(&mut self, name: &BirdName, key: Key, removes: bool, again: bool) {
+        if removes && self.begin_stop(name, key) {
+            return;
+        }
         let change = if removes { self.registry.remove(name, Cause::Stopped) } else { None };
         let op = change.map(|change| {
             self.on_own_change([change]);
             self.registry.last_dot()
         });
         if op.is_some() || again {
-            self.wait(name, key, Stage::Ending(op));
+            // Without an operation of its own, a retry may rely on an earlier removal by this nest.
+            let last = Some(self.registry.last_dot()).filter(|last| last.seq > 0);
+            self.wait(name, key, Stage::Ending(op.or(last)));
         } else {
             self.answer(name, key, Outcome::NoSuchBird, None);
         }
@@ -264,7 +307,8 @@ impl Nest {
         let Some(served) = self.requests.served(name, key) else { return };
         let until = served.deadline + LATE_FOR;
         self.requests.remove(name, (key.0, start));
-        let undone = Response { id: start, outcome: Outcome::NoSuchBird, op: None };
+        let undone =
+            Response { id: start, outcome: Outcome::NoSuchBird, op: None, delegated: false };
         self.requests.askers.entry(key.0).or_default().answered.insert(start, (until, undone));
         let winner = self.registry.winner(name);
         let created = winner.as_ref().is_some_and(|record| record.token == token);
@@ -279,6 +323,9 @@ impl Nest {
                 return self.wait(name, key, Stage::Reviving(record.dot, record.birth));
             }
             Some(record) if record.grounded.is_none() => Outcome::NotGrounded,
+            Some(record) if !self.view.is_eligible(self.id, record.needs()) => {
+                Outcome::NoEligibleNest
+            }
             Some(record) if !self.me.species.contains(&record.species) => Outcome::UnknownSpecies,
             Some(record) => {
                 let stamp = self.stamp();
@@ -297,6 +344,7 @@ impl Nest {
         let outcome = match record.map(|record| record.grounded) {
             None => Outcome::NoSuchBird,
             Some(Some(Grounding { reason, .. })) => self.hatch_failed(&reason),
+            Some(None) if self.ownership.unplaced.contains(name) => Outcome::Revived,
             Some(None) => return,
         };
         self.answer(name, key, outcome, None);
@@ -321,23 +369,40 @@ impl Nest {
             let outcome = if found { Outcome::Started { fresh: false } } else { taken };
             return self.answer(name, key, outcome, None);
         }
-        if !self.me.species.contains(&species) {
-            return self.answer(name, key, Outcome::UnknownSpecies, None);
+        let delegated = self.requests.askers.get(&key.0).and_then(|it| it.delegated.get(&key.1));
+        if let Some(&(_, birth)) = delegated {
+            // An earlier copy has started the bird, which is gone again.
+            return self.wait(name, key, Stage::Hatching(birth, birth));
         }
+        let runner = match self.find_runner(name.hash64(), crate::Needs::new(species, &args)) {
+            Ok(runner) => runner,
+            Err(outcome) => return self.answer(name, key, outcome, None),
+        };
         let stamp = self.stamp();
         // With `or_get`, the user also accepts a bird that somebody else started. Such a bird may
         // live on the other side of a partition, and must then win the conflict. So this record
         // gets a timestamp that loses conflicts.
         let stamp = if or_get { stamp.yielding() } else { stamp };
         let change = self.registry.start_at(name.hash64(), name, species, &args, token, stamp);
-        self.on_own_change([change]);
         let dot = self.registry.last_dot();
+        if runner != self.id {
+            self.delegate(name, key, runner, dot);
+        }
+        self.on_own_change([change]);
         self.wait(name, key, Stage::Hatching(dot, dot));
     }
 
     /// Checks a start request whose bird doesn't run yet. If the bird was stopped, the request
     /// fails. If another bird has the name now, the request is executed again.
     fn check_start(&mut self, name: &BirdName, hash: u64, key: Key, birth: Dot) {
+        if self.ownership.unplaced.contains(name)
+            && self.is_winner(name, birth)
+            && self.may_decide(name, hash)
+        {
+            // The last eligible nest has gone since the start. The bird exists, and hatches later.
+            let token = self.registry.winner(name).map(|record| record.token);
+            return self.finish_start(name, key, birth, token);
+        }
         let hatches = self.ownership.bird(name).is_some_and(|bird| bird.birth == birth);
         if hatches || self.registry.is_alive(name, birth) || !self.may_decide(name, hash) {
             return;
@@ -395,7 +460,7 @@ impl Nest {
         }
     }
 
-    fn stages(&self, name: &BirdName) -> impl Iterator<Item = (Key, Stage)> + use<'_> {
+    pub(super) fn stages(&self, name: &BirdName) -> impl Iterator<Item = (Key, Stage)> + use<'_> {
         let all = self.requests.served.get(name).into_iter().flatten();
         all.map(|(key, served)| (*key, served.stage))
     }
@@ -441,6 +506,7 @@ impl Nest {
         let (now, view) = (self.now, &self.view);
         for (_, asker) in &mut self.requests.askers {
             asker.answered.retain(|_, (until, _)| *until > now);
+            asker.delegated.retain(|_, (until, _)| *until > now);
         }
         let is_member = |id: &NestId| view.member(*id).is_some();
         self.requests.askers.retain(|id, asker| !asker.answered.is_empty() || is_member(id));
@@ -450,7 +516,7 @@ impl Nest {
         self.dirty.extend(late.map(|(name, _)| name.clone()));
     }
 
-    fn wait(&mut self, name: &BirdName, key: Key, stage: Stage) {
+    pub(super) fn wait(&mut self, name: &BirdName, key: Key, stage: Stage) {
         if let Some(served) = self.requests.served_mut(name, key) {
             served.stage = stage;
             self.dirty.insert(name.clone());

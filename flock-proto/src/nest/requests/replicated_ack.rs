@@ -16,7 +16,7 @@ impl Nest {
     pub(crate) fn answer(&mut self, name: &BirdName, key: Key, outcome: Outcome, op: Option<Dot>) {
         let Some(served) = self.requests.remove(name, key) else { return };
         let (asker, id) = key;
-        let response = Response { id, outcome, op };
+        let response = Response { id, outcome, op, delegated: served.delegated };
         if asker != self.id {
             let until = served.deadline + LATE_FOR;
             let answered = &mut self.requests.askers.entry(asker).or_default().answered;

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use crate::bugs::{Bug, planted};
 use crate::nest::Nest;
+use crate::nest::ownership::owners::owner_in;
 use crate::nest::requests::Requests;
 use crate::wire::{Outcome, Request, Response, Responses, Wish};
 use crate::{Answer, BirdName, Effect, Hlc, NestId, NestState, ReqId, Rng, Time};
@@ -11,7 +12,7 @@ use crate::{Answer, BirdName, Effect, Hlc, NestId, NestState, ReqId, Rng, Time};
 /// A user's request that hasn't been answered yet.
 #[derive(Debug)]
 pub(crate) struct Ask {
-    name: BirdName,
+    pub(super) name: BirdName,
     wish: Wish,
     /// When the user made the request.
     pub(crate) made: Hlc,
@@ -24,9 +25,14 @@ pub(crate) struct Ask {
     /// see [`Lane`](super::batching::Lane).
     pub(crate) has_room: bool,
     again: bool,
+    /// Whether only the timer may repeat the request. The first copy needs no claim until then, and if
+    /// nests differ, a second owner could execute a repetition before the first copy arrives.
+    waits_for_timer: bool,
     /// The only nest that is permitted to execute the request. Other nests may have duplicates, but
     /// their answers are ignored.
     pub(crate) decider: Option<NestId>,
+    /// How often the permission to execute the request was given.
+    pub(crate) grants: u8,
     /// Whether this nest has carried out the request itself. It answers the user once another nest
     /// holds the registry operation.
     pub(crate) is_held: bool,
@@ -45,6 +51,12 @@ impl Nest {
         if self.state == NestState::Leaving {
             return self.out.push(Effect::Answer { req, answer: Answer::Leaving });
         }
+        if let Wish::Start { species, args, .. } = &wish
+            && !self.view.has_profiles()
+            && crate::Needs::new(*species, args).has_labels()
+        {
+            return self.out.push(Effect::Answer { req, answer: Answer::OldNests });
+        }
         let ask = Ask {
             name,
             wish,
@@ -54,7 +66,9 @@ impl Nest {
             to: None,
             has_room: false,
             again: false,
+            waits_for_timer: !self.view.is_uniform(),
             decider: None,
+            grants: 0,
             is_held: false,
         };
         self.requests.asks.push(req.0, ask);
@@ -80,7 +94,9 @@ impl Nest {
 
     fn send_ask(&mut self, req: ReqId) {
         let Some(ask) = self.requests.asks.get_mut(req.0) else { return };
-        let Some(owner) = self.view.owner(ask.name.hash64()) else { return };
+        let Some(owner) = owner_in(&self.view, &self.registry, &ask.name, ask.name.hash64()) else {
+            return;
+        };
         if ask.to != Some(owner) {
             ask.free_room(&mut self.requests.lanes);
         }
@@ -107,7 +123,12 @@ impl Nest {
     /// `linked` has opened, also repeats the requests that were sent to that nest.
     pub(crate) fn resend_asks(&mut self, linked: Option<NestId>) {
         let is_lost = |ask: &Ask| {
-            (linked.is_some() && ask.to == linked) || self.view.owner(ask.name.hash64()) != ask.to
+            if ask.waits_for_timer
+                && ask.to.is_some_and(|to| to != self.id && self.view.member(to).is_some())
+            {
+                return false;
+            }
+            (linked.is_some() && ask.to == linked) || self.owner_of(&ask.name) != ask.to
         };
         let lost = self.requests.asks.iter().filter(|(_, ask)| is_lost(ask));
         for req in lost.map(|(req, _)| ReqId(req)).collect::<Vec<_>>() {
@@ -132,10 +153,12 @@ impl Nest {
             for req in reqs {
                 // The queue may still contain requests that were answered or got a later due time.
                 // Skip them.
-                let Some(ask) = self.requests.asks.get(req.0).filter(|ask| ask.due == at) else {
+                let Some(ask) = self.requests.asks.get_mut(req.0).filter(|ask| ask.due == at)
+                else {
                     continue;
                 };
                 if ask.deadline > self.now {
+                    ask.waits_for_timer = false;
                     self.send_ask_until_answered(req);
                     continue;
                 }
@@ -162,16 +185,20 @@ impl Nest {
     }
 
     /// Handles an answer. Returns `false` if the answer depends on a registry operation that hasn't
-    /// arrived yet. Such an answer is ignored. It comes again when the request is repeated.
+    /// arrived yet. Such an answer may be ignored, and comes again when the request is repeated.
     pub(crate) fn on_response(&mut self, from: NestId, response: Response) -> bool {
-        let Response { id, outcome, op } = response;
-        let decider = self.requests.asks.get(id).map(|ask| ask.decider.unwrap_or(from));
-        if decider != Some(from) {
+        let Some(ask) = self.requests.asks.get(response.id) else { return true };
+        // A runner answers for the ring owner, unless the request was claimed again since.
+        if ask.decider.is_some_and(|it| it != from) && !(response.delegated && ask.grants == 1) {
             return true;
         }
-        if op.is_some_and(|op| !self.registry.vector().covers(op)) {
+        if let Some(op) = response.op.filter(|&op| !self.registry.covers(op)) {
+            if op.origin != from && self.requests.early.len() < self.requests.asks.len() {
+                self.requests.early.push((from, response));
+            }
             return false;
         }
+        let Response { id, outcome, .. } = response;
         self.forget_ask(ReqId(id));
         // Users see the name of the nest that executed their request. If that nest is gone and
         // forgotten, they see the name of this nest.
@@ -186,6 +213,8 @@ impl Nest {
             Outcome::Revived => Answer::Revived,
             Outcome::NotGrounded => Answer::NotGrounded,
             Outcome::NoQuorum => Answer::NoQuorum,
+            Outcome::NoEligibleNest => Answer::NoEligibleNest,
+            Outcome::OldNests => Answer::OldNests,
         };
         self.out.push(Effect::Answer { req: ReqId(id), answer });
         true

@@ -60,7 +60,8 @@ struct Kept {
     /// All nests that may hold a state of the bird. They are told to drop the states that aren't
     /// needed any more.
     holders: BTreeSet<NestId>,
-    /// The last nest that refused the checkpoint, because it had no room for it.
+    /// The last nest that refused the checkpoint, because it had no room for it. This nest itself,
+    /// if no nest was in another zone.
     refused_by: Option<NestId>,
     /// True if a new checkpoint is needed, because the bird has merged a state that earlier
     /// checkpoints lack.
@@ -117,9 +118,21 @@ impl Lane {
 }
 
 impl Nest {
-    /// The bird's standby nest, which would own the name if this nest were gone.
+    /// The bird's standby nest, which would own the name if this nest were gone. For a species with
+    /// `spread`, only nests in other zones count. An ineligible nest is the last resort: it can't run
+    /// the bird, but keeps the state until a nest can.
     fn next_after_me(&self, name: &BirdName) -> Option<NestId> {
-        self.view.ring().successors(name.hash64()).find(|&nest| nest != self.id)
+        let (needs, ring, hash) =
+            (self.ownership.bird(name)?.needs(), self.view.ring(), name.hash64());
+        let spread = self.me.hosting.rules(needs.species).spread && !planted(Bug::SharedZones);
+        let may_hold = |nest| nest != self.id && (!spread || self.is_in_other_zone(nest));
+        ring.first(hash, &|nest| may_hold(nest) && self.view.is_eligible(nest, needs))
+            .or_else(|| ring.first(hash, &may_hold))
+    }
+
+    fn is_in_other_zone(&self, nest: NestId) -> bool {
+        let theirs = self.profile_of(nest).and_then(|it| it.zone.as_ref());
+        theirs.zip(self.me.hosting.zone.as_ref()).is_some_and(|(theirs, mine)| theirs != mine)
     }
 
     /// Whether this bird's checkpoints are replicated to a standby nest.
@@ -188,8 +201,21 @@ impl Nest {
         let Some(next) = next else {
             kept.holder = None;
             if let Some(Checkpoint { number, .. }) = kept.latest.take() {
-                let (fence, by) = (bird.fence, Err(Unheld::Alone));
-                self.out.push(Effect::Checkpointed { name: name.clone(), fence, number, by });
+                let spread = self.me.hosting.rules(bird.species).spread;
+                let (fence, why) =
+                    (bird.fence, if spread { Unheld::NoOtherZone } else { Unheld::Alone });
+                self.out.push(Effect::Checkpointed {
+                    name: name.clone(),
+                    fence,
+                    number,
+                    by: Err(why),
+                });
+                if spread && kept.refused_by.replace(self.id) != Some(self.id) {
+                    self.report(Event::NotCheckpointed {
+                        bird: name.clone(),
+                        why: why.to_string(),
+                    });
+                }
             }
             return;
         };

@@ -170,7 +170,7 @@ impl Nest {
             return;
         }
         let alive = self.ownership.bird(name).is_some();
-        if self.owns(name.hash64()) && !alive {
+        if self.owns_name(name) && !alive {
             self.dirty.insert(name.clone());
             return;
         }

@@ -73,7 +73,7 @@ impl Nest {
             return Vec::new();
         }
         let left: Vec<Snapshot> = self.carried_by(name, bird, state).into_all().collect();
-        if self.owns(name.hash64()) {
+        if self.owns_name(name) {
             left.iter().for_each(|state| self.merge(name, state.clone()));
         }
         left
@@ -81,7 +81,7 @@ impl Nest {
 
     /// Drops snapshots until `carried` fits into `Config::carried_bytes`. Unmerged snapshots of
     /// other instances are dropped before the bird's own.
-    fn cap(&mut self, name: &BirdName, carried: &mut Carried) {
+    pub(crate) fn cap(&mut self, name: &BirdName, carried: &mut Carried) {
         let mut lost = 0;
         while carried.size() > self.config.carried_bytes {
             lost += 1;
@@ -153,7 +153,10 @@ impl Nest {
         self.renew_checkpoint(name);
     }
 
-    fn take_leftovers(&mut self, name: &BirdName) -> impl Iterator<Item = Snapshot> + use<> {
+    pub(crate) fn take_leftovers(
+        &mut self,
+        name: &BirdName,
+    ) -> impl Iterator<Item = Snapshot> + use<> {
         let leftovers = self.snapshots.leftovers.remove(name).unwrap_or_default();
         leftovers.into_iter().map(|leftover| leftover.snapshot)
     }

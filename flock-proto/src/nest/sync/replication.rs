@@ -46,6 +46,13 @@ impl Nest {
         }
     }
 
+    /// Pushes this nest's new operations at once if they may have passed names to other owners.
+    pub(crate) fn flush_owner_changes(&mut self) {
+        if !self.view.is_uniform() {
+            self.flush();
+        }
+    }
+
     /// Pushes this nest's new operations to every member.
     pub(crate) fn flush(&mut self) {
         self.timers.flush = Time::NEVER;

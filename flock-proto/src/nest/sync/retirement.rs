@@ -248,7 +248,7 @@ impl Nest {
         self.sync.retirement.next = next.unwrap_or(0);
         for (name, dot) in found {
             let hash = name.hash64();
-            if self.owns(hash) && self.is_settled(hash) {
+            if self.owns(&name, hash) && self.is_settled(&name, hash) {
                 let change = self.registry.rewrite(&name, dot);
                 self.on_own_change(change);
             }
@@ -266,7 +266,7 @@ impl Nest {
         if !self.registry.renew(id) {
             return;
         }
-        self.refuse_offers_of(|_| true);
+        self.refuse_offers_of(|_, _| true);
         let gone = Gone { since: self.now, name: Some(self.me.name.clone()) };
         self.sync.retirement.gone.insert(self.id, gone);
         self.sync.known.clear();

@@ -123,7 +123,9 @@ impl World {
             if at.len() > 1 {
                 return Err(("I1", format!("{} has instances on hosts {at:?}", info.name)));
             }
-            let home = owner.copied().filter(|_| info.grounded.is_none());
+            let home = owner
+                .copied()
+                .filter(|_| info.grounded.is_none() && self.has_eligible_nest(&info.labels));
             if at != home.as_slice() {
                 return Err((
                     "L3",
@@ -290,6 +292,7 @@ impl World {
             let good = match end {
                 Some(crate::sim::CallEnd::Answered(_)) => info.grounded.is_none(),
                 Some(crate::sim::CallEnd::Grounded) => info.grounded.is_some(),
+                Some(crate::sim::CallEnd::NoEligibleNest) => !self.has_eligible_nest(&info.labels),
                 _ => false,
             };
             if !good {

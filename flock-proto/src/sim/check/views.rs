@@ -39,7 +39,7 @@ impl Checks {
         self.on_disturbance();
         self.entered.insert(host, (after.fingerprint(), self.now));
         self.check_same_owners(after);
-        if let Some(before) = before {
+        if let Some(before) = before.filter(|it| it.ring().rule() == after.ring().rule()) {
             self.check_moves(before, after);
         }
     }
@@ -109,8 +109,14 @@ impl Checks {
 
     /// Checks invariant I15: a bird moves to another nest only after all members have confirmed
     /// that nest's view.
-    pub(in crate::sim) fn on_depart(&mut self, host: usize, name: &BirdName, view: &View) {
-        let Some(owner) = view.owner(name.hash64()) else {
+    pub(in crate::sim) fn on_depart(
+        &mut self,
+        host: usize,
+        name: &BirdName,
+        owner: Option<NestId>,
+        view: &View,
+    ) {
+        let Some(owner) = owner else {
             return self.fail("I15", format!("{name} leaves service without a new owner"));
         };
         let entered = self.entered.get(&host);

@@ -1,0 +1,52 @@
+//! Labels of single starts, and predictions of where a bird would run.
+
+use bytes::Bytes;
+use flock_proto::{BirdName, Needs, NestName, SpeciesId, with_labels};
+
+use crate::{Bird, Flock, RequestError, Start, StartOrGet};
+
+/// Adds labels to the encoded arguments of a start.
+pub(super) fn labelled(args: Bytes, labels: &[String]) -> Result<Bytes, RequestError> {
+    match labels.iter().find(|label| NestName::new(label).is_err()) {
+        Some(bad) => Err(RequestError::BadLabel(bad.clone())),
+        None => Ok(with_labels(args, labels)),
+    }
+}
+
+impl<B> Start<B> {
+    /// Runs this bird only on nests with this [label](crate::Builder::label), also after moves.
+    /// Several calls ask for all their labels.
+    pub fn on(mut self, label: impl Into<String>) -> Self {
+        self.labels.push(label.into());
+        self
+    }
+}
+
+impl<B> StartOrGet<B> {
+    /// Runs a new bird only on nests with this [label](crate::Builder::label). An existing bird
+    /// keeps its own labels.
+    pub fn on(mut self, label: impl Into<String>) -> Self {
+        self.labels.push(label.into());
+        self
+    }
+}
+
+impl Flock {
+    /// Returns the nest that would run a bird of this name, if it were started now with these
+    /// labels. Sends nothing. For an existing bird, use [`whereis`](Self::whereis).
+    ///
+    /// # Errors
+    /// - [`NoEligibleNest`](RequestError::NoEligibleNest): no nest has the species and the labels.
+    /// - [`OldNests`](RequestError::OldNests): a member's version doesn't support labels.
+    /// - [`BadName`](RequestError::BadName), [`BadLabel`](RequestError::BadLabel).
+    pub fn nest_for<B: Bird>(&self, name: &str, labels: &[&str]) -> Result<NestName, RequestError> {
+        let (view, hash) = (self.plane().view(), BirdName::new(name)?.hash64());
+        if !labels.is_empty() && !view.has_profiles() {
+            return Err(RequestError::OldNests);
+        }
+        let args = labelled(Bytes::new(), &labels.iter().map(|&it| it.into()).collect::<Vec<_>>())?;
+        let runner = view.runner(hash, Needs::new(SpeciesId::of(B::SPECIES), &args));
+        let runner = runner.and_then(|id| view.member(id));
+        runner.map(|nest| nest.name.clone()).ok_or(RequestError::NoEligibleNest)
+    }
+}

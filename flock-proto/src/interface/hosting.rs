@@ -1,0 +1,33 @@
+//! The settings that determine where and when birds run.
+
+use std::collections::BTreeSet;
+
+use litemap::LiteMap;
+
+use crate::SpeciesId;
+
+/// A nest's labels and zone, and the rules of its species.
+#[derive(Clone, Debug, Default)]
+pub struct Hosting {
+    /// The labels that species and starts can ask for.
+    pub labels: BTreeSet<String>,
+    /// The nest's failure domain, such as a rack or a data centre.
+    pub zone: Option<String>,
+    /// A species without an entry has the default rules.
+    pub species: LiteMap<SpeciesId, SpeciesRules>,
+}
+
+/// Where and when the birds of one species run.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct SpeciesRules {
+    /// The labels that a nest needs to run these birds.
+    pub labels: &'static [&'static str],
+    /// Whether a bird's checkpoints must be stored in another zone.
+    pub spread: bool,
+}
+
+impl Hosting {
+    pub(crate) fn rules(&self, species: SpeciesId) -> SpeciesRules {
+        self.species.get(&species).copied().unwrap_or_default()
+    }
+}

@@ -1,0 +1,100 @@
+//! Finds the owner of a name: the one nest that may hatch its bird and execute requests for it.
+//!
+//! A free name belongs to its ring owner. An existing bird belongs to the first eligible nest. If
+//! these nests differ, the start's registry operation passes the name to the runner, and the
+//! removal passes it back. Only the current owner issues these operations, so a nest with an
+//! outdated registry forwards a request instead of answering it wrongly.
+
+use crate::bugs::{Bug, planted};
+use crate::nest::ownership::in_transit::Snap;
+use crate::wire::Carried;
+use crate::{BirdName, Event, Needs, Nest, NestId, Registry, View};
+use crate::{Fence, Record};
+
+/// The owner of a name in this view. `None` if the ring is empty.
+#[inline]
+pub(crate) fn owner_in(
+    view: &View,
+    registry: &Registry,
+    name: &BirdName,
+    hash: u64,
+) -> Option<NestId> {
+    if !view.is_uniform()
+        && let Some(needs) = registry.needs(hash, name)
+    {
+        return view.owner_for(hash, needs);
+    }
+    view.owner(hash)
+}
+
+impl Nest {
+    /// The owner of a name, as far as this nest knows. `None` if the ring is empty.
+    pub fn owner_of(&self, name: &BirdName) -> Option<NestId> {
+        self.owner_at(name, name.hash64())
+    }
+
+    pub(crate) fn owner_at(&self, name: &BirdName, hash: u64) -> Option<NestId> {
+        owner_in(&self.view, &self.registry, name, hash)
+    }
+
+    pub(crate) fn owns(&self, name: &BirdName, hash: u64) -> bool {
+        self.owner_at(name, hash) == Some(self.id)
+    }
+
+    pub(crate) fn owns_name(&self, name: &BirdName) -> bool {
+        self.owns(name, name.hash64())
+    }
+
+    pub(crate) fn can_run(&self, needs: Needs<'_>) -> bool {
+        self.me.species.contains(&needs.species) && self.view.is_eligible(self.id, needs)
+    }
+
+    /// How many birds this nest owns although it can't run them.
+    pub fn unplaced(&self) -> usize {
+        self.ownership.unplaced.len()
+    }
+
+    /// Reports a bird that can't run here, and keeps its state for the next owner.
+    pub(super) fn keep_unplaced(&mut self, record: &Record, mut snap: Option<Snap>) {
+        let name = &record.name;
+        for state in self.take_leftovers(name) {
+            let empty = || Snap::new(record.birth, Fence(0), Carried::default());
+            snap.get_or_insert_with(empty).carried.others.push(state);
+        }
+        if let Some(mut snap) = snap.filter(|_| !planted(Bug::DroppedUnplaced)) {
+            // With the old fencing token, a later offer could be taken for a duplicate.
+            snap.fence = self.next_fence(name, snap.fence);
+            self.cap(name, &mut snap.carried);
+            self.ownership.snaps.insert(name.clone(), snap);
+        }
+        if self.ownership.unplaced.insert(name.clone()) {
+            let event = if self.view.has_profiles() {
+                Event::NoEligibleNest
+            } else {
+                Event::UnknownSpecies
+            };
+            self.report(event(name.clone()));
+        }
+    }
+
+    /// Handles a name whose owner may have changed within a view. This happens to a running bird if
+    /// it conflicts with a bird that needs other nests.
+    pub(super) fn follow_owner(&mut self, name: &BirdName, hash: u64) {
+        let owner = self.owner_at(name, hash).filter(|&owner| owner != self.id);
+        if owner.is_some() {
+            self.refuse_offers(name);
+        }
+        let ownership = &mut self.ownership;
+        if !ownership.birds.contains_key(name) && !ownership.snaps.contains_key(name) {
+            return;
+        }
+        for former in ownership.unlist_except(name, owner) {
+            self.agreement.reseal(former);
+        }
+        if let Some(owner) = owner
+            && ownership.away.entry(owner).or_default().insert(name.clone())
+        {
+            self.agreement.reseal(owner);
+        }
+    }
+}

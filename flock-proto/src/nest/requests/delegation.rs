@@ -1,0 +1,55 @@
+//! Starts of birds that don't run on their ring owner.
+//!
+//! The ring owner writes the record, and passes the request to the runner, which answers after the
+//! hatch. If that message is lost, the requester's retry reaches the runner, which finds the
+//! request's idempotency key in the record.
+
+use bytes::Bytes;
+
+use crate::nest::requests::owner::{Key, LATE_FOR, Stage};
+use crate::wire::{Delegated, Frame, Outcome, Wish};
+use crate::{BirdName, Dot, Needs, Nest, NestId};
+
+impl Nest {
+    /// The nest that would run a bird whose name this nest owns, or why none can.
+    pub(crate) fn find_runner(&self, hash: u64, needs: Needs<'_>) -> Result<NestId, Outcome> {
+        if needs.has_labels() && !self.view.has_profiles() {
+            return Err(Outcome::OldNests);
+        }
+        if self.can_run(needs) {
+            return Ok(self.id);
+        }
+        let is_unknown = !needs.has_labels() && !self.me.species.contains(&needs.species);
+        let runner = self.view.runner(hash, needs).filter(|&runner| runner != self.id);
+        runner.ok_or(if is_unknown { Outcome::UnknownSpecies } else { Outcome::NoEligibleNest })
+    }
+
+    /// Passes an executed start to the bird's runner. Must precede the push of the record, so that
+    /// the runner knows that the hatch is the first one.
+    pub(super) fn delegate(&mut self, name: &BirdName, key: Key, runner: NestId, birth: Dot) {
+        let Some(served) = self.requests.remove(name, key) else { return };
+        let (mut request, claimed) = (served.request, served.needs_claim || key.0 == self.id);
+        let asker = self.requests.askers.entry(key.0).or_default();
+        asker.delegated.insert(key.1, (served.deadline + LATE_FOR, birth));
+        request.remaining = served.deadline.since(self.now);
+        if let Wish::Start { args, .. } = &mut request.wish {
+            *args = Bytes::new();
+        }
+        self.send(runner, &Frame::Delegated(Delegated { origin: key.0, request, birth, claimed }));
+    }
+
+    pub(crate) fn on_delegated(&mut self, start: Delegated) {
+        let Delegated { origin, request, birth, claimed } = start;
+        self.requests.remove(&request.name, (origin, request.id));
+        if let Some(served) = self.enqueue_request(origin, request) {
+            (served.stage, served.delegated) = (Stage::Hatching(birth, birth), claimed);
+        }
+    }
+
+    /// Handles the answers of runners that arrived before the ring owner's registry operation.
+    pub(crate) fn retry_early_responses(&mut self) {
+        for (from, response) in std::mem::take(&mut self.requests.early) {
+            self.on_response(from, response);
+        }
+    }
+}

@@ -1,0 +1,106 @@
+//! Finds the nest that runs a bird: the first eligible nest on the ring.
+
+use std::sync::Arc;
+
+use litemap::LiteMap;
+
+use crate::collections::nest_map::NestMap;
+use crate::{Member, Needs, NestId, NestState, Profile, Ring, Rule, SpeciesId};
+
+/// The ring of a view, and what its nests can run. Equal in all views with the same fingerprint.
+#[derive(Debug)]
+pub(crate) struct Placement {
+    pub(super) ring: Arc<Ring>,
+    /// The nests that have or await a share. `None` if a member has sent no profile: then
+    /// eligibility is ignored.
+    hosts: Option<NestMap<Arc<Profile>>>,
+    /// `None` if all hosts can run the same birds.
+    mixed: Option<Mixed>,
+}
+
+#[derive(Debug)]
+struct Mixed {
+    /// For each species, the ring without the nests that can't run it.
+    by_species: LiteMap<SpeciesId, Arc<Ring>>,
+    /// The nests that wait for a rebalance. They run only birds that no other nest can run.
+    waiting: Ring,
+}
+
+/// The rule that these members follow. `None` if one of them has sent no profile.
+pub(super) fn agreed_rule(members: &[Member]) -> Option<Rule> {
+    let mut rule = Rule::Balanced;
+    for member in members.iter().filter(|it| it.state != NestState::Joining) {
+        if member.profile.as_ref()?.keeps_plain_ring {
+            rule = Rule::Plain;
+        }
+    }
+    Some(rule)
+}
+
+impl Placement {
+    /// `weight` returns a member's weight in the ring.
+    pub(super) fn new(members: &[Member], weight: impl Fn(&Member) -> u32) -> Self {
+        let agreed = agreed_rule(members);
+        let up = || members.iter().filter(|it| it.state == NestState::Up);
+        let ring_by = |weight: &dyn Fn(&Member) -> u32| {
+            Ring::new(up().map(|it| (it.id, &it.name, weight(it))))
+                .with_rule(agreed.unwrap_or(Rule::Plain))
+        };
+        let ring = Arc::new(ring_by(&weight));
+        let hosts = up().filter(|it| weight(it) > 0 || it.due > 0);
+        let hosts: Option<NestMap<_>> =
+            agreed.map(|_| hosts.filter_map(|it| Some((it.id, it.profile.clone()?))).collect());
+        let mixed = hosts.as_ref().filter(|hosts| differ(hosts)).map(|hosts| Mixed {
+            by_species: rings_by_species(&ring, hosts),
+            // The fingerprint doesn't cover pending weights, so they must not matter.
+            waiting: ring_by(&|it| u32::from(weight(it) == 0 && it.due > 0)),
+        });
+        Self { ring, hosts, mixed }
+    }
+
+    pub(super) const fn has_profiles(&self) -> bool {
+        self.hosts.is_some()
+    }
+
+    pub(super) const fn is_uniform(&self) -> bool {
+        self.mixed.is_none()
+    }
+
+    pub(super) fn is_eligible(&self, nest: NestId, needs: Needs<'_>) -> bool {
+        self.hosts.as_ref().is_none_or(|hosts| hosts.get(&nest).is_some_and(|it| it.meets(needs)))
+    }
+
+    pub(super) fn runner(&self, hash: u64, needs: Needs<'_>) -> Option<NestId> {
+        let is_eligible = |nest| self.is_eligible(nest, needs);
+        let Some(mixed) = &self.mixed else {
+            return self.ring.owner(hash).filter(|&owner| is_eligible(owner));
+        };
+        let ring = mixed.by_species.get(&needs.species)?;
+        let runner =
+            if needs.has_labels() { ring.first(hash, &is_eligible) } else { ring.owner(hash) };
+        runner.or_else(|| mixed.waiting.first(hash, &is_eligible))
+    }
+}
+
+fn differ(hosts: &NestMap<Arc<Profile>>) -> bool {
+    let mut pairs = hosts.values().zip(hosts.values().skip(1));
+    pairs.any(|(a, b)| a.species != b.species || a.labels != b.labels)
+}
+
+/// Species that run on the same nests share one ring.
+fn rings_by_species(
+    all: &Arc<Ring>,
+    hosts: &NestMap<Arc<Profile>>,
+) -> LiteMap<SpeciesId, Arc<Ring>> {
+    let mut by_nests = LiteMap::<Vec<NestId>, _>::new();
+    by_nests.insert(hosts.keys().copied().collect(), all.clone());
+    let mut by_species = LiteMap::new();
+    for species in hosts.values().flat_map(|it| &it.species) {
+        by_species.entry(*species).or_insert_with(|| {
+            let nests = hosts.iter().filter(|(_, it)| it.species.contains(species));
+            let nests: Vec<NestId> = nests.map(|(id, _)| *id).collect();
+            by_nests.entry(nests.clone()).or_insert_with(|| Arc::new(all.only(&nests))).clone()
+        });
+    }
+    by_species
+}

@@ -1,0 +1,92 @@
+//! Flocks whose nests differ: the species, labels and versions of hosts, and what birds need.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use bytes::Bytes;
+
+use crate::sim::World;
+use crate::sim::world::SPECIES;
+use crate::{BirdName, Hosting, SpeciesId, SpeciesRules, with_labels};
+
+const GPU: &str = "gpu";
+
+/// The build and the settings of a host's nest.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Build {
+    /// The nest doesn't know the species of the simulated birds.
+    pub lacks_species: bool,
+    /// The nest has the label that some starts ask for.
+    pub gpu: bool,
+    /// The nest's zone. With a zone, checkpoints must be stored in another one.
+    pub zone: Option<u8>,
+    /// The nest imitates a version without profiles.
+    pub old: bool,
+}
+
+/// How the nests and birds of a simulation differ.
+#[derive(Debug, Default)]
+pub(super) struct Variety {
+    /// Whether each boot gets a random build, and a third of the starts ask for the label.
+    pub(super) random: bool,
+    pub(super) builds: BTreeMap<usize, Build>,
+}
+
+impl World {
+    /// Sets the build that a host runs from its next boot on.
+    pub fn set_build(&mut self, host: usize, build: Build) {
+        self.variety.builds.insert(host, build);
+    }
+
+    pub(super) fn build(&self, host: usize) -> Build {
+        self.variety.builds.get(&host).copied().unwrap_or_default()
+    }
+
+    /// The species and settings of a nest that boots now.
+    pub(super) fn hosting(&mut self, host: usize) -> (BTreeSet<SpeciesId>, Hosting) {
+        if self.variety.random {
+            let (lacks_species, gpu) = (self.whims.one_in(3), !self.whims.one_in(3));
+            self.set_build(
+                host,
+                Build { lacks_species, gpu, zone: Some(host as u8 % 3), old: false },
+            );
+        }
+        let build = self.build(host);
+        let rules = SpeciesRules { spread: build.zone.is_some(), ..SpeciesRules::default() };
+        let hosting = Hosting {
+            labels: build.gpu.then(|| GPU.into()).into_iter().collect(),
+            zone: build.zone.map(|zone| zone.to_string()),
+            species: [(SPECIES, rules)].into_iter().collect(),
+        };
+        ((!build.lacks_species).then_some(SPECIES).into_iter().collect(), hosting)
+    }
+
+    /// The arguments of a start. If the start asks for the label, the arguments say so too.
+    pub(super) fn args(&mut self, name: &BirdName) -> Bytes {
+        if self.variety.random && self.whims.one_in(3) {
+            return with_labels(GPU.into(), &[GPU.into()]);
+        }
+        Bytes::copy_from_slice(name.as_str().as_bytes())
+    }
+
+    /// Checks invariant I20: a bird hatches only on a nest with its species and labels.
+    pub(super) fn check_eligible(&mut self, host: usize, name: &BirdName, args: &[u8]) {
+        let build = self.build(host);
+        if build.lacks_species || (args == GPU.as_bytes() && !build.gpu) {
+            self.checks.fail("I20", format!("{name} hatches on host {host}, which isn't eligible"));
+        }
+    }
+
+    /// Checks invariant I20: a bird and its standby are in different zones.
+    pub(super) fn check_zones(&mut self, host: usize, standby: usize, name: &BirdName) {
+        let zone = self.build(host).zone;
+        if zone.is_some() && zone == self.build(standby).zone {
+            self.checks.fail("I20", format!("{name} and its standby share zone {zone:?}"));
+        }
+    }
+
+    /// Whether any running nest could run a bird with these labels.
+    pub(super) fn has_eligible_nest(&self, labels: &[String]) -> bool {
+        let mut builds = self.running().into_iter().map(|host| self.build(host));
+        builds.any(|it| !it.lacks_species && (it.gpu || labels.is_empty()))
+    }
+}

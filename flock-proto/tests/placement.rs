@@ -1,0 +1,165 @@
+//! Balance of the ring, changes of the placement rule, and deploys that change who is eligible.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use flock_proto::sim::{Build, World};
+use flock_proto::{Bug, Config, NestId, NestName, Rebalancing, Ring, Rule, hash64, plant};
+
+use crate::common::{flock_on, names};
+
+const SECOND: Duration = Duration::from_secs(1);
+
+fn ring(prefix: &str, nests: impl IntoIterator<Item = u64>) -> Ring {
+    let name = |n| (NestId(n), NestName::new(&format!("{prefix}-{n}")).expect("a name"));
+    let nests: Vec<_> = nests.into_iter().map(name).collect();
+    Ring::new(nests.iter().map(|(id, name)| (*id, name, 1))).with_rule(Rule::Balanced)
+}
+
+fn hashes(count: u32) -> Vec<u64> {
+    (0..count).map(|n| hash64(&format!("user-{n}"))).collect()
+}
+
+#[test]
+fn shares_are_even_and_a_join_moves_only_the_new_share() {
+    let hashes = hashes(100_000);
+    for (nests, limit) in [(3, 1.03), (10, 1.06)] {
+        let (mut worst_load, mut worst_moves) = (0.0_f64, 0.0_f64);
+        for prefix in ["nest", "pod", "web", "node", "app", "worker", "eu", "api", "host", "n"] {
+            let (before, after) = (ring(prefix, 1..=nests), ring(prefix, 1..=nests + 1));
+            let (mut loads, mut moves) = (BTreeMap::<_, u64>::new(), 0);
+            for &hash in &hashes {
+                *loads.entry(before.owner(hash)).or_default() += 1;
+                if before.owner(hash) != after.owner(hash) {
+                    assert_eq!(after.owner(hash), Some(NestId(nests + 1)));
+                    moves += 1;
+                }
+            }
+            worst_load =
+                worst_load.max((loads.values().max().expect("nests") * nests) as f64 / 1e5);
+            worst_moves = worst_moves.max((moves * (nests + 1)) as f64 / 1e5);
+        }
+        println!("{nests} nests: max/mean {worst_load:.3}, moves/ideal {worst_moves:.3}");
+        assert!(worst_load <= limit && worst_moves <= 1.1);
+    }
+}
+
+#[test]
+fn the_balanced_rule_is_the_same_in_every_version() {
+    let ring = ring("nest", 1..=5);
+    let owners = hashes(32).into_iter().filter_map(|hash| Some(ring.owner(hash)?.to_string()));
+    assert_eq!(owners.collect::<String>(), "GOLDEN");
+}
+
+#[test]
+fn the_first_eligible_nest_and_gained_arcs_agree_with_the_smaller_ring() {
+    let (all, odd, one) = (ring("nest", 1..=6), ring("nest", [1, 3, 5]), NestId(1));
+    let (gained, owned) = (odd.gained(&all, one), odd.arcs(one).collect::<Vec<_>>());
+    for hash in hashes(2_000).into_iter().chain([0, u64::MAX]) {
+        assert_eq!(all.first(hash, &|nest| nest.0 % 2 == 1), odd.owner(hash));
+        let owns = odd.owner(hash) == Some(one);
+        assert_eq!(owned.iter().any(|arc| arc.contains(hash)), owns);
+        assert_eq!(
+            gained.iter().any(|arc| arc.contains(hash)),
+            owns && all.owner(hash) != Some(one)
+        );
+    }
+}
+
+fn rest(world: &mut World) {
+    world.come_to_rest(SECOND);
+    world.call_everyone();
+    assert_eq!(world.broken(), None);
+}
+
+fn redeploy(world: &mut World, host: usize, build: Build) {
+    world.leave(host);
+    assert!(world.run_until(30 * SECOND, |world| world.nest(host).is_none()));
+    world.set_build(host, build);
+    world.boot(host);
+    rest(world);
+}
+
+fn follows(world: &World, rule: Rule) -> bool {
+    world
+        .running()
+        .iter()
+        .filter_map(|&host| world.nest(host))
+        .all(|it| it.view().ring().rule() == rule)
+}
+
+/// A flock whose only old nest has just been upgraded.
+fn upgraded(config: Config) -> World {
+    let mut world = World::with(7, config);
+    world.set_build(2, Build { old: true, ..Build::default() });
+    let mut world = flock_on(world, 3, &names(90));
+    assert!(follows(&world, Rule::Plain));
+    redeploy(&mut world, 2, Build::default());
+    world
+}
+
+#[test]
+fn passive_nests_change_the_rule_only_at_a_rebalance_and_within_the_move_limit() {
+    let is_right = |bug| {
+        plant(bug);
+        let config = Config {
+            rebalancing: Rebalancing::Passive,
+            moves_per_second: Some(5),
+            ..Config::default()
+        };
+        let mut world = upgraded(config);
+        (0..2).for_each(|host| redeploy(&mut world, host, Build::default()));
+        world.rebalance(0);
+        let (waited, before) = (
+            world.nest(1).is_some_and(|it| it.view().ring().rule() == Rule::Plain),
+            world.events["moved"],
+        );
+        world.run(2 * SECOND);
+        let moved = world.events["moved"] - before;
+        world.come_to_rest(SECOND);
+        plant(None);
+        waited
+            && (1..=33).contains(&moved)
+            && follows(&world, Rule::Balanced)
+            && world.broken().is_none()
+    };
+    assert!(is_right(None));
+    assert!(!is_right(Some(Bug::HastyRule)));
+}
+
+#[test]
+fn a_change_of_the_rule_alone_is_a_new_view() {
+    for (bug, rule) in [(Some(Bug::UnsealedRule), Rule::Plain), (None, Rule::Balanced)] {
+        plant(bug);
+        let mut world = World::with(7, Config { cool_down: 10 * SECOND, ..Config::default() });
+        world.set_build(2, Build { old: true, ..Build::default() });
+        let mut world = flock_on(world, 3, &names(30));
+        world.leave(2);
+        world.run(5 * SECOND);
+        assert!(follows(&world, Rule::Plain), "the cool-down delays the change");
+        world.run(10 * SECOND);
+        assert!(follows(&world, rule));
+        rest(&mut world);
+    }
+}
+
+#[test]
+fn a_nest_that_comes_back_in_an_old_version_restores_the_plain_ring() {
+    let mut world = upgraded(Config::default());
+    assert!(follows(&world, Rule::Balanced));
+    redeploy(&mut world, 1, Build { old: true, ..Build::default() });
+    assert!(follows(&world, Rule::Plain));
+}
+
+#[test]
+fn birds_wait_with_their_states_while_no_nest_is_eligible() {
+    let (mut world, web) = (World::new(3), Build { lacks_species: true, ..Build::default() });
+    (0..2).for_each(|host| world.set_build(host, web));
+    let mut world = flock_on(world, 3, &names(30));
+    world.call_everyone();
+    redeploy(&mut world, 2, web);
+    redeploy(&mut world, 0, web);
+    assert!(world.hosts_by_bird().is_empty());
+    redeploy(&mut world, 1, Build::default());
+    assert_eq!(world.hosts_by_bird().into_values().collect::<Vec<_>>(), vec![vec![1]; 30]);
+}
