@@ -6,6 +6,7 @@
 //! - `request`: the type of the requests to start, stop or revive birds.
 //! - `info`: reports on birds and nests.
 //! - `placement`: labels of starts, and where a bird would run.
+//! - `reminders`: timers that survive crashes, moves and idle ends.
 //! - `rebalance`: decides when birds move to new nests, and how many.
 //! - `quorum`: waits until enough nests are up, and forgets dead nests.
 //! - `leave`: leaves the flock.
@@ -18,4 +19,5 @@ pub(crate) mod leave;
 mod placement;
 pub(crate) mod quorum;
 pub(crate) mod rebalance;
+pub(crate) mod reminders;
 pub(crate) mod request;

@@ -8,12 +8,16 @@
 //! - `message_handler`: decodes a message, calls the actor's `Handler`, and passes on the answer.
 //! - `migrate`: birds whose state moves with them to another nest.
 //! - `checkpoint`: copies of a bird's state on another nest.
+//! - `on_demand`: birds that the first call starts.
+//! - `awake`: guards that keep a bird from becoming idle.
 //! - `wire_name`: computes and checks wire names at compile time.
 
+mod awake;
 mod checkpoint;
 pub(crate) mod hatching;
 pub(crate) mod message_handler;
 mod migrate;
+mod on_demand;
 mod traced_response;
 mod wire_name;
 
@@ -25,10 +29,12 @@ use serde::de::DeserializeOwned;
 
 use flock_proto::MessageId;
 
+pub use crate::bird::awake::{Awake, KeepAwake};
 pub use crate::bird::checkpoint::{Checkpoints, Standby};
 pub use crate::bird::hatching::{FenceHandle, Gone, HatchWhy, Hatching};
 pub use crate::bird::message_handler::{MessageHandler, SpeciesInfo};
 pub use crate::bird::migrate::{Migrate, MigrateProbe, Migration, NotMigrating, SnapshotError};
+pub use crate::bird::on_demand::{Demand, DemandProbe, NotOnDemand, OnDemand};
 pub use crate::bird::wire_name::{all_distinct, last_segment};
 
 /// An actor with a name. It runs on the nest that owns the name, and is restarted after a crash.
@@ -174,6 +180,18 @@ pub trait Bird: Actor<Context = Context<Self>> + SpeciesInfo {
     /// - The error [`Gone`] ends the bird for good.
     /// - A panic counts as a crash of the bird.
     fn hatch(args: Self::Args, bird: &Hatching) -> impl Future<Output = anyhow::Result<Self>>;
+
+    /// Saves the state of a bird that is about to end because it is
+    /// [idle](crate::Builder::idle_after). The bird handles no message until the future resolves.
+    ///
+    /// This doesn't run before a move or a stop. [`Migrate`] keeps the state across moves.
+    ///
+    /// # Errors
+    /// After an error, or after [`drain_timeout`](crate::Builder::drain_timeout), the bird keeps
+    /// running and tries again when it has been idle once more.
+    fn before_idle_end(&mut self) -> actix::ResponseFuture<anyhow::Result<()>> {
+        Box::pin(std::future::ready(Ok(())))
+    }
 }
 
 /// A message that can be sent to a bird on another nest, and whose result can be sent back.
@@ -326,6 +344,11 @@ macro_rules! bird {
                 // The second operand is always false. It only prevents a warning that the import of
                 // `NotMigrating` is unused.
                 <MigrateProbe<$b>>::FOUND || <MigrateProbe<()> as NotMigrating>::FOUND
+            };
+            const DEMAND: ::core::option::Option<$crate::__private::Demand> = {
+                use $crate::__private::{DemandProbe, NotOnDemand};
+                let _ = <DemandProbe<()> as NotOnDemand>::DEMAND;
+                <DemandProbe<$b>>::DEMAND
             };
             const HANDLERS: &'static [$crate::__private::MessageHandler<Self>] = &[
                 $crate::__private::MessageHandler::new::<$crate::Chirp>(),

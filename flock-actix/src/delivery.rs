@@ -25,6 +25,8 @@
 //! Birds:
 //!
 //! - `effects`: starts and ends birds as the core decides, and reports their ends to the core.
+//! - `first_calls`: which calls start a bird on demand.
+//! - `reminders`: delivers reminders.
 //! - `species`: the species that this nest can run, and the limit on their hatches.
 //! - `checkpoint_requests`: who waits for checkpoints of a bird.
 //!
@@ -37,9 +39,11 @@ mod deadlines;
 pub(crate) mod decode;
 pub(crate) mod effects;
 pub(crate) mod envelope;
+pub(crate) mod first_calls;
 pub(crate) mod pending_calls;
 pub(crate) mod receive;
 mod relay;
+pub(crate) mod reminders;
 pub(crate) mod reply;
 pub(crate) mod send;
 pub(crate) mod species;
@@ -96,6 +100,8 @@ pub(crate) struct Settings {
     pub(crate) call_deadline: Duration,
     /// Whether the nest counts as ready while it is alone although its seeds name other nests.
     pub(crate) ready_when_alone: bool,
+    /// The values that birds can read when they hatch.
+    pub(crate) data: Vec<Arc<dyn std::any::Any + Send + Sync>>,
     /// Also encodes messages to birds on the caller's own nest, so that tests find messages that
     /// can't be sent to another nest.
     #[cfg(feature = "testing")]
@@ -115,6 +121,7 @@ impl Default for Settings {
             forward_for: Duration::from_secs(30),
             call_deadline: Duration::from_secs(5),
             ready_when_alone: true,
+            data: Vec::new(),
             #[cfg(feature = "testing")]
             encodes_all: false,
         }
@@ -369,7 +376,16 @@ impl DataPlane {
         }
     }
 
-    fn hlc(&self) -> Hlc {
+    /// Runs a task on the side thread, or on the current runtime if there is none.
+    pub(crate) fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
+        match self.side_thread.get() {
+            Some(thread) => _ = thread.spawn(task),
+            None => drop(tokio::spawn(task)),
+        }
+    }
+
+    #[inline]
+    pub(crate) fn hlc(&self) -> Hlc {
         Hlc(self.hlc.load(Ordering::Relaxed))
     }
 

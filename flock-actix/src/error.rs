@@ -115,6 +115,9 @@ pub enum StartError {
         "the label or zone {0:?} is invalid: it needs 1 to 255 bytes and no control characters"
     )]
     BadLabel(String),
+    /// [`idle_after`](crate::Builder::idle_after) names a species that wasn't added.
+    #[error("the species {0:?} has an idle time, but wasn't added with `.species::<B>()`")]
+    MissingSpecies(&'static str),
     /// The operating system refused to start a thread.
     #[error("can't start a thread; the process may have reached its thread limit")]
     Thread(#[source] io::Error),
@@ -170,6 +173,14 @@ pub enum RequestError {
         "labels and reminders are unavailable while a nest runs an older version of Flock; upgrade all nests"
     )]
     OldNests,
+    /// The bird already has 64 reminders. Nothing changed.
+    #[error("a bird can have at most {max} reminders; cancel some", max = flock_proto::MAX_REMINDERS)]
+    TooManyReminders,
+    /// The species doesn't accept the message [`Reminder`](crate::Reminder). Nothing was sent.
+    #[error(
+        "the bird can't receive reminders; implement `Handler<Reminder>`, and add `Reminder` to the list in `bird!`"
+    )]
+    NoReminderHandler,
     /// The nest that owns the name doesn't know this species, and no other nest can take the bird.
     /// Nothing changed.
     #[error(
@@ -272,12 +283,10 @@ pub enum CallError {
     #[error("the deadline passed; the bird may have handled the call")]
     TimedOut,
     /// The bird couldn't hatch before the deadline passed, for example because its database was
-    /// down. The bird hasn't handled the call, and its nest keeps trying to hatch it. (Callers with
+    /// down. The bird hasn't handled the call, and its nest keeps trying to hatch it. If this was the
+    /// first hatch of a bird [on demand](crate::OnDemand), the next call tries again. (Callers with
     /// an earlier version of flock get [`TimedOut`](Self::TimedOut).)
-    #[error(
-        "the bird could not hatch by the deadline, and its nest keeps trying: {}",
-        Shown(reason)
-    )]
+    #[error("the bird could not hatch; try again later: {}", Shown(reason))]
     NotHatched {
         /// Why the last hatch failed.
         reason: String,
@@ -311,6 +320,12 @@ pub enum CallError {
     /// was sent.
     #[error("the `BirdRef` isn't bound to a flock; get one from `Flock::bird`")]
     Unbound,
+    /// The bird doesn't exist, and a member runs a version of Flock without birds
+    /// [on demand](crate::OnDemand). Nothing was handled.
+    #[error(
+        "a call can't start a bird while a nest runs an older version of Flock; upgrade all nests, or use `start_or_get`"
+    )]
+    OldNests,
     /// No nest has the species and all labels that the bird needs. Nothing was handled.
     #[error(
         "no nest is eligible for the bird; start one with `.species::<B>()` and the labels that the bird needs"
@@ -348,6 +363,7 @@ impl CallError {
             Self::Unbound => "unbound",
             Self::UnknownSpecies => "unknown_species",
             Self::NoQuorum => "no_quorum",
+            Self::OldNests => "old_nests",
             Self::NoEligibleNest => "no_eligible_nest",
         }
     }
@@ -355,7 +371,7 @@ impl CallError {
     /// The error's code on the wire. 0 means that there is no error.
     pub(crate) const fn code(&self) -> u8 {
         match self {
-            Self::NoSuchBird => 1,
+            Self::NoSuchBird | Self::OldNests => 1,
             Self::WrongSpecies { .. } => 2,
             Self::NotHeard => 3,
             Self::Crashed => 4,

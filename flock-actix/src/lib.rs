@@ -132,10 +132,11 @@ pub use crate::api::bulk::{Outcomes, SomeFailed, StartMany};
 pub use crate::api::info::{BirdInfo, Counters, NestInfo, Whereabouts};
 pub use crate::api::leave::Ended;
 pub use crate::api::rebalance::{Change, PlanError};
+pub use crate::api::reminders::{Remind, Reminders};
 pub use crate::api::request::{Request, ReviveAll, Start, StartOrGet, StopMany};
 pub use crate::bird::{
-    Bird, Checkpoints, Chirp, FenceHandle, Gone, HatchWhy, Hatching, Hears, Migrate, SnapshotError,
-    Standby, Wire,
+    Awake, Bird, Checkpoints, Chirp, FenceHandle, Gone, HatchWhy, Hatching, Hears, KeepAwake,
+    Migrate, OnDemand, SnapshotError, Standby, Wire,
 };
 pub use crate::calls::bird_ref::BirdRef;
 pub use crate::calls::recipient::{BirdRecipient, RecipientRequest};
@@ -143,6 +144,7 @@ pub use crate::calls::request::{Outgoing, Reply};
 pub use crate::calls::router::{Call, Cast, Router};
 pub use crate::control::events::Events;
 pub use crate::control::leave::Departure;
+pub use crate::delivery::reminders::Reminder;
 pub use crate::error::{CallError, CheckpointError, RequestError, StartError};
 pub use crate::flock::Flock;
 pub use crate::monitor::health::{Health, Problem};
@@ -161,8 +163,8 @@ pub use prometheus_client;
 #[doc(hidden)]
 pub mod __private {
     pub use crate::bird::{
-        MessageHandler, MigrateProbe, Migration, Never, NotMigrating, SpeciesInfo, all_distinct,
-        last_segment,
+        Demand, DemandProbe, MessageHandler, MigrateProbe, Migration, Never, NotMigrating,
+        NotOnDemand, SpeciesInfo, all_distinct, last_segment,
     };
     pub use flock_proto::MessageId;
 }

@@ -11,6 +11,7 @@
 //! - `restart_limit`: limits restarts, and computes the delay before each.
 //! - `hatch_reports`: reports hatches to the nest's core, in groups.
 //! - `checkpointer`: takes the bird's checkpoints.
+//! - `idle_timer`: ends idle instances.
 //! - `watchdog`: warns if code blocks a worker thread.
 
 pub(crate) mod bird_supervisor;
@@ -18,6 +19,7 @@ mod bird_task;
 mod checkpointer;
 mod hatch;
 mod hatch_reports;
+mod idle_timer;
 mod instance;
 mod restart_limit;
 pub(crate) mod watchdog;

@@ -26,8 +26,8 @@ macro_rules! bugs {
             /// Bugs that random simulations detect.
             pub const ALL: &[Self] = &[$(Self::$bug,)+];
 
-            /// Bugs that make membership slower or more expensive without breaking an invariant.
-            /// Each has a test of its own in `tests/`, mostly in `tests/membership.rs`.
+            /// Bugs that need a particular scenario, or that break no invariant. Each has a test of its
+            /// own in `tests/`.
             pub const MEMBERSHIP: &[Self] = &[$(Self::$other,)+];
 
             /// The bug's name on the command line.
@@ -247,6 +247,26 @@ bugs! {
     UnsealedRule "unsealed-rule" "the ring becomes balanced at a rebalance",
     /// Bug: passive nests change the placement rule as soon as the last old nest has left.
     HastyRule "hasty-rule" "passive nests keep the plain ring until a rebalance",
+    /// Bug: a first call starts a bird before the members have confirmed the view.
+    HastyFirstCalls "hasty-first-calls" "first calls during a join start one bird",
+    /// Bug: a delayed call starts a bird that was stopped after the call was made.
+    ForgottenStops "forgotten-stops" "a call from before a stop starts no bird",
+    /// Bug: a stop is answered before all members know it.
+    NoStopBarriers "no-stop-barriers" "a call after a stop starts a new bird",
+    /// Bug: calls that arrive during an idle end don't wake the bird.
+    LostWakeUps "lost-wake-ups" "the next instance answers a call that meets an idle end",
+    /// Bug: an idle end deletes the bird's reminders.
+    IdleDeletes "idle-deletes" "a reminder wakes its bird",
+    /// Bug: a reminder is confirmed before a second nest has it.
+    UnconfirmedReminders "unconfirmed-reminders" "a confirmed reminder survives its nest",
+    /// Bug: a reminder is deleted before its handler has returned.
+    EarlyDeletions "early-deletions" "a reminder fires again if its nest dies during the handler",
+    /// Bug: reminders have no anti-entropy.
+    UnsyncedReminders "unsynced-reminders" "reminders survive the replacement of all nests",
+    /// Bug: a periodic reminder fires once for each missed period.
+    CaughtUpPeriods "caught-up-periods" "missed periods fire once",
+    /// Bug: a new bird inherits the reminders of a bird that was stopped across a partition.
+    InheritedReminders "inherited-reminders" "a stop deletes the reminders on both sides",
     /// Bug: every nest passes each change of a member on to all its neighbours.
     FloodedCards "flooded-cards" "a mass join sends each nest only a few hundred member updates",
 }

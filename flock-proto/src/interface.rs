@@ -2,6 +2,7 @@
 //! sockets and threads): inputs, effects, events, settings, names and times.
 
 pub(crate) mod config;
+pub(crate) mod demand;
 pub(crate) mod event;
 pub(crate) mod features;
 pub(crate) mod histogram;

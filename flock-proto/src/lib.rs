@@ -56,6 +56,7 @@ pub use crate::bugs::{Bug, plant};
 pub use crate::calls::call_route::{Callee, Local, MAX_CALL_HOPS, Step, pass_on, route};
 pub use crate::calls::pending_calls::Pending;
 pub use crate::interface::config::{Config, Me, Policy, Rebalancing, RegistryConfig, SwimConfig};
+pub use crate::interface::demand::{FirstCall, ReminderRequest, ReminderWish};
 pub use crate::interface::event::{Cause, Event, TooFew};
 pub use crate::interface::features::Features;
 pub use crate::interface::histogram::Histogram;
@@ -70,6 +71,7 @@ pub use crate::interface::io::{
 pub use crate::interface::rng::Rng;
 pub use crate::interface::sanitize::Shown;
 pub use crate::interface::time::{Clock, Hlc, Time};
+pub use crate::nest::demand::reminders::MAX_REMINDERS;
 pub use crate::nest::{
     BirdInfo, BirdSummary, Counters, Forecast, LostNest, Move, MoveReason, Moves, Nest, Plan,
     Share, WhatIf, WhatIfError,

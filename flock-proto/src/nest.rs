@@ -12,6 +12,7 @@
 //!   birds other nests run.
 //! - `ownership`: hatching, ending and moving birds.
 //! - `requests`: starts, stops and revivals.
+//! - `demand`: birds on demand, idle birds and reminders.
 //! - `snapshots`: birds' states, and their copies on other nests.
 //! - `sync`: replication of the registry, and pruning dead nests from version vectors.
 //! - `clocks`: which time is used for timestamps after the system clock was changed.
@@ -20,6 +21,7 @@
 pub(crate) mod agreement;
 pub(crate) mod clocks;
 pub(crate) mod connections;
+pub(crate) mod demand;
 mod frames;
 pub(crate) mod inspect;
 pub(crate) mod membership;
@@ -76,6 +78,7 @@ pub struct Nest {
     ownership: Ownership,
     balance: Balance,
     requests: Requests,
+    demand: demand::Demand,
     snapshots: Snapshots,
     sync: Sync,
     out: Vec<Effect>,
@@ -129,6 +132,10 @@ impl Nest {
             Input::Weigh { req, weight } => self.on_weigh(req, weight),
             Input::Forget { req, nest } => self.on_give_up(req, &nest),
             Input::Wanted { name } => self.on_wanted(name),
+            Input::FirstCall(call) => self.on_first_call(call),
+            Input::Idled { name, fence, called } => self.on_idled(name, fence, called),
+            Input::Reminder(request) => self.on_reminder_request(*request),
+            Input::Reminded { fired, handled } => self.on_reminded(*fired, handled),
             Input::Hatched { name, fence } => self.on_hatched(name, fence),
             Input::HatchFailed { name, fence, reason } => {
                 self.on_hatch_failed(name, fence, reason);

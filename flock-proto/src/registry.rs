@@ -430,6 +430,11 @@ impl Registry {
         self.remove_those(name, Removal::new(&Cause::Ended, fence), |_| true)
     }
 
+    /// Removes the records of a stopped bird. Calls up to the timestamp `at` must not start it again.
+    pub(crate) fn stop_at(&mut self, name: &BirdName, birth: Dot, at: Hlc) -> Option<Change> {
+        self.remove_those(name, Removal::new(&Cause::Stopped, Fence(at.0)), |other| other == birth)
+    }
+
     fn remove_those(
         &mut self,
         name: &BirdName,

@@ -14,6 +14,7 @@
 //! - `memory.rs`: the state of simulated birds.
 //! - `standby.rs`: checkpoints of birds' states on other nests.
 //! - `placement.rs`: nests with different species, labels and zones.
+//! - `demand.rs`: birds on demand, idle ends and reminders.
 //! - `many.rs`: batched requests.
 //! - `facts.rs`: which birds must exist, according to the answers that users received.
 //! - `check.rs`, `check/`: the invariants.
@@ -27,6 +28,7 @@
 
 mod calls;
 mod check;
+mod demand;
 mod driver;
 mod facts;
 mod faults;

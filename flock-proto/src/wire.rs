@@ -13,6 +13,7 @@ mod carried;
 mod control;
 mod data;
 mod decode;
+mod reminders;
 mod requests;
 mod trace;
 mod walk;
@@ -25,6 +26,7 @@ pub use crate::wire::control::{
     Probe, Probed, Ready, Refused, Roster, Seal, Suspected, Swim, SystemClock, WIRE_VERSION,
 };
 pub use crate::wire::data::{CallHead, CallId, CallKind, DataFrame, HeadError, ReplyHead};
+pub use crate::wire::reminders::{ReminderEntry, Reminders, RemindersDigest, RemindersWanted};
 pub use crate::wire::requests::{
     Claimed, Claims, Delegated, Outcome, Request, Requests, Response, Responses, Wish,
 };

@@ -4,6 +4,7 @@ mod bugs;
 mod clocks;
 mod common;
 mod corners;
+mod demand;
 mod direct;
 mod features;
 mod fences;

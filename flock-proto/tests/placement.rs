@@ -48,7 +48,7 @@ fn shares_are_even_and_a_join_moves_only_the_new_share() {
 fn the_balanced_rule_is_the_same_in_every_version() {
     let ring = ring("nest", 1..=5);
     let owners = hashes(32).into_iter().filter_map(|hash| Some(ring.owner(hash)?.to_string()));
-    assert_eq!(owners.collect::<String>(), "GOLDEN");
+    assert_eq!(owners.collect::<String>(), "34555225143545121251231333554523");
 }
 
 #[test]

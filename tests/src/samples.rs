@@ -4,12 +4,14 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use bytes::Bytes;
+use flock_proto::FirstCall;
 use flock_proto::wire::{
     Acked, Card, Carried, Checkpoint, Checkpointed, Claimed, Claims, Depart, Ended, Forget, Frame,
     Heartbeat, Held, KeptOut, Knows, Life, LifeId, Listed, Listing, Moment, Ops, OpsWanted,
     Outcome, Probe, Probed, Ready, Refused, Request, Requests, Response, Responses, Roster, Seal,
     Snapshot, Suspected, Swim, SystemClock, Wish,
 };
+use flock_proto::wire::{ReminderEntry, Reminders, RemindersDigest, RemindersWanted};
 use flock_proto::{
     BirdName, CallHead, CallId, CallKind, Cause, Compared, Dot, Features, Fence, Fingerprint, Hlc,
     MessageId, NestId, NestName, NestState, Registry, RegistryConfig, ReplyHead, SpeciesId, Status,
@@ -185,6 +187,28 @@ pub fn control_frames() -> Vec<Frame> {
         }),
         Frame::SystemClock(SystemClock { micros: 1_800_000_000_000_000 }),
         Frame::Post(Bytes::from_static(b"{}")),
+        Frame::FirstCall(FirstCall {
+            name: bird(),
+            species: TALLY,
+            args: Bytes::new(),
+            made: Hlc(7),
+        }),
+        Frame::Reminders(Reminders {
+            entries: vec![ReminderEntry {
+                bird: bird(),
+                key: bird(),
+                birth: dot(3),
+                species: TALLY,
+                set: Hlc(7),
+                due: 8,
+                every: 9,
+            }],
+            ack: Some(1),
+            page: Some((0, 7)),
+        }),
+        Frame::RemindersStored(1),
+        Frame::RemindersDigest(RemindersDigest { digest: 7, urgent: true }),
+        Frame::RemindersWanted(RemindersWanted { from: 1, digests: vec![(2, 7)] }),
         Frame::Profile(flock_proto::Profile {
             species: [TALLY].into(),
             labels: ["gpu".into()].into(),

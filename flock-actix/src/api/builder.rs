@@ -98,6 +98,8 @@ pub struct Builder {
     advertise: Option<String>,
     seeds: Vec<String>,
     species: SpeciesTable,
+    /// The idle times by wire name of the species.
+    idle_times: Vec<(&'static str, Duration)>,
     hosting: flock_proto::Hosting,
     duplicate: Option<&'static str>,
     weight: u32,
@@ -128,6 +130,7 @@ impl Builder {
             seeds: Vec::new(),
             species: SpeciesTable::default(),
             duplicate: None,
+            idle_times: Vec::new(),
             hosting: flock_proto::Hosting::default(),
             weight: 1,
             workers: 1,
@@ -182,6 +185,14 @@ impl Builder {
             );
         }
         self.duplicate = before.map(|species| species.name).or(self.duplicate);
+        self
+    }
+
+    /// Adds a value that the birds on this nest can read with
+    /// [`Hatching::data`](crate::Hatching::data), such as a database pool. A later value replaces an
+    /// earlier one of the same type.
+    pub fn data<T: Send + Sync + 'static>(mut self, value: T) -> Self {
+        self.settings.data.push(Arc::new(value));
         self
     }
 

@@ -132,7 +132,8 @@ impl Flock {
     }
 
     /// Returns a reference to the bird of this name. This method sends nothing and doesn't check
-    /// whether the bird exists. Calls to a missing bird fail as
+    /// whether the bird exists. A call to a missing bird starts it if the species implements
+    /// [`OnDemand`](crate::OnDemand), and otherwise fails as
     /// [`CallError::NoSuchBird`](crate::CallError::NoSuchBird).
     ///
     /// # Errors

@@ -96,6 +96,8 @@ pub struct Counters {
     pub pending_calls: u64,
     /// Birds that hatched on this nest. Restarts after a crash don't count.
     pub hatches: u64,
+    /// Birds that ended on this nest because they were [idle](crate::Builder::idle_after).
+    pub idle_ends: u64,
     /// Birds that this nest handed over to other nests.
     pub moves: u64,
     /// How many times this nest's registry, the replicated list of all birds, had to be repaired.
@@ -201,6 +203,7 @@ impl Flock {
             lost_answers: plane.lost_answers(),
             pending_calls: plane.pending_calls().len() as u64,
             hatches: core.hatches,
+            idle_ends: core.idle_ends,
             moves: core.moves,
             repairs: core.repairs,
             copies: copies as u64,

@@ -15,7 +15,7 @@ use crate::flock::Flock;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 #[non_exhaustive]
 pub enum HatchWhy {
-    /// A program started the bird, and this is its first hatch.
+    /// A program or a call started the bird, and this is its first hatch.
     Start,
     /// The bird moved here from another nest, which is alive.
     Move,
@@ -25,6 +25,8 @@ pub enum HatchWhy {
     Revive,
     /// The previous instance on this nest crashed, or the previous hatch on this nest failed.
     Crash,
+    /// The bird was [asleep](crate::Builder::idle_after), and a call or a reminder needs it.
+    Wake,
 }
 
 impl From<Why> for HatchWhy {
@@ -32,6 +34,7 @@ impl From<Why> for HatchWhy {
         match why {
             Why::Start => Self::Start,
             Why::Move => Self::Move,
+            Why::Wake => Self::Wake,
             Why::Revive => Self::Revive,
             _ => Self::NestLost,
         }
@@ -94,6 +97,18 @@ impl Hatching {
         self.attempt
     }
 
+    /// Returns the value of this type that was passed to [`Builder::data`](crate::Builder::data).
+    ///
+    /// # Errors
+    /// This nest has no such value.
+    pub fn data<T: 'static>(&self) -> anyhow::Result<&T> {
+        let value = self.entry.home.settings.data.iter().rev().find_map(|it| it.downcast_ref());
+        let name = std::any::type_name::<T>();
+        value.ok_or_else(|| {
+            anyhow::anyhow!("this nest has no `{name}`; add one with `Builder::data`")
+        })
+    }
+
     /// Returns a handle to the flock. The bird may store the handle, which doesn't keep the nest
     /// running.
     pub fn flock(&self) -> Flock {
@@ -107,6 +122,11 @@ impl Hatching {
     /// has the same token. [`Fence`] describes the limits of this protection.
     pub fn fence(&self) -> FenceHandle {
         self.fence.clone()
+    }
+
+    /// Returns a handle with which the bird keeps itself from becoming idle.
+    pub fn awake(&self) -> super::Awake {
+        super::Awake(self.entry.awake())
     }
 
     /// Returns a handle with which the bird can request checkpoints: copies of its state on another

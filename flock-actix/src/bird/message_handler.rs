@@ -42,11 +42,14 @@ pub trait SpeciesInfo: Actor<Context = Context<Self>> {
     /// True if each new fencing token of a bird must be greater than all earlier ones, even after a
     /// crash of its nest.
     const FENCED: bool = false;
+    /// Set if the species implements [`OnDemand`](crate::OnDemand).
+    const DEMAND: Option<super::Demand> = None;
 }
 
 /// One message that a species accepts, with the function that decodes and handles it.
 pub struct MessageHandler<B: Actor<Context = Context<B>>> {
     name: &'static str,
+    message_type: TypeId,
     id: MessageId,
     run: fn(&mut B, &mut Context<B>, &LazyInFlight, Box<EncodedCall>),
 }
@@ -57,7 +60,16 @@ impl<B: Actor<Context = Context<B>>> MessageHandler<B> {
     where
         B: Hears<M>,
     {
-        Self { name: B::NAME, id: B::ID, run: handle_encoded::<B, M> }
+        Self {
+            name: B::NAME,
+            id: B::ID,
+            message_type: TypeId::of::<M>(),
+            run: handle_encoded::<B, M>,
+        }
+    }
+
+    pub(crate) fn handles<M: 'static>(&self) -> bool {
+        self.message_type == TypeId::of::<M>()
     }
 
     /// The wire name of the message.

@@ -9,15 +9,18 @@ use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
 use flock_proto::{BirdName, CallId, SpeciesId};
+use flock_proto::{Hlc, Needs};
 use tokio::time::timeout;
 
 use crate::bird::message_handler::typed;
+use crate::bird::{Chirp, KeepAwake};
 use crate::bird::{Hears, Wire};
 use crate::calls::bird_ref::BirdRef;
 use crate::calls::measurement::{self, Measurement};
 use crate::delivery::DataPlane;
 use crate::delivery::envelope::CallInfo;
 use crate::delivery::envelope::Envelope;
+use crate::delivery::first_calls::NEVER_STARTS;
 use crate::delivery::pending_calls::Completion;
 use crate::delivery::send::{Full, NoRoom, Target};
 use crate::delivery::stats::CallRoute;
@@ -78,9 +81,40 @@ impl<B> BirdRef<B> {
     where
         B: Hears<M>,
     {
+        if let Some(plane) = self.to.home() {
+            self.cast(plane, message, plane.hlc());
+        }
+    }
+
+    /// Keeps the bird awake from any nest, for example while a client is connected. Until the guard is
+    /// dropped, this sends a [`Chirp`] once per `period`, which must be shorter than the species'
+    /// [idle time](crate::Builder::idle_after). These messages never start a bird.
+    pub fn keep_awake(&self, period: Duration) -> KeepAwake
+    where
+        B: Hears<Chirp>,
+    {
+        let (bird, guard) = (self.clone(), Arc::new(()));
+        let is_held = Arc::downgrade(&guard);
+        if let Some(plane) = self.to.home() {
+            plane.spawn(async move {
+                while let Some(plane) =
+                    bird.to.home().filter(|it| is_held.strong_count() > 0 && !it.is_closed())
+                {
+                    bird.cast(plane, Chirp, NEVER_STARTS);
+                    tokio::time::sleep(period.max(Duration::from_millis(1))).await;
+                }
+            });
+        }
+        KeepAwake { _count: Some(guard) }
+    }
+
+    #[inline]
+    fn cast<M: Wire>(&self, plane: &Arc<DataPlane>, message: M, made: Hlc)
+    where
+        B: Hears<M>,
+    {
         let to = &self.to;
-        let Some(plane) = to.home() else { return };
-        let (mut info, within) = (info::<B, M>(plane), plane.settings.call_deadline);
+        let (mut info, within) = (info::<B, M>(plane, made), plane.settings.call_deadline);
         let parent = spans::are_on().then(|| spans::cast(to.name(), B::SPECIES, B::NAME)).flatten();
         let sent = match parent {
             None => to.cast(plane, &info, within, (B::SPECIES, &message)),
@@ -221,7 +255,7 @@ impl<B: Hears<M>, M: Wire> Unsent<B, M> {
         let Self { to: BirdRef { to, .. }, message, deadline, wait } = self;
         let Some(plane) = to.home() else { return Reply::failed(CallError::Unbound) };
         let within = deadline.unwrap_or(plane.settings.call_deadline);
-        let mut info = info::<B, M>(plane);
+        let mut info = info::<B, M>(plane, plane.hlc());
         let call = if TRACED {
             // A traced message needs an envelope to carry its span, so it isn't sent directly.
             plane.pending_calls().add(&mut info, within, waker, None).map(|it| (it, Ok(false)))
@@ -268,7 +302,9 @@ impl<B: Hears<M>, M: Wire> Unsent<B, M> {
             completion,
             id: info.id,
             room,
-            species: info.species,
+            callee: &const {
+                CalledSpecies { id: SpeciesId::of(B::SPECIES), on_demand: B::DEMAND.is_some() }
+            },
             measurement,
             #[cfg(feature = "testing")]
             as_sent: |plane, answer| as_sent::<B, _>(plane, answer),
@@ -277,8 +313,8 @@ impl<B: Hears<M>, M: Wire> Unsent<B, M> {
 }
 
 /// The metadata of a message `M` to a bird of species `B`.
-fn info<B: Hears<M>, M: Wire>(plane: &DataPlane) -> CallInfo {
-    CallInfo::new(plane.me(), const { SpeciesId::of(B::SPECIES) }, B::ID)
+fn info<B: Hears<M>, M: Wire>(plane: &DataPlane, made: Hlc) -> CallInfo {
+    CallInfo { made, ..CallInfo::new(plane.me(), const { SpeciesId::of(B::SPECIES) }, B::ID) }
 }
 
 /// Wraps a message that wasn't sent directly to another nest. `caller` is `None` for a cast.
@@ -319,12 +355,27 @@ pub struct Reply<R> {
     /// `None` once the outcome was returned. Until then, dropping the reply cancels the call.
     to: Option<Target>,
     completion: Arc<Completion<R>>,
-    species: SpeciesId,
+    callee: &'static CalledSpecies,
     id: CallId,
     room: Option<Room>,
     measurement: Option<Box<Measurement>>,
     #[cfg(feature = "testing")]
     as_sent: fn(&Arc<DataPlane>, R) -> Result<R, CallError>,
+}
+
+struct CalledSpecies {
+    id: SpeciesId,
+    on_demand: bool,
+}
+
+/// Says why a call didn't start a bird on demand. The answering nest may not know the species.
+fn why_not_started(plane: &DataPlane, hash: u64, species: SpeciesId) -> CallError {
+    let view = plane.view();
+    match view.runner(hash, Needs::new(species, &[])) {
+        _ if !view.has_profiles() => CallError::OldNests,
+        None => CallError::NoEligibleNest,
+        Some(_) => CallError::NoSuchBird,
+    }
 }
 
 /// A future that waits until there is room for a message, then sends the message.
@@ -336,7 +387,7 @@ impl<R> Reply<R> {
             to: None,
             completion: Completion::failed(error),
             id: CallId::default(),
-            species: SpeciesId(0),
+            callee: &CalledSpecies { id: SpeciesId(0), on_demand: false },
             room: None,
             measurement: None,
             #[cfg(feature = "testing")]
@@ -371,6 +422,9 @@ impl<R> Future for Reply<R> {
             (outcome = outcome.and_then(|answer| (self.as_sent)(plane, answer)));
         }
         if let Err(error) = &mut outcome {
+            if self.callee.on_demand && *error == CallError::NoSuchBird {
+                *error = why_not_started(plane, to.hash(), self.callee.id);
+            }
             if matches!(error, CallError::TimedOut)
                 && let Some(reason) = plane.why_retrying(to.name())
             {
@@ -396,7 +450,7 @@ impl<R> Drop for Reply<R> {
         if self.completion.is_pending_call()
             && let Some(plane) = to.home()
         {
-            plane.give_up(self.id, to.name(), to.hash(), self.species);
+            plane.give_up(self.id, to.name(), to.hash(), self.callee.id);
         }
     }
 }

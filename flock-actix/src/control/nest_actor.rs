@@ -237,6 +237,7 @@ impl NestActor {
                 // If the queue is full, the query times out, and the page shows a nest as stale.
                 let _ = self.core.posts.get().map(|posts| posts.try_send((from, body)));
             }
+            Effect::Remind(fired) => self.plane.remind(fired),
             Effect::Publish(view) => self.publish(view),
             Effect::WallClock { ahead, system } => self.links.set_clock(ahead, system),
             other => tracing::error!(?other, "this driver doesn't know how to carry out an effect"),

@@ -15,6 +15,7 @@ use crate::delivery::checkpoint_requests::CheckpointRequests;
 use crate::delivery::effects::HatchOrder;
 use crate::delivery::envelope::Envelope;
 use crate::delivery::species::Restart;
+use crate::delivery::species::Species;
 use crate::runtime::lock;
 
 /// What this nest knows about the bird with a certain name.
@@ -28,8 +29,8 @@ pub(crate) enum Phase {
     Retrying(Arc<String>),
     Running,
     Ending,
-    /// The instance has ended because the bird moves to another nest. Calls wait until the nest's
-    /// core says which nest that is.
+    /// The instance has ended because the bird moves or was idle. Calls wait until the nest's core
+    /// says where the bird continues.
     Departed,
     /// The bird has moved to the nest with this id. Until this time, calls that still arrive here
     /// are forwarded to that nest. Boxed, like `Grounded`, to keep `Phase` small.
@@ -101,6 +102,8 @@ struct Rare {
     room: Option<Arc<Notify>>,
     /// How often the bird was restarted on this nest, and the reason for the last restart.
     restarts: (u32, String),
+    /// Each guard that keeps the bird awake holds a clone.
+    awake: Arc<()>,
 }
 
 impl State {
@@ -144,7 +147,7 @@ impl State {
         let commands = std::mem::take(&mut self.rare.as_mut()?.commands);
         commands.into_iter().find_map(|command| match command {
             Command::End(why) => Some(why),
-            Command::Depart | Command::Merge(_) => None,
+            Command::Idle | Command::Depart | Command::Merge(_) => None,
         })
     }
 
@@ -241,6 +244,33 @@ impl Entry {
         }
     }
 
+    /// The species of the entry's last instance.
+    pub(crate) fn species(&self) -> Option<&Species> {
+        self.home.all_species().nth(lock(&self.state).species.into())
+    }
+
+    /// Returns a reference that keeps the bird awake while it is upgraded.
+    pub(crate) fn awake(&self) -> std::sync::Weak<()> {
+        Arc::downgrade(&lock(&self.state).rare().awake)
+    }
+
+    /// Whether the bird runs, and neither a message nor a guard keeps it awake.
+    pub(crate) fn may_sleep(&self) -> bool {
+        let state = lock(&self.state);
+        let is_kept = state.rare.as_ref().is_some_and(|rare| Arc::strong_count(&rare.awake) > 1);
+        state.phase == Phase::Running && state.inbox.is_empty() && !is_kept
+    }
+
+    /// Ends a running instance as idle, unless it has a command. It handles no further message.
+    pub(crate) fn end_idle(&self) {
+        self.with(|state| {
+            if state.phase == Phase::Running && !state.has_news() {
+                state.phase = Phase::Ending;
+                state.rare().commands.push_back(Command::Idle);
+            }
+        });
+    }
+
     /// Marks an instance as running after its first poll.
     pub(crate) fn run(&self) {
         let mut state = lock(&self.state);
@@ -315,6 +345,8 @@ pub(crate) enum Command {
     End(EndWhy),
     /// End, because the bird moves to another nest.
     Depart,
+    /// End, because the bird is idle.
+    Idle,
     /// Merge this state, which comes from another instance of the bird.
     Merge(Bytes),
 }
@@ -424,6 +456,10 @@ impl Rest {
 }
 
 impl Inbox {
+    pub(crate) const fn first(&self) -> Option<&Envelope> {
+        self.first.as_ref()
+    }
+
     pub(crate) fn len(&self) -> usize {
         usize::from(self.first.is_some())
             + self.rest.as_ref().map_or(0, |rest| rest.envelopes.len())

@@ -129,17 +129,13 @@ impl DataPlane {
         if now.since(asked) < ASK_EVERY {
             return true;
         }
-        let asks_again = entry.with(|state| {
-            let asks_again = state.phase == Phase::Waiting(asked) && !state.inbox.is_empty();
-            if asks_again {
-                state.phase = Phase::Waiting(now);
-            }
-            asks_again
+        let oldest = entry.with(|state| {
+            let oldest =
+                *state.inbox.first().filter(|_| state.phase == Phase::Waiting(asked))?.info();
+            state.phase = Phase::Waiting(now);
+            Some(oldest)
         });
-        if asks_again {
-            self.nest.tell(Input::Wanted { name: entry.name.clone() });
-        }
-        asks_again
+        oldest.inspect(|info| self.want(entry.name.clone(), info)).is_some()
     }
 
     /// Records that the last hatch of this bird failed and that another attempt follows. Calls to

@@ -13,6 +13,7 @@ use flock_proto::{
 use crate::delivery::bird_entry::{Command, Commands, Entry, InstanceHandle, Phase};
 use crate::delivery::checkpoint_requests::CheckpointRequests;
 use crate::delivery::envelope::Envelope;
+use crate::delivery::first_calls::NEVER_STARTS;
 use crate::delivery::species::Restart;
 use crate::delivery::{DataPlane, reads_extended};
 use crate::error::{CallError, CheckpointError};
@@ -21,10 +22,6 @@ use crate::runtime::lock;
 /// How long calls to a grounded bird are rejected before the nest checks again whether the bird is
 /// grounded.
 const GROUNDED_FOR: Duration = Duration::from_secs(1);
-
-/// How long calls are redirected to a name's ring owner. Most such names have no bird, so their
-/// entries must not pile up.
-const TO_RING_OWNER_FOR: Duration = Duration::from_secs(1);
 
 /// The parts of [`flock_proto::Effect::Hatch`] that a hatch needs.
 #[derive(Clone, Debug)]
@@ -67,6 +64,10 @@ pub(crate) enum InstanceEnd {
     /// The bird's code panicked. Contains the text of the panic.
     Crashed(String),
     NotHatched(String),
+    /// The first `hatch` reported that the bird doesn't exist.
+    NoSuchThing(String),
+    /// The bird had no messages and no work for a while.
+    Idle,
 }
 
 impl DataPlane {
@@ -222,15 +223,15 @@ impl DataPlane {
     pub(crate) fn route(self: &Arc<Self>, name: &BirdName, route: Route) {
         let Some(entry) = self.table.find(name.as_str(), name.hash64()) else { return };
         let (now, view) = (self.now(), self.view.load());
-        let ring_owner = view.owner(entry.hash);
+        let ring_owner = if let Route::AskRingOwner(id) = route { Some(id) } else { None };
+        let stopped = match route {
+            Route::NoSuchBird => Some(NEVER_STARTS),
+            Route::Stopped { at } => Some(at),
+            _ => None,
+        };
         let (phase, error) = match route {
-            Route::To(to) if ring_owner == Some(self.me()) || !view.is_uniform() => {
-                let time = if ring_owner == Some(to) {
-                    TO_RING_OWNER_FOR
-                } else {
-                    self.settings.forward_for
-                };
-                (Phase::Moved(Box::new((to, now + time))), None)
+            Route::To(to) if view.owner(entry.hash) == Some(self.me()) || !view.is_uniform() => {
+                (Phase::Moved(Box::new((to, now + self.settings.forward_for))), None)
             }
             // Another nest owns the name, so calls can be routed by the membership view alone, and
             // the entry isn't needed.
@@ -246,7 +247,11 @@ impl DataPlane {
         };
         let waiting = self.table.enter(&entry, phase, |state| state.instance.is_none());
         self.watch_age(&entry);
-        self.aside(waiting, move |plane, waiting| plane.release(&entry, waiting, error));
+        self.aside(waiting, move |plane, waiting| match stopped {
+            _ if let Some(owner) = ring_owner => plane.start_or_forward(&entry, waiting, owner),
+            Some(at) => plane.start_or_fail(&entry, waiting, at),
+            None => plane.release(&entry, waiting, error),
+        });
     }
 
     /// Applies `Effect::Publish`: from now on, calls are routed by this membership view.
@@ -274,7 +279,7 @@ impl DataPlane {
 
     /// Sets the timestamp that frames of the data plane carry.
     pub(crate) fn stamp(&self, hlc: Hlc) {
-        self.hlc.store(hlc.0, Ordering::Relaxed);
+        self.hlc.store(hlc.0.max(NEVER_STARTS.0 + 1), Ordering::Relaxed);
     }
 
     /// Applies `Effect::Renamed`: this nest has a new id.
@@ -316,10 +321,19 @@ impl DataPlane {
         let name = entry.name.clone();
         let no_such_bird = Some(CallError::NoSuchBird);
         let ended = |snapshot| Input::Ended { name: entry.name.clone(), fence, snapshot };
+        // A bird that ends before it runs must not be started again by the same calls.
+        let may_restart = matches!(end, InstanceEnd::Itself) && entry.phase() == Phase::Running;
         let (phase, input, error) = match end {
+            InstanceEnd::Idle => return self.instance_idled(entry, fence),
+            InstanceEnd::NotHatched(reason)
+                if entry.species().is_some_and(|it| it.rules.on_demand) =>
+            {
+                let error = CallError::NotHatched { reason: reason.clone() };
+                (Phase::Gone, Input::HatchFailed { name, fence, reason }, Some(error))
+            }
             InstanceEnd::Itself => (Phase::Gone, ended(None), no_such_bird),
             InstanceEnd::Stopped(why, snapshot) => (Phase::Gone, ended(snapshot), after(why)),
-            InstanceEnd::NotHatched(reason) => {
+            InstanceEnd::NoSuchThing(reason) | InstanceEnd::NotHatched(reason) => {
                 (Phase::Gone, Input::HatchFailed { name, fence, reason }, no_such_bird)
             }
             InstanceEnd::Departed(snapshot) => {
@@ -334,7 +348,11 @@ impl DataPlane {
         };
         let is_end = matches!(input, Input::Ended { .. });
         let (waiting, pending_end) = self.remove_instance(entry, phase, input);
-        self.release(entry, waiting, error);
+        if may_restart {
+            self.start_or_fail(entry, waiting, NEVER_STARTS);
+        } else {
+            self.release(entry, waiting, error);
+        }
         // The nest's core had ordered the instance to end, but the instance ended for another
         // reason first, for example because of a crash. The core still expects an answer to its
         // order.
@@ -343,6 +361,20 @@ impl DataPlane {
         }
         if let Some(order) = entry.with(|state| state.next().take()) {
             self.hatch(order);
+        }
+    }
+
+    /// Removes an idle instance. Messages that have arrived meanwhile stay in the inbox, in order.
+    fn instance_idled(&self, entry: &Arc<Entry>, fence: Fence) {
+        let idled = |called| Input::Idled { name: entry.name.clone(), fence, called };
+        self.table.enter(entry, Phase::Gone, |state| {
+            if state.inbox.is_empty() {
+                self.nest.tell(idled(false));
+            }
+            state.inbox.is_empty()
+        });
+        if !entry.is_gone() {
+            self.remove_instance(entry, Phase::Departed, idled(true));
         }
     }
 

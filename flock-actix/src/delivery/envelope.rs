@@ -12,6 +12,7 @@ use flock_proto::{CallId, MessageId, NestId, SpeciesId, Time};
 use smallvec::SmallVec;
 
 use crate::codec::{self, Format};
+use crate::delivery::first_calls::NEVER_STARTS;
 use crate::delivery::reply::ReplyTo;
 use crate::delivery::unanswered_calls::LazyInFlight;
 use crate::error::CallError;
@@ -38,6 +39,8 @@ pub(crate) struct CallInfo {
     pub(crate) species: SpeciesId,
     pub(crate) message: MessageId,
     pub(crate) origin: NestId,
+    /// The calling nest's timestamp, which shows whether the call was made after a stop.
+    pub(crate) made: flock_proto::Hlc,
     pub(crate) is_call: bool,
     pub(crate) hop: u8,
     /// How many calls from the sender's thread are pending, including this one. Threads that share
@@ -53,7 +56,18 @@ impl CallInfo {
     #[inline]
     pub(crate) fn new(origin: NestId, species: SpeciesId, message: MessageId) -> Self {
         let (id, deadline) = (CallId::default(), Time::NEVER);
-        Self { id, deadline, species, message, origin, is_call: false, hop: 0, among: 0, weight: 0 }
+        Self {
+            id,
+            deadline,
+            species,
+            message,
+            made: NEVER_STARTS,
+            origin,
+            is_call: false,
+            hop: 0,
+            among: 0,
+            weight: 0,
+        }
     }
 }
 

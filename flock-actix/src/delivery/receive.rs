@@ -217,6 +217,7 @@ impl DataPlane {
                 deadline: now + head.remaining,
                 species: head.species,
                 message: head.message,
+                made: head.hlc,
                 origin: head.origin,
                 is_call,
                 hop: head.hop,

@@ -42,7 +42,7 @@ impl DataPlane {
         if let Step::Forward { link: next, .. } = pass_on(&self.view.load(), head.dest, head.hop)
             && let Some(next) = self.link(next, None)
         {
-            let onward = CallHead { hop: head.hop + 1, hlc: self.hlc(), ..*head };
+            let onward = CallHead { hop: head.hop + 1, ..*head };
             let append = |head: &[u8], body: &[u8]| next.append_traced(context, 0, head, body);
             if DataFrame::Call(onward, body).write(append).is_ok() {
                 if head.kind == CallKind::Call {
@@ -76,7 +76,6 @@ impl DataPlane {
             // The count of forwards starts again. Otherwise this frame, too, would count as
             // forwarded too often and be sent back.
             hop: 0,
-            hlc: self.hlc(),
             dest: head.origin,
             ..*head
         };

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use flock_proto::Callee;
 use flock_proto::{
-    BirdName, CallHead, CallId, CallKind, DataFrame, Fingerprint, Input, Local, MessageId, NestId,
+    BirdName, CallHead, CallId, CallKind, DataFrame, Fingerprint, Local, MessageId, NestId,
     NestState, SpeciesId, Step, Time, hash64, route,
 };
 use serde::Serialize;
@@ -204,7 +204,7 @@ impl DataPlane {
         Ok(sent)
     }
 
-    fn head<'a>(
+    pub(super) fn head<'a>(
         &self,
         info: &CallInfo,
         name: &'a str,
@@ -217,7 +217,7 @@ impl DataPlane {
             redirected: false,
             hop: info.hop,
             fingerprint,
-            hlc: self.hlc(),
+            hlc: info.made,
             id: info.id,
             origin: info.origin,
             dest,
@@ -241,6 +241,17 @@ impl DataPlane {
         self: &Arc<Self>,
         name: &str,
         hash: u64,
+        envelope: Envelope,
+    ) -> Result<(), NoRoom> {
+        self.dispatch_by(name, hash, Local::Unknown, envelope)
+    }
+
+    /// Like [`DataPlane::dispatch`]. `hint` applies if the table has no entry for the name.
+    pub(super) fn dispatch_by(
+        self: &Arc<Self>,
+        name: &str,
+        hash: u64,
+        hint: Local,
         mut envelope: Envelope,
     ) -> Result<(), NoRoom> {
         if self.is_closed() {
@@ -252,7 +263,7 @@ impl DataPlane {
             return Ok(());
         }
         loop {
-            let mut local = Local::Unknown;
+            let mut local = hint;
             if let Some(entry) = self.table.find(name, hash) {
                 let Err((back, phase)) = entry.push(envelope) else { return Ok(()) };
                 envelope = back;
@@ -302,11 +313,12 @@ impl DataPlane {
     /// Queues a message until the nest's core says where its bird is.
     fn ask_core(self: &Arc<Self>, name: BirdName, envelope: Envelope) -> Result<(), Envelope> {
         let (entry, is_new) = self.table.find_or_insert(self, &name, Phase::Waiting(self.now()));
+        let info = *envelope.info();
         let pushed = entry.push(envelope);
         if is_new {
             self.waiting.fetch_add(1, Ordering::Relaxed);
             self.watch_age(&entry);
-            self.nest.tell(Input::Wanted { name });
+            self.want(name, &info);
         }
         pushed.map_err(|(envelope, _)| envelope)
     }

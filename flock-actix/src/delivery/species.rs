@@ -16,6 +16,9 @@ use crate::runtime::lock;
 /// species.
 const NEW_AFTER: Duration = Duration::from_secs(60);
 
+/// Computes the encoded arguments of a bird on demand. Returns `None` if the name is refused.
+pub(crate) type ArgsOfName = fn(&str, crate::codec::Format) -> Option<Result<bytes::Bytes, String>>;
+
 pub(crate) type SpeciesTable = BTreeMap<SpeciesId, Species>;
 
 #[derive(Debug)]
@@ -23,6 +26,10 @@ pub(crate) struct Species {
     /// The wire name of the species.
     pub(crate) name: &'static str,
     pub(crate) fenced: bool,
+    pub(crate) args_of_name: Option<ArgsOfName>,
+    pub(crate) idle_after: Option<Duration>,
+    /// The id under which the species accepts reminders.
+    pub(crate) reminder: Option<MessageId>,
     pub(crate) rules: flock_proto::SpeciesRules,
     /// Whether birds of this species have checkpoints on another nest.
     pub(crate) has_checkpoints: bool,

@@ -55,8 +55,7 @@ impl InFlight {
         answer_to: AnswerTo<R>,
         span: Option<tracing::Span>,
     ) {
-        self.count.set(self.count.get() + 1);
-        let flight = Flight(self.clone());
+        let flight = self.begin();
         actix_rt::spawn(async move {
             let (in_flight, _span) = (&flight.0, span);
             let cut = async {
@@ -73,6 +72,17 @@ impl InFlight {
                 () = cut => answer_to.finish(Err(CallError::Interrupted)),
             }
         });
+    }
+
+    /// Counts one unfinished answer until the result is dropped.
+    pub(crate) fn begin(self: &Rc<Self>) -> Flight {
+        self.count.set(self.count.get() + 1);
+        Flight(self.clone())
+    }
+
+    /// Whether an answer is unfinished, or a state must be merged.
+    pub(crate) fn has_work(&self) -> bool {
+        self.count.get() > 0 || !self.merges.borrow().is_empty()
     }
 
     /// Resolves when there are no unfinished answers.
@@ -104,7 +114,7 @@ impl InFlight {
 }
 
 /// Counts one unfinished answer until dropped.
-struct Flight(Rc<InFlight>);
+pub(crate) struct Flight(Rc<InFlight>);
 
 impl Drop for Flight {
     fn drop(&mut self) {

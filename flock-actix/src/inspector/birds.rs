@@ -15,8 +15,10 @@ use crate::inspector::{Inspector, Query};
 use crate::monitor::census;
 
 /// The states that a search can ask for.
-pub(crate) const STATES: [&str; 8] =
-    ["running", "hatching", "retrying", "ending", "pending", "grounded", "unplaced", "unknown"];
+pub(crate) const STATES: [&str; 9] = [
+    "running", "asleep", "hatching", "retrying", "ending", "pending", "grounded", "unplaced",
+    "unknown",
+];
 
 /// The parameters of a search. An empty text matches every bird.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -95,6 +97,9 @@ fn state_of(plane: &DataPlane, bird: &BirdSummary, owner: NestId) -> &'static st
     if bird.unplaced {
         return "unplaced";
     }
+    if bird.asleep {
+        return "asleep";
+    }
     if owner != plane.me() {
         return "unknown";
     }
@@ -108,6 +113,8 @@ pub(super) struct Details {
     species: Option<String>,
     instance: Option<Instance>,
     waits_for: Option<String>,
+    #[serde(default)]
+    asleep: bool,
     events: Vec<Line>,
 }
 
@@ -140,7 +147,13 @@ pub(super) async fn describe(flock: &Flock, name: BirdName, for_peer: bool) -> O
     let read = move |nest: &Nest| {
         let species = nest.find(&name).and_then(|bird| plane.species(bird.species));
         let waits_for = waits_for(nest, &name, phase, species.is_some());
-        Details { species: species.map(|it| it.name.to_owned()), instance, waits_for, events }
+        Details {
+            species: species.map(|it| it.name.to_owned()),
+            asleep: nest.is_asleep(&name),
+            instance,
+            waits_for,
+            events,
+        }
     };
     flock.inspect(read).await
 }
@@ -167,6 +180,7 @@ fn waits_for(
         None if bird.grounded.is_some() => "somebody to revive it",
         None if nest.lacks_quorum() => "enough nests to be up",
         None if bird.unplaced => "an eligible nest, which has its species and labels",
+        None if nest.is_asleep(name) => "a call or a reminder",
         None if !knows_species => "a nest that knows its species",
         None if !nest.is_settled_everywhere() => "all nests to agree on the members",
         None => "its previous instance to end",
@@ -208,6 +222,9 @@ impl Inspector {
                 Ok(details) => {
                     bird.species = bird.species.or(details.species);
                     instances.extend(details.instance);
+                    if details.asleep {
+                        state = "asleep";
+                    }
                     waits_for.extend(details.waits_for);
                     events.extend(
                         details
@@ -220,6 +237,10 @@ impl Inspector {
                 Err(_) => {}
             }
         }
+        let of = name.clone();
+        let reminders = self.flock.inspect(move |nest| nest.reminders_of(&of)).await?;
+        let reminders =
+            reminders.iter().map(|it| json!({ "name": it.key, "due_ms": it.due / 1000 }));
         events.sort_by_key(|event| event.line.time_ms);
         let state = instances.first().map_or(state, |instance| &instance.state);
         Some(json!({
@@ -229,6 +250,7 @@ impl Inspector {
             "state": if bird.grounded.is_some() { "grounded" } else { state },
             "grounded": bird.grounded,
             "labels": bird.labels,
+            "reminders": reminders.collect::<Vec<_>>(),
             "instances": instances,
             "waits_for": waits_for,
             "events": events,

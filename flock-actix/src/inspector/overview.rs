@@ -128,6 +128,7 @@ impl Inspector {
         let (unknown, birds) = (Known::default(), reports.birds().max(1));
         let nests = status.states.iter().map(|(name, (state, since))| {
             let member = view.members().iter().find(|it| it.name == *name);
+            let profile = member.and_then(|it| it.profile.as_ref());
             let lost = status.lost.iter().find(|it| it.name == *name);
             let known = reports.nests.get(name).unwrap_or(&unknown);
             json!({
@@ -136,6 +137,8 @@ impl Inspector {
                 "state": state,
                 "state_seconds": plane.now().since(*since).as_secs(),
                 "weight": member.map_or(0, |it| it.weight),
+                "labels": profile.map(|it| &it.labels),
+                "zone": profile.and_then(|it| it.zone.as_ref()),
                 "pending_weight": member.map_or(0, |it| it.due),
                 "ring_share": member.map_or(0.0, |it| view.ring().share(it.id)),
                 "birds": known.owned,

@@ -48,6 +48,7 @@ pub(super) struct Figures {
     p99_seconds: Option<f64>,
     queued: usize,
     restarts: u64,
+    idle_ends: u64,
     pub(super) moving: usize,
     pub(super) waiting_to_move: usize,
     pub(super) moved: u64,
@@ -126,6 +127,7 @@ impl Reporter {
         (figures.version, figures.queued) = (env!("CARGO_PKG_VERSION").to_owned(), census.queued);
         figures.restarts =
             plane.all_species().flat_map(|it| &it.restarts).map(|it| it.load(Relaxed)).sum();
+        figures.birds.extend((census.unplaced > 0).then(|| ("unplaced".into(), census.unplaced)));
         for ((_, state), count) in census.birds {
             *figures.birds.entry(state.to_owned()).or_default() += count;
         }
@@ -177,6 +179,7 @@ impl Reporter {
 fn with_moves(mut report: Report, nest: &Nest, me: &NestName) -> Report {
     let (view, counters, figures) = (nest.view(), nest.counters(), &mut report.figures);
     (figures.moving, figures.waiting_to_move) = nest.move_counts();
+    figures.idle_ends = counters.idle_ends;
     (figures.moved, figures.merged) = (counters.moves, counters.merges);
     let moves = nest.moves().take(LISTED).map(|it| Move {
         bird: it.bird,

@@ -48,8 +48,9 @@ impl Census {
         scan(flock, &view, view.me(), |bird| {
             census.owned += 1;
             census.unplaced += usize::from(bird.unplaced);
-            if bird.grounded {
-                *census.birds.entry((bird.species, "grounded")).or_default() += 1;
+            if bird.grounded || bird.asleep {
+                let state = if bird.grounded { "grounded" } else { "asleep" };
+                *census.birds.entry((bird.species, state)).or_default() += 1;
             }
         })?;
         Some(census)

@@ -55,6 +55,7 @@ struct NestCollector(Flock);
 struct CoreFigures {
     counters: Counters,
     records: usize,
+    reminders: usize,
     log: usize,
     moves: (usize, usize),
     checkpoint_bytes: usize,
@@ -70,6 +71,7 @@ impl Collector for NestCollector {
         let read = |nest: &Nest| CoreFigures {
             counters: nest.counters(),
             records: nest.records(),
+            reminders: nest.reminder_count(),
             log: nest.log_length(),
             moves: nest.move_counts(),
             checkpoint_bytes: nest.copies().1,
@@ -82,6 +84,7 @@ impl Collector for NestCollector {
         {
             birds(out, plane, &census)?;
             moves(out, &figures)?;
+            demand(out, &figures)?;
             registry(out, core, &figures)?;
             membership(out, core, plane, &figures)?;
             links(out, &all_links, plane, &figures.counters)?;
@@ -123,7 +126,7 @@ fn calls(out: &mut Writer<'_>, plane: &DataPlane) -> fmt::Result {
 fn birds(out: &mut Writer<'_>, plane: &DataPlane, census: &Census) -> fmt::Result {
     let (mut birds, mut restarts) = (BTreeMap::new(), Vec::new());
     for species in plane.all_species() {
-        for state in ["hatching", "retrying", "running", "ending", "grounded"] {
+        for state in ["hatching", "retrying", "running", "ending", "grounded", "asleep"] {
             let count = census.birds.get(&(SpeciesId::of(species.name), state));
             birds.insert([species.name, state], count.copied().unwrap_or(0));
         }
@@ -142,6 +145,20 @@ fn birds(out: &mut Writer<'_>, plane: &DataPlane, census: &Census) -> fmt::Resul
     out.counters("restarts", "Restarts of birds.", ["species", "cause"], restarts)?;
     let rows = [(["inbox"], census.queued), (["routing"], plane.parked_messages())];
     out.gauges("queued_messages", "Messages that wait on this nest.", ["queue"], rows)
+}
+
+fn demand(out: &mut Writer<'_>, figures: &CoreFigures) -> fmt::Result {
+    out.counter(
+        "idle_ends",
+        "Birds that ended because they were idle.",
+        figures.counters.idle_ends,
+    )?;
+    out.gauge("reminders", "Reminders in the whole flock.", figures.reminders)?;
+    out.counter(
+        "handled_reminders",
+        "Reminders that birds have handled.",
+        figures.counters.reminders,
+    )
 }
 
 fn moves(out: &mut Writer<'_>, figures: &CoreFigures) -> fmt::Result {

@@ -15,6 +15,7 @@ use flock_proto::{MessageId, Why};
 use crate::bird::{Bird, MessageHandler};
 use crate::delivery::DataPlane;
 use crate::delivery::effects::{InstanceEnd, InstanceOrder, StartInstances};
+use crate::delivery::reminders::Reminder;
 use crate::delivery::species::{HatchLimit, Outage, Species};
 use crate::runtime::heap;
 use crate::runtime::panics::caught;
@@ -47,10 +48,15 @@ pub(crate) fn species<B: Bird>() -> Species {
         fenced: B::FENCED,
         rules: flock_proto::SpeciesRules {
             labels: B::NEST_LABELS,
+            on_demand: B::DEMAND.is_some(),
+            sleeps: false,
             spread: B::MIGRATION.is_some_and(|migration| migration.standby.spread),
         },
         has_checkpoints: B::MIGRATION.is_some_and(|migration| migration.standby.is_on()),
         message: message::<B>,
+        args_of_name: B::DEMAND.map(|demand| demand.0),
+        idle_after: None,
+        reminder: B::HANDLERS.iter().find(|it| it.handles::<Reminder>()).map(MessageHandler::id),
         run: bird_task::run::<B>,
         hatch_limit: HatchLimit::default(),
         outage: Outage::default(),

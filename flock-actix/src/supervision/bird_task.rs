@@ -93,7 +93,7 @@ impl<B: Bird> Running<B> {
     async fn end(self, end: InstanceEnd) -> Option<Self> {
         let Self { mut restarter, instance } = self;
         let end = match end {
-            InstanceEnd::Stopped(..) | InstanceEnd::Departed(_) => {
+            InstanceEnd::Stopped(..) | InstanceEnd::Departed(_) | InstanceEnd::Idle => {
                 restarter.wind_down(instance, end).await
             }
             end => {
@@ -359,6 +359,7 @@ impl Restarter {
                     continue;
                 }
                 Some(Command::End(why)) => InstanceEnd::Stopped(why, None),
+                Some(Command::Idle) => InstanceEnd::Idle,
                 Some(Command::Depart) => InstanceEnd::Departed(None),
                 // No more commands can come, because the nest shuts down.
                 None => InstanceEnd::Stopped(EndWhy::Stopped, None),
@@ -461,7 +462,10 @@ impl Restarter {
         end: InstanceEnd,
     ) -> InstanceEnd {
         self.entry().with(|state| state.enter(Phase::Ending));
-        let is_final = matches!(end, InstanceEnd::Stopped(EndWhy::Stopped | EndWhy::LeftBehind, _));
+        let is_final = matches!(
+            end,
+            InstanceEnd::Stopped(EndWhy::Stopped | EndWhy::LeftBehind, _) | InstanceEnd::Idle
+        );
         let running = RunningBird::of::<B>(self.entry());
         let (ended, state) = instance.wind_down(running, self.plane(), !is_final).await;
         match ended {
@@ -473,6 +477,7 @@ impl Restarter {
         let state = state.and_then(|state| self.check_size(state));
         match end {
             InstanceEnd::Stopped(why, _) => InstanceEnd::Stopped(why, state),
+            InstanceEnd::Idle => InstanceEnd::Idle,
             _ => InstanceEnd::Departed(state),
         }
     }

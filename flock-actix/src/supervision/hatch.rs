@@ -63,10 +63,11 @@ impl<B: Bird> Hatch<B> {
 }
 
 fn failed(error: &anyhow::Error, is_first_hatch: bool) -> InstanceEnd {
-    if !is_first_hatch && error.chain().any(|cause| cause.is::<Gone>()) {
-        return InstanceEnd::Itself;
+    match error.chain().any(|cause| cause.is::<Gone>()) {
+        true if is_first_hatch => InstanceEnd::NoSuchThing(format!("{error:#}")),
+        true => InstanceEnd::Itself,
+        false => InstanceEnd::NotHatched(format!("{error:#}")),
     }
-    InstanceEnd::NotHatched(format!("{error:#}"))
 }
 
 fn restore<B: Bird>(bird: &Restarter, state: Bytes, hatching: &Hatching) -> Option<B> {

@@ -27,6 +27,7 @@ use crate::error::CallError;
 use crate::runtime::panics::caught;
 use crate::spans;
 use crate::supervision::checkpointer::Checkpointer;
+use crate::supervision::idle_timer::{IdleTimer, end_idle};
 use crate::supervision::watchdog::RunningBird;
 
 /// How many messages the bird handles per poll, before its other futures and other tasks of the
@@ -48,9 +49,11 @@ impl<B: Bird> Instance<B> {
     pub(super) fn new(bird: B, entry: Arc<Entry>, checkpointer: Option<Checkpointer>) -> Self {
         let (mut ctx, in_flight) = (Context::new(), Rc::<LazyInFlight>::default());
         let checkpointer = checkpointer.map(Box::new);
+        let species = entry.home.species(const { flock_proto::SpeciesId::of(B::SPECIES) });
+        let idle = species.and_then(|it| it.idle_after).map(IdleTimer::new);
         // The inbox may contain messages from the time before this instance started.
         let pump =
-            Pump { entry, in_flight: in_flight.clone(), checkpointer, may_have_waited: true };
+            Pump { entry, in_flight: in_flight.clone(), idle, checkpointer, may_have_waited: true };
         ctx.spawn(pump);
         Self { context: Some(ctx.into_future(bird)), in_flight }
     }
@@ -192,6 +195,7 @@ struct Pump {
     entry: Arc<Entry>,
     in_flight: Rc<LazyInFlight>,
     checkpointer: Option<Box<Checkpointer>>,
+    idle: Option<Box<IdleTimer>>,
     /// Whether the next message may have waited in the inbox. If so, its deadline must be checked.
     may_have_waited: bool,
 }
@@ -210,6 +214,13 @@ impl<B: Bird> ActorFuture<B> for Pump {
             this.merge_and_snapshot(bird);
         }
         this.handle_messages(bird, ctx, task);
+        if let Some(idle) = &mut this.idle
+            && !ctx.waiting()
+            && idle.poll(&this.entry, &this.in_flight, task)
+        {
+            this.may_have_waited = true;
+            end_idle(bird, ctx, this.entry.clone(), this.in_flight.clone());
+        }
         if let Some(checkpointer) = &mut this.checkpointer {
             // This must also run if a handler has just made the context wait for a future. That
             // handler may have requested a checkpoint, and the context doesn't poll the pump again
@@ -248,6 +259,9 @@ impl Pump {
                 return;
             };
             may_have_waited |= more;
+            if let Some(idle) = &mut self.idle {
+                idle.quiet_ticks = 0;
+            }
             if may_have_waited
                 && envelope.is_over(*now.get_or_insert_with(|| self.entry.home.now()))
             {

@@ -20,6 +20,8 @@ pub enum Cause {
     /// A bird of the same name was also started on the other side of a partition, and that bird's
     /// record won.
     LostConflict,
+    /// The bird was started on demand, and became idle. The next call starts it again.
+    Idle,
 }
 
 /// Something that happened in the flock.
@@ -134,6 +136,15 @@ pub enum Event {
     /// No nest has the species and the labels that this bird needs. The bird hatches when such a nest
     /// joins.
     NoEligibleNest(BirdName),
+    /// An idle bird couldn't save its state. It keeps running, and tries again later.
+    NotSaved {
+        /// The idle bird.
+        bird: BirdName,
+        /// The error that the bird's code returned.
+        why: String,
+    },
+    /// A reminder of this bird is due, but this build has no handler for it. The reminder is kept.
+    ReminderNotHeard(BirdName),
     /// This member runs an older version of Flock. Until it leaves, the flock ignores eligibility, and
     /// birds on demand, idle ends and new reminders are unavailable.
     OldNest(NestName),
@@ -219,6 +230,7 @@ impl Event {
                 crate::Why::Start => write!(f, "{bird} hatches here for the first time"),
                 crate::Why::Move => write!(f, "{bird} hatches here after a move"),
                 crate::Why::NestLost => write!(f, "{bird} hatches here because its nest is gone"),
+                crate::Why::Wake => write!(f, "{bird} hatches here because it is needed again"),
                 crate::Why::Revive => write!(f, "{bird} hatches here because it was revived"),
             },
             Self::Moved { bird, to } => write!(f, "{bird} moved to {to}"),
@@ -267,6 +279,12 @@ impl Event {
                 "{n} runs an older version of Flock; until it is upgraded, the plain ring places all \
                  birds, and labels, birds on demand, idle ends and new reminders are unavailable"
             ),
+            Self::NotSaved { bird, why } => {
+                write!(f, "{bird} stays awake because it couldn't save its state: {why}")
+            }
+            Self::ReminderNotHeard(b) => {
+                write!(f, "a reminder of {b} is due; add `Reminder` to the list in `bird!`")
+            }
             Self::NameTaken(n) => write!(f, "a second nest with the name {n} was refused"),
             Self::Refused { peer, why } => write!(f, "no connection with {peer}: {why}"),
             Self::Alone { why } => {

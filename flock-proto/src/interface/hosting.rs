@@ -24,6 +24,10 @@ pub struct SpeciesRules {
     pub labels: &'static [&'static str],
     /// Whether a bird's checkpoints must be stored in another zone.
     pub spread: bool,
+    /// Whether a call starts a bird.
+    pub on_demand: bool,
+    /// Whether the driver ends idle birds. Such birds hatch only when they are needed.
+    pub sleeps: bool,
 }
 
 impl Hosting {

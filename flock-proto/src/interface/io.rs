@@ -8,7 +8,9 @@ use std::time::Duration;
 
 use bytes::Bytes;
 
+use crate::wire::ReminderEntry;
 use crate::{BirdName, Dot, Event, Fence, Hlc, NestId, NestName, ReqId, SpeciesId, Time, View};
+use crate::{FirstCall, ReminderRequest};
 
 /// The nest at the other end of a link. The driver checked these values during the handshake.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -165,6 +167,26 @@ pub enum Input {
         /// The bird's name.
         name: BirdName,
     },
+    /// Like [`Input::Wanted`], for a call that starts the bird if the name is free.
+    FirstCall(FirstCall),
+    /// An instance has ended because it was idle.
+    Idled {
+        /// The bird's name.
+        name: BirdName,
+        /// The instance's fencing token.
+        fence: Fence,
+        /// Whether calls have arrived meanwhile. They wait for [`Effect::Hatch`] or [`Effect::Route`].
+        called: bool,
+    },
+    /// A bird sets, cancels or lists its reminders.
+    Reminder(Box<ReminderRequest>),
+    /// The driver has carried out [`Effect::Remind`].
+    Reminded {
+        /// The entry from the effect.
+        fired: Box<ReminderEntry>,
+        /// Whether the bird's handler has returned. If not, the reminder fires again.
+        handled: bool,
+    },
     /// A bird hatched as requested by [`Effect::Hatch`]. Sent once per request: the driver restarts
     /// crashed birds by itself and doesn't report that.
     Hatched {
@@ -265,6 +287,10 @@ impl Input {
                 | Self::Revive { .. }
                 | Self::Undo { .. }
                 | Self::Wanted { .. }
+                | Self::FirstCall(_)
+                | Self::Idled { .. }
+                | Self::Reminder(_)
+                | Self::Reminded { .. }
                 | Self::Hatched { .. }
                 | Self::HatchFailed { .. }
                 | Self::Ended { .. }
@@ -323,6 +349,8 @@ pub enum Why {
     Move,
     /// The nest that ran the bird is gone.
     NestLost,
+    /// The bird was asleep, and a call or a reminder needs it.
+    Wake,
     /// The bird was grounded, and a user revived it.
     Revive,
 }
@@ -350,8 +378,16 @@ pub enum EndWhy {
 pub enum Route {
     /// To the nest with this ID, which runs the bird or will run it.
     To(NestId),
+    /// This nest knows no such bird, but only the ring owner with this ID can be sure. Forward the
+    /// waiting calls there, except those that may start the bird. Don't remember this route.
+    AskRingOwner(NestId),
     /// Nowhere: no bird of this name exists.
     NoSuchBird,
+    /// Nowhere: the bird was stopped. Calls with later timestamps may start it again.
+    Stopped {
+        /// The timestamp of the stop.
+        at: Hlc,
+    },
     /// Nowhere: the bird is grounded.
     Grounded {
         /// The message of the last crash.
@@ -435,6 +471,12 @@ pub enum Answer {
     NoEligibleNest,
     /// A member runs a version that doesn't support the request. Nothing changed.
     OldNests,
+    /// Two nests have the change of a reminder, unless the flock has only one nest.
+    Stored,
+    /// The reminders of a bird, the earliest first.
+    Reminders(Vec<ReminderEntry>),
+    /// The bird already has [`MAX_REMINDERS`](crate::MAX_REMINDERS) reminders. Nothing changed.
+    TooManyReminders,
 }
 
 /// Everything that a nest asks its driver to do.
@@ -580,6 +622,8 @@ pub enum Effect {
         /// Where the calls go.
         route: Route,
     },
+    /// Deliver a reminder to its bird. Always report [`Input::Reminded`] afterwards.
+    Remind(Box<ReminderEntry>),
     /// The answer to a user's request.
     Answer {
         /// The id from the input that made the request.

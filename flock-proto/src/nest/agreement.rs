@@ -4,11 +4,13 @@
 //! - `seals.rs`: the messages by which nests confirm a view and list the birds that they run.
 //! - `ended_instances.rs`: the messages by which nests report that an instance has ended.
 //! - `gained.rs`: the names that need the confirmation of all members.
+//! - `late_ops.rs`: operations of nests that were cut off.
 //! - `unreachable.rs`: nests that disappeared and may still be running.
 //! - `quorum.rs`: whether this nest has the quorum that it needs to keep its birds running.
 
 pub(crate) mod ended_instances;
 mod gained;
+mod late_ops;
 pub(crate) mod quorum;
 pub(crate) mod seals;
 pub(crate) mod unreachable;
@@ -60,6 +62,7 @@ pub(crate) struct Agreement {
     /// operations on which they depend.
     early_ends: Vec<(NestId, Ended)>,
     quorum: Quorum,
+    late_ops: late_ops::LateOps,
     /// Nests that disappeared and may still be running.
     missing: Vec<Missing>,
 }

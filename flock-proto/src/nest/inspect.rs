@@ -24,6 +24,10 @@ pub struct Counters {
     pub odd_swim_packets: u64,
     /// Instances that this nest began to hatch.
     pub hatches: u64,
+    /// Instances that ended because they were idle.
+    pub idle_ends: u64,
+    /// Reminders whose handlers have returned.
+    pub reminders: u64,
     /// Birds that were handed over to other nests.
     pub moves: u64,
     /// IDs of dead nests that this nest has pruned from its version vector.
@@ -62,6 +66,8 @@ pub struct BirdSummary {
     pub grounded: bool,
     /// The nest that owns the bird.
     pub owner: Option<NestId>,
+    /// Whether this nest owns the bird, and the bird is asleep.
+    pub asleep: bool,
     /// Whether this nest owns the bird but can't run it.
     pub unplaced: bool,
 }
@@ -161,7 +167,8 @@ impl Nest {
                 }
                 let (owner, unplaced) =
                     (self.owner_at(&name, hash), self.ownership.unplaced.contains(&name));
-                birds.push(BirdSummary { name, species, grounded, owner, unplaced });
+                let asleep = self.is_asleep(&name);
+                birds.push(BirdSummary { name, asleep, species, grounded, owner, unplaced });
             }
         }
         birds

@@ -47,6 +47,7 @@ impl Nest {
             requests: Requests::new(rng.next_u64()),
             snapshots: Snapshots::default(),
             sync: Sync::default(),
+            demand: Default::default(),
             out: Vec::new(),
 
             counters: Counters::default(),

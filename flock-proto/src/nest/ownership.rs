@@ -90,6 +90,15 @@ impl Ownership {
         self.birds.iter().map(|(name, bird)| (name, bird.as_ref()))
     }
 
+    /// Whether calls to this name wait for a route, or are forwarded to the bird's old nest.
+    pub(crate) fn has_callers(&self, name: &BirdName) -> bool {
+        self.callers.contains_key(name)
+    }
+
+    pub(crate) fn add_callers(&mut self, name: &BirdName) {
+        self.callers.insert(name.clone(), None);
+    }
+
     /// Whether this nest runs no birds. Birds in transit don't count.
     pub(crate) fn is_birdless(&self) -> bool {
         self.birds.is_empty()

@@ -48,6 +48,8 @@ pub(crate) struct Requests {
     /// nests aren't executed too.
     claimed: BTreeMap<Key, BirdName>,
     claims_sent: u64,
+    /// The operations of stops that wait for all members, in ascending order.
+    barriers: std::collections::VecDeque<two_step_stop::Barrier>,
     askers: NestMap<Asker>,
     responses: NestMap<Vec<Response>>,
     /// Answers for local users that wait until a second nest has stored the registry operation. The
@@ -92,7 +94,13 @@ impl Requests {
 
     /// When the next request of a local user must be retried or times out.
     pub(crate) fn deadline(&self) -> Time {
-        self.ask_times.first().unwrap_or(Time::NEVER)
+        let barrier = self.barriers.front().map_or(Time::NEVER, |it| it.until);
+        self.ask_times.first().unwrap_or(Time::NEVER).min(barrier)
+    }
+
+    /// Whether every member must acknowledge this nest's operations.
+    pub(crate) fn needs_all_acks(&self) -> bool {
+        !self.barriers.is_empty()
     }
 
     fn served(&self, name: &BirdName, key: Key) -> Option<&Served> {

@@ -83,6 +83,8 @@ impl Nest {
         self.check_missing();
         self.check_settled();
         self.check_gained_names();
+        self.check_reminders();
+        self.check_stop_barriers();
         // One pass is nearly always enough. Only names that change again while they are handled
         // need another.
         for _ in 0..4 {
@@ -97,6 +99,7 @@ impl Nest {
             self.dirty.reuse(due);
         }
         self.flush_owner_changes();
+        self.replicate_reminders();
         self.send_outdated_seals();
         self.release_held();
         self.retry_early_responses();
@@ -122,7 +125,10 @@ impl Nest {
     }
 
     fn handle_name_once(&mut self, name: &BirdName, hash: u64) {
+        self.check_sleeper(name, hash);
+        self.serve_first_call(name, hash);
         self.consider(name, hash);
+        self.fire_reminders(name);
         self.serve_name(name, hash);
         self.route_name(name, hash);
     }
@@ -155,6 +161,7 @@ impl Nest {
             self.quorum_deadline(),
             self.name_deadline(),
             self.requests.deadline(),
+            self.reminder_deadline(),
         ]
         .into_iter()
         .min()

@@ -24,3 +24,10 @@ pub(crate) struct Snapshots {
     standby: Standby,
     copies: Copies,
 }
+
+impl Snapshots {
+    /// Whether a checkpoint or the state of an ended instance waits for this bird.
+    pub(crate) fn has_state_of(&self, name: &crate::BirdName) -> bool {
+        self.leftovers.contains_key(name) || self.copies.contains(name)
+    }
+}

@@ -28,7 +28,8 @@ pub struct Change<Name = BirdName> {
     /// of the same name replaced it. Also `None` if the cause is unknown: when nests compare their
     /// whole registries, they see only that a record is missing.
     pub cause: Option<Cause>,
-    /// The fencing token of the instance that ended, if the bird ended by itself; otherwise 0.
+    /// The fencing token of the instance that ended, if the bird ended by itself. The timestamp of
+    /// the stop, if a bird on demand was stopped. Otherwise 0.
     pub fence: Fence,
     /// Set if birds of this name were started separately, for example on two sides of a partition.
     /// Contains the start operation that won, and the one that lost.

@@ -138,7 +138,8 @@ pub(super) struct Removal {
     /// The cause of the removal. A number, so that this nest can pass on causes that only later
     /// versions know.
     pub(super) cause: u8,
-    /// The fencing token of the instance that ended, if the bird ended by itself; otherwise 0.
+    /// The fencing token of the instance that ended, or the timestamp of the stop of a bird on
+    /// demand; otherwise 0.
     pub(super) fence: u64,
 }
 
@@ -158,6 +159,7 @@ impl Removal {
             Cause::Ended => 2,
             Cause::HatchFailed => 3,
             Cause::LostConflict => 4,
+            Cause::Idle => 5,
         };
         Self { cause, fence: fence.0 }
     }
@@ -167,6 +169,7 @@ impl Removal {
         match self.cause {
             1 => Cause::Stopped,
             3 => Cause::HatchFailed,
+            5 => Cause::Idle,
             4 => Cause::LostConflict,
             _ => Cause::Ended,
         }

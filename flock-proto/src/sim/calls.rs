@@ -59,6 +59,7 @@ impl World {
             id,
             origin,
             name: name.clone(),
+            made: self.nest(host).map_or(Hlc(0), crate::Nest::last_stamp),
             deadline: self.now + DEADLINE,
             back: None,
         };
@@ -92,12 +93,17 @@ impl World {
     }
 
     /// Passes a message to a bird on this host, to a waiting list or to another host.
-    pub(super) fn dispatch(&mut self, host: usize, mut envelope: Envelope) {
+    pub(super) fn dispatch(&mut self, host: usize, envelope: Envelope) {
+        self.dispatch_by(host, Local::Unknown, envelope);
+    }
+
+    /// Like [`World::dispatch`]. `local` applies if the host's table has no entry for the name.
+    pub(super) fn dispatch_by(&mut self, host: usize, mut local: Local, mut envelope: Envelope) {
         self.note(host, "call", &envelope);
         if self.hosts[host].nest.is_none() || envelope.deadline < self.now {
             return;
         }
-        let mut local = Local::Unknown;
+
         let Some(view) = self.hosts[host].body.view.clone() else {
             return self.park(host, envelope);
         };
@@ -128,12 +134,13 @@ impl World {
     }
 
     fn want(&mut self, host: usize, envelope: Envelope) {
+        let first = self.first_call(host, &envelope, Hlc(0));
         let name = envelope.name.clone();
         let table = &mut self.hosts[host].body.table;
         let entry = table.entry(name.clone()).or_insert_with(Entry::waiting);
         entry.state = State::Waiting;
         entry.queue.push_back(envelope);
-        self.feed(host, Input::Wanted { name });
+        self.feed(host, first.map_or(Input::Wanted { name }, Input::FirstCall));
     }
 
     pub(super) fn park(&mut self, host: usize, mut envelope: Envelope) {
@@ -218,7 +225,7 @@ impl World {
             redirected: envelope.redirected,
             hop: envelope.hop,
             fingerprint,
-            hlc: Hlc(0),
+            hlc: envelope.made,
             id: envelope.id,
             origin: envelope.origin,
             dest,
@@ -317,6 +324,7 @@ impl World {
             hop: head.hop,
             id: head.id,
             origin: head.origin,
+            made: head.hlc,
             name,
             deadline: self.now + head.remaining,
             back: Some(link),
@@ -402,6 +410,7 @@ impl World {
                 hop: if self.is_me(host, head.origin) { 0 } else { head.hop },
                 id: head.id,
                 origin: head.origin,
+                made: head.hlc,
                 name,
                 deadline: self.now + head.remaining,
                 back: None,

@@ -138,6 +138,7 @@ impl World {
             }
             Effect::Tell(event) => self.on_event(host, &event),
             Effect::Posted { .. } => {}
+            Effect::Remind(fired) => self.begin_reminder(host, fired),
             Effect::WallClock { ahead, system } => self.hosts[host].wall = (ahead, system),
         }
     }
@@ -171,6 +172,11 @@ impl World {
             Event::Merged(name) => {
                 self.checks.check_merged(name);
                 "merged"
+            }
+            Event::Started(name) | Event::Ended(name, _) if self.variety.on_demand => {
+                // Birds come and go without requests, so the answers don't show which birds exist.
+                self.facts.on_undo(name);
+                return self.checks.on_request(name);
             }
             Event::Started(name) => return self.check_denied(host, name),
             Event::Renewed => {
@@ -339,6 +345,11 @@ impl World {
                 .fail("I1", format!("calls to {name} were redirected although it runs here"));
         }
         let waiting: Vec<Envelope> = entry.queue.drain(..).collect();
+        let stopped = match route {
+            Route::Stopped { at } => at,
+            Route::AskRingOwner(_) | Route::NoSuchBird => crate::Hlc(0),
+            _ => crate::Hlc(u64::MAX),
+        };
         let end = match route {
             Route::To(_) | Route::Outdated => {
                 let view = self.hosts[host].body.view.as_ref();
@@ -354,14 +365,26 @@ impl World {
                 }
                 return;
             }
-            Route::NoSuchBird => CallEnd::NoSuchBird,
+            Route::AskRingOwner(_) | Route::NoSuchBird | Route::Stopped { .. } => {
+                CallEnd::NoSuchBird
+            }
             Route::NoQuorum => CallEnd::NoQuorum,
             Route::NoEligibleNest => CallEnd::NoEligibleNest,
             _ => CallEnd::Grounded,
         };
         self.hosts[host].body.table.remove(name);
         for envelope in waiting {
-            self.reply(host, &envelope, end);
+            if self.first_call(host, &envelope, stopped).is_some() {
+                self.park(host, envelope);
+            } else if let Route::AskRingOwner(owner) = route {
+                self.dispatch_by(
+                    host,
+                    crate::Local::Moved(owner),
+                    Envelope { redirected: true, ..envelope },
+                );
+            } else {
+                self.reply(host, &envelope, end);
+            }
         }
     }
 

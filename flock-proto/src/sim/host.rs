@@ -106,6 +106,8 @@ pub(super) struct Envelope {
     pub(super) hop: u8,
     pub(super) id: CallId,
     pub(super) origin: NestId,
+    /// The last timestamp of the calling nest when the call was made.
+    pub(super) made: crate::Hlc,
     pub(super) name: BirdName,
     pub(super) deadline: Time,
     /// The data link on which the message arrived, if another nest sent it.
@@ -151,6 +153,9 @@ pub(super) enum Later {
     /// An instance that was told to end has finished. `EndWhy` is the reason for the end.
     Ended(BirdName, Fence, EndWhy),
     Departed(BirdName, Fence),
+    Idled(BirdName, Fence),
+    /// The handler of a reminder returns.
+    Reminded(Box<crate::wire::ReminderEntry>),
     /// Take a snapshot of a bird's state, for storage on another nest.
     Checkpoint(BirdName, Fence),
     /// Route a message that had no route before.

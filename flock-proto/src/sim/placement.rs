@@ -28,6 +28,8 @@ pub struct Build {
 pub(super) struct Variety {
     /// Whether each boot gets a random build, and a third of the starts ask for the label.
     pub(super) random: bool,
+    /// Whether calls start birds, and birds may sleep.
+    pub(super) on_demand: bool,
     pub(super) builds: BTreeMap<usize, Build>,
 }
 
@@ -41,6 +43,26 @@ impl World {
         self.variety.builds.get(&host).copied().unwrap_or_default()
     }
 
+    /// The deadline of requests. If nests differ, a request crosses twice as many links, so it gets the
+    /// users' default instead of half of it.
+    pub(super) const fn patience(&self) -> std::time::Duration {
+        std::time::Duration::from_secs(if self.variety.random { 10 } else { 5 })
+    }
+
+    /// Allows birds without an eligible nest to have lost their states in a fault.
+    pub(super) fn excuse_unplaced(&mut self) {
+        let nest = self
+            .running()
+            .first()
+            .and_then(|&host| self.nest(host))
+            .filter(|_| self.checks.is_rough());
+        for bird in nest.map(|it| it.page(None, usize::MAX)).unwrap_or_default() {
+            if bird.unplaced {
+                self.checks.on_left_behind(bird.name);
+            }
+        }
+    }
+
     /// The species and settings of a nest that boots now.
     pub(super) fn hosting(&mut self, host: usize) -> (BTreeSet<SpeciesId>, Hosting) {
         if self.variety.random {
@@ -51,7 +73,8 @@ impl World {
             );
         }
         let build = self.build(host);
-        let rules = SpeciesRules { spread: build.zone.is_some(), ..SpeciesRules::default() };
+        let (spread, on_demand) = (build.zone.is_some(), self.variety.on_demand);
+        let rules = SpeciesRules { labels: &[], spread, on_demand, sleeps: on_demand };
         let hosting = Hosting {
             labels: build.gpu.then(|| GPU.into()).into_iter().collect(),
             zone: build.zone.map(|zone| zone.to_string()),

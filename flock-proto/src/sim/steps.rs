@@ -123,6 +123,8 @@ impl World {
             Later::Departed(name, fence) => self.on_departed(host, name, fence),
             Later::Checkpoint(name, fence) => self.take_checkpoint(host, name, fence),
             Later::Resolve(envelope) => self.dispatch(host, envelope),
+            Later::Idled(name, fence) => self.on_idled(host, name, fence),
+            Later::Reminded(fired) => self.finish_reminder(host, fired),
             Later::Sweep => self.sweep(host),
             Later::SystemClock => {
                 let ahead = it.error - it.skew;

@@ -60,6 +60,8 @@ pub struct World {
     pub answers: BTreeMap<ReqId, Answer>,
     /// The outcomes of calls, by call number.
     pub ended: BTreeMap<u64, CallEnd>,
+    /// The bird and the key of each reminder whose handler has returned.
+    pub reminded: Vec<(BirdName, BirdName)>,
     pub(super) checks: Checks,
     /// How often each kind of event occurred. The key is a short name of the kind.
     pub events: BTreeMap<&'static str, u64>,
@@ -109,6 +111,7 @@ impl World {
             checks: Checks::default(),
             events: BTreeMap::new(),
             downs: Vec::new(),
+            reminded: Vec::new(),
             frames: (0, 0),
             kinds: BTreeMap::new(),
             trace: std::env::var("FLOCK_SIM_TRACE").ok(),
@@ -292,7 +295,7 @@ impl World {
     /// A user on `host` starts a bird.
     pub fn start(&mut self, host: usize, name: &BirdName) -> ReqId {
         let req = self.ask(host, name);
-        let deadline = self.local(host) + Duration::from_secs(5);
+        let deadline = self.local(host) + self.patience();
         let args = self.args(name);
         let (name, species) = (name.clone(), SPECIES);
         self.feed(host, Input::Start { req, name, species, args, or_get: false, deadline });
@@ -302,7 +305,7 @@ impl World {
     /// A user on `host` stops a bird.
     pub fn stop(&mut self, host: usize, name: &BirdName) -> ReqId {
         let req = self.ask(host, name);
-        let deadline = self.local(host) + Duration::from_secs(5);
+        let deadline = self.local(host) + self.patience();
         self.feed(host, Input::Stop { req, name: name.clone(), deadline });
         req
     }
@@ -311,7 +314,7 @@ impl World {
     pub fn revive(&mut self, host: usize, name: &BirdName) -> ReqId {
         let req = self.next_req();
         self.facts.on_ask(req, host, name, self.now);
-        let deadline = self.local(host) + Duration::from_secs(5);
+        let deadline = self.local(host) + self.patience();
         self.feed(host, Input::Revive { req, name: name.clone(), deadline });
         req
     }

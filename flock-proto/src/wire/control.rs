@@ -192,6 +192,16 @@ frames! {
     48 Profile(crate::Profile),
     /// The author has registered a bird that the receiver must run. The receiver answers the start.
     49 Delegated(super::Delegated),
+    /// Asks the ring owner to start a bird for a call that waits at the author.
+    50 FirstCall(crate::FirstCall),
+    /// Changed reminders, or the answer to `RemindersWanted`.
+    51 Reminders(super::Reminders),
+    /// Confirms the `Reminders` message with this number.
+    52 RemindersStored(u64),
+    /// A digest of the author's reminders, to detect differences.
+    53 RemindersDigest(super::RemindersDigest),
+    /// Requests the reminders in which the receiver differs from the author.
+    54 RemindersWanted(super::RemindersWanted),
 }
 
 /// Whether an encoded frame belongs to the replication of the registry.

@@ -1,8 +1,10 @@
 //! The settings that determine where and when birds run.
 
-use flock_proto::NestName;
+use std::time::Duration;
 
-use crate::{Builder, StartError};
+use flock_proto::{NestName, SpeciesId};
+
+use crate::{Bird, Builder, StartError};
 
 impl Builder {
     /// Adds a label to this nest. Birds that ask for a label run only on nests that have it: see
@@ -19,11 +21,30 @@ impl Builder {
         self
     }
 
+    /// Ends birds of this species that have had no message and no unfinished answer for this time, or up
+    /// to a quarter longer. Default: never.
+    ///
+    /// The next call or [reminder](crate::Reminders) hatches the bird again. Its state is lost, unless
+    /// [`Bird::before_idle_end`] saves it. Timers and spawned futures don't keep a bird awake, but
+    /// [`Awake`](crate::Awake) does. If a nest dies, its birds of this species hatch only when they are
+    /// needed or have a checkpoint.
+    pub fn idle_after<B: Bird>(mut self, time: Duration) -> Self {
+        self.idle_times.push((B::SPECIES, time));
+        self
+    }
+
     /// Checks the labels and the zone, and collects the rules of all species.
     pub(super) fn prepare_hosting(&mut self) -> Result<(), StartError> {
         let mut texts = self.hosting.labels.iter().chain(&self.hosting.zone);
         if let Some(bad) = texts.find(|text| NestName::new(text).is_err()) {
             return Err(StartError::BadLabel(bad.clone()));
+        }
+        for &(name, time) in &self.idle_times {
+            let species = self
+                .species
+                .get_mut(&SpeciesId::of(name))
+                .ok_or(StartError::MissingSpecies(name))?;
+            (species.idle_after, species.rules.sleeps) = (Some(time), true);
         }
         self.hosting.species = self.species.iter().map(|(id, it)| (*id, it.rules)).collect();
         Ok(())

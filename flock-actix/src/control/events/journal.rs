@@ -152,6 +152,9 @@ impl Entry {
             | Event::Revived(bird)
             | Event::Merged(bird)
             | Event::UnknownSpecies(bird)
+            | Event::NotSaved { bird, .. }
+            | Event::ReminderNotHeard(bird)
+            | Event::NoEligibleNest(bird)
             | Event::Hatching { bird, .. }
             | Event::Moved { bird, .. }
             | Event::Crashed { bird, .. }

@@ -107,6 +107,8 @@ const fn occurs_in_masses(event: &Event) -> bool {
             | Event::NotCheckpointed { .. }
             | Event::Merged(_)
             | Event::UnknownSpecies(_)
+            | Event::NotSaved { .. }
+            | Event::ReminderNotHeard(_)
             | Event::NoEligibleNest(_)
             | Event::OldNest(_)
             | Event::NameTaken(_)
@@ -136,6 +138,8 @@ pub(super) const fn level(event: &Event) -> Level {
         | Event::Grounded { .. }
         | Event::Conflict { .. }
         | Event::UnknownSpecies(_)
+        | Event::NotSaved { .. }
+        | Event::ReminderNotHeard(_)
         | Event::NoEligibleNest(_)
         | Event::OldNest(_)
         | Event::NameTaken(_)

@@ -5,7 +5,7 @@ import { byId, facts, html, remark, show, table } from "./dom.js";
 import { eventItem } from "./events.js";
 import { birdLink, link, nestLink, number, state } from "./format.js";
 
-const STATES = ["running", "hatching", "retrying", "ending", "pending", "grounded", "unknown"];
+const STATES = ["running", "asleep", "hatching", "retrying", "ending", "pending", "grounded", "unplaced", "unknown"];
 
 /** A search goes through all names, so its result is refreshed less often than other figures. */
 const REFRESH_MS = 5000;
@@ -64,6 +64,8 @@ export async function birdView(name, config) {
     ["Waits for", bird.waits_for.join("; ")],
     ["Last crash", bird.grounded],
     ["Species", bird.species ?? "unknown"],
+    ["Needs labels", bird.labels.join(", ")],
+    ...bird.reminders.map((it) => ["Reminder", `${it.name}, ${new Date(it.due_ms).toLocaleString()}`]),
     ["Belongs on", bird.nest && bird.nest !== bird.instances[0]?.nest && nestLink(bird.nest)],
     ...instances,
   ];

@@ -16,7 +16,7 @@ export function duration(seconds) {
 
 export function state(name) {
   const isGood = name === "up" || name === "running";
-  const isBad = ["down", "grounded", "retrying"].includes(name);
+  const isBad = ["down", "grounded", "retrying", "unplaced"].includes(name);
   const [kind, symbol] = isGood ? ["good", "✓"] : isBad ? ["bad", "✕"] : ["warn", "◐"];
   return html("span", { class: `state ${kind}` }, html("span", { "aria-hidden": true }, `${symbol} `), name);
 }

@@ -27,12 +27,17 @@ function showTotals({ nests }) {
     ["Can't hatch", birds("retrying")],
     ["Grounded", birds("grounded")],
   ];
+  const [idleEnds, asleep] = [sum((it) => it.idle_ends), sum((it) => it.birds.asleep)];
+  if (idleEnds || asleep) totals.push(["Idle ends", number(idleEnds)], ["Asleep", link("birds", { state: "asleep" }, number(asleep))]);
+  if (sum((it) => it.birds.unplaced)) totals.push(["No eligible nest", birds("unplaced")]);
   show(byId("totals"), totals.map(([name, value]) => html("div", {}, html("dt", {}, name), html("dd", {}, value))));
 }
 
 function nestState(nest) {
   const notes = [`for ${duration(nest.state_seconds)}`];
   if (nest.state === "up" && !nest.weight) notes.push(nest.pending_weight ? "waits for its share" : "takes no birds");
+  if (nest.zone) notes.push(`zone: ${nest.zone}`);
+  if (nest.labels?.length) notes.push(`labels: ${nest.labels.join(", ")}`);
   if (nest.stale) notes.push(nest.figures ? `stale: ${duration(Math.ceil(nest.age_seconds))} old` : "no figures");
   return [state(nest.state), notes.map((note) => html("small", { title: nest.stale_reason ?? "" }, note))];
 }

@@ -22,6 +22,7 @@ impl Nest {
         // Send this nest's registry operations first. One of them says why the bird ended, and the
         // owner would otherwise have to ask for it.
         self.flush();
+        self.push_reminders();
         let after = self.registry.last_dot().seq;
         let ended = Ended { name, birth, fence, after, left: None };
         waiting.extend(owner.filter(|_| left.is_empty()));

@@ -33,6 +33,10 @@ impl Gained {
         }
     }
 
+    pub(super) const fn add_all(&mut self) {
+        self.all = true;
+    }
+
     pub(super) const fn is_empty(&self) -> bool {
         !self.all && self.since.is_empty()
     }

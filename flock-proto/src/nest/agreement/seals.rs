@@ -53,6 +53,8 @@ pub(crate) struct Sealed {
     /// True if the other nest runs birds that it must hand over to this nest, and waits for a
     /// `Ready` message before it does so.
     awaits_ready: bool,
+    /// Whether the peer had the operations that `late_ops.rs` requires.
+    pub(super) is_informed: bool,
 }
 
 impl Nest {
@@ -113,6 +115,7 @@ impl Nest {
         if to == self.id || self.state == NestState::Joining {
             return;
         }
+        self.send_reminders_digest(to, true);
         self.agreement.seal_seq += 1;
         let known = self.registry.vector_digest();
         let same = self.agreement.knowledge.get(&to) == Some(&known) || planted(Bug::BelievedSeals);
@@ -167,6 +170,7 @@ impl Nest {
         let settled = self.is_settled_everywhere();
         let seal = self.agreement.seals.get(&of);
         seal.is_none_or(|seal| !seal.is_current || (!settled && self.is_behind(of)))
+            || self.is_uninformed(of)
     }
 
     /// Whether nest `from` has already delivered a `Seal` message with sequence number `seq` or
@@ -223,8 +227,8 @@ impl Nest {
             return self.send_seal_and(from, true);
         }
         self.note_known(from, seal.vector.as_ref().filter(|_| !same));
-        if seal.rule == 0 && !self.agreement.seals.contains_key(&from) {
-            self.on_old_nest(from);
+        if seal.rule == 0 {
+            self.on_old_nest(from, !self.agreement.seals.contains_key(&from));
         }
         let Seal { view, seq, wanted, vector, .. } = seal;
         let vector = vector.filter(|v| !same && !self.registry.vector().covers_all(v));
@@ -232,7 +236,10 @@ impl Nest {
         // A `Seal` message for another view never counts. If this nest enters that view later, it
         // requests a new message.
         let is_current = view == self.view.fingerprint();
-        let sealed = Sealed { is_current, seq, vector, awaits_ready: !listing.is_empty() };
+        let required = self.agreement.late_ops.required.as_ref();
+        let is_informed = required.is_none_or(|required| self.sync.has_all(from, required));
+        let sealed =
+            Sealed { is_current, is_informed, seq, vector, awaits_ready: !listing.is_empty() };
         self.agreement.seals.insert(from, sealed);
         if is_current {
             self.apply_listing(from, listing, after.unwrap_or(0));
@@ -281,10 +288,12 @@ impl Nest {
             return;
         }
         self.drop_sealed_newcomers();
+        self.check_late_ops();
         if !self.agreement.gained.is_empty() {
-            if self.sealing().any(|id| self.is_waited_for(id)) {
+            if self.sealing().any(|id| self.is_waited_for(id) || self.is_uninformed(id)) {
                 return;
             }
+            self.agreement.late_ops.required = None;
             let gained = std::mem::take(&mut self.agreement.gained)
                 .arcs(&self.view, self.registry.records());
             self.agreement.unchecked.extend(gained.iter().flat_map(|arc| arc.ranges()));
@@ -318,6 +327,7 @@ impl Nest {
         let mut left = std::mem::take(&mut self.agreement.newcomers);
         left.retain(|id| self.is_waited_for(*id));
         self.agreement.newcomers = left;
+        self.agreement.late_ops.seen = None;
         if self.agreement.newcomers.is_empty() {
             self.check_waiting_names();
         }

@@ -139,7 +139,9 @@ impl Nest {
             // their calls.
             return self.ownership.is_birdless();
         }
-        let idle = self.ownership.is_empty() && self.requests.is_idle();
+        let idle = self.ownership.is_empty()
+            && self.requests.is_idle()
+            && self.lacking_reminders().is_empty();
         let idle = idle || planted(Bug::HastyLeave);
         if !idle || self.registry.last_dot().seq > self.sync.pushed() {
             return false;

@@ -48,10 +48,13 @@ impl Nest {
     }
 
     /// Handles a member whose `Seal` message shows that its version has no profiles.
-    pub(crate) fn on_old_nest(&mut self, nest: NestId) {
-        if let Some(name) = self.nest_name(nest).filter(|_| self.membership.profile.is_some()) {
+    pub(crate) fn on_old_nest(&mut self, nest: NestId, is_first: bool) {
+        self.keep_plain_ring(self.delays_rebalancing());
+        if is_first
+            && self.membership.profile.is_some()
+            && let Some(name) = self.nest_name(nest)
+        {
             self.report(Event::OldNest(name));
-            self.keep_plain_ring(self.delays_rebalancing());
         }
     }
 
@@ -69,7 +72,7 @@ impl Nest {
 
     /// Agrees to the balanced ring, unless a member doesn't support it.
     pub(crate) fn allow_balanced_ring(&mut self) {
-        if self.view.has_profiles() {
+        if self.view.members().iter().all(|it| it.profile.is_some()) {
             self.keep_plain_ring(false);
         }
     }

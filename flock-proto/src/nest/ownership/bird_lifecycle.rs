@@ -194,7 +194,11 @@ impl Nest {
             // If the first hatch of a bird fails, the start request fails. If a later hatch fails,
             // it is retried.
             Some(snap) => snap.unhatched,
-            None => self.is_being_started(name, birth) || self.is_first_hatch(name, birth),
+            None => {
+                self.is_being_started(name, birth)
+                    || self.is_first_hatch(name, birth)
+                    || self.is_demanded(&winner)
+            }
         };
         let why = if starts {
             Why::Start
@@ -203,7 +207,8 @@ impl Nest {
         } else if self.is_being_revived(name) {
             Why::Revive
         } else {
-            Why::NestLost
+            let Some(why) = self.wake_or_sleep(&winner) else { return };
+            why
         };
         let snap = snap.unwrap_or_else(|| Snap::new(birth, Fence(0), Carried::default()));
         let snap = self.with_copy(&winner, why, snap);
@@ -228,7 +233,11 @@ impl Nest {
         }
         let kept = || self.ownership.snaps.get(name).is_some_and(|snap| snap.birth == birth);
         self.joins_wait()
-            && !(kept() || self.is_being_started(name, birth) || self.is_being_revived(name))
+            && !(kept()
+                || self.is_demanded(winner)
+                || self.is_asleep(name)
+                || self.is_being_started(name, birth)
+                || self.is_being_revived(name))
     }
 
     fn hatch(&mut self, record: Record, why: Why, snap: Snap) {
@@ -239,6 +248,7 @@ impl Nest {
             self.next_fence(&name, snap.fence)
         };
         self.ownership.callers.remove(&name);
+        self.note_awake(&name);
         self.counters.hatches += 1;
         if snap.carried.standby {
             self.begin_keeping(Life { name: name.clone(), birth: record.birth, fence });
@@ -315,7 +325,7 @@ impl Nest {
 
     /// Cleans up after an ended instance, and reports the end to the owner of the name. `left`
     /// contains the states that another instance must merge.
-    fn forget_instance(&mut self, life: Life, left: Vec<Snapshot>) {
+    pub(crate) fn forget_instance(&mut self, life: Life, left: Vec<Snapshot>) {
         // If the bird was moving, it doesn't count towards the limit of moving birds any more.
         self.release_window(&life.name);
         self.stop_keeping(&life.name);

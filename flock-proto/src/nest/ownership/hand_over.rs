@@ -117,6 +117,7 @@ impl Nest {
         if planted(Bug::ForgottenCrashes) {
             depart.crashes.clear();
         }
+        self.push_reminders();
         self.send(to, &Frame::Depart(depart));
     }
 

@@ -33,12 +33,23 @@ impl Nest {
         self.out.push(Effect::Route { name: name.clone(), route });
     }
 
+    /// Fails the calls that wait for this name.
+    pub(crate) fn answer_callers(&mut self, name: &BirdName, route: Route) {
+        if !self.ownership.birds.contains_key(name) && self.ownership.callers.remove(name).is_some()
+        {
+            self.out.push(Effect::Route { name: name.clone(), route });
+        }
+    }
+
     fn route_of(&self, name: &BirdName, hash: u64) -> Option<Route> {
-        if self.ownership.birds.contains_key(name) {
+        if self.ownership.birds.contains_key(name) || self.awaits_first_hatch(name) {
             return None;
         }
         match self.owner_at(name, hash) {
-            Some(owner) if owner != self.id => return Some(Route::To(owner)),
+            Some(owner) if owner != self.id => {
+                let is_free = !self.view.is_uniform() && self.registry.winner_birth(name).is_none();
+                return Some(if is_free { Route::AskRingOwner(owner) } else { Route::To(owner) });
+            }
             Some(_) => {}
             None => return None,
         }

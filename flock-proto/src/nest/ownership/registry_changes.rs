@@ -3,6 +3,7 @@
 
 use crate::bugs::{Bug, planted};
 use crate::nest::Nest;
+use crate::nest::demand::first_call::ON_DEMAND;
 use crate::registry::{Change, Grounding};
 use crate::{BirdName, Cause, Event, Fence};
 use crate::{Effect, Record, Route};
@@ -29,7 +30,13 @@ impl Nest {
     /// the change.
     pub(crate) fn on_change(&mut self, change: Change, own: bool) {
         let Change { name, hash, before, after, cause, fence, conflict } = change;
-        if let Some((birth, _)) = before.filter(|_| cause.is_some()) {
+        let is_idle = cause == Some(Cause::Idle);
+        // Without a cause or a conflict, a missing record counts as stopped.
+        let ended = before.filter(|_| !is_idle && (cause.is_some() || conflict.is_none()));
+        if cause == Some(Cause::Stopped) && fence > Fence(0) {
+            self.note_stopped(&name, crate::Hlc(fence.0));
+        }
+        if let Some((birth, _)) = before.filter(|_| cause.is_some() && !is_idle) {
             let bird = self.ownership.bird_mut(&name);
             if let Some(bird) = bird.filter(|bird| bird.birth == birth) {
                 bird.ends_here = true;
@@ -60,7 +67,10 @@ impl Nest {
                 // The cause is unknown if the removal was found by comparing registries. Report it
                 // as a stop.
                 let cause = cause.unwrap_or(Cause::Stopped);
-                if own || !self.restore_if_running(&name, &cause, fence) {
+                let is_restored = !own
+                    && (self.restore_if_running(&name, &cause, fence)
+                        || (is_idle && self.restore_sleeper(&name)));
+                if !is_restored {
                     if !own {
                         self.on_removed(&name, birth);
                     }
@@ -80,11 +90,13 @@ impl Nest {
             (Some((_, true)), Some((_, false))) => self.report(Event::Revived(name.clone())),
             _ => {}
         }
+        self.prune_reminders(&name, ended.map(|(birth, _)| birth));
         if let Some((winner, loser)) = conflict {
             self.on_conflict(&name, winner);
             self.report_lost_instance(&name);
             let (winner, loser) = (self.nest_name(winner.origin), self.nest_name(loser.origin));
-            if !self.registry.siblings(&name).iter().any(Record::is_stopping) {
+            let is_same_bird = self.registry.winner(&name).is_some_and(|it| it.token == ON_DEMAND);
+            if !is_same_bird && !self.registry.siblings(&name).iter().any(Record::is_stopping) {
                 self.report(Event::Conflict { bird: name.clone(), winner, loser });
             }
         }
@@ -115,6 +127,7 @@ impl Nest {
             || self.ownership.offers.contains_key(name)
             || self.ownership.callers.contains_key(name)
             || self.requests.concern(name)
+            || self.demand.concerns(name)
             || self.ownership.unplaced.contains(name)
             || self.ownership.lost.contains_key(name)
     }
@@ -124,12 +137,14 @@ impl Nest {
     /// side and busy on the other.
     fn restore_if_running(&mut self, name: &BirdName, cause: &Cause, fence: Fence) -> bool {
         let bird = self.ownership.bird(name).filter(|bird| bird.is_alive());
-        let bird = bird.filter(|_| *cause == Cause::Ended);
+        let bird = bird.filter(|_| matches!(cause, Cause::Ended | Cause::Idle));
         let Some(record) = bird.map(|bird| bird.record(name)) else { return false };
         let nest = self.nest_name(record.birth.origin);
         let stamp = self.stamp();
         let change = self.registry.re_add(&record, stamp);
-        self.report(Event::Conflict { bird: name.clone(), winner: nest.clone(), loser: nest });
+        if *cause != Cause::Idle {
+            self.report(Event::Conflict { bird: name.clone(), winner: nest.clone(), loser: nest });
+        }
         if let Some(bird) = self.ownership.birds.get_mut(name) {
             bird.ends_here = false;
         }
@@ -162,6 +177,7 @@ impl Nest {
     pub(crate) fn check_local_names(&mut self) {
         self.dirty.extend(self.ownership.birds.keys().cloned());
         self.dirty.extend(self.ownership.unplaced.iter().cloned());
+        self.check_sleepers();
         self.check_waiting_names();
     }
 

@@ -222,6 +222,7 @@ impl Nest {
             // The start was delegated, and the bird's record hasn't arrived yet.
             Stage::Hatching(_, birth)
                 if !self.registry.covers(birth) && self.view.member(birth.origin).is_some() => {}
+            Stage::Stopped(op) if self.awaits_members(op) => {}
             Stage::Stopped(op) => self.answer(name, key, Outcome::Stopped, Some(op)),
             // The name has a new owner, and only that nest learns what becomes of the bird. Drop
             // the request: it will be repeated, and the new owner will answer it.
@@ -481,6 +482,12 @@ impl Nest {
     /// Whether a start request waits for this bird to hatch for the first time.
     pub(crate) fn is_start_open(&self, name: &BirdName, birth: Dot) -> bool {
         self.open_starts(name, birth).next().is_some()
+    }
+
+    /// Whether a start or a revival waits for this bird to hatch.
+    pub(crate) fn is_hatch_awaited(&self, name: &BirdName) -> bool {
+        self.stages(name)
+            .any(|(_, stage)| matches!(stage, Stage::Hatching(..) | Stage::Reviving(..)))
     }
 
     pub(crate) fn is_being_started(&self, name: &BirdName, birth: Dot) -> bool {

@@ -47,6 +47,10 @@ pub(crate) struct Copies {
 }
 
 impl Copies {
+    pub(super) fn contains(&self, name: &BirdName) -> bool {
+        self.held.contains_key(name)
+    }
+
     /// Stores a copy, and drops the older copies that it replaces.
     fn put(&mut self, name: &BirdName, held: Held) {
         let new = &held.snapshot;

@@ -81,19 +81,19 @@ impl Nest {
 
     fn push(&mut self, members: &[NestId], holder: Option<NestId>, delta: Delta) {
         let upto = self.sync.pushed;
-        let mut lacking = Vec::new();
+        let (mut lacking, ack) = (Vec::new(), self.requests.needs_all_acks());
         for &to in members {
             let sent = self.sync.sent.entry(to).or_default();
             // Skip the nests that have received these operations already, together with the answer
             // to a request.
-            if std::mem::replace(sent, upto.max(*sent)) < upto && holder != Some(to) {
+            if (std::mem::replace(sent, upto.max(*sent)) < upto || ack) && holder != Some(to) {
                 lacking.push(to);
             }
         }
         if let Some(to) = holder {
             self.send(to, &Frame::Ops(Ops { delta: delta.clone(), ack: true }));
         }
-        self.send_to_all(lacking, &Frame::Ops(Ops { delta, ack: false }));
+        self.send_to_all(lacking, &Frame::Ops(Ops { delta, ack }));
     }
 
     /// Requests missing operations from nest `to`, by sending this nest's version vector.
@@ -155,10 +155,12 @@ impl Nest {
         let with = suspect.map(|(&id, _)| id).or_else(|| self.next_to_look_at());
         if let Some(with) = with {
             self.look_at(with);
+            self.send_reminders_digest(with, false);
         }
         self.retire_dead();
         self.settle_dispute();
         self.retry_checkpoints();
+        self.maintain_demand();
     }
 
     /// Chooses the next member to compare digests with. Usually that is the linked member to which

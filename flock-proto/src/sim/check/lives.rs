@@ -269,6 +269,12 @@ impl Checks {
         self.crashes.remove(name);
     }
 
+    /// Records an idle end, after which the bird hatches without its state and its crashes.
+    pub(in crate::sim) fn on_idle_end(&mut self, name: &BirdName) {
+        self.crashes.remove(name);
+        self.left_behind.insert(name.clone());
+    }
+
     /// Clears all crash lists. After a partition or the loss of a nest, there may be no nest that
     /// knows all crashes of a bird.
     pub(in crate::sim) fn forget_crashes(&mut self) {

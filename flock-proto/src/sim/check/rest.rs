@@ -40,6 +40,7 @@ impl World {
         self.check_births();
         self.check_memories();
         self.bury();
+        self.excuse_unplaced();
         self.checks.calm();
         let first = self.hosts.iter().find_map(|host| host.nest.as_ref());
         self.facts.calm(|name| first.is_some_and(|nest| nest.find(name).is_some()));
@@ -98,6 +99,9 @@ impl World {
     /// Checks invariant L2: all registries are equal.
     fn same_registry(&self) -> Check {
         let digests: BTreeSet<_> = self.nests().map(Nest::registry_digest).collect();
+        if self.nests().map(Nest::reminder_count).collect::<BTreeSet<_>>().len() > 1 {
+            return Err(("L2", "reminders differ".into()));
+        }
         if digests.len() > 1 {
             return Err(("L2", format!("registries differ: {digests:?}")));
         }
@@ -126,6 +130,8 @@ impl World {
             let home = owner
                 .copied()
                 .filter(|_| info.grounded.is_none() && self.has_eligible_nest(&info.labels));
+            let home =
+                home.filter(|&host| !self.nest(host).is_some_and(|it| it.is_asleep(&info.name)));
             if at != home.as_slice() {
                 return Err((
                     "L3",

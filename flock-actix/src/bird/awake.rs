@@ -1,0 +1,24 @@
+//! Guards that keep a bird from becoming idle.
+
+use std::sync::{Arc, Weak};
+
+/// A handle with which a bird keeps itself awake. Get it from
+/// [`Hatching::awake`](crate::Hatching::awake), and store it in the bird.
+#[derive(Clone, Debug)]
+pub struct Awake(pub(super) Weak<()>);
+
+impl Awake {
+    /// Keeps the bird from [becoming idle](crate::Builder::idle_after) until the guard is dropped.
+    /// The bird can still move, crash or be stopped.
+    pub fn keep(&self) -> KeepAwake {
+        KeepAwake { _count: self.0.upgrade() }
+    }
+}
+
+/// Keeps a bird awake until it is dropped: see [`Awake::keep`] and
+/// [`BirdRef::keep_awake`](crate::BirdRef::keep_awake).
+#[derive(Clone, Debug)]
+#[must_use = "the bird is kept awake only while this guard exists"]
+pub struct KeepAwake {
+    pub(crate) _count: Option<Arc<()>>,
+}

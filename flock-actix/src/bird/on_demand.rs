@@ -1,0 +1,62 @@
+//! [`OnDemand`]: birds that the first call starts.
+
+use std::marker::PhantomData;
+
+use crate::delivery::species::ArgsOfName;
+use crate::{Bird, codec};
+
+/// Makes the first call or cast to a name start the bird, so that nobody has to
+/// [start](crate::Flock::start) it.
+///
+/// ```
+/// # use actix::prelude::*;
+/// # use flock_actix::{Bird, Hatching, OnDemand, bird};
+/// # struct Room(u64);
+/// # impl Actor for Room { type Context = Context<Self>; }
+/// # impl Bird for Room {
+/// #     type Args = u64;
+/// #     async fn hatch(id: u64, _: &Hatching) -> anyhow::Result<Self> { Ok(Room(id)) }
+/// # }
+/// # bird!(Room as "room" {});
+/// impl OnDemand for Room {
+///     fn args(name: &str) -> Option<u64> {
+///         name.strip_prefix("room-")?.parse().ok()
+///     }
+/// }
+/// # fn main() {}
+/// ```
+///
+/// If [`hatch`](Bird::hatch) returns [`Gone`](crate::Gone), the calls fail as
+/// [`NoSuchBird`](crate::CallError::NoSuchBird). After any other error of the first hatch they fail
+/// as [`NotHatched`](crate::CallError::NotHatched). In both cases the name is free again.
+///
+/// To end birds that nobody calls, use [`Builder::idle_after`](crate::Builder::idle_after).
+pub trait OnDemand: Bird {
+    /// Returns the arguments of the bird with this name, or `None` to refuse the name.
+    ///
+    /// This function may run several times and on any nest. It must not block.
+    fn args(name: &str) -> Option<Self::Args>;
+}
+
+/// Lets [`bird!`](crate::bird!) find out whether a species implements [`OnDemand`].
+#[derive(Debug)]
+pub struct DemandProbe<B>(PhantomData<B>);
+
+/// [`OnDemand::args`] with the types erased.
+#[derive(Clone, Copy, Debug)]
+pub struct Demand(pub(crate) ArgsOfName);
+
+impl<B: OnDemand> DemandProbe<B> {
+    /// Takes precedence over the constant of [`NotOnDemand`], because it is inherent.
+    pub const DEMAND: Option<Demand> = Some(Demand(|name, format| {
+        <B as OnDemand>::args(name).map(|args| codec::encode_args(B::SPECIES, format, &args))
+    }));
+}
+
+/// Provides the constant `DEMAND` for species that don't implement [`OnDemand`].
+pub trait NotOnDemand {
+    /// `None`, because calls don't start these birds.
+    const DEMAND: Option<Demand> = None;
+}
+
+impl<B> NotOnDemand for DemandProbe<B> {}

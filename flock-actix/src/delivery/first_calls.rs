@@ -1,0 +1,72 @@
+//! Decides which calls may start a bird on demand.
+
+use std::sync::Arc;
+
+use flock_proto::{BirdName, FirstCall, Hlc, Input, Local, NestId};
+
+use crate::delivery::DataPlane;
+use crate::delivery::bird_entry::Entry;
+use crate::delivery::envelope::{CallInfo, Envelope};
+use crate::error::CallError;
+use crate::runtime::panics::caught;
+
+/// The timestamp of messages that never start a bird.
+pub(crate) const NEVER_STARTS: Hlc = Hlc(0);
+
+impl DataPlane {
+    /// The request to start the bird for this call, or the call's error if the name is free. Runs
+    /// users' code.
+    fn first_call(&self, name: &BirdName, info: &CallInfo) -> Result<FirstCall, CallError> {
+        let &CallInfo { species, made, .. } = info;
+        let args =
+            self.species(species).and_then(|it| it.args_of_name).filter(|_| made > NEVER_STARTS);
+        let args = args.filter(|_| self.view.load().has_profiles()).ok_or(CallError::NoSuchBird)?;
+        let args = caught(|| args(name.as_str(), self.format()))
+            .map_err(|reason| CallError::NotHatched { reason })?;
+        let args = args.ok_or(CallError::NoSuchBird)?.map_err(CallError::NotEncodable)?;
+        Ok(FirstCall { name: name.clone(), species, args, made })
+    }
+
+    /// Asks the core for the bird of a waiting call.
+    pub(super) fn want(&self, name: BirdName, info: &CallInfo) {
+        self.nest
+            .tell(self.first_call(&name, info).map_or(Input::Wanted { name }, Input::FirstCall));
+    }
+
+    /// Forwards the messages that can't start a bird to the name's ring owner. The others stay here,
+    /// because the ring owner may not know their species.
+    pub(super) fn start_or_forward(
+        self: &Arc<Self>,
+        entry: &Entry,
+        waiting: Vec<Envelope>,
+        owner: NestId,
+    ) {
+        for envelope in waiting {
+            let starts = self.first_call(&entry.name, envelope.info()).is_ok()
+                && !envelope.is_over(self.now());
+            let hint = if starts { Local::Unknown } else { Local::Moved(owner) };
+            if let Err(no_room) = self.dispatch_by(entry.name.as_str(), entry.hash, hint, envelope)
+            {
+                self.lose(no_room.envelope);
+            }
+        }
+    }
+
+    /// Handles the messages that waited for a name without a bird. Those that were made after
+    /// `stopped` may start a new bird. All others fail.
+    pub(super) fn start_or_fail(
+        self: &Arc<Self>,
+        entry: &Entry,
+        waiting: Vec<Envelope>,
+        stopped: Hlc,
+    ) {
+        for envelope in waiting {
+            match self.first_call(&entry.name, envelope.info()) {
+                Ok(call) if call.made <= stopped => envelope.fail(CallError::NoSuchBird),
+                Ok(_) if envelope.is_over(self.now()) => envelope.fail(CallError::TimedOut),
+                Ok(_) => self.dispatch_or_fail(entry.name.as_str(), envelope),
+                Err(error) => envelope.fail(error),
+            }
+        }
+    }
+}

@@ -1,0 +1,71 @@
+//! Delivers reminders to birds, as calls from their own nest.
+
+use std::future::poll_fn;
+use std::sync::Arc;
+use std::time::{Duration, SystemTime};
+
+use actix::Message;
+use flock_proto::Input;
+use flock_proto::wire::ReminderEntry;
+use serde::{Deserialize, Serialize};
+
+use crate::codec;
+use crate::delivery::DataPlane;
+use crate::delivery::envelope::CallInfo;
+use crate::error::CallError;
+
+/// A reminder whose handler takes longer than this fires again.
+const HANDLE_WITHIN: Duration = Duration::from_secs(600);
+
+/// The message that a bird receives when one of its [reminders](crate::Reminders) is due. Implement
+/// `Handler<Reminder>`, and add `Reminder` to the list in [`bird!`](crate::bird!).
+#[derive(Clone, Debug, PartialEq, Eq, Message, Serialize, Deserialize)]
+#[rtype(result = "()")]
+#[non_exhaustive]
+pub struct Reminder {
+    /// The name that the bird gave the reminder.
+    pub name: String,
+    /// When the reminder is or was due. A repeated delivery has the same time.
+    pub due: SystemTime,
+    /// The period, if the reminder repeats.
+    pub every: Option<Duration>,
+}
+
+impl Reminder {
+    pub(crate) fn of(entry: &ReminderEntry) -> Self {
+        Self {
+            name: entry.key.to_string(),
+            due: SystemTime::UNIX_EPOCH + Duration::from_micros(entry.due),
+            every: (entry.every > 0).then(|| Duration::from_micros(entry.every)),
+        }
+    }
+}
+
+impl DataPlane {
+    /// Applies `Effect::Remind`.
+    pub(crate) fn remind(self: &Arc<Self>, fired: Box<ReminderEntry>) {
+        let plane = self.clone();
+        self.spawn(async move {
+            let outcome = plane.deliver(&fired).await;
+            if outcome == Err(CallError::NotHeard) {
+                plane.nest.event(flock_proto::Event::ReminderNotHeard(fired.bird.clone()));
+            }
+            plane.nest.tell(Input::Reminded { fired, handled: outcome.is_ok() });
+        });
+    }
+
+    async fn deliver(self: &Arc<Self>, entry: &ReminderEntry) -> Result<(), CallError> {
+        let species = self.species(entry.species).ok_or(CallError::UnknownSpecies)?;
+        let message = species.reminder.ok_or(CallError::NotHeard)?;
+        let (mut info, name) =
+            (CallInfo::new(self.me(), entry.species, message), entry.bird.as_str());
+        let body = codec::encode_for(species.name, self.format(), &Reminder::of(entry))?.0.to_vec();
+        let answer =
+            self.pending.add(&mut info, HANDLE_WITHIN, None, None).ok_or(CallError::Overloaded)?;
+        let head = self.head(&info, name, self.me(), self.view.load().fingerprint(), HANDLE_WITHIN);
+        if let Some(envelope) = self.envelope(None, &head, &body) {
+            self.dispatch_or_fail(name, envelope);
+        }
+        poll_fn(|cx| answer.poll(cx)).await
+    }
+}

@@ -1,0 +1,49 @@
+//! Birds that run only while they are needed.
+//!
+//! - `first_call.rs`: a call to a free name starts a bird.
+//! - `sleep.rs`: idle birds end, and hatch again when they are needed.
+//! - `reminder_map.rs`: the replicated map of reminders.
+//! - `reminder_sync.rs`: replication of that map.
+//! - `reminders.rs`: setting, firing and deleting reminders.
+
+pub(crate) mod first_call;
+mod reminder_map;
+mod reminder_sync;
+pub(crate) mod reminders;
+mod sleep;
+
+use crate::collections::name_map::NameMap;
+use crate::{BirdName, FirstCall, Hlc, Nest, Time};
+
+/// The state for birds on demand, sleeping birds and reminders.
+#[derive(Debug, Default)]
+pub(crate) struct Demand {
+    /// The calls that may start a bird, each with the time at which it expires.
+    first_calls: NameMap<(FirstCall, Time)>,
+    /// Recently stopped names: the timestamp of the stop, and when the entry expires.
+    stopped: NameMap<(Hlc, Time)>,
+    asleep: NameMap<sleep::Sleeper>,
+    /// Whether idle birds have kept their records because a nest was missing.
+    removals_wait: bool,
+    map: reminder_map::ReminderMap,
+    sync: reminder_sync::ReminderSync,
+    requests: reminders::OpenRequests,
+}
+
+impl Demand {
+    /// Whether a change of this name's record matters here.
+    pub(crate) fn concerns(&self, name: &BirdName) -> bool {
+        self.asleep.contains_key(name) || self.first_calls.contains_key(name)
+    }
+}
+
+impl Nest {
+    /// Expires entries, and repeats messages that may have been lost. Runs once a second.
+    pub(crate) fn maintain_demand(&mut self) {
+        let now = self.now;
+        self.demand.first_calls.retain(|_, (_, until)| now < *until);
+        self.demand.stopped.retain(|_, (_, until)| now < *until);
+        self.maintain_sleepers();
+        self.maintain_reminders();
+    }
+}

@@ -1,0 +1,127 @@
+//! Birds on demand: a call to a free name starts a bird.
+//!
+//! Only the ring owner writes the record, so concurrent first calls start one bird. A call that was
+//! made before a stop must not start the bird again. So a stop has a timestamp that separates the
+//! calls of all nests: see `requests/two_step_stop.rs`.
+
+use std::time::Duration;
+
+use crate::bugs::{Bug, planted};
+use crate::wire::Frame;
+use crate::{BirdName, FirstCall, Hlc, Needs, Nest, Record, Route};
+
+/// The idempotency key of all starts by calls. Two such starts of one name aren't a conflict.
+pub(crate) const ON_DEMAND: u64 = u64::from_le_bytes(*b"ondemand");
+
+/// How long a first call is kept. The driver repeats it every second while calls wait.
+const KEPT_FOR: Duration = Duration::from_secs(3);
+
+impl Nest {
+    /// Handles a first call that waits on this nest.
+    pub(crate) fn on_first_call(&mut self, call: FirstCall) {
+        self.on_wanted(call.name.clone());
+        self.note_first_call(call);
+    }
+
+    /// Handles a first call that waits on any nest.
+    pub(crate) fn note_first_call(&mut self, call: FirstCall) {
+        let calls = &mut self.demand.first_calls;
+        if calls.len() < self.config.wanted_cap && self.view.has_profiles() {
+            let made = calls.get(&call.name).map_or(call.made, |(it, _)| it.made.max(call.made));
+            self.dirty.insert(call.name.clone());
+            calls.insert(call.name.clone(), (FirstCall { made, ..call }, self.now + KEPT_FOR));
+        }
+    }
+
+    pub(crate) fn note_stopped(&mut self, name: &BirdName, at: Hlc) {
+        self.demand.stopped.insert(name.clone(), (at, self.now + self.config.aftermath));
+    }
+
+    /// Calls up to this timestamp must not start the bird.
+    fn stopped_at(&self, name: &BirdName) -> Option<Hlc> {
+        if self.is_stop_unanswered(name) {
+            return Some(Hlc(u64::MAX));
+        }
+        self.demand.stopped.get(name).filter(|_| !planted(Bug::ForgottenStops)).map(|(at, _)| *at)
+    }
+
+    /// Why this call can't start its bird, if it can't.
+    fn refusal_of(&self, call: &FirstCall) -> Option<Route> {
+        let needs = Needs::new(call.species, &call.args);
+        match self.stopped_at(&call.name) {
+            Some(at) if call.made <= at => Some(Route::Stopped { at }),
+            _ if self.lacks_quorum() => Some(Route::NoQuorum),
+            _ if self.view.ring().is_empty() => None,
+            _ => self
+                .view
+                .runner(call.name.hash64(), needs)
+                .is_none()
+                .then_some(Route::NoEligibleNest),
+        }
+    }
+
+    /// Starts the bird that a call asks for, or asks the ring owner to do so.
+    pub(crate) fn serve_first_call(&mut self, name: &BirdName, hash: u64) {
+        let Some((call, _)) = self.demand.first_calls.get(name) else { return };
+        let is_free = self.registry.winner_birth(name).is_none();
+        let Some(owner) = self.owner_at(name, hash) else { return };
+        let (call, is_mine) = (call.clone(), owner == self.id);
+        let has_callers = self.ownership.has_callers(name);
+        if !is_mine && (!is_free || !has_callers || self.view.is_uniform()) {
+            // The calls go to the owner.
+            self.demand.first_calls.remove(name);
+        } else if !is_free {
+            if !has_callers || self.ownership.bird(name).is_some() || self.runs_on(name).is_some() {
+                self.demand.first_calls.remove(name);
+            }
+        } else if !is_mine {
+            // The calls wait here, because the ring owner may not know the species.
+            match self.refusal_of(&call) {
+                Some(route) => self.refuse_first_call(name, route),
+                None => {
+                    self.flush_owner_changes();
+                    self.send(owner, &Frame::FirstCall(call));
+                }
+            }
+        } else if self.may_decide(name, hash) || planted(Bug::HastyFirstCalls) {
+            if let Some(route) = self.refusal_of(&call) {
+                return self.refuse_first_call(name, route);
+            }
+            let stamp = self.stamp().yielding();
+            let change =
+                self.registry.start_at(hash, name, call.species, &call.args, ON_DEMAND, stamp);
+            self.on_own_change([change]);
+        }
+    }
+
+    fn refuse_first_call(&mut self, name: &BirdName, route: Route) {
+        self.demand.first_calls.remove(name);
+        self.answer_callers(name, route);
+    }
+
+    /// Whether calls to a free name wait for a bird that is about to be started.
+    pub(crate) fn awaits_first_hatch(&self, name: &BirdName) -> bool {
+        self.demand.first_calls.contains_key(name) && self.registry.winner_birth(name).is_none()
+    }
+
+    /// Whether the name's ring owner has just started this bird for a call that waits here.
+    pub(crate) fn is_demanded(&self, record: &Record) -> bool {
+        record.token == ON_DEMAND
+            && self.demand.first_calls.contains_key(&record.name)
+            && !self.demand.asleep.contains_key(&record.name)
+            && !self.has_reminders(&record.name)
+            && self.view.owner(record.name.hash64()) == Some(record.birth.origin)
+            && self.wall_time().since(record.hlc.before_yielding().time()) < KEPT_FOR
+    }
+
+    /// Records that a bird hatches here, so that it is neither asleep nor awaited.
+    pub(crate) fn note_awake(&mut self, name: &BirdName) {
+        self.demand.first_calls.remove(name);
+        self.demand.asleep.remove(name);
+    }
+
+    /// Whether a call could start this bird again after a stop.
+    pub(crate) fn is_on_demand(&self, record: &Record) -> bool {
+        record.token == ON_DEMAND || self.me.hosting.rules(record.species).on_demand
+    }
+}

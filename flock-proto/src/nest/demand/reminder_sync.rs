@@ -1,0 +1,169 @@
+//! Replicates reminders. A nest pushes its changes to all members. Anti-entropy repairs lost
+//! pushes: a nest whose digest differs from a peer's pulls the buckets that differ, from one peer
+//! at a time.
+
+use std::collections::BTreeSet;
+
+use crate::bugs::{Bug, planted};
+use crate::collections::nest_map::NestMap;
+use crate::nest::demand::reminder_map::BUCKETS;
+use crate::wire::{Frame, ReminderEntry, Reminders, RemindersDigest, RemindersWanted};
+use crate::{Nest, NestId, NestState, Time};
+
+/// Approximate maximum number of entries in one frame.
+pub(super) const PAGE: usize = 1024;
+
+#[derive(Debug, Default)]
+pub(super) struct ReminderSync {
+    /// Changes that haven't been pushed yet.
+    outbox: Vec<ReminderEntry>,
+    /// The peers whose reminders differ from this nest's.
+    pulls: NestMap<Pull>,
+    /// The peer whose answer is awaited, and when the next peer is asked instead.
+    asked: (NestId, Time),
+    /// While this nest leaves: the members that have pulled all its reminders.
+    handed_to: BTreeSet<NestId>,
+}
+
+#[derive(Debug, Default)]
+struct Pull {
+    next_bucket: u16,
+    urgent: bool,
+}
+
+impl Nest {
+    /// The other members that replicate reminders.
+    pub(super) fn reminder_peers(&self) -> impl Iterator<Item = &crate::Member> {
+        self.view.members().iter().filter(|it| it.id != self.id && it.profile.is_some())
+    }
+
+    /// Whether this nest has caught up with all members since the last change of owners.
+    pub(super) fn knows_all_reminders(&self) -> bool {
+        !self
+            .demand
+            .sync
+            .pulls
+            .iter()
+            .any(|(id, pull)| pull.urgent && self.view.member(*id).is_some())
+    }
+
+    /// Stores a change, and schedules its push.
+    pub(super) fn write_reminder(&mut self, entry: ReminderEntry) {
+        self.demand.map.merge(entry.clone(), self.now);
+        self.demand.sync.outbox.push(entry);
+    }
+
+    pub(crate) fn push_reminders(&mut self) {
+        if self.demand.sync.outbox.is_empty() {
+            return;
+        }
+        // A reminder is useless without its bird's record.
+        self.flush();
+        let peers: Vec<NestId> = self.reminder_peers().map(|it| it.id).collect();
+        for entries in std::mem::take(&mut self.demand.sync.outbox).chunks(PAGE) {
+            let push = Reminders { entries: entries.to_vec(), ..Reminders::default() };
+            self.send_to_all(peers.iter().copied(), &Frame::Reminders(push));
+        }
+    }
+
+    pub(crate) fn on_reminders(&mut self, from: NestId, frame: Reminders) {
+        let mut has_records = true;
+        for entry in frame.entries {
+            let (bird, is_known) = (entry.bird.clone(), self.registry.covers(entry.birth));
+            has_records &= is_known;
+            // An entry that overtook its bird's record is dropped too. Anti-entropy brings it again.
+            let is_wanted = !entry.is_live() || self.registry.is_alive(&bird, entry.birth);
+            let is_deletion = !entry.is_live();
+            if is_wanted
+                && self.demand.map.merge(entry, self.now)
+                && is_deletion
+                && self.is_asleep(&bird)
+            {
+                self.dirty.insert(bird);
+            }
+        }
+        if !has_records {
+            return self.send_status(from, true);
+        }
+        if let Some(number) = frame.ack {
+            self.send(from, &Frame::RemindersStored(number));
+        }
+        let sync = &mut self.demand.sync;
+        if let Some((first, next)) = frame.page
+            && let Some(pull) = sync.pulls.get_mut(&from).filter(|pull| pull.next_bucket == first)
+        {
+            (pull.next_bucket, sync.asked.1) = (next, self.now);
+            if next <= first {
+                sync.pulls.remove(&from);
+            }
+        }
+    }
+
+    pub(crate) fn send_reminders_digest(&mut self, to: NestId, urgent: bool) {
+        if !self.demand.map.is_empty()
+            && self.profile_of(to).is_some()
+            && !planted(Bug::UnsyncedReminders)
+        {
+            let digest = self.demand.map.digest;
+            self.send(to, &Frame::RemindersDigest(RemindersDigest { digest, urgent }));
+        }
+    }
+
+    pub(crate) fn on_reminders_digest(&mut self, from: NestId, theirs: RemindersDigest) {
+        let Some(card) = self.roster.card(from) else { return };
+        let pulls = &mut self.demand.sync.pulls;
+        // A leaving nest waits for a pull, which shows that its reminders are safe.
+        if theirs.digest != self.demand.map.digest || card.state == NestState::Leaving {
+            pulls.entry(from).or_default().urgent |=
+                theirs.urgent && theirs.digest != self.demand.map.digest;
+        } else {
+            pulls.remove(&from);
+        }
+    }
+
+    /// Requests the next page from the next peer, unless an answer is awaited.
+    pub(super) fn pull_reminders(&mut self) {
+        let sync = &mut self.demand.sync;
+        let (last, until) = sync.asked;
+        if sync.pulls.is_empty() || (self.now < until && sync.pulls.contains_key(&last)) {
+            return;
+        }
+        sync.pulls
+            .retain(|id, _| self.view.member(*id).is_some() || self.connections.is_linked(*id));
+        let Some((&peer, pull)) = sync.pulls.iter().min_by_key(|(id, _)| **id <= last) else {
+            return;
+        };
+        let from = pull.next_bucket;
+        sync.asked = (peer, self.now + self.config.retry_every);
+        let digests = (from..BUCKETS).map(|bucket| (bucket, self.demand.map.digest_of(bucket)));
+        let digests = digests.filter(|(_, digest)| *digest != 0).collect();
+        self.send(peer, &Frame::RemindersWanted(RemindersWanted { from, digests }));
+    }
+
+    pub(crate) fn on_reminders_wanted(&mut self, from: NestId, wanted: &RemindersWanted) {
+        let (map, mut theirs) = (&self.demand.map, wanted.digests.iter().peekable());
+        let (mut entries, mut next) = (Vec::new(), wanted.from);
+        while next < BUCKETS && entries.len() < PAGE {
+            if theirs.next_if(|it| it.0 == next).map_or(0, |it| it.1) != map.digest_of(next) {
+                entries.extend(map.bucket(next).cloned());
+            }
+            next += 1;
+        }
+        if next == wanted.from && self.state == NestState::Leaving {
+            self.demand.sync.handed_to.insert(from);
+        }
+        self.flush();
+        self.send(
+            from,
+            &Frame::Reminders(Reminders { entries, ack: None, page: Some((wanted.from, next)) }),
+        );
+    }
+
+    /// The members that must still pull the reminders of this leaving nest.
+    pub(crate) fn lacking_reminders(&self) -> Vec<NestId> {
+        let staying = self.reminder_peers().filter(|it| it.state == NestState::Up).map(|it| it.id);
+        staying
+            .filter(|id| self.demand.map.count() > 0 && !self.demand.sync.handed_to.contains(id))
+            .collect()
+    }
+}

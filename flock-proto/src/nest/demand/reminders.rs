@@ -1,0 +1,250 @@
+//! Sets, fires and deletes reminders.
+//!
+//! A reminder belongs to one bird, identified by the operation that started it. Every nest deletes
+//! the reminder when that bird's record is removed, so no reminder can bring a stopped bird back.
+
+use std::time::Duration;
+
+use crate::bugs::{Bug, planted};
+use crate::collections::name_sets::NameSet;
+use crate::nest::demand::reminder_sync::PAGE;
+use crate::nest::ownership::bird_lifecycle::Phase;
+use crate::wire::{Frame, ReminderEntry, Reminders};
+use crate::{
+    Answer, BirdName, Dot, Effect, Hlc, Nest, NestId, NestState, ReminderRequest, ReminderWish,
+    ReqId, Time,
+};
+
+/// The maximum number of reminders that one bird can set.
+pub const MAX_REMINDERS: usize = 64;
+
+/// The pause before a reminder fires again if its handler didn't return.
+const RETRY_AFTER: Duration = Duration::from_secs(1);
+
+#[derive(Debug, Default)]
+pub(super) struct OpenRequests {
+    /// Requests that wait until this nest knows all reminders.
+    waiting: Vec<ReminderRequest>,
+    /// Birds whose due reminders wait for the same reason.
+    delayed: NameSet,
+    /// Changes that no other nest has been asked to confirm.
+    unsent: Vec<Unconfirmed>,
+    /// Changes that wait for a confirmation, with the number of their frame and its timeout.
+    sent: Vec<(u64, Time, Vec<Unconfirmed>)>,
+    frames: u64,
+}
+
+#[derive(Debug)]
+struct Unconfirmed {
+    req: ReqId,
+    deadline: Time,
+    entry: ReminderEntry,
+}
+
+impl Nest {
+    /// The number of reminders in the flock.
+    pub fn reminder_count(&self) -> usize {
+        self.demand.map.count()
+    }
+
+    /// The reminders of a bird, the earliest first.
+    pub fn reminders_of(&self, name: &BirdName) -> Vec<ReminderEntry> {
+        let mut all: Vec<_> = self.demand.map.of(name).map(|it| it.entry.clone()).collect();
+        all.sort_unstable_by_key(|it| it.due);
+        all
+    }
+
+    pub(super) fn has_reminders(&self, name: &BirdName) -> bool {
+        self.demand.map.of(name).next().is_some()
+    }
+
+    pub(super) fn has_due_reminder(&self, name: &BirdName) -> bool {
+        self.demand.map.of(name).any(|it| it.fire_at <= self.wall_time())
+    }
+
+    pub(crate) fn on_reminder_request(&mut self, request: ReminderRequest) {
+        self.demand.requests.waiting.push(request);
+        self.serve_reminder_requests();
+    }
+
+    fn serve_reminder_requests(&mut self) {
+        if !self.knows_all_reminders() {
+            return;
+        }
+        self.dirty.append(&mut self.demand.requests.delayed);
+        for request in std::mem::take(&mut self.demand.requests.waiting) {
+            let (req, deadline) = (request.req, request.deadline);
+            match self.entry_for(request) {
+                Ok(entry) => {
+                    self.write_reminder(entry.clone());
+                    self.demand.requests.unsent.push(Unconfirmed { req, deadline, entry });
+                }
+                Err(answer) => self.out.push(Effect::Answer { req, answer }),
+            }
+        }
+    }
+
+    /// The entry that a request writes, or the answer if it writes none.
+    fn entry_for(&mut self, request: ReminderRequest) -> Result<ReminderEntry, Answer> {
+        let ReminderRequest { name, fence, wish, .. } = request;
+        let bird = self.ownership.bird(&name).filter(|bird| fence >= bird.first_fence());
+        let bird = bird.filter(|bird| !bird.ends_here && self.registry.is_alive(&name, bird.birth));
+        let (birth, species) = bird.map(|it| (it.birth, it.species)).ok_or(Answer::NoSuchBird)?;
+        let (key, due, every) = match wish {
+            ReminderWish::List => return Err(Answer::Reminders(self.reminders_of(&name))),
+            ReminderWish::Cancel { key } => (key, ReminderEntry::DELETED, 0),
+            ReminderWish::Set { .. } if !self.view.has_profiles() => return Err(Answer::OldNests),
+            ReminderWish::Set { key, due, every } => {
+                if self.demand.map.of(&name).filter(|it| it.entry.key != key).count()
+                    >= MAX_REMINDERS
+                {
+                    return Err(Answer::TooManyReminders);
+                }
+                (key, due.min(ReminderEntry::DELETED - 1), every)
+            }
+        };
+        // The previous version may come from a clock that is ahead.
+        let after = self.demand.map.get(&name, &key).map_or(0, |old| old.set.0.saturating_add(1));
+        let set = self.stamp().max(Hlc(after));
+        Ok(ReminderEntry { bird: name, key, birth, species, set, due, every })
+    }
+
+    /// Asks one member to confirm the new changes, a different member each time.
+    fn request_confirmations(&mut self) {
+        while !self.demand.requests.unsent.is_empty() {
+            let holders = self.reminder_peers().filter(|it| it.state != NestState::Leaving);
+            let holders: Vec<NestId> = holders.map(|it| it.id).collect();
+            let open = &mut self.demand.requests;
+            let changes = open.unsent.split_off(open.unsent.len().saturating_sub(PAGE));
+            let entries = changes.iter().map(|it| it.entry.clone()).collect();
+            open.frames += 1;
+            let number = open.frames;
+            open.sent.push((number, self.now + self.config.retry_every, changes));
+            match self.rng.pick(&holders).filter(|_| !planted(Bug::UnconfirmedReminders)) {
+                Some(&to) => self.send(
+                    to,
+                    &Frame::Reminders(Reminders { entries, ack: Some(number), page: None }),
+                ),
+                None => self.on_reminders_stored(number),
+            }
+        }
+    }
+
+    pub(crate) fn on_reminders_stored(&mut self, number: u64) {
+        let stored =
+            self.demand.requests.sent.extract_if(.., |it| it.0 == number).flat_map(|it| it.2);
+        self.out.extend(stored.map(|it| Effect::Answer { req: it.req, answer: Answer::Stored }));
+    }
+
+    /// Schedules a check of the birds whose reminders have become due.
+    pub(crate) fn check_reminders(&mut self) {
+        self.serve_reminder_requests();
+        let now = self.wall_time();
+        self.dirty.extend(std::iter::from_fn(|| self.demand.map.pop_due(now)).take(PAGE));
+    }
+
+    /// Sends the frames about reminders that this round has made necessary.
+    pub(crate) fn replicate_reminders(&mut self) {
+        self.push_reminders();
+        let (open, now) = (&mut self.demand.requests, self.now);
+        for change in open.sent.extract_if(.., |it| it.1 <= now).flat_map(|it| it.2) {
+            if now < change.deadline {
+                open.unsent.push(change);
+            } else {
+                self.out.push(Effect::Answer { req: change.req, answer: Answer::TimedOut });
+            }
+        }
+        self.request_confirmations();
+        self.pull_reminders();
+    }
+
+    pub(crate) fn reminder_deadline(&self) -> Time {
+        let retry = self.demand.requests.sent.first().map_or(Time::NEVER, |it| it.1);
+        // Limited, because a reminder may be due too far in the future for an addition.
+        let wait = self.demand.map.next_timer().since(self.wall_time()).min(self.config.aftermath);
+        retry.min(self.now + wait)
+    }
+
+    /// Fires the due reminders of a bird that runs here.
+    pub(crate) fn fire_reminders(&mut self, name: &BirdName) {
+        if self.demand.map.count() == 0 || !self.has_due_reminder(name) {
+            return;
+        }
+        let bird = self.ownership.bird(name).filter(|bird| bird.phase == Phase::Running);
+        let Some(birth) = bird.map(|bird| bird.birth) else { return };
+        if !self.knows_all_reminders() {
+            self.demand.requests.delayed.insert(name.clone());
+            return;
+        }
+        let now = self.wall_time();
+        let due =
+            self.demand.map.of(name).filter(|it| it.fire_at <= now && it.entry.birth == birth);
+        let mut due: Vec<_> = due.map(|it| it.entry.clone()).collect();
+        due.sort_unstable_by_key(|it| it.due);
+        for entry in due {
+            self.demand.map.postpone(&entry, Time::NEVER);
+            if planted(Bug::EarlyDeletions) {
+                self.on_reminded(entry.clone(), true);
+            }
+            self.out.push(Effect::Remind(Box::new(entry)));
+        }
+    }
+
+    /// Deletes a reminder whose handler has returned, or schedules its next time.
+    pub(crate) fn on_reminded(&mut self, fired: ReminderEntry, handled: bool) {
+        self.counters.reminders += u64::from(handled);
+        if self.demand.map.get(&fired.bird, &fired.key) != Some(&fired) {
+            return;
+        }
+        let now = self.wall_time();
+        if !handled {
+            return self.demand.map.postpone(&fired, now + RETRY_AFTER);
+        }
+        let late = if planted(Bug::CaughtUpPeriods) {
+            0
+        } else {
+            now.as_micros().saturating_sub(fired.due)
+        };
+        let due = late.checked_div(fired.every).map_or(ReminderEntry::DELETED, |missed| {
+            fired.due.saturating_add(fired.every.saturating_mul(missed + 1))
+        });
+        self.dirty.insert(fired.bird.clone());
+        self.write_reminder(ReminderEntry { due, ..fired });
+    }
+
+    /// Deletes the reminders of this name whose bird is gone. `ended` is the bird that was stopped or
+    /// ended itself. The reminders of any other bird pass to the bird that has the name now.
+    pub(crate) fn prune_reminders(&mut self, name: &BirdName, ended: Option<Dot>) {
+        if self.demand.map.count() == 0 {
+            return;
+        }
+        for entry in self.reminders_of(name) {
+            if self.registry.is_alive(name, entry.birth) {
+                continue;
+            }
+            self.demand.map.remove(&entry);
+            let passes = ended != Some(entry.birth) || planted(Bug::InheritedReminders);
+            if let Some(heir) =
+                self.registry.winner(name).filter(|it| passes && it.species == entry.species)
+            {
+                let set = Hlc(entry.set.0.saturating_add(1));
+                self.write_reminder(ReminderEntry { birth: heir.birth, set, ..entry });
+            }
+        }
+    }
+
+    pub(super) fn maintain_reminders(&mut self) {
+        let now = self.now;
+        let late = self.demand.requests.waiting.extract_if(.., |it| it.deadline <= now);
+        self.out.extend(late.map(|it| Effect::Answer { req: it.req, answer: Answer::TimedOut }));
+        // A missing nest may come back with the reminders that the tombstones replace.
+        let kept =
+            if self.may_any_come_back() { self.config.retire_after } else { self.config.aftermath };
+        self.demand.map.drop_tombstones(|arrived| arrived + kept <= now);
+        if self.state == NestState::Leaving {
+            self.lacking_reminders()
+                .into_iter()
+                .for_each(|to| self.send_reminders_digest(to, false));
+        }
+    }
+}

@@ -1,0 +1,108 @@
+//! Simulated birds on demand, their idle ends and their reminders.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+
+use crate::sim::World;
+use crate::sim::host::{Envelope, Later, State};
+use crate::sim::world::SPECIES;
+use crate::wire::ReminderEntry;
+use crate::{BirdName, Fence, FirstCall, Hlc, Input, ReminderRequest, ReminderWish, ReqId};
+
+/// How long an idle bird takes to end, and how long the handler of a reminder runs.
+const BUSY_FOR: Duration = Duration::from_millis(20);
+
+impl World {
+    /// Makes calls start birds, and lets birds sleep. Call this before the first boot.
+    pub const fn set_on_demand(&mut self) {
+        self.variety.on_demand = true;
+    }
+
+    /// The first call for a message, if it may start its bird after a stop at `stopped`.
+    pub(super) fn first_call(
+        &self,
+        host: usize,
+        envelope: &Envelope,
+        stopped: Hlc,
+    ) -> Option<FirstCall> {
+        let may =
+            self.variety.on_demand && !self.build(host).lacks_species && envelope.made > stopped;
+        let (name, made) = (envelope.name.clone(), envelope.made);
+        (may && self.nest(host)?.view().has_profiles()).then(|| FirstCall {
+            name,
+            species: SPECIES,
+            args: Bytes::new(),
+            made,
+        })
+    }
+
+    /// Begins the idle end of a bird, if it runs on this host.
+    pub fn idle(&mut self, host: usize, name: &BirdName) {
+        let entry = self.hosts[host].body.table.get_mut(name);
+        if let Some(entry) = entry.filter(|entry| entry.state == State::Running) {
+            entry.state = State::Ending;
+            let idled = Later::Idled(name.clone(), entry.first_fence);
+            self.later(BUSY_FOR, host, idled);
+        }
+    }
+
+    pub(super) fn on_idled(&mut self, host: usize, name: BirdName, fence: Fence) {
+        let entry = self.hosts[host].body.table.get_mut(&name);
+        let Some(entry) = entry.filter(|it| it.state.lives() && it.first_fence == fence) else {
+            return;
+        };
+        let (queue, birth) = (std::mem::take(&mut entry.queue), entry.birth);
+        let called = !queue.is_empty();
+        self.drop_life(host, &name);
+        birth.into_iter().for_each(|birth| self.checks.remembered.give_up(birth));
+        self.checks.on_idle_end(&name);
+        if called {
+            let kept =
+                super::host::Entry { queue, state: State::Kept, ..super::host::Entry::waiting() };
+            self.hosts[host].body.table.insert(name.clone(), kept);
+        }
+        self.feed(host, Input::Idled { name, fence, called });
+    }
+
+    /// The bird on this host sets a reminder that is due `after` this time. A zero `every` fires once.
+    pub fn remind(
+        &mut self,
+        host: usize,
+        name: &BirdName,
+        key: &BirdName,
+        after: Duration,
+        every: Duration,
+    ) -> ReqId {
+        let (due, every) = ((self.local(host) + after).as_micros(), every.as_micros() as u64);
+        self.ask_about_reminders(host, name, ReminderWish::Set { key: key.clone(), due, every })
+    }
+
+    /// The bird on this host sets, cancels or lists reminders.
+    pub fn ask_about_reminders(
+        &mut self,
+        host: usize,
+        name: &BirdName,
+        wish: ReminderWish,
+    ) -> ReqId {
+        let fence = self.hosts[host].body.table.get(name).map_or(Fence(0), |entry| entry.fence);
+        let (req, deadline) = (self.next_req(), self.local(host) + Duration::from_secs(5));
+        let request = ReminderRequest { req, name: name.clone(), fence, wish, deadline };
+        self.feed(host, Input::Reminder(Box::new(request)));
+        req
+    }
+
+    pub(super) fn begin_reminder(&mut self, host: usize, fired: Box<ReminderEntry>) {
+        self.later(BUSY_FOR, host, Later::Reminded(fired));
+    }
+
+    pub(super) fn finish_reminder(&mut self, host: usize, fired: Box<ReminderEntry>) {
+        let entry = self.hosts[host].body.table.get(&fired.bird);
+        let handled =
+            entry.is_some_and(|it| it.state == State::Running && it.birth == Some(fired.birth));
+        if handled {
+            self.reminded.push((fired.bird.clone(), fired.key.clone()));
+        }
+        self.feed(host, Input::Reminded { fired, handled });
+    }
+}

@@ -1,0 +1,364 @@
+//! Birds on demand, idle ends and reminders. Each story runs in flocks of equal nests and in flocks
+//! with a nest that lacks the species, and must fail with its planted bug.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use flock_proto::sim::{Build, CallEnd, World};
+use flock_proto::{Answer, BirdName, Bug, MAX_REMINDERS, ReminderWish, ReqId, Rng, plant};
+
+use crate::common::{flock_on, names};
+
+const MS: Duration = Duration::from_millis(1);
+const SECOND: Duration = Duration::from_secs(1);
+const ONCE: Duration = Duration::ZERO;
+
+type Outcome<T = ()> = Result<T, String>;
+
+macro_rules! ensure {
+    ($condition:expr) => {
+        if !$condition {
+            return Err(format!("line {}: {}", line!(), stringify!($condition)));
+        }
+    };
+}
+
+/// Three nests with the species, a fourth that may lack it, and the name of one bird.
+struct Scene {
+    world: World,
+    bird: BirdName,
+    rng: Rng,
+}
+
+fn name(text: &str) -> BirdName {
+    BirdName::new(text).expect("a name")
+}
+
+fn tell(bugs: &[Bug], story: fn(&mut Scene) -> Outcome) {
+    let run = |seed: u64| {
+        let mut world = World::new(seed);
+        world.set_on_demand();
+        world.set_build(3, Build { lacks_species: seed % 2 == 1, ..Build::default() });
+        let (bird, rng) = (name(&format!("room-{seed}")), Rng::new(seed));
+        let mut scene = Scene { world: flock_on(world, 4, &[]), bird, rng };
+        let outcome = story(&mut scene);
+        scene.world.heal();
+        scene.world.come_to_rest(SECOND);
+        scene.world.verdict().map_or(outcome, |broken| Err(format!("{broken:?}")))
+    };
+    let number = |variable| std::env::var(variable).ok().and_then(|it| it.parse().ok());
+    let seeds =
+        number("FLOCK_SIM_SEED").map_or(1..=number("FLOCK_SIM_SEEDS").unwrap_or(24), |it| it..=it);
+    let failed: Vec<_> = seeds.clone().filter_map(|seed| Some((seed, run(seed).err()?))).collect();
+    assert_eq!(failed, []);
+    for &bug in bugs {
+        plant(Some(bug));
+        assert!(seeds.clone().any(|seed| run(seed).is_err()), "{} was not noticed", bug.name());
+    }
+}
+
+impl Scene {
+    fn end(&mut self, call: u64) -> Option<CallEnd> {
+        self.world.run_until(6 * SECOND, |world| world.ended.contains_key(&call));
+        self.world.ended.get(&call).copied()
+    }
+
+    fn answer(&mut self, req: ReqId) -> Option<Answer> {
+        self.world.run_until(7 * SECOND, |world| world.answers.contains_key(&req));
+        self.world.answers.get(&req).cloned()
+    }
+
+    fn hosts(&self) -> Vec<usize> {
+        self.world.hosts_by_bird().remove(&self.bird).unwrap_or_default()
+    }
+
+    /// Calls the bird, and returns a host that runs it.
+    fn call(&mut self, from: usize) -> Outcome<usize> {
+        let call = self.world.call(from, &self.bird);
+        ensure!(matches!(self.end(call), Some(CallEnd::Answered(_))));
+        self.hosts().pop().ok_or("the bird doesn't run".into())
+    }
+
+    fn stop(&mut self, from: usize) -> Outcome {
+        let req = self.world.stop(from, &self.bird);
+        ensure!(self.answer(req) == Some(Answer::Stopped));
+        Ok(())
+    }
+
+    fn remind(&mut self, host: usize, key: &str, after: Duration, every: Duration) -> Outcome {
+        let req = self.world.remind(host, &self.bird, &name(key), after, every);
+        ensure!(self.answer(req) == Some(Answer::Stored));
+        Ok(())
+    }
+
+    fn isolate(&mut self, host: usize) {
+        self.world.cut(&[host], &(0..4).filter(|&other| other != host).collect::<Vec<_>>());
+    }
+
+    /// How many reminders fire within this time.
+    fn fired_in(&mut self, span: Duration) -> usize {
+        let before = self.world.reminded.len();
+        self.world.run(span);
+        self.world.reminded.len() - before
+    }
+
+    fn is_forgotten(&self) -> bool {
+        let mut nests = (0..self.world.len()).filter_map(|host| self.world.nest(host));
+        nests.all(|nest| nest.count() == 0 && nest.reminder_count() == 0)
+    }
+}
+
+#[test]
+fn first_calls_from_all_nests_start_one_bird_even_during_a_join() {
+    tell(&[Bug::HastyFirstCalls], |it| {
+        it.world.add_host();
+        let mut calls = Vec::new();
+        for bird in names(100) {
+            calls.extend(it.world.up().into_iter().map(|host| it.world.call(host, &bird)));
+            it.world.run(4 * MS);
+        }
+        ensure!(calls.into_iter().all(|call| matches!(it.end(call), Some(CallEnd::Answered(_)))));
+        Ok(())
+    });
+}
+
+#[test]
+fn two_births_across_a_cut_become_one_bird_with_all_reminders_and_no_conflict() {
+    tell(&[], |it| {
+        it.isolate(0);
+        it.world.run(12 * SECOND);
+        for (from, key) in [(0, "left"), (1, "right")] {
+            let host = it.call(from)?;
+            it.remind(host, key, 20 * SECOND, ONCE)?;
+        }
+        ensure!(it.hosts().len() == 2);
+        it.world.heal();
+        ensure!(it.fired_in(25 * SECOND) == 2);
+        ensure!(it.hosts().len() == 1 && !it.world.events.contains_key("conflict"));
+        Ok(())
+    });
+}
+
+#[test]
+fn a_call_from_before_a_stop_starts_no_bird_even_if_its_clock_is_ahead() {
+    tell(&[Bug::ForgottenStops], |it| {
+        it.world.set_build(4, Build { lacks_species: true, ..Build::default() });
+        let caller = it.world.add_host_with_skew(5_000_000);
+        it.world.run(3 * SECOND);
+        let host = it.call(caller)?;
+        let call = it.world.call(caller, &it.bird);
+        it.world.stall(caller, host, 500 * MS);
+        it.stop(host)?;
+        ensure!(it.end(call) == Some(CallEnd::NoSuchBird) && it.hosts().is_empty());
+        Ok(())
+    });
+}
+
+#[test]
+fn a_call_after_a_stop_starts_a_new_bird_even_over_a_slow_link() {
+    tell(&[Bug::NoStopBarriers], |it| {
+        let host = it.call(0)?;
+        let caller = (host + 1) % 4;
+        it.world.slow(host, caller, 80 * MS);
+        it.stop((host + 2) % 4)?;
+        it.call(caller).map(drop)
+    });
+}
+
+#[test]
+fn the_next_instance_answers_a_call_that_meets_an_idle_end() {
+    tell(&[Bug::LostWakeUps], |it| {
+        let mut host = it.call(0)?;
+        for pause in 0..30 {
+            it.world.idle(host, &it.bird);
+            it.world.run(pause * MS);
+            host = it.call(pause as usize % 4)?;
+        }
+        it.world.idle(host, &it.bird);
+        it.world.run(SECOND);
+        ensure!(it.is_forgotten());
+        Ok(())
+    });
+}
+
+#[test]
+fn a_reminder_wakes_its_bird() {
+    tell(&[Bug::IdleDeletes], |it| {
+        let host = it.call(0)?;
+        it.remind(host, "rent", 3 * SECOND, ONCE)?;
+        it.world.idle(host, &it.bird);
+        ensure!(it.fired_in(2 * SECOND) == 0 && it.hosts().is_empty());
+        ensure!(it.fired_in(9 * SECOND) == 1);
+        Ok(())
+    });
+}
+
+#[test]
+fn a_reminder_is_confirmed_when_two_nests_have_it_and_deleted_after_its_handler() {
+    tell(&[Bug::UnconfirmedReminders, Bug::EarlyDeletions], |it| {
+        let host = it.call(0)?;
+        let due = it.world.elapsed() + 2 * SECOND;
+        it.remind(host, "rent", 2 * SECOND, ONCE)?;
+        ensure!(
+            (0..4)
+                .filter_map(|at| it.world.nest(at))
+                .filter(|nest| nest.reminder_count() == 1)
+                .count()
+                >= 2
+        );
+        ensure!(it.fired_in(due + 10 * MS - it.world.elapsed()) == 0);
+        it.world.kill(host);
+        ensure!(it.fired_in(10 * SECOND) == 1);
+        Ok(())
+    });
+}
+
+#[test]
+fn reminders_survive_the_replacement_of_all_nests() {
+    tell(&[Bug::UnsyncedReminders], |it| {
+        let host = it.call(0)?;
+        it.remind(host, "rent", 60 * SECOND, ONCE)?;
+        it.world.idle(host, &it.bird);
+        let new = it.world.add_host();
+        ensure!(it.world.run_until(5 * SECOND, |world| world.is_up(new)));
+        (0..4).for_each(|old| _ = it.world.leave(old));
+        ensure!(it.fired_in(70 * SECOND) == 1);
+        Ok(())
+    });
+}
+
+#[test]
+fn missed_periods_fire_once() {
+    tell(&[Bug::CaughtUpPeriods], |it| {
+        let host = it.call(0)?;
+        it.remind(host, "tick", SECOND, SECOND)?;
+        it.world.freeze_hard(host, 3200 * MS);
+        ensure!(it.fired_in(3500 * MS) == 1);
+        ensure!(it.fired_in(3 * SECOND) == 3);
+        Ok(())
+    });
+}
+
+#[test]
+fn a_stop_or_an_own_end_deletes_all_reminders_and_a_bird_has_a_limit() {
+    tell(&[], |it| {
+        for stops in [true, false] {
+            let host = it.call(0)?;
+            (0..MAX_REMINDERS)
+                .try_for_each(|n| it.remind(host, &n.to_string(), 5 * SECOND, ONCE))?;
+            let req = it.world.remind(host, &it.bird, &name("more"), SECOND, ONCE);
+            ensure!(it.answer(req) == Some(Answer::TooManyReminders));
+            if stops {
+                it.stop(1)?
+            } else {
+                _ = it.world.end_some_bird(host)
+            }
+            ensure!(it.fired_in(8 * SECOND) == 0 && it.is_forgotten());
+        }
+        Ok(())
+    });
+}
+
+#[test]
+fn a_stop_or_a_cancellation_across_a_cut_ends_a_periodic_reminder() {
+    tell(&[Bug::InheritedReminders], |it| {
+        let host = it.call(0)?;
+        it.remind(host, "tick", SECOND, SECOND)?;
+        it.world.run(SECOND);
+        it.isolate(host);
+        it.world.run(12 * SECOND);
+        let way = it.rng.below(3);
+        if way == 0 {
+            it.world.ask_about_reminders(
+                host,
+                &it.bird,
+                ReminderWish::Cancel { key: name("tick") },
+            );
+        } else {
+            it.stop(host)?;
+        }
+        if way == 1 {
+            it.call(host)?;
+        }
+        ensure!(it.fired_in(90 * SECOND) > 80);
+        it.world.heal();
+        it.world.run(8 * SECOND);
+        ensure!(it.fired_in(5 * SECOND) == 0 && (way < 2 || it.is_forgotten()));
+        Ok(())
+    });
+}
+
+#[test]
+fn an_idle_end_across_a_cut_deletes_no_reminder() {
+    tell(&[], |it| {
+        let host = it.call(0)?;
+        it.world.run(SECOND);
+        it.isolate(host);
+        it.world.idle(host, &it.bird);
+        it.world.run(12 * SECOND);
+        let other = it.call((host + 1) % 4)?;
+        it.remind(other, "rent", 20 * SECOND, ONCE)?;
+        it.world.idle(other, &it.bird);
+        it.world.run(SECOND);
+        it.world.heal();
+        ensure!(it.fired_in(30 * SECOND) == 1);
+        Ok(())
+    });
+}
+
+#[test]
+fn with_an_old_nest_no_call_starts_a_bird_and_no_reminder_is_set() {
+    tell(&[], |it| {
+        it.call(0)?;
+        it.world.set_build(4, Build { old: true, ..Build::default() });
+        it.world.leave(3);
+        it.world.run(3 * SECOND);
+        it.world.add_host();
+        it.world.run(3 * SECOND);
+        let (host, call) = (it.call(0)?, it.world.call(0, &name("other")));
+        let req = it.world.remind(host, &it.bird, &name("rent"), SECOND, ONCE);
+        ensure!(
+            it.end(call) == Some(CallEnd::NoSuchBird) && it.answer(req) == Some(Answer::OldNests)
+        );
+        Ok(())
+    });
+}
+
+#[test]
+fn no_confirmed_reminder_is_lost_among_random_idle_ends_joins_leaves_crashes_and_cuts() {
+    tell(&[], |it| {
+        let (birds, mut set) = (names(12), Vec::new());
+        for _ in 0..4 {
+            let (fault, victim) = (it.rng.below(5), 1 + it.rng.below(3) as usize);
+            for step in 0..300 {
+                match (step, fault) {
+                    (50, 0) => it.world.kill(victim),
+                    (50, 1) => _ = it.world.leave(victim),
+                    (50, 2) => it.isolate(victim),
+                    (_, 3) if step % 40 == 0 => it.world.break_link(0, victim),
+                    (250, _) => {
+                        it.world.heal();
+                        it.world.boot(victim);
+                    }
+                    _ => {}
+                }
+                let bird = it.rng.pick(&birds).ok_or("no birds")?;
+                let host = *it.rng.pick(&it.world.up()).ok_or("no nests")?;
+                let (key, after) = (name(&set.len().to_string()), it.rng.below(9_000) as u32 * MS);
+                match it.rng.below(4) {
+                    0 => _ = it.world.call(host, bird),
+                    1 => set.push((it.world.remind(host, bird, &key, after, ONCE), key)),
+                    _ => it.world.idle(host, bird),
+                }
+                it.world.run(it.rng.below(120) as u32 * MS);
+            }
+            it.world.come_to_rest(SECOND);
+        }
+        it.world.run(15 * SECOND);
+        let fired: BTreeSet<_> = it.world.reminded.iter().map(|(_, key)| key).collect();
+        set.retain(|(req, _)| it.world.answers.get(req) == Some(&Answer::Stored));
+        ensure!(set.len() > 10);
+        set.retain(|(_, key)| !fired.contains(key));
+        if set.is_empty() { Ok(()) } else { Err(format!("lost: {set:?}")) }
+    });
+}
