@@ -124,7 +124,7 @@ impl Stage {
         self.complaints.extend(complaint);
     }
 
-    /// The path of the SQLite file in which the birds save their positions in the price stream.
+    /// The path of the file in which the birds save their positions in the price stream.
     pub fn store(&self) -> PathBuf {
         let orders =
             Orders { name: String::new(), folder: self.folder.0.clone(), seeds: Vec::new() };

@@ -25,7 +25,7 @@ pub const SUBCOMMAND: &str = "serve-as-nest";
 pub struct Orders {
     /// The nest's name.
     pub name: String,
-    /// The temporary folder of this run, which contains the birds' database. The nest removes the
+    /// The temporary folder of this run, which contains the birds' store. The nest removes the
     /// folder if the tour is killed.
     pub folder: PathBuf,
     /// The addresses of other nests.
@@ -33,9 +33,9 @@ pub struct Orders {
 }
 
 impl Orders {
-    /// The path of the SQLite file in which the birds save their positions in the price stream.
+    /// The path of the file in which the birds save their positions in the price stream.
     pub fn store(&self) -> PathBuf {
-        self.folder.join("positions.db")
+        self.folder.join("positions.txt")
     }
 
     /// Parses the argument after [`SUBCOMMAND`].

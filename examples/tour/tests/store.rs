@@ -1,12 +1,15 @@
-//! Tests the store, also with several connections to one file, because each nest opens its own.
+//! Tests the store, also with several handles of one file, because each nest opens its own.
 
 use std::path::{Path, PathBuf};
 
 use tour::store::{Store, StoreError};
 
+/// Users have files in this format, so the fixture must never change.
+const FORMAT_1: &str = include_str!("fixtures/format-1.txt");
+
 #[tokio::test]
 async fn one_nest_loads_what_another_saved() {
-    let file = fresh("shared.db");
+    let file = fresh("shared.txt");
     let (one, two) = (Store::open(&file).unwrap(), Store::open(&file).unwrap());
     one.save("robin", 7).await.unwrap();
     assert_eq!(two.load("robin").await.unwrap(), 7);
@@ -15,7 +18,7 @@ async fn one_nest_loads_what_another_saved() {
 
 #[tokio::test]
 async fn a_position_never_goes_back() {
-    let store = Store::open(&fresh("forward.db")).unwrap();
+    let store = Store::open(&fresh("forward.txt")).unwrap();
     store.save("robin", 7).await.unwrap();
     store.save("robin", 3).await.unwrap();
     assert_eq!(store.load("robin").await.unwrap(), 7);
@@ -23,7 +26,7 @@ async fn a_position_never_goes_back() {
 
 #[tokio::test]
 async fn three_nests_store_a_thousand_positions_each_and_lose_none() {
-    let file = fresh("busy.db");
+    let file = fresh("busy.txt");
     let stores = [(); 3].map(|()| Store::open(&file).unwrap());
     let mut saves = Vec::new();
     for (nth, store) in stores.iter().enumerate() {
@@ -43,14 +46,55 @@ async fn three_nests_store_a_thousand_positions_each_and_lose_none() {
 
 #[test]
 fn the_error_names_a_file_that_cannot_be_opened() {
-    let told = format!("{:#}", Store::open(Path::new("/nowhere/at/all.db")).unwrap_err());
-    assert!(told.contains("/nowhere/at/all.db"), "{told}");
+    let told = format!("{:#}", Store::open(Path::new("/nowhere/at/all.txt")).unwrap_err());
+    assert!(told.contains("/nowhere/at/all.txt"), "{told}");
+}
+
+#[tokio::test]
+async fn format_1_is_read_and_written() {
+    let (old, new) = (fresh("old.txt"), fresh("new.txt"));
+    std::fs::write(&old, FORMAT_1).unwrap();
+    let (reader, writer) = (Store::open(&old).unwrap(), Store::open(&new).unwrap());
+    for (name, position) in [("robin", 7), ("two\nlines", u64::MAX)] {
+        assert_eq!(reader.load(name).await.unwrap(), position);
+        writer.save(name, 1).await.unwrap();
+        writer.save(name, position).await.unwrap();
+    }
+    assert_eq!(std::fs::read_to_string(new).unwrap(), FORMAT_1);
+}
+
+#[tokio::test]
+async fn a_writer_may_die_at_any_byte_of_a_new_line() {
+    for length in FORMAT_1.trim_end().rfind('\n').unwrap() + 1..FORMAT_1.len() {
+        let file = fresh("torn.txt");
+        let survivor = Store::open(&file).unwrap();
+        std::fs::write(&file, &FORMAT_1[..length]).unwrap();
+        survivor.save("wren", 3).await.unwrap();
+        let newcomer = Store::open(&file).unwrap();
+        for (name, position) in [("robin", 7), ("two\nlines", 0), ("wren", 3)] {
+            assert_eq!(newcomer.load(name).await.unwrap(), position, "{length} bytes");
+        }
+    }
+}
+
+#[test]
+fn a_foreign_or_damaged_file_is_refused_and_stays_unchanged() {
+    for (content, expected) in [
+        ("SQLite format 3\0\x10\0", "an SQLite file"),
+        ("a shopping list", "isn't a file of positions"),
+        (&FORMAT_1.replace("format 1", "format 12"), "has format 12"),
+        (&FORMAT_1.replace("007", "0x7"), "byte 32 is damaged"),
+    ] {
+        let file = fresh("refused.txt");
+        std::fs::write(&file, content).unwrap();
+        let error = format!("{:#}", Store::open(&file).unwrap_err());
+        assert!(error.contains(expected), "{error}");
+        assert_eq!(std::fs::read_to_string(file).unwrap(), content);
+    }
 }
 
 fn fresh(name: &str) -> PathBuf {
     let path = Path::new(env!("CARGO_TARGET_TMPDIR")).join(name);
-    for suffix in ["", "-wal", "-shm"] {
-        let _ = std::fs::remove_file(format!("{}{suffix}", path.display()));
-    }
+    let _ = std::fs::remove_file(&path);
     path
 }

@@ -22,8 +22,8 @@ usage: nest --listen HOST:PORT [--join HOST:PORT]... [--name NAME] [--weight N] 
   --join      the address of another nest; give several in case one is down
   --name      the nest's name, which must stay the same across restarts (default: its address)
   --weight    its share of the birds relative to other nests (default 1; with 0 it runs none)
-  --store     the SQLite file with the tickers' positions, the same for all nests
-              (default: flock-tickers.db in the system's temporary folder)
+  --store     the file with the tickers' positions, the same for all nests
+              (default: flock-tickers.txt in the system's temporary folder)
   --help      print this text
 
 Set FLOCK_KEY (openssl rand -hex 32) to the same value for all nests. Then only nests with this key
