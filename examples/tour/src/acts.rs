@@ -65,10 +65,11 @@ impl Stage {
         let orders = Orders { name: name.into(), folder: self.folder.0.clone(), seeds };
         let nest = Nest::start(&orders).await?;
         if self.nests.is_empty() {
-            self.show.note(&format!("Watch the flock at {}\n", nest.page));
+            self.show.note(&format!("Watch the flock at {}", nest.page));
+            self.show
+                .act("1 start", "each nest is a process; each ticker is a bird (a named actor)");
         }
-        let line = format!("  {name}: process {} listens on {}", nest.pid, nest.address);
-        self.show.note(&line);
+        self.show.detail(&format!("{name}: process {} listens on {}", nest.pid, nest.address));
         self.nests.push(nest);
         self.nests.sort_by(|a, b| a.name.cmp(&b.name));
         Ok(())

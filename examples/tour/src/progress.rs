@@ -1,6 +1,9 @@
-//! Prints what the tour is doing, and a result line at the end of each step.
+//! Prints what the tour is doing, and the results of each step.
 
 use std::io::{IsTerminal as _, Write as _};
+
+/// The column at which results begin, after the title of their step.
+const INDENT: usize = 14;
 
 /// Where to print progress and results.
 #[derive(Clone, Copy, Debug)]
@@ -35,10 +38,17 @@ impl Progress {
         let _ = writeln!(std::io::stderr(), "{what}");
     }
 
-    /// Prints the result line at the end of a step of the tour.
+    /// Prints a permanent line to standard error, aligned with the results.
+    pub fn detail(&self, what: &str) {
+        self.note(&format!("{:INDENT$}{what}", ""));
+    }
+
+    /// Prints results. A title begins a new step, and an empty title continues the current step.
     pub fn act(&self, title: &str, what: &str) {
         self.wipe();
-        let line = format!("{title:<13} {what}");
+        let gap = if title.is_empty() { "" } else { "\n" };
+        let what = what.replace('\n', &format!("\n{:INDENT$}", ""));
+        let line = format!("{gap}{title:INDENT$}{what}");
         let _ = if self.json {
             writeln!(std::io::stderr(), "{line}")
         } else {

@@ -112,9 +112,12 @@ fn judge(stage: &Stage, figures: &Figures) -> ExitCode {
     let mut wrong = figures.broken_promises();
     wrong.extend(stage.complaints.iter().cloned());
     if wrong.is_empty() {
+        stage
+            .show
+            .note("\nAll checks passed. For Flock's speed, see docs/internals/benchmarks.md.");
         return ExitCode::SUCCESS;
     }
-    stage.show.note("Not as promised:");
+    stage.show.note("\nNot as promised:");
     for line in wrong {
         stage.show.note(&format!("  {line}"));
     }
@@ -127,12 +130,15 @@ async fn stay(stage: &Stage) -> anyhow::Result<()> {
     if !stage.is_watched {
         return Ok(());
     }
-    let (address, store) = (&nest.address, stage.store());
+    let (address, page, store) = (&nest.address, &nest.page, stage.store());
     let hint = format!(
-        "\nThe nests stay up until Ctrl-C. Try these commands in another terminal:
+        "\nThe nests stay up until Ctrl-C, and so does {page}
+Try these commands in another terminal:
   cargo run --release --bin birds -- --join {address} call {}
   cargo run --release --bin birds -- --join {address} whereis user-0001
-  cargo run --release --bin nest -- --listen 127.0.0.1:0 --join {address} --store {}",
+  cargo run --release --bin nest -- --listen 127.0.0.1:0 \\
+    --store {} \\
+    --join {address}",
         stage.names.len(),
         store.display(),
     );

@@ -7,12 +7,13 @@ use super::{PATIENCE, Stage};
 use crate::calls::Deed;
 use crate::census::settle;
 use crate::figures::Join;
+use crate::progress::thousands;
 
 /// Starts the killed nest again, waits until birds have moved to it, and counts the birds that have
 /// moved.
 pub async fn play(stage: &mut Stage) -> anyhow::Result<Join> {
     let before = std::mem::take(&mut stage.homes);
-    stage.show.now(&format!("starting {VICTIM} again"));
+    stage.show.act("3 join", &format!("{VICTIM} starts again"));
     stage.start_nest(VICTIM).await?;
     stage.add_traffic(&[VICTIM]).await?;
     stage.show.now("waiting until the birds have moved");
@@ -29,14 +30,14 @@ pub async fn play(stage: &mut Stage) -> anyhow::Result<Join> {
         doubled: settled.doubled.len(),
     };
     let line = format!(
-        "{VICTIM} is back; {} tickers moved to it{}, {} between the others; {} lost, {} doubled",
-        join.moved - join.moved_between_old_nests,
+        "{} tickers moved to it{}\n{} moved between the other nests\n{} lost, {} doubled",
+        thousands(join.moved - join.moved_between_old_nests),
         examples(&moves),
         join.moved_between_old_nests,
         join.lost,
         join.doubled,
     );
-    stage.show.act("3 join", &line);
+    stage.show.act("", &line);
     Ok(join)
 }
 

@@ -42,13 +42,14 @@ pub async fn play(stage: &mut Stage) -> anyhow::Result<Kill> {
         resumed,
         orphaned: orphans.len(),
     };
+    let (orphaned, resumed) = (thousands(orphans.len()), thousands(resumed));
     let line = format!(
-        "{VICTIM} died with {} tickers; {} of {} answered again after {recovered_ms} ms, {resumed} of \
-         the {} went on from their stored position; {} lost, {} doubled",
-        orphans.len(),
+        "{VICTIM} died with {orphaned} tickers\n\
+         {} of {} answered again after {recovered_ms} ms\n\
+         {resumed} of the {orphaned} continued from their stored position\n\
+         {} lost, {} doubled",
         thousands(first.positions.len()),
         thousands(stage.names.len()),
-        orphans.len(),
         kill.lost,
         kill.doubled,
     );

@@ -19,9 +19,11 @@ const SIDE_B: [&str; 2] = ["nest-1", "nest-2"];
 /// more than one nest.
 pub async fn play(stage: &mut Stage) -> anyhow::Result<Partition> {
     let mut twins = BTreeSet::new();
-    stage.show.now("cutting the flock: {nest-3} | {nest-1, nest-2}");
+    stage.show.act("4 partition", "nest-3 is cut off from nest-1 and nest-2");
     cut(stage).await?;
     let (side_a, side_b) = apart(stage, &mut twins).await?;
+    let (a, b) = (thousands(side_a), thousands(side_b));
+    stage.show.act("", &format!("{a} tickers answered on nest-3, {b} on the other side"));
     stage.pause(8, "heal the partition").await;
     stage.show.now("healing");
     let healed_at = Instant::now();
@@ -38,14 +40,11 @@ pub async fn play(stage: &mut Stage) -> anyhow::Result<Partition> {
     let after_heal = answers.positions.len();
     let partition = Partition { side_a, side_b, after_heal, doubled: twins.len() };
     let line = format!(
-        "{{nest-3}} | {{nest-1, nest-2}}: {} answered here, {} there; healed in {seconds:.1} s: {} \
-         answered, {} doubled",
-        thousands(side_a),
-        thousands(side_b),
+        "healed in {seconds:.1} s: {} answered, {} doubled",
         thousands(after_heal),
         partition.doubled,
     );
-    stage.show.act("4 partition", &line);
+    stage.show.act("", &line);
     Ok(partition)
 }
 
@@ -62,7 +61,7 @@ async fn cut(stage: &Stage) -> anyhow::Result<()> {
 async fn apart(stage: &mut Stage, twins: &mut BTreeSet<String>) -> anyhow::Result<(usize, usize)> {
     let (a, b) = (stage.side(&SIDE_A), stage.side(&SIDE_B));
     let names = &stage.names;
-    stage.show.now("waiting until each side runs all birds");
+    stage.show.now("waiting until each side notices the cut and starts the missing tickers");
     let (rest_a, rest_b) =
         try_join(settle(&a, names, PATIENCE), settle(&b, names, PATIENCE)).await?;
     stage.show.now("calling all birds on both sides");

@@ -36,7 +36,7 @@ pub async fn play(stage: &mut Stage) -> anyhow::Result<Figures> {
         thousands(started.positions.len()),
         thousands(calls_ok),
     );
-    stage.show.act("1 start", &line);
+    stage.show.act("", &line);
     let share = shares(stage).await?;
     stage.add_traffic(&NESTS).await?;
     Ok(Figures { nests: NESTS.len(), birds, started_ms, calls_ok, share, ..Figures::default() })
