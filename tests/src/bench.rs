@@ -5,6 +5,7 @@
 //!
 //! - `options`: parses the command line.
 //! - `report`: prints the table or the JSON, and checks whether the figures are as promised.
+//! - `profile`: rebuilds the program if it isn't fully optimised.
 //! - `progress`: shows what the bench is doing.
 //! - `talk`: exchanges lines of text with child processes.
 //!
@@ -43,6 +44,7 @@ mod model;
 mod moves;
 mod options;
 mod peers;
+mod profile;
 mod progress;
 mod registry;
 mod report;
@@ -173,7 +175,7 @@ pub fn run(words: Vec<String>) -> ExitCode {
         Err(misuse) => return misused(&misuse),
     };
     let progress = Progress::new();
-    let report = match (bench.run)(&options, &progress) {
+    let report = match profile::ensure_optimized().and_then(|()| (bench.run)(&options, &progress)) {
         Ok(report) => report,
         Err(e) => match e.downcast::<Misuse>() {
             Ok(misuse) => return misused(&misuse),
@@ -197,7 +199,7 @@ fn help() -> String {
     let mut text = "\
 Measures flock and prints a table; with --json, prints the figures as one line.
 
-  cargo run --release -p flock-tests --bin bench -- WHAT [--json] [options]
+  cargo measure WHAT [--json] [options]
 
 "
     .to_owned();

@@ -121,7 +121,7 @@ impl fmt::Display for Broken {
 
 /// The command that repeats the scenario of this seed and prints its trace.
 pub fn replay(seed: u64) -> String {
-    format!("cargo run --release -p flock-tests --features turmoil --bin story -- {seed}")
+    format!("cargo run --profile optimized -p flock-tests --features turmoil --bin story -- {seed}")
 }
 
 /// Like [`replay`], for nests with a key.

@@ -1,5 +1,4 @@
-//! The benches. Each command measures one thing: `cargo run --release -p flock-tests --bin bench --
-//! WHAT`.
+//! The benches. Each command measures one thing: `cargo measure WHAT`.
 
 use std::process::ExitCode;
 

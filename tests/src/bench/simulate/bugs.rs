@@ -7,29 +7,11 @@ use super::super::{Options, Progress, Report};
 /// program with the feature `planted-bugs`, so this function builds and runs `bench-with-bugs`.
 #[cfg(not(feature = "planted-bugs"))]
 pub(super) fn run(options: &Options, progress: &Progress) -> anyhow::Result<Report> {
-    use std::process::Command;
-
     use anyhow::Context as _;
 
-    progress.now(format_args!("building the program with planted bugs"));
-    let cargo = std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into());
-    let here = std::env::current_exe().context("cannot find this program's file")?;
-    // Build into the same folder and with the same profile as this program, so that common
-    // dependencies aren't built again.
-    let other = here.with_file_name("bench-with-bugs");
-    let mut build = Command::new(cargo);
-    build.args(["build", "--quiet", "--package", "flock-tests", "--bin", "bench-with-bugs"]);
-    build.args(["--features", "planted-bugs"]);
-    if !cfg!(debug_assertions) {
-        build.arg("--release");
-    }
-    let built = build.current_dir(env!("CARGO_MANIFEST_DIR")).status();
-    anyhow::ensure!(
-        built.context("cannot run cargo")?.success(),
-        "the program with planted bugs can't be built"
-    );
-    progress.wipe();
-    let status = Command::new(other).arg("simulate").args(options.words()).status();
+    progress.note(format_args!("building the program with planted bugs"));
+    let mut program = crate::bench::profile::cargo_run("bench-with-bugs", "planted-bugs");
+    let status = program.arg("simulate").args(options.words()).status();
     let status = status.context("cannot run the program with planted bugs")?;
     // The program with planted bugs has already printed the report.
     std::process::exit(status.code().unwrap_or(1));

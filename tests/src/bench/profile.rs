@@ -1,0 +1,36 @@
+//! Makes sure that benches measure fully optimised code, which the workspace's profile `release`
+//! doesn't produce.
+
+use std::os::unix::process::CommandExt as _;
+use std::process::Command;
+
+use anyhow::{Context as _, ensure};
+
+/// Set in the rebuilt program's environment, to prevent an endless series of rebuilds.
+const REBUILT: &str = "FLOCK_BENCH_REBUILT";
+
+/// Unless this program is fully optimised, replaces the process with an optimised build that gets
+/// the same arguments.
+pub(super) fn ensure_optimized() -> anyhow::Result<()> {
+    let level = env!("FLOCK_OPT_LEVEL");
+    if level == "3" {
+        return Ok(());
+    }
+    ensure!(
+        std::env::var_os(REBUILT).is_none(),
+        "the profile `optimized` has opt-level {level}, but benches need 3"
+    );
+    eprintln!("bench: this build has opt-level {level}; running `cargo measure` instead");
+    let features = if cfg!(feature = "http") { "http" } else { "" };
+    let mut rebuilt = cargo_run("bench", features);
+    rebuilt.args(std::env::args_os().skip(1)).env(REBUILT, "1");
+    Err(rebuilt.exec()).context("cannot run cargo")
+}
+
+/// The command that builds a program of this package with full optimisation, and runs it.
+pub(super) fn cargo_run(program: &str, features: &str) -> Command {
+    let mut cargo = Command::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
+    cargo.args(["run", "--profile", "optimized", "--manifest-path", env!("CARGO_MANIFEST_PATH")]);
+    cargo.args(["--bin", program, "--features", features, "--"]);
+    cargo
+}
