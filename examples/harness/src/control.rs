@@ -1,0 +1,77 @@
+//! Executes the commands on a server's standard input, and answers each with one line.
+
+use std::io::{self, Read as _, Write as _};
+use std::net::TcpListener;
+use std::thread;
+
+use anyhow::{Context as _, Result, bail};
+use flock_actix::{Flock, NestState};
+
+/// The environment variable that marks a server as part of a [`Cluster`](crate::Cluster).
+pub(crate) const CONTROLLED: &str = "FLOCK_HARNESS";
+
+/// Lets a [`Cluster`](crate::Cluster) control this server, which must have printed its URL. Does
+/// nothing in a server that was started by hand.
+pub fn attach(flock: &Flock) {
+    if std::env::var_os(CONTROLLED).is_none() {
+        return;
+    }
+    let flock = flock.clone();
+    thread::spawn(move || {
+        if let Err(error) = serve(&flock) {
+            eprintln!("{error:#}");
+        }
+        // The input closes if the demonstration is killed. The server must not outlive it.
+        std::process::exit(1);
+    });
+}
+
+fn serve(flock: &Flock) -> Result<()> {
+    let runtime = actix_rt::Runtime::new()?;
+    for line in io::stdin().lines() {
+        writeln!(io::stdout(), "{}", runtime.block_on(execute(flock, &line?))?)?;
+    }
+    Ok(())
+}
+
+async fn execute(flock: &Flock, line: &str) -> Result<String> {
+    Ok(match line.split_once(' ').unwrap_or((line, "")) {
+        ("address", _) => flock.address().context("the nest has no address")?.to_string(),
+        ("members", _) => {
+            let mut nests = flock.nests().await;
+            nests.retain(|nest| nest.state == NestState::Up && nest.weight > 0);
+            let mut names: Vec<_> = nests.iter().map(|nest| nest.name.as_str()).collect();
+            names.sort_unstable();
+            names.join(" ")
+        }
+        ("owner", bird) => {
+            let owner = flock.whereis(bird).await?.and_then(|bird| bird.nest);
+            owner.map(|nest| nest.to_string()).unwrap_or_default()
+        }
+        ("cut", nest) => {
+            flock.cut([nest]);
+            String::new()
+        }
+        ("heal", _) => {
+            flock.heal();
+            String::new()
+        }
+        ("echo", _) => {
+            let listener = TcpListener::bind("127.0.0.1:0")?;
+            let address = listener.local_addr()?;
+            thread::spawn(move || echo(&listener));
+            address.to_string()
+        }
+        _ => bail!("unknown command: {line}"),
+    })
+}
+
+fn echo(listener: &TcpListener) -> io::Result<()> {
+    let (mut stream, _) = listener.accept()?;
+    stream.set_nodelay(true)?;
+    let mut buffer = [0; 1024];
+    while let length @ 1.. = stream.read(&mut buffer)? {
+        stream.write_all(&buffer[..length])?;
+    }
+    Ok(())
+}

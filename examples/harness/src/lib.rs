@@ -1,0 +1,40 @@
+//! Runs the demonstrations of the examples `ticker`, `bank` and `limiter`. A service of your own
+//! doesn't need this crate.
+//!
+//! - `cluster`: three servers, which a demonstration kills, restarts and cuts off.
+//! - `server`: one child process.
+//! - `control`: executes the demonstration's commands inside a child process.
+//! - `http`: an HTTP client.
+//! - `readme`: compares the output of a demonstration with its README.
+//! - `temp_dir`: a directory for a database.
+
+mod cluster;
+mod control;
+mod http;
+mod readme;
+mod server;
+mod temp_dir;
+
+use std::time::{Duration, Instant};
+
+pub use cluster::{Cluster, NESTS};
+pub use control::attach;
+pub use http::{Answer, Http};
+pub use readme::assert_output;
+pub use temp_dir::TempDir;
+
+/// Time limit for every wait. No step takes this long, even on a busy machine.
+pub const PATIENCE: Duration = Duration::from_secs(60);
+
+/// Repeats `attempt` until it succeeds. After a minute, returns the last error.
+pub fn retry<T>(mut attempt: impl FnMut() -> anyhow::Result<T>) -> anyhow::Result<T> {
+    let deadline = Instant::now() + PATIENCE;
+    let mut pause = Duration::from_millis(1);
+    loop {
+        match attempt() {
+            Err(_) if Instant::now() < deadline => std::thread::sleep(pause),
+            result => return result,
+        }
+        pause = (2 * pause).min(Duration::from_millis(100));
+    }
+}

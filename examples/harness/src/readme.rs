@@ -1,0 +1,17 @@
+//! Compares the output of a demonstration with its README.
+
+use std::process::Command;
+
+/// Runs `program` without arguments.
+///
+/// # Panics
+/// If the program fails, or if its standard output isn't the first `text` block of `readme`.
+#[track_caller]
+pub fn assert_output(program: &str, readme: &str) {
+    let (_, block) = readme.split_once("```text\n").expect("the README has no text block");
+    let (expected, _) = block.split_once("```").expect("the text block has no end");
+    let output = Command::new(program).output().expect("cannot run the program");
+    let [stdout, stderr] = [&output.stdout, &output.stderr].map(|it| String::from_utf8_lossy(it));
+    assert!(output.status.success(), "{}\n{stdout}{stderr}", output.status);
+    assert!(stdout == expected, "README:\n{expected}\nprogram:\n{stdout}{stderr}");
+}
