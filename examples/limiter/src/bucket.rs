@@ -1,0 +1,90 @@
+//! The bird: one token bucket for each API key.
+
+use std::num::NonZeroU32;
+use std::time::{Duration, Instant};
+
+use actix::prelude::*;
+use flock_actix::{Bird, CallError, Flock, Hatching, Migrate, SnapshotError, bird};
+use serde::{Deserialize, Serialize};
+
+/// A bucket holds `requests` tokens. An empty bucket refills evenly within the time `per`.
+#[derive(Clone, Copy, Serialize, Deserialize)]
+pub(crate) struct Limit {
+    pub(crate) requests: NonZeroU32,
+    pub(crate) per: Duration,
+}
+
+/// Takes one token. The message contains the limit, so a new limit applies to existing birds, too.
+#[derive(Clone, Copy, Message, Serialize, Deserialize)]
+#[rtype(result = "Verdict")]
+pub(crate) struct Take(pub(crate) Limit);
+
+#[derive(MessageResponse, Serialize, Deserialize)]
+pub(crate) enum Verdict {
+    Allowed,
+    RetryAfter(Duration),
+}
+
+/// Calls a key's bucket, and starts the bucket if it doesn't exist.
+pub(crate) async fn call(flock: &Flock, key: &str, take: Take) -> anyhow::Result<Verdict> {
+    Ok(match flock.bird::<Bucket>(key)?.send(take).await {
+        Err(CallError::NoSuchBird) => {
+            flock.start_or_get::<Bucket>(key, ()).await?.0.send(take).await?
+        }
+        answer => answer?,
+    })
+}
+
+pub(crate) struct Bucket {
+    /// When the bucket is full again. Unlike a count of tokens, this needs no timer to refill.
+    full_at: Instant,
+}
+
+bird!(Bucket as "bucket", migrates { Take });
+
+impl Actor for Bucket {
+    type Context = Context<Self>;
+}
+
+impl Bird for Bucket {
+    type Args = ();
+
+    async fn hatch((): (), _: &Hatching) -> anyhow::Result<Self> {
+        Ok(Self { full_at: Instant::now() })
+    }
+}
+
+impl Handler<Take> for Bucket {
+    type Result = Verdict;
+
+    fn handle(&mut self, Take(limit): Take, _: &mut Context<Self>) -> Verdict {
+        let now = Instant::now();
+        let refill = self.full_at.saturating_duration_since(now) + limit.per / limit.requests.get();
+        if refill > limit.per {
+            return Verdict::RetryAfter(refill - limit.per);
+        }
+        self.full_at = now + refill;
+        Verdict::Allowed
+    }
+}
+
+impl Migrate for Bucket {
+    /// The time until the bucket is full, because an `Instant` is valid only on one machine.
+    type Snapshot = Duration;
+
+    fn snapshot(&mut self) -> Duration {
+        self.full_at.saturating_duration_since(Instant::now())
+    }
+
+    fn restore(
+        (): (),
+        refill: Result<Duration, SnapshotError>,
+        _: &Hatching,
+    ) -> anyhow::Result<Self> {
+        Ok(Self { full_at: Instant::now() + refill.unwrap_or_default() })
+    }
+
+    fn merge(&mut self, refill: Duration) {
+        self.full_at = self.full_at.max(Instant::now() + refill);
+    }
+}

@@ -1,0 +1,54 @@
+//! The demonstration: one limit on three servers, then `kill -9` and a network partition.
+
+use std::thread;
+
+use anyhow::Result;
+use harness::{Cluster, Http, NESTS};
+
+/// The times are long, so that the output doesn't depend on the speed of the machine.
+const SETTINGS: &[(&str, &str)] =
+    &[("LIMIT_REQUESTS", "5"), ("LIMIT_SECONDS", "3600"), ("LIMIT_DEADLINE_MS", "2000")];
+
+pub(crate) fn run() -> Result<()> {
+    let cluster = Cluster::start(SETTINGS)?;
+    println!("5 requests per hour for each key; requests go to all nests in turn");
+    burst(&cluster, &NESTS, "alice")?;
+    burst(&cluster, &NESTS, "bob")?;
+    println!(
+        "  a key that is too long: {}",
+        status(&cluster, NESTS[0], "/open", &"x".repeat(300))?
+    );
+
+    let owner = cluster.owner("alice")?;
+    let others = cluster.others(owner);
+    println!("kill -9 {owner}: alice gets a new, full bucket on another nest");
+    cluster.kill(owner)?;
+    burst(&cluster, &others, "alice")?;
+
+    println!("{owner} restarts: the empty bucket moves back");
+    cluster.start_nest(owner)?;
+    burst(&cluster, &NESTS, "alice")?;
+
+    println!("{owner} is cut off: the bucket doesn't answer {}", others[0]);
+    cluster.cut(owner)?;
+    // Both requests at once, because another nest replaces the bucket after about six seconds.
+    thread::scope(|scope| {
+        let closed = scope.spawn(|| status(&cluster, others[0], "/closed", "alice"));
+        println!("  /open: {}", status(&cluster, others[0], "/open", "alice")?);
+        println!("  /closed: {}", closed.join().expect("the client panicked")?);
+        Ok(())
+    })
+}
+
+fn burst(cluster: &Cluster, nests: &[&str], key: &str) -> Result<()> {
+    print!("  {key}:");
+    for nest in nests.iter().cycle().take(8) {
+        print!(" {}", status(cluster, nest, "/closed", key)?);
+    }
+    println!();
+    Ok(())
+}
+
+fn status(cluster: &Cluster, nest: &str, path: &str, key: &str) -> Result<u16> {
+    Ok(Http::default().get(&cluster.url(nest, path)?, Some(("X-Api-Key", key)))?.finish()?.0)
+}

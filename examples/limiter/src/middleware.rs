@@ -1,0 +1,71 @@
+//! The middleware, which takes a token from the caller's bucket before each request.
+
+use std::time::Duration;
+
+use actix_web::body::BoxBody;
+use actix_web::dev::{ServiceRequest, ServiceResponse};
+use actix_web::http::header::RETRY_AFTER;
+use actix_web::middleware::Next;
+use actix_web::rt::time::timeout;
+use actix_web::{HttpResponse, Result};
+use flock_actix::{BirdName, CallError, Flock};
+
+use crate::bucket::{self, Limit, Take, Verdict};
+
+#[derive(Clone)]
+pub(crate) struct Limiter {
+    pub(crate) flock: Flock,
+    pub(crate) limit: Limit,
+    /// How long a request waits for its bucket.
+    pub(crate) deadline: Duration,
+    pub(crate) fail: Fail,
+}
+
+/// What happens to a request whose bucket doesn't answer.
+#[derive(Clone, Copy)]
+pub(crate) enum Fail {
+    /// The request is served.
+    Open,
+    /// The request is rejected with status 503.
+    Closed,
+}
+
+impl Limiter {
+    pub(crate) async fn handle(
+        self,
+        request: ServiceRequest,
+        next: Next<BoxBody>,
+    ) -> Result<ServiceResponse> {
+        match self.rejection(&request).await {
+            Some(response) => Ok(request.into_response(response)),
+            None => next.call(request).await,
+        }
+    }
+
+    async fn rejection(&self, request: &ServiceRequest) -> Option<HttpResponse> {
+        // An invalid key or a full inbox must not fail open, because the client can cause both.
+        let Some(key) = api_key(request) else {
+            return Some(HttpResponse::BadRequest().body("X-Api-Key is missing or invalid\n"));
+        };
+        let call = bucket::call(&self.flock, key.as_str(), Take(self.limit));
+        match timeout(self.deadline, call).await {
+            Ok(Ok(Verdict::Allowed)) => None,
+            Ok(Ok(Verdict::RetryAfter(wait))) => Some(too_many_requests(wait)),
+            Ok(Err(error)) if matches!(error.downcast_ref(), Some(CallError::Overloaded)) => {
+                Some(too_many_requests(self.deadline))
+            }
+            Ok(Err(_)) | Err(_) => match self.fail {
+                Fail::Open => None,
+                Fail::Closed => Some(HttpResponse::ServiceUnavailable().finish()),
+            },
+        }
+    }
+}
+
+fn api_key(request: &ServiceRequest) -> Option<BirdName> {
+    BirdName::new(request.headers().get("x-api-key")?.to_str().ok()?).ok()
+}
+
+fn too_many_requests(wait: Duration) -> HttpResponse {
+    HttpResponse::TooManyRequests().insert_header((RETRY_AFTER, wait.as_secs() + 1)).finish()
+}
