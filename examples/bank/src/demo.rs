@@ -1,0 +1,77 @@
+//! The demonstration: transfers during network partitions and `kill -9`, and an audit.
+//!
+//! - `postgres`: a temporary database server.
+//! - `clients`: send and retry transfers, and keep their own books.
+//! - `audit`: compares the database with these books.
+
+mod audit;
+mod clients;
+mod postgres;
+
+use std::time::Instant;
+
+use anyhow::{Result, ensure};
+use harness::{Cluster, Http, NESTS};
+
+use self::clients::{Books, send_during};
+use self::postgres::Postgres;
+
+/// The accounts that `schema.sql` creates.
+const ACCOUNTS: usize = 100;
+const OPENING_CENTS: i64 = 10_000;
+
+/// Runs the demonstration, and returns its figures. Fails if the audit finds a difference.
+pub(crate) fn run(transfers: usize, cuts: usize, kills: usize) -> Result<serde_json::Value> {
+    let steps = 2 * (cuts + kills);
+    ensure!(steps > 0, "at least one cut or kill is needed");
+    ensure!(transfers >= 500 * steps, "each cut or kill needs at least 1000 transfers");
+    let postgres = Postgres::start()?;
+    postgres.query(include_str!("../schema.sql"))?;
+    let cluster = Cluster::start(&[("DATABASE_URL", &postgres.url())])?;
+    println!("{transfers} transfers between {ACCOUNTS} accounts on 3 nests");
+
+    // Each fault and each repair happens in the middle of an equal share of the transfers.
+    let (begun, mut books, mut step) = (Instant::now(), Books::default(), 0);
+    let mut under_load = |title: String, event: &(dyn Fn() -> Result<()> + Sync)| {
+        println!("  {title}");
+        let share = transfers * step / steps..transfers * (step + 1) / steps;
+        step += 1;
+        send_during(&cluster, share, &mut books, event)
+    };
+    for nest in NESTS.into_iter().rev().cycle().take(cuts) {
+        let cut = || cluster.cut(nest).and_then(|()| cluster.wait_for_split(nest));
+        under_load(format!("{nest} is cut off: both sides run every account"), &cut)?;
+        under_load("the network heals".into(), &|| cluster.heal())?;
+    }
+    for nest in NESTS.into_iter().cycle().take(kills) {
+        under_load(format!("kill -9 {nest}"), &|| cluster.kill(nest))?;
+        under_load(format!("{nest} restarts"), &|| cluster.start_nest(nest))?;
+    }
+    let seconds = begun.elapsed().as_secs_f64();
+
+    send_mistakes(&cluster)?;
+    audit::run(&postgres, &books, transfers)?;
+    ensure!(cuts == 0 || books.fenced > 0, "no old instance tried to write during a cut");
+    Ok(serde_json::json!({
+        "transfers": transfers,
+        "paid": books.paid,
+        "retries": books.retries,
+        "fenced": books.fenced,
+        "seconds": seconds,
+    }))
+}
+
+fn send_mistakes(cluster: &Cluster) -> Result<()> {
+    println!("invalid transfers");
+    for query in [
+        "key=0&payer=1&payee=2&cents=9999",
+        "key=a&payer=1&payee=100&cents=1",
+        "key=b&payer=100&payee=1&cents=1",
+        "key=c&payer=1&payee=2&cents=-1",
+    ] {
+        let url = cluster.url(NESTS[0], &format!("/transfer?{query}"))?;
+        let (status, body) = Http::default().put(&url)?.finish()?;
+        println!("  {query}: {status} {body}");
+    }
+    Ok(())
+}

@@ -1,0 +1,81 @@
+//! A PostgreSQL server in a temporary directory. It listens only on a Unix socket there.
+
+mod programs;
+
+use std::fs::{self, File};
+use std::os::unix::fs::{MetadataExt as _, chown};
+use std::os::unix::process::CommandExt as _;
+use std::process::{Child, Command};
+
+use anyhow::{Context as _, Result, ensure};
+use harness::{TempDir, retry};
+
+/// The user and group of the server if this program runs as root, which PostgreSQL refuses.
+const NOBODY: u32 = 65534;
+
+pub(super) struct Postgres {
+    process: Child,
+    dir: TempDir,
+}
+
+impl Postgres {
+    pub(super) fn start() -> Result<Self> {
+        let dir = TempDir::new()?;
+        let log = dir.path().join("log");
+        let stderr = File::create(&log)?;
+        if dir.path().metadata()?.uid() == 0 {
+            chown(dir.path(), Some(NOBODY), Some(NOBODY))?;
+        }
+        output(command(&dir, "initdb")?.args([
+            "--username=postgres",
+            "--auth=trust",
+            "--no-sync",
+        ]))?;
+        // Without fsync, because the data is removed at the end anyway.
+        let options = ["--fsync=off", "--listen_addresses=", "-k"];
+        let process =
+            command(&dir, "postgres")?.args(options).arg(dir.path()).stderr(stderr).spawn()?;
+        let server = Self { process, dir };
+        retry(|| server.query("SELECT"))
+            .with_context(|| fs::read_to_string(log).unwrap_or_default())?;
+        Ok(server)
+    }
+
+    pub(super) fn url(&self) -> String {
+        format!("host='{}' user=postgres", self.dir.path().display())
+    }
+
+    /// Executes SQL, and returns the result as text.
+    pub(super) fn query(&self, sql: &str) -> Result<String> {
+        let options = ["--no-psqlrc", "--tuples-only", "--command", sql, &self.url()];
+        output(command(&self.dir, "psql")?.args(options))
+    }
+}
+
+impl Drop for Postgres {
+    fn drop(&mut self) {
+        // `pg_ctl` first, because SIGKILL would leave the server's shared memory behind.
+        if let Ok(mut pg_ctl) = command(&self.dir, "pg_ctl") {
+            let _ = output(pg_ctl.args(["stop", "--mode=immediate"]));
+        }
+        let _ = self.process.kill();
+        let _ = self.process.wait();
+    }
+}
+
+/// A program of PostgreSQL that runs as the directory's owner, without variables such as `PGPORT`.
+fn command(dir: &TempDir, program: &str) -> Result<Command> {
+    let programs = programs::find().context("PostgreSQL is missing: apt install postgresql")?;
+    let mut command = Command::new(programs.join(program));
+    command.current_dir(dir.path()).env_clear().envs([("PGDATA", "data"), ("LC_ALL", "C")]);
+    if dir.path().metadata()?.uid() == NOBODY {
+        command.uid(NOBODY).gid(NOBODY);
+    }
+    Ok(command)
+}
+
+fn output(command: &mut Command) -> Result<String> {
+    let output = command.output().with_context(|| format!("cannot run {command:?}"))?;
+    ensure!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+    Ok(String::from_utf8(output.stdout)?.trim().into())
+}
