@@ -29,12 +29,14 @@
 //! - `calls::keyed`: calls with and without encryption.
 //! - `local`: calls within a thread, compared with actix's `Addr::send`.
 //! - `idle`: memory use of idle birds, and how fast birds start.
+//! - `examples`: a million transfers in the bank, and the time that the rate limiter adds.
 //! - `watch` (feature `http`): what scrapes, searches and open pages cost.
 
 mod attack;
 pub mod bulk;
 mod calls;
 mod deploy;
+mod examples;
 mod idle;
 mod kill;
 mod local;
@@ -98,6 +100,8 @@ const BENCHES: &[Bench] = &[
     calls::keyed::BENCH,
     local::BENCH,
     idle::BENCH,
+    examples::BANK,
+    examples::LIMITER,
     #[cfg(feature = "http")]
     watch::BENCH,
 ];

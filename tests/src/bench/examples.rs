@@ -1,0 +1,96 @@
+//! Benches that run the programs of `examples/bank` and `examples/limiter`.
+
+use std::io::{BufRead as _, BufReader};
+use std::path::Path;
+use std::process::{Command, Stdio};
+
+use anyhow::{Context as _, ensure};
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+
+use super::{Bench, Options, Progress, Report, thousands};
+use crate::cargo;
+
+pub(super) const BANK: Bench = Bench {
+    name: "bank",
+    what: "transfers in PostgreSQL during partitions and kills, then an audit to the cent",
+    options: &[("--transfers", "1000000"), ("--cuts", "2"), ("--kills", "3")],
+    run: bank,
+};
+
+pub(super) const LIMITER: Bench = Bench {
+    name: "limiter",
+    what: "the time that a rate limiter adds to an HTTP request, compared with a TCP ping-pong",
+    options: &[],
+    run: limiter,
+};
+
+#[derive(Serialize, Deserialize)]
+struct Transfers {
+    transfers: u64,
+    paid: u64,
+    retries: u64,
+    fenced: u64,
+    seconds: f64,
+}
+
+/// The program fails if its audit finds a difference, so the report needs no promise.
+fn bank(options: &Options, progress: &Progress) -> anyhow::Result<Report> {
+    let number = |name| options.get::<u32>(name).map(|number| number.to_string());
+    let args = [number("--transfers")?, number("--cuts")?, number("--kills")?];
+    let figures: Transfers = run("bank", &args, progress)?;
+    let mut report = Report::new(&figures);
+    report.row("transfers audited", thousands(figures.transfers));
+    report.row("transfers paid", thousands(figures.paid));
+    report.row("requests retried", thousands(figures.retries));
+    report.row("writes rejected by the fence", thousands(figures.fenced));
+    report.row("time", format!("{:.0} s", figures.seconds));
+    Ok(report)
+}
+
+#[derive(Serialize, Deserialize)]
+struct Medians {
+    free_us: f64,
+    local_us: f64,
+    remote_us: f64,
+    ping_pong_us: f64,
+}
+
+fn limiter(_: &Options, progress: &Progress) -> anyhow::Result<Report> {
+    let p50: Medians = run("limiter", &[], progress)?;
+    let mut report = Report::new(&p50);
+    report.row("TCP ping-pong, p50", format!("{:.0} µs", p50.ping_pong_us));
+    report.row("request without the limiter, p50", format!("{:.0} µs", p50.free_us));
+    for (nest, limited_us) in [("the same", p50.local_us), ("another", p50.remote_us)] {
+        let added = limited_us - p50.free_us;
+        let ratio = added / p50.ping_pong_us;
+        let found = format!("{added:.0} µs, {ratio:.2} ping-pongs");
+        report.promise(format!("added by a bucket on {nest} nest"), found, "≤ 2", ratio <= 2.0);
+    }
+    Ok(report)
+}
+
+/// Builds an example and runs its command `bench`, which prints the figures as a line of JSON.
+fn run<T: DeserializeOwned>(
+    example: &str,
+    args: &[String],
+    progress: &Progress,
+) -> anyhow::Result<T> {
+    progress.now("building the examples");
+    // Both at once: separate builds would compile Flock twice, with different features.
+    let packages = ["--release", "-p", "bank", "-p", "limiter"];
+    cargo::run("build", Path::new(env!("CARGO_MANIFEST_DIR")), ".", packages)?;
+
+    progress.now(format_args!("running {example}"));
+    let program = cargo::target_dir()?.join("release").join(example);
+    let mut child = Command::new(program).arg("bench").args(args).stdout(Stdio::piped()).spawn()?;
+    let mut figures = None;
+    for line in BufReader::new(child.stdout.take().context("no standard output")?).lines() {
+        match line? {
+            line if line.starts_with('{') => figures = Some(line),
+            line => progress.note(line),
+        }
+    }
+    ensure!(child.wait()?.success(), "the example failed");
+    Ok(serde_json::from_str(&figures.context("the example printed no figures")?)?)
+}
