@@ -80,7 +80,7 @@ impl Step<'_> {
                     continue;
                 };
                 let them = self.nest(owner);
-                if them.view == nest.view && them.gained == 0 && them.newcomers.is_empty() {
+                if them.view == nest.view && !them.has_gains() && them.newcomers.is_empty() {
                     self.world.were_ready[me].insert(owner);
                 }
             }
@@ -290,7 +290,8 @@ impl Step<'_> {
                 return self.fail("no deadlock", format!("nests {first} and {id} never agree"));
             }
             let nest = self.nest(id);
-            if nest.gained & owned(self, id) != 0 || !nest.newcomers.is_empty() {
+            let has_gains = nest.gained & owned(self, id) != 0 || !nest.since.is_empty();
+            if has_gains || !nest.newcomers.is_empty() {
                 return self.fail("no deadlock", format!("nest {id} never settles"));
             }
         }

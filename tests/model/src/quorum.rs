@@ -45,7 +45,7 @@ impl Step<'_> {
             if profiles {
                 nest.last_seen[id] = before;
                 let listed = nest.names.iter().any(|here| here.listed[id].is_some());
-                if listed || nest.gained != 0 || !nest.newcomers.is_empty() {
+                if listed || nest.has_gains() || !nest.newcomers.is_empty() {
                     nest.awaited = u8::MAX;
                 }
             }

@@ -224,10 +224,11 @@ rules! {
     /// A view that returns to an earlier placement rule differs from the earlier view, so delayed
     /// `Seal` messages don't confirm it.
     VersionRules,
-    /// A nest that enters a mixed view needs the confirmation of all members for all names.
-    GainAllInMixed,
-    /// A nest whose previous view was mixed needs the confirmation of all members for all names.
-    GainAllAfterMixed,
+    /// A nest that enters a mixed view needs the confirmation of all members for each name that, by
+    /// its current record, the nest didn't own in one of the views since it was last settled.
+    GainInMixed,
+    /// The same holds for a nest that enters a uniform view from a mixed one.
+    GainAfterMixed,
     /// In a mixed view, a nest records a listed instance even if it doesn't own the name. The
     /// record that makes it the owner may arrive later.
     KeepListings,

@@ -116,17 +116,18 @@ impl Step<'_> {
         self.drop_covered(me);
         self.drop_sealed_newcomers(me);
         let nest = self.nest(me);
-        if nest.gained != 0 && nest.newcomers.is_empty() {
+        if nest.has_gains() && nest.newcomers.is_empty() {
             let mut others = nest.view.others(me).iter();
             if others.all(|id| !self.is_waited_for(me, id) && !self.is_uninformed(me, id)) {
                 self.nest_mut(me).gained = 0;
+                self.nest_mut(me).since.clear();
                 if !self.is_uniform(me) {
                     self.nest_mut(me).must_know = 0;
                 }
             }
         }
         let nest = self.nest(me);
-        if nest.gained == 0 && nest.newcomers.is_empty() {
+        if !nest.has_gains() && nest.newcomers.is_empty() {
             self.report_ready(me);
         }
     }
@@ -150,6 +151,7 @@ impl Step<'_> {
         let nest = self.nest(me);
         nest.newcomers.is_empty()
             && nest.gained >> name & 1 == 0
+            && nest.since.iter().all(|&view| self.owner_in(me, view, name) == Some(me))
             && !self.may_run_on_missing(me, name)
     }
 

@@ -210,7 +210,7 @@ fn nest(world: &World, id: Id, names: usize) -> String {
     }
     let mut text =
         format!("{id} {:<8}{:<12} knows {:b}", state(nest.cards[id]), view(nest.view), nest.known);
-    let settled = nest.gained == 0 && nest.newcomers.is_empty();
+    let settled = !nest.has_gains() && nest.newcomers.is_empty();
     text.push_str(if settled { "" } else { " unsettled" });
     if nest.stopped {
         text.push_str(" stopped");

@@ -394,6 +394,10 @@ pub(crate) struct Nest {
     /// Names whose birds this nest may not start or stop yet, because another nest may still run
     /// them. One bit each.
     pub(crate) gained: u8,
+    /// The views that this nest has left since it was last settled, if they or their successors
+    /// were mixed. A name is also gained if its current record gives it another owner in one of
+    /// them.
+    pub(crate) since: Vec<View>,
     /// New members whose `Seal` messages this nest still waits for.
     pub(crate) newcomers: Set,
     /// How many views this nest has entered.
@@ -434,6 +438,11 @@ pub(crate) struct Nest {
 }
 
 impl Nest {
+    /// Whether this nest may have gained names since it was last settled.
+    pub(crate) const fn has_gains(&self) -> bool {
+        self.gained != 0 || !self.since.is_empty()
+    }
+
     /// This nest's own membership state.
     pub(crate) const fn card(&self, me: Id) -> Card {
         self.cards[me]

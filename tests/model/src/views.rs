@@ -29,17 +29,18 @@ impl Step<'_> {
             self.forget_member(me, id);
         }
         let new = Set(view.others(me).0 & !before.members().0);
-        let gains_all = if self.config.is_uniform(view) {
-            !self.config.is_uniform(before) && self.follows(Rule::GainAllAfterMixed)
+        let by_record = if self.config.is_uniform(view) {
+            !self.config.is_uniform(before) && self.follows(Rule::GainAfterMixed)
         } else {
-            self.follows(Rule::GainAllInMixed)
+            self.follows(Rule::GainInMixed)
         };
         let all_new = self.follows(Rule::NewcomersSeal);
         let nest = self.nest_mut(me);
-        for name in 0..NAMES {
-            if gains_all
-                || (view.ring_owner(name) == Some(me) && before.ring_owner(name) != Some(me))
-            {
+        if by_record && let Err(at) = nest.since.binary_search_by_key(&before.0, |view| view.0) {
+            nest.since.insert(at, before);
+        }
+        for name in (0..NAMES).filter(|_| !by_record) {
+            if view.ring_owner(name) == Some(me) && before.ring_owner(name) != Some(me) {
                 nest.gained |= 1 << name;
             }
         }
