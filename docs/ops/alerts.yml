@@ -56,6 +56,12 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "Birds of species {{ $labels.species }} crashed too often. Fix the cause and revive them."
+      - alert: FlockBirdsUnplaced
+        expr: sum by (job) (flock_unplaced_birds) > 0
+        for: 2m
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $value }} birds of {{ $labels.job }} have no eligible nest. Start a nest with their species and labels."
       - alert: FlockHatchesFail
         expr: flock_birds{state="retrying"} > 0
         for: 2m
