@@ -37,6 +37,8 @@ async fn a_refused_name_or_a_failed_first_hatch_leaves_no_record() {
     }
     store.get().is_down = false;
     assert_eq!(room(flock.nest(0), 1).send(Add(1)).await, Ok(1));
+    // This room ends itself before its first message.
+    assert_eq!(room(flock.nest(0), 410).send(Add(1)).await, Err(CallError::NoSuchBird));
 }
 
 #[tokio::test]

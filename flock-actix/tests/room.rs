@@ -77,6 +77,12 @@ pub(crate) struct Room {
 
 impl Actor for Room {
     type Context = Context<Self>;
+
+    fn started(&mut self, ctx: &mut Context<Self>) {
+        if self.id == 410 {
+            ctx.wait(tokio::time::sleep(SOON).into_actor(self).map(|(), _, ctx| ctx.stop()));
+        }
+    }
 }
 
 impl Bird for Room {

@@ -111,11 +111,15 @@ impl Scene {
 #[test]
 fn first_calls_from_all_nests_start_one_bird_even_during_a_join() {
     tell(&[Bug::HastyFirstCalls], |it| {
-        it.world.add_host();
+        let newcomer = it.world.add_host();
+        // These nests learn late that they have lost names.
+        for (from, to) in (0..=newcomer).flat_map(|from| [(from, 1), (from, 2)]) {
+            it.world.slow(from, to, 60 * MS);
+        }
         let mut calls = Vec::new();
         for bird in names(100) {
             calls.extend(it.world.up().into_iter().map(|host| it.world.call(host, &bird)));
-            it.world.run(4 * MS);
+            it.world.run(10 * MS);
         }
         ensure!(calls.into_iter().all(|call| matches!(it.end(call), Some(CallEnd::Answered(_)))));
         Ok(())

@@ -156,7 +156,7 @@ fn a_list_of_birds_may_span_several_frames() {
     const LISTING: u8 = 29;
     let birds = names(100);
     for seed in 1..=5 {
-        let config = Config { listed_at_once: 7, ..Config::default() };
+        let config = Config { listed_at_once: 4, ..Config::default() };
         let mut world = flock_on(World::with(seed, config), 2, &birds);
         world.add_host();
         world.run(Duration::from_secs(10));

@@ -78,6 +78,8 @@ pub(crate) struct Entry {
 pub(crate) struct State {
     /// Set when the instance's task has ended, so that further commands are refused.
     deaf: bool,
+    /// Whether the instance has taken a message from the inbox.
+    pub(crate) has_taken: bool,
     /// The instance's species, as its position in `DataPlane::all_species`. An id would make the entry
     /// larger.
     pub(crate) species: u16,
@@ -133,6 +135,7 @@ impl State {
     pub(crate) fn begin(&mut self, instance: InstanceHandle) {
         self.instance = Some(instance);
         self.deaf = false;
+        self.has_taken = false;
         self.phase = Phase::Hatching;
     }
 
@@ -323,6 +326,7 @@ impl Entry {
         let mut state = lock(&self.state);
         let envelope = if state.phase == Phase::Running { state.inbox.pop() } else { None };
         state.handled = state.handled.wrapping_add(envelope.is_some().into());
+        state.has_taken |= envelope.is_some();
         let others = !state.inbox.is_empty();
         if envelope.is_some() && state.inbox.len() == self.home.settings.inbox.messages / 2 {
             state.notify_of_room();

@@ -321,8 +321,8 @@ impl DataPlane {
         let name = entry.name.clone();
         let no_such_bird = Some(CallError::NoSuchBird);
         let ended = |snapshot| Input::Ended { name: entry.name.clone(), fence, snapshot };
-        // A bird that ends before it runs must not be started again by the same calls.
-        let may_restart = matches!(end, InstanceEnd::Itself) && entry.phase() == Phase::Running;
+        // A bird that ends without taking a message must not be started again by the same calls.
+        let may_restart = matches!(end, InstanceEnd::Itself) && entry.with(|state| state.has_taken);
         let (phase, input, error) = match end {
             InstanceEnd::Idle => return self.instance_idled(entry, fence),
             InstanceEnd::NotHatched(reason)

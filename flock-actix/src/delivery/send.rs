@@ -14,7 +14,7 @@ use flock_proto::{
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use crate::codec;
+use crate::codec::{self, Format};
 use crate::delivery::bird_entry::{Entry, Phase};
 use crate::delivery::envelope::{CallInfo, Envelope};
 use crate::delivery::pending_calls::Completion;
@@ -352,7 +352,7 @@ impl DataPlane {
             head.hop = head.hop.saturating_add(1);
         }
         let context = envelope.parent().and_then(Parent::context);
-        let sent = envelope.with_body(self.format(), &mut |body| {
+        let sent = envelope.with_body(self.format_for(&envelope, dest), &mut |body| {
             let append = |head: &[u8], body: &[u8]| {
                 link.append_traced(context.as_ref(), info.among, head, body)
             };
@@ -382,6 +382,16 @@ impl DataPlane {
             }
         }
         Ok(())
+    }
+
+    /// The newest format in which a message may be forwarded to `dest`. The flock's format is plain
+    /// until the version of a new member is known, but all nests with profiles read both formats.
+    fn format_for(&self, envelope: &Envelope, dest: NestId) -> Format {
+        let has_profile = || self.view.load().member(dest).is_some_and(|it| it.profile.is_some());
+        match envelope {
+            Envelope::Encoded(_) if has_profile() => Format::Extended,
+            _ => self.format(),
+        }
     }
 
     /// How much time is left until the deadline of a call or cast.
@@ -422,7 +432,7 @@ impl DataPlane {
         let info = envelope.info();
         let fingerprint = self.view.load().fingerprint();
         let head = self.head(info, name, info.origin, fingerprint, self.remaining(info));
-        let sent = envelope.with_body(self.format(), &mut |body| {
+        let sent = envelope.with_body(self.format_for(&envelope, info.origin), &mut |body| {
             self.send_back(envelope.came_over(), &head, body)
         });
         if sent != Ok(Ok(())) {

@@ -25,6 +25,8 @@ pub(crate) struct Demand {
     asleep: NameMap<sleep::Sleeper>,
     /// Whether idle birds have kept their records because a nest was missing.
     removals_wait: bool,
+    /// The states that recently idle birds had merged, and when each entry expires.
+    merged: NameMap<(Vec<crate::wire::Moment>, Time)>,
     map: reminder_map::ReminderMap,
     sync: reminder_sync::ReminderSync,
     requests: reminders::OpenRequests,
@@ -43,6 +45,7 @@ impl Nest {
         let now = self.now;
         self.demand.first_calls.retain(|_, (_, until)| now < *until);
         self.demand.stopped.retain(|_, (_, until)| now < *until);
+        self.demand.merged.retain(|_, (_, until)| now < *until);
         self.maintain_sleepers();
         self.maintain_reminders();
     }

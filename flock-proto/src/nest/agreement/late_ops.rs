@@ -28,7 +28,8 @@ impl Nest {
             self.agreement.late_ops.required = Some(self.registry.vector().clone());
             self.agreement.gained.add_all();
             self.agreement.seals.iter_mut().for_each(|(_, seal)| seal.is_informed = false);
-            self.ask_missing_seals();
+            // Sent at the end of the round, when the lists of birds reflect these operations.
+            self.agreement.outdated.extend(self.agreement.seals.keys());
         }
     }
 

@@ -19,8 +19,11 @@ const KEPT_FOR: Duration = Duration::from_secs(3);
 impl Nest {
     /// Handles a first call that waits on this nest.
     pub(crate) fn on_first_call(&mut self, call: FirstCall) {
-        self.on_wanted(call.name.clone());
-        self.note_first_call(call);
+        // Beyond the limit, the call waits until the driver asks again.
+        if self.demand.first_calls.len() < self.config.wanted_cap {
+            self.on_wanted(call.name.clone());
+            self.note_first_call(call);
+        }
     }
 
     /// Handles a first call that waits on any nest.
@@ -39,7 +42,8 @@ impl Nest {
 
     /// Calls up to this timestamp must not start the bird.
     fn stopped_at(&self, name: &BirdName) -> Option<Hlc> {
-        if self.is_stop_unanswered(name) {
+        // If nests differ, the ring owner may already have answered a retry of the stop.
+        if self.is_stop_unanswered(name) && self.view.is_uniform() {
             return Some(Hlc(u64::MAX));
         }
         self.demand.stopped.get(name).filter(|_| !planted(Bug::ForgottenStops)).map(|(at, _)| *at)

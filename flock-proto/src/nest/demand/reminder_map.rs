@@ -130,7 +130,10 @@ impl ReminderMap {
     /// Returns a bird whose reminder has become due since the last call.
     pub(super) fn pop_due(&mut self, now: Time) -> Option<BirdName> {
         let (_, id) = (self.next_timer() <= now).then(|| self.timers.pop_first())??;
-        self.entries.get(&id).map(|it| it.entry.bird.clone())
+        let stored = self.entries.get_mut(&id)?;
+        // The reminder stays due even if the clock is set back.
+        stored.fire_at = Time::default();
+        Some(stored.entry.bird.clone())
     }
 
     /// Drops the tombstones for whose time of arrival `is_old` returns true.

@@ -71,14 +71,9 @@ impl Nest {
         for entry in frame.entries {
             let (bird, is_known) = (entry.bird.clone(), self.registry.covers(entry.birth));
             has_records &= is_known;
-            // An entry that overtook its bird's record is dropped too. Anti-entropy brings it again.
-            let is_wanted = !entry.is_live() || self.registry.is_alive(&bird, entry.birth);
+
             let is_deletion = !entry.is_live();
-            if is_wanted
-                && self.demand.map.merge(entry, self.now)
-                && is_deletion
-                && self.is_asleep(&bird)
-            {
+            if self.merge_reminder(entry) && is_deletion && self.is_asleep(&bird) {
                 self.dirty.insert(bird);
             }
         }
@@ -89,10 +84,13 @@ impl Nest {
             self.send(from, &Frame::RemindersStored(number));
         }
         let sync = &mut self.demand.sync;
+        if frame.page.is_some() && sync.asked.0 == from {
+            sync.asked.1 = self.now;
+        }
         if let Some((first, next)) = frame.page
             && let Some(pull) = sync.pulls.get_mut(&from).filter(|pull| pull.next_bucket == first)
         {
-            (pull.next_bucket, sync.asked.1) = (next, self.now);
+            pull.next_bucket = next;
             if next <= first {
                 sync.pulls.remove(&from);
             }
@@ -109,13 +107,41 @@ impl Nest {
         }
     }
 
+    /// Makes all peers pull the reminders of a bird whose record this nest has restored. Must precede
+    /// the push of the record, so that the bird's owner doesn't remove it again.
+    pub(crate) fn announce_reminders(&mut self, name: &crate::BirdName) {
+        if self.has_reminders(name) {
+            for peer in self.connections.linked().collect::<Vec<_>>() {
+                self.send_reminders_digest(peer, true);
+            }
+        }
+    }
+
+    /// Merges a peer's entry. A bird that is gone must not delete the reminder of a later bird.
+    fn merge_reminder(&mut self, entry: ReminderEntry) -> bool {
+        let is_alive = |it: &ReminderEntry| self.registry.is_alive(&it.bird, it.birth);
+        let other =
+            self.demand.map.get(&entry.bird, &entry.key).filter(|it| it.birth != entry.birth);
+        match (is_alive(&entry), other.map(is_alive)) {
+            (false, Some(true)) => return false,
+            // This includes an entry that overtook its bird's record. Anti-entropy brings it again.
+            (false, _) if entry.is_live() => return false,
+            (true, Some(false)) => self.demand.map.remove(&entry),
+            _ => {}
+        }
+        self.demand.map.merge(entry, self.now)
+    }
+
     pub(crate) fn on_reminders_digest(&mut self, from: NestId, theirs: RemindersDigest) {
         let Some(card) = self.roster.card(from) else { return };
         let pulls = &mut self.demand.sync.pulls;
-        // A leaving nest waits for a pull, which shows that its reminders are safe.
-        if theirs.digest != self.demand.map.digest || card.state == NestState::Leaving {
-            pulls.entry(from).or_default().urgent |=
-                theirs.urgent && theirs.digest != self.demand.map.digest;
+        let differs = theirs.digest != self.demand.map.digest;
+        if differs && theirs.urgent {
+            // A running pull starts again, because it may have passed the bucket that differs.
+            pulls.insert(from, Pull { next_bucket: 0, urgent: true });
+        } else if differs || card.state == NestState::Leaving {
+            // A leaving nest waits for a pull, which shows that its reminders are safe.
+            pulls.entry(from).or_default();
         } else {
             pulls.remove(&from);
         }

@@ -2,10 +2,11 @@
 //!
 //! The registry doesn't say which birds are asleep. The owner of a bird whose species may sleep
 //! hatches it only for a call, a request, a reminder or a state that must continue. The record of
-//! a sleeping bird is removed if a call can write it again and the bird has no reminders.
+//! a sleeping bird is removed if a call started the bird and it has no reminders.
 
 use crate::bugs::{Bug, planted};
 use crate::nest::demand::first_call::ON_DEMAND;
+use crate::wire::Snapshot;
 use crate::{BirdName, Cause, Fence, Nest, Record, Time, Why};
 
 #[derive(Debug)]
@@ -21,6 +22,11 @@ impl Nest {
     pub(crate) fn on_idled(&mut self, name: BirdName, fence: Fence, called: bool) {
         let Some(bird) = self.take_bird(&name, fence) else { return };
         self.counters.idle_ends += 1;
+        if !bird.lineage.past().is_empty() {
+            let (past, until) = self.demand.merged.get_or_insert_with(&name, Default::default);
+            past.extend(bird.lineage.past());
+            *until = self.now + self.config.aftermath;
+        }
         if called && !planted(Bug::LostWakeUps) {
             self.ownership.add_callers(&name);
         }
@@ -28,6 +34,14 @@ impl Nest {
             .asleep
             .insert(name.clone(), Sleeper { record: bird.record(&name), until: Time::NEVER });
         self.forget_instance(bird.life(&name), Vec::new());
+    }
+
+    /// Whether an instance merged this state before it became idle. Other nests repeat such states.
+    pub(crate) fn was_merged_before_idle(&self, name: &BirdName, state: &Snapshot) -> bool {
+        self.demand
+            .merged
+            .get(name)
+            .is_some_and(|(past, _)| past.iter().any(|it| it.covers(&state.moment())))
     }
 
     /// Decides about an owned bird that has no instance, and that no nest hands over. Returns why
@@ -62,7 +76,8 @@ impl Nest {
     /// False if a bird may have reminders that this nest doesn't know, for example on the other side
     /// of a partition.
     fn may_remove_sleepers(&self) -> bool {
-        self.view.has_profiles() && self.knows_all_reminders() && !self.may_any_come_back()
+        let is_cut = self.may_any_come_back() && self.lost_nests().iter().any(|it| !it.has_ended);
+        self.view.has_profiles() && self.knows_all_reminders() && !is_cut
     }
 
     /// Updates a sleeping bird after its record or its owner may have changed.

@@ -70,7 +70,9 @@ impl Nest {
                 let is_restored = !own
                     && (self.restore_if_running(&name, &cause, fence)
                         || (is_idle && self.restore_sleeper(&name)));
-                if !is_restored {
+                if is_restored {
+                    self.announce_reminders(&name);
+                } else {
                     if !own {
                         self.on_removed(&name, birth);
                     }
@@ -90,10 +92,12 @@ impl Nest {
             (Some((_, true)), Some((_, false))) => self.report(Event::Revived(name.clone())),
             _ => {}
         }
+        if before.zip(after).is_some_and(|(old, new)| old.0 != new.0) {
+            self.report_lost_instance(&name);
+        }
         self.prune_reminders(&name, ended.map(|(birth, _)| birth));
         if let Some((winner, loser)) = conflict {
             self.on_conflict(&name, winner);
-            self.report_lost_instance(&name);
             let (winner, loser) = (self.nest_name(winner.origin), self.nest_name(loser.origin));
             let is_same_bird = self.registry.winner(&name).is_some_and(|it| it.token == ON_DEMAND);
             if !is_same_bird && !self.registry.siblings(&name).iter().any(Record::is_stopping) {

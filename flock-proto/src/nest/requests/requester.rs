@@ -66,7 +66,7 @@ impl Nest {
             to: None,
             has_room: false,
             again: false,
-            waits_for_timer: !self.view.is_uniform(),
+            waits_for_timer: false,
             decider: None,
             grants: 0,
             is_held: false,
@@ -114,6 +114,15 @@ impl Nest {
         let token = self.token(req);
         let ask = self.requests.asks.get_mut(req.0)?;
         let again = std::mem::replace(&mut ask.again, true);
+        if !again && !self.view.is_uniform() {
+            ask.waits_for_timer = true;
+            // The request may have waited for an owner or for room.
+            let due = ask.deadline.min(self.now + self.config.retry_every);
+            if due > ask.due {
+                self.requests.ask_times.remove(std::mem::replace(&mut ask.due, due));
+                self.requests.ask_times.insert(due, req);
+            }
+        }
         let remaining = ask.deadline.since(self.now);
         let (name, wish) = (ask.name.clone(), ask.wish.clone());
         Some(Request { id: req.0, name, wish, token, again, remaining })

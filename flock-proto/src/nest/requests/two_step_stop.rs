@@ -7,7 +7,8 @@
 //! The stop of a bird on demand also separates the calls that must fail from those that start a new
 //! bird. Each call carries the timestamp of its nest's hybrid logical clock. All members acknowledge
 //! the mark, so the removal's timestamp is greater than that of every earlier call. They also
-//! acknowledge the removal, so every call after the answer has a greater timestamp.
+//! acknowledge the removal, so every call after the answer has a greater timestamp. The stop waits
+//! only for a second each time, so that a frozen member can't block it.
 
 use crate::bugs::{Bug, planted};
 use crate::nest::requests::owner::{Key, Stage};

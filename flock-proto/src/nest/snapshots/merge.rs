@@ -131,7 +131,7 @@ impl Nest {
     /// Merges the state of another instance of this name into the instance here. If there is no
     /// instance here, the state is kept for the next one.
     pub(crate) fn merge(&mut self, name: &BirdName, snapshot: Snapshot) {
-        if planted(Bug::LostMerges) {
+        if planted(Bug::LostMerges) || self.was_merged_before_idle(name, &snapshot) {
             return;
         }
         let alive = self.ownership.bird_mut(name).filter(|bird| bird.is_alive());
