@@ -209,8 +209,10 @@ async fn a_service_that_blocks_its_thread_blocks_neither_membership_nor_requests
 #[tokio::test]
 async fn a_nest_is_shut_down_if_a_bird_stops_the_system() {
     let log = Warnings::install();
-    for (n, what) in [Do::StopSystem, Do::StopArbiter].into_iter().enumerate() {
-        let flock = TestFlock::with(2, |nest| nest.species::<Meddler>().workers(2)).await;
+    let cases = [(Do::StopSystem, 2), (Do::StopArbiter, 1), (Do::StopArbiter, 7)];
+    for (n, (what, workers)) in cases.into_iter().enumerate() {
+        let flock =
+            TestFlock::with(2, move |nest| nest.species::<Meddler>().workers(workers)).await;
         let (_, bird) = start_on::<Meddler>(&flock, 0, || ()).await;
         let mut events = flock.nest(1).events();
         bird.do_send(what);

@@ -21,6 +21,9 @@ use crate::runtime::threads::{Control, Executor, Executors, Threads, WORKER, Wor
 /// A thread that hasn't ended after this time is considered blocked.
 const BLOCKED: Duration = Duration::from_secs(1);
 
+/// How often a thread checks that its arbiter still runs.
+const CHECK_EVERY: Duration = Duration::from_secs(1);
+
 pub(super) async fn start(host: Host, name: &str, workers: usize) -> io::Result<Threads> {
     let (ready, started) = oneshot::channel();
     let (end, ended) = watch::channel(false);
@@ -108,7 +111,10 @@ impl BirdThreads {
             thread.spawn(async move {
                 // This task is dropped when its thread ends. Dropping `end` then reports that.
                 let _end = end;
-                std::future::pending::<()>().await;
+                // The first worker's thread outlives its arbiter, because it also runs the `System`.
+                while Arbiter::current().spawn_fn(|| {}) {
+                    tokio::time::sleep(CHECK_EVERY).await;
+                }
             });
         }
         Some(Threads {
