@@ -488,7 +488,7 @@ impl From<Unheld> for CheckpointError {
 pub(crate) fn advice(error: &io::Error) -> &'static str {
     match error.kind() {
         io::ErrorKind::AddrInUse => {
-            ": another process listens there; stop it, or use port 0 for any free port"
+            ": another process listens there, or this one uses the port twice; stop it, or use port 0 for any free port"
         }
         io::ErrorKind::AddrNotAvailable => ": this machine has no such address",
         io::ErrorKind::NotFound => ": it doesn't exist",

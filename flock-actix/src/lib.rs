@@ -1,5 +1,5 @@
-//! Named, supervised actix actors on a cluster. Start an actor by name, then call it from any
-//! machine.
+//! Named, supervised actix actors on a cluster. Call an actor by its name from any machine: the
+//! first call starts it.
 //!
 //! A *bird* is an actor with a name. A *nest* is one member of the cluster, usually a process, and
 //! runs birds. A *flock* is all nests that share a flock name and have found each other. A
@@ -8,7 +8,7 @@
 //!
 //! ```
 //! use actix::prelude::*;
-//! use flock_actix::{Bird, Flock, Hatching, bird};
+//! use flock_actix::{Bird, Flock, Hatching, OnDemand, bird};
 //! use serde::{Deserialize, Serialize};
 //!
 //! #[derive(Message, Serialize, Deserialize)]
@@ -34,13 +34,20 @@
 //!         Ok(Parrot)
 //!     }
 //! }
+//!
+//! impl OnDemand for Parrot {
+//!     fn args(name: &str) -> Option<()> {
+//!         name.starts_with("parrot-").then_some(())
+//!     }
+//! }
+//!
 //! bird!(Parrot as "parrot" { Greet });
 //!
 //! # #[actix::main]
 //! # async fn main() -> Result<(), Box<dyn std::error::Error>> {
 //! // `.local()` opens no socket. With `.join()` the nest joins the other nests of the flock.
 //! let flock = Flock::builder("zoo").species::<Parrot>().local().await?;
-//! let polly = flock.start::<Parrot>("polly", ()).await?;
+//! let polly = flock.bird::<Parrot>("parrot-polly")?;
 //! assert_eq!(polly.send(Greet("world".into())).await?, "Hello, world!");
 //! # Ok(())
 //! # }
@@ -63,6 +70,8 @@
 //! | to | see |
 //! |---|---|
 //! | write an actor | [`Bird`], [`bird!`], [`Migrate`] |
+//! | have one actor per user, device or room | [`OnDemand`], [`Builder::idle_after`], [`Reminders`] |
+//! | choose where birds run | [`Builder::label`], [`Bird::NEST_LABELS`], [`Builder::zone`] |
 //! | start a nest and connect it to others | [`Builder`], [`ClusterKey`] |
 //! | start, stop and find birds | [`Flock`] |
 //! | call a bird | [`BirdRef`], [`CallError`]; from another actor also [`Router`] |

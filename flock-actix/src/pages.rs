@@ -9,6 +9,10 @@ macro_rules! pages {
 pages! {
     #[cfg(feature = "noise")] Readme "../../README.md"
     Errors "../../docs/errors.md"
+    CrateReadme "../README.md"
+    OnDemand "../../docs/on-demand.md"
+    Placement "../../docs/placement.md"
+    Reminders "../../docs/reminders.md"
     Joining "../../docs/joining.md"
     #[cfg(feature = "http")] LivePage "../../docs/live-page.md"
     #[cfg(all(feature = "http", feature = "otel"))] Watching "../../docs/watching.md"

@@ -91,7 +91,8 @@ impl Flock {
     ///   again.
     /// - [`TimedOut`](RequestError::TimedOut): the deadline passed, 10 s unless set. The bird may
     ///   still start.
-    /// - [`UnknownSpecies`](RequestError::UnknownSpecies): no nest has registered this species.
+    /// - [`UnknownSpecies`](RequestError::UnknownSpecies): no nest can run the bird, and the nest
+    ///   that handled the start doesn't know the species.
     /// - [`NoEligibleNest`](RequestError::NoEligibleNest): no nest has the labels that the bird needs.
     ///
     /// See [`RequestError`] for the other errors. Except for [`Closed`](RequestError::Closed), they

@@ -140,7 +140,7 @@ fn birds(out: &mut Writer<'_>, plane: &DataPlane, census: &Census) -> fmt::Resul
         }
     }
     out.gauges("birds", "Birds on this nest.", ["species", "state"], birds)?;
-    out.gauge("owned_names", "Names that the ring assigns to this nest.", census.owned)?;
+    out.gauge("owned_names", "Birds that belong on this nest.", census.owned)?;
     out.gauge("unplaced_birds", "Birds for which no nest is eligible.", census.unplaced)?;
     out.counters("restarts", "Restarts of birds.", ["species", "cause"], restarts)?;
     let rows = [(["inbox"], census.queued), (["routing"], plane.parked_messages())];
