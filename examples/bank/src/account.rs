@@ -1,25 +1,31 @@
 //! The bird: approves or declines the payments of one account, one at a time.
 
+use std::time::Duration;
+
 use actix::prelude::*;
 use anyhow::Result;
-use flock_actix::{Bird, CallError, Fence, FenceHandle, Flock, Hatching, bird};
+use flock_actix::{Bird, CallError, Fence, FenceHandle, Flock, Gone, Hatching, OnDemand, bird};
 
-use crate::store;
+use crate::store::Store;
 use crate::transfer::{Outcome, Transfer};
 
-/// Calls the payer's bird, and starts the bird if it doesn't exist.
+/// An account's bird ends after this time without payments. It has nothing to save.
+pub(crate) const IDLE_AFTER: Duration = Duration::from_secs(60);
+
+/// Calls the payer's bird.
 pub(crate) async fn call(flock: &Flock, transfer: Transfer) -> Result<Outcome> {
-    let name = format!("account-{}", transfer.payer);
-    let answer = match flock.bird::<Account>(&name)?.send(transfer.clone()).await {
-        Err(CallError::NoSuchBird) => {
-            flock.start_or_get::<Account>(&name, ()).await?.0.send(transfer).await
-        }
-        answer => answer,
-    };
-    answer?.map_err(anyhow::Error::msg)
+    match flock.bird::<Account>(&name_of(transfer.payer))?.send(transfer).await {
+        Err(CallError::NoSuchBird) => Ok(Outcome::UnknownAccount),
+        answer => answer?.map_err(anyhow::Error::msg),
+    }
+}
+
+fn name_of(id: i32) -> String {
+    format!("account-{id}")
 }
 
 pub(crate) struct Account {
+    store: Store,
     fence: FenceHandle,
     funds: Option<Funds>,
 }
@@ -37,10 +43,20 @@ impl Actor for Account {
 }
 
 impl Bird for Account {
-    type Args = ();
+    type Args = i32;
 
-    async fn hatch((): (), bird: &Hatching) -> Result<Self> {
-        Ok(Self { fence: bird.fence(), funds: None })
+    async fn hatch(id: i32, bird: &Hatching) -> Result<Self> {
+        let (store, fence) = (bird.data::<Store>()?.clone(), bird.fence().now());
+        // `Gone` frees the name, so requests for unknown accounts leave no birds behind.
+        let cents = store.claim(id, fence).await?.ok_or(Gone)?;
+        Ok(Self { store, fence: bird.fence(), funds: Some(Funds { cents, fence }) })
+    }
+}
+
+impl OnDemand for Account {
+    fn args(name: &str) -> Option<i32> {
+        // Refuses names such as `account-07`, which would give an account a second bird.
+        name.strip_prefix("account-")?.parse().ok().filter(|&id| name == name_of(id))
     }
 }
 
@@ -50,7 +66,7 @@ impl Handler<Transfer> for Account {
 
     fn handle(&mut self, transfer: Transfer, _: &mut Context<Self>) -> Self::Result {
         // After an error, `funds` stays empty, because the write may or may not have happened.
-        let payment = pay(transfer, self.fence.now(), self.funds.take());
+        let payment = pay(self.store.clone(), transfer, self.fence.now(), self.funds.take());
         AtomicResponse::new(Box::pin(payment.into_actor(self).map(|result, account, _| {
             let (outcome, funds) = result.map_err(|error| format!("{error:#}"))?;
             account.funds = funds;
@@ -60,6 +76,7 @@ impl Handler<Transfer> for Account {
 }
 
 async fn pay(
+    store: Store,
     transfer: Transfer,
     fence: Fence,
     funds: Option<Funds>,
@@ -67,7 +84,7 @@ async fn pay(
     // Read the balance if the token has changed, because another instance may have spent money
     // during a partition. Also read it before declining, because money may have arrived.
     let approved = funds.is_some_and(|funds| funds.fence == fence && funds.cents >= transfer.cents)
-        || store::claim(transfer.payer, fence).await?.is_some_and(|cents| cents >= transfer.cents);
-    let (outcome, balance) = store::record(&transfer, approved, fence).await?;
+        || store.claim(transfer.payer, fence).await?.is_some_and(|cents| cents >= transfer.cents);
+    let (outcome, balance) = store.record(&transfer, approved, fence).await?;
     Ok((outcome, balance.map(|cents| Funds { cents, fence })))
 }

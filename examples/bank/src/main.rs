@@ -16,6 +16,9 @@ use actix_web::{App, HttpServer, web};
 use anyhow::{Context as _, Result, bail};
 use flock_actix::Flock;
 
+use crate::account::{Account, IDLE_AFTER};
+use crate::store::Store;
+
 const USAGE: &str =
     "usage: bank [bench TRANSFERS CUTS KILLS | serve NAME HTTP-ADDRESS NEST-ADDRESS [SEED]...]";
 
@@ -36,9 +39,10 @@ fn main() -> Result<()> {
 
 #[actix_web::main]
 async fn serve(name: &str, http: &str, nest: &str, seeds: &[&str]) -> Result<()> {
-    store::open(&std::env::var("DATABASE_URL").context("set DATABASE_URL")?)?;
+    let store = Store::new(&std::env::var("DATABASE_URL").context("set DATABASE_URL")?)?;
     let nest = Flock::builder("bank").name(name).bind(nest).seeds(seeds.iter().copied());
-    let flock = nest.species::<account::Account>().join().await?;
+    let flock =
+        nest.species::<Account>().idle_after::<Account>(IDLE_AFTER).data(store).join().await?;
 
     let data = web::Data::new(flock.clone());
     let app = move || App::new().app_data(data.clone()).service(api::put_transfer);
