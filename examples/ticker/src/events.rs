@@ -6,10 +6,10 @@ use std::time::Duration;
 use actix_web::error::ErrorBadRequest;
 use actix_web::web::{Bytes, Data, Path};
 use actix_web::{HttpRequest, HttpResponse, Result, get};
-use flock_actix::{BirdName, Flock};
+use flock_actix::{BirdRef, Flock, KeepAwake};
 use futures_util::stream;
 
-use crate::ticker::{self, Next, Tick};
+use crate::ticker::{IDLE_AFTER, Next, Tick, Ticker};
 
 const INTERVAL: Duration = Duration::from_millis(100);
 
@@ -19,8 +19,9 @@ pub(crate) async fn prices(
     user: Path<String>,
     request: HttpRequest,
 ) -> Result<HttpResponse> {
-    let user = BirdName::new(user.as_str()).map_err(ErrorBadRequest)?;
-    let subscription = Subscription { flock, user, after: last_event_id(&request)? };
+    let ticker = flock.bird::<Ticker>(user.as_str()).map_err(ErrorBadRequest)?;
+    let after = last_event_id(&request)?;
+    let subscription = Subscription { _awake: ticker.keep_awake(IDLE_AFTER / 3), ticker, after };
     let events = stream::unfold(subscription, async |mut subscription| {
         actix_web::rt::time::sleep(INTERVAL).await;
         Some((Ok::<_, Infallible>(subscription.next_event().await), subscription))
@@ -36,21 +37,23 @@ fn last_event_id(request: &HttpRequest) -> Result<Option<i64>> {
 }
 
 struct Subscription {
-    flock: Data<Flock>,
-    user: BirdName,
+    ticker: BirdRef<Ticker>,
+    /// Keeps the ticker awake even while a slow client reads nothing, so that no calls are made.
+    _awake: KeepAwake,
     /// The last position that was sent to the client.
     after: Option<i64>,
 }
 
 impl Subscription {
     async fn next_event(&mut self) -> Bytes {
-        match ticker::call(&self.flock, self.user.as_str(), Next { after: self.after }).await {
+        let answer = self.ticker.send(Next { after: self.after }).await;
+        match answer.unwrap_or_else(|error| Err(error.to_string())) {
             Ok(Tick { position, cents }) => {
                 self.after = Some(position);
                 format!("id: {position}\ndata: {}.{:02}\n\n", cents / 100, cents % 100).into()
             }
             Err(error) => {
-                eprintln!("no price for {}: {error:#}", self.user);
+                eprintln!("no price for {}: {error}", self.ticker.name());
                 // Clients ignore comments. The next call asks for the same position again.
                 ": retrying\n\n".into()
             }

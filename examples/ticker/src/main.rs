@@ -14,6 +14,9 @@ use actix_web::{App, HttpServer, web};
 use anyhow::{Context as _, Result, bail};
 use flock_actix::Flock;
 
+use crate::store::Store;
+use crate::ticker::{IDLE_AFTER, Ticker};
+
 fn main() -> Result<()> {
     let args: Vec<_> = std::env::args().skip(1).collect();
     match args.iter().map(String::as_str).collect::<Vec<_>>()[..] {
@@ -25,9 +28,11 @@ fn main() -> Result<()> {
 
 #[actix_web::main]
 async fn serve(name: &str, http: &str, nest: &str, seeds: &[&str]) -> Result<()> {
-    store::open(&std::env::var("TICKER_DB").context("set TICKER_DB to the path of a file")?)?;
+    let store =
+        Store::open(&std::env::var("TICKER_DB").context("set TICKER_DB to the path of a file")?)?;
     let nest = Flock::builder("ticker").name(name).bind(nest).seeds(seeds.iter().copied());
-    let flock = nest.species::<ticker::Ticker>().join().await?;
+    let flock =
+        nest.species::<Ticker>().idle_after::<Ticker>(IDLE_AFTER).data(store).join().await?;
 
     let data = web::Data::new(flock.clone());
     let app = move || App::new().app_data(data.clone()).service(events::prices);

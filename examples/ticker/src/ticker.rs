@@ -1,10 +1,15 @@
 //! The bird: one ticker for each user, which knows the user's position in a series of prices.
 
+use std::time::Duration;
+
 use actix::prelude::*;
-use flock_actix::{Bird, CallError, Flock, Hatching, bird};
+use flock_actix::{Bird, Hatching, OnDemand, bird};
 use serde::{Deserialize, Serialize};
 
-use crate::store;
+use crate::store::Store;
+
+/// A ticker ends this long after its last client has disconnected.
+pub(crate) const IDLE_AFTER: Duration = Duration::from_secs(30);
 
 /// Asks for the price after a position, or for a new price. A repeated call with the same position
 /// gets the same price, so callers can retry.
@@ -20,18 +25,8 @@ pub(crate) struct Tick {
     pub(crate) cents: i64,
 }
 
-/// Calls a user's ticker, and starts the ticker if it doesn't exist.
-pub(crate) async fn call(flock: &Flock, user: &str, next: Next) -> anyhow::Result<Tick> {
-    let answer = match flock.bird::<Ticker>(user)?.send(next).await {
-        Err(CallError::NoSuchBird) => {
-            flock.start_or_get::<Ticker>(user, ()).await?.0.send(next).await
-        }
-        answer => answer,
-    };
-    answer?.map_err(anyhow::Error::msg)
-}
-
 pub(crate) struct Ticker {
+    store: Store,
     user: String,
     /// The position of the newest price.
     position: i64,
@@ -44,11 +39,17 @@ impl Actor for Ticker {
 }
 
 impl Bird for Ticker {
-    type Args = ();
+    type Args = String;
 
-    async fn hatch((): (), bird: &Hatching) -> anyhow::Result<Self> {
-        let user = bird.name().to_string();
-        Ok(Self { position: store::load(user.clone()).await?, user })
+    async fn hatch(user: String, bird: &Hatching) -> anyhow::Result<Self> {
+        let store = bird.data::<Store>()?.clone();
+        Ok(Self { position: store.load(user.clone()).await?, store, user })
+    }
+}
+
+impl OnDemand for Ticker {
+    fn args(user: &str) -> Option<String> {
+        Some(user.into())
     }
 }
 
@@ -59,11 +60,11 @@ impl Handler<Next> for Ticker {
         // A client may go back to prices that it missed, but can't skip ahead.
         let position = after.unwrap_or(self.position).clamp(0, self.position) + 1;
         self.position = self.position.max(position);
-        let user = self.user.clone();
+        let (store, user) = (self.store.clone(), self.user.clone());
         Box::pin(async move {
             let cents = price(&user, position);
             // Save before answering, so that the next instance knows every position that was sent.
-            store::save(user, position).await.map_err(|error| format!("{error:#}"))?;
+            store.save(user, position).await.map_err(|error| format!("{error:#}"))?;
             Ok(Tick { position, cents })
         })
     }
