@@ -28,6 +28,20 @@ pub(crate) fn build(
     executable(&stdout).context("cargo didn't report the program's path")
 }
 
+/// The program `cargo`, without arguments.
+pub(crate) fn program() -> Command {
+    let mut cargo = Command::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
+    // `cargo run` has set these variables. The build script of `ring` watches them, so inheriting
+    // them would rebuild `ring` and all crates that depend on it.
+    for (name, _) in std::env::vars_os() {
+        let text = name.to_string_lossy();
+        if ["CARGO_PKG_", "CARGO_MANIFEST_", "OUT_DIR"].iter().any(|it| text.starts_with(it)) {
+            cargo.env_remove(name);
+        }
+    }
+    cargo
+}
+
 /// Runs a cargo command in this package. Returns what cargo printed to standard output.
 pub(crate) fn run(
     command: &str,
@@ -35,11 +49,10 @@ pub(crate) fn run(
     folder: &str,
     options: impl IntoIterator<Item = impl AsRef<OsStr>>,
 ) -> anyhow::Result<String> {
-    let cargo = std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into());
     // `RUSTFLAGS` may turn warnings into errors. New compilers add warnings for old code, but the
     // released code must still build.
     let flags = std::env::var("RUSTFLAGS").map(|flags| format!("{flags} --cap-lints=warn"));
-    let done = Command::new(cargo)
+    let done = program()
         .envs(flags.ok().map(|flags| ("RUSTFLAGS", flags)))
         .args([command, "--locked", "--message-format", "json", "--target-dir"])
         .arg(target_dir()?.join(folder))

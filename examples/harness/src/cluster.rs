@@ -89,6 +89,11 @@ impl Cluster {
         self.ask(nest, "echo")
     }
 
+    /// Like [`Self::start_echo`], but the server uses tokio instead of a blocking socket.
+    pub fn start_tokio_echo(&self, nest: &str) -> Result<String> {
+        self.ask(nest, "echo tokio")
+    }
+
     fn wait_for_flock(&self, members: &[&str]) -> Result<()> {
         retry(|| {
             for nest in members {

@@ -6,6 +6,7 @@ use std::thread;
 
 use anyhow::{Context as _, Result, bail};
 use flock_actix::{Flock, NestState};
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
 /// The environment variable that marks a server as part of a [`Cluster`](crate::Cluster).
 pub(crate) const CONTROLLED: &str = "FLOCK_HARNESS";
@@ -56,7 +57,8 @@ async fn execute(flock: &Flock, line: &str) -> Result<String> {
             flock.heal();
             String::new()
         }
-        ("echo", _) => {
+        ("echo", kind) => {
+            let echo = if kind == "tokio" { tokio_echo } else { blocking_echo };
             let listener = TcpListener::bind("127.0.0.1:0")?;
             let address = listener.local_addr()?;
             thread::spawn(move || echo(&listener));
@@ -66,7 +68,21 @@ async fn execute(flock: &Flock, line: &str) -> Result<String> {
     })
 }
 
-fn echo(listener: &TcpListener) -> io::Result<()> {
+fn tokio_echo(listener: &TcpListener) -> io::Result<()> {
+    let (stream, _) = listener.accept()?;
+    stream.set_nodelay(true)?;
+    stream.set_nonblocking(true)?;
+    actix_rt::Runtime::new()?.block_on(async {
+        let mut stream = tokio::net::TcpStream::from_std(stream)?;
+        let mut buffer = [0; 1024];
+        while let length @ 1.. = stream.read(&mut buffer).await? {
+            stream.write_all(&buffer[..length]).await?;
+        }
+        Ok(())
+    })
+}
+
+fn blocking_echo(listener: &TcpListener) -> io::Result<()> {
     let (mut stream, _) = listener.accept()?;
     stream.set_nodelay(true)?;
     let mut buffer = [0; 1024];

@@ -1,4 +1,4 @@
-//! Measures requests with and without the middleware, and a TCP ping-pong between two processes.
+//! Measures requests with and without the middleware, and TCP ping-pongs between two processes.
 
 use std::io::{Read as _, Write as _};
 use std::net::TcpStream;
@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Result, ensure};
 use harness::{Cluster, Http, NESTS};
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
 /// The measurements alternate in short rounds, so that other load affects all of them alike.
 const ROUNDS: usize = 200;
@@ -25,13 +26,19 @@ pub(crate) fn run() -> Result<()> {
     let other = cluster.others(owner)[0];
     let mut echo = TcpStream::connect(cluster.start_echo(owner)?)?;
     echo.set_nodelay(true)?;
+    let tokio_echo = cluster.start_tokio_echo(owner)?;
+    let runtime = actix_web::rt::Runtime::new()?;
+    let mut tokio_echo = runtime.block_on(tokio::net::TcpStream::connect(tokio_echo))?;
+    tokio_echo.set_nodelay(true)?;
 
-    let [mut free, mut local, mut remote, mut ping_pong] = [const { Samples(Vec::new()) }; 4];
+    let [mut free, mut local, mut remote, mut blocking, mut tokio] =
+        [const { Samples(Vec::new()) }; 5];
     for _ in 0..ROUNDS {
         free.measure(|| get(other, "/free"))?;
         local.measure(|| get(owner, "/closed"))?;
         remote.measure(|| get(other, "/closed"))?;
-        ping_pong.measure(|| {
+        runtime.block_on(tokio.measure_ping_pongs(&mut tokio_echo))?;
+        blocking.measure(|| {
             echo.write_all(&[0; 64])?;
             Ok(echo.read_exact(&mut [0; 64])?)
         })?;
@@ -40,7 +47,8 @@ pub(crate) fn run() -> Result<()> {
         "free_us": free.median_us(),
         "local_us": local.median_us(),
         "remote_us": remote.median_us(),
-        "ping_pong_us": ping_pong.median_us(),
+        "tokio_us": tokio.median_us(),
+        "blocking_us": blocking.median_us(),
     });
     println!("{figures}");
     Ok(())
@@ -53,6 +61,18 @@ impl Samples {
         for _ in 0..PER_ROUND {
             let begun = Instant::now();
             round_trip()?;
+            self.0.push(begun.elapsed());
+        }
+        Ok(())
+    }
+
+    async fn measure_ping_pongs(&mut self, echo: &mut tokio::net::TcpStream) -> Result<()> {
+        // Larger than a message: after a full buffer, tokio's next read makes an extra system call.
+        let mut buffer = [0; 1024];
+        for _ in 0..PER_ROUND {
+            let begun = Instant::now();
+            echo.write_all(&[0; 64]).await?;
+            ensure!(echo.read(&mut buffer).await? == 64, "the echo is incomplete");
             self.0.push(begun.elapsed());
         }
         Ok(())

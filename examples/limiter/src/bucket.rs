@@ -4,7 +4,7 @@ use std::num::NonZeroU32;
 use std::time::{Duration, Instant};
 
 use actix::prelude::*;
-use flock_actix::{Bird, CallError, Flock, Hatching, Migrate, SnapshotError, bird};
+use flock_actix::{Bird, Hatching, Migrate, OnDemand, SnapshotError, bird};
 use serde::{Deserialize, Serialize};
 
 /// A bucket holds `requests` tokens. An empty bucket refills evenly within the time `per`.
@@ -25,16 +25,6 @@ pub(crate) enum Verdict {
     RetryAfter(Duration),
 }
 
-/// Calls a key's bucket, and starts the bucket if it doesn't exist.
-pub(crate) async fn call(flock: &Flock, key: &str, take: Take) -> anyhow::Result<Verdict> {
-    Ok(match flock.bird::<Bucket>(key)?.send(take).await {
-        Err(CallError::NoSuchBird) => {
-            flock.start_or_get::<Bucket>(key, ()).await?.0.send(take).await?
-        }
-        answer => answer?,
-    })
-}
-
 pub(crate) struct Bucket {
     /// When the bucket is full again. Unlike a count of tokens, this needs no timer to refill.
     full_at: Instant,
@@ -51,6 +41,12 @@ impl Bird for Bucket {
 
     async fn hatch((): (), _: &Hatching) -> anyhow::Result<Self> {
         Ok(Self { full_at: Instant::now() })
+    }
+}
+
+impl OnDemand for Bucket {
+    fn args(_key: &str) -> Option<()> {
+        Some(())
     }
 }
 

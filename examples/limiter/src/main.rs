@@ -10,6 +10,8 @@ mod bucket;
 mod demo;
 mod middleware;
 
+use std::num::NonZeroU32;
+use std::rc::Rc;
 use std::str::FromStr;
 use std::time::Duration;
 
@@ -33,16 +35,17 @@ fn main() -> Result<()> {
 
 #[actix_web::main]
 async fn serve(name: &str, http: &str, nest: &str, seeds: &[&str]) -> Result<()> {
-    let per = Duration::from_secs(setting::<u32>("LIMIT_SECONDS", "60")?.into());
+    let per = Duration::from_secs(setting::<NonZeroU32>("LIMIT_SECONDS", "60")?.get().into());
     let limit = Limit { requests: setting("LIMIT_REQUESTS", "5")?, per };
     let deadline = Duration::from_millis(setting("LIMIT_DEADLINE_MS", "100")?);
     let nest = Flock::builder("limiter").name(name).bind(nest).seeds(seeds.iter().copied());
-    let flock = nest.species::<Bucket>().join().await?;
+    // An unused bucket is full after `per`. If it ended earlier, its key would get extra tokens.
+    let flock = nest.species::<Bucket>().idle_after::<Bucket>(per).join().await?;
 
     let shared = flock.clone();
     let app = move || {
         let limited = |fail| {
-            let limiter = Limiter { flock: shared.clone(), limit, deadline, fail };
+            let limiter = Rc::new(Limiter { flock: shared.clone(), limit, deadline, fail });
             from_fn(move |request, next| limiter.clone().handle(request, next))
         };
         App::new()

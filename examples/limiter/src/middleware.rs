@@ -1,18 +1,17 @@
 //! The middleware, which takes a token from the caller's bucket before each request.
 
+use std::rc::Rc;
 use std::time::Duration;
 
 use actix_web::body::BoxBody;
 use actix_web::dev::{ServiceRequest, ServiceResponse};
 use actix_web::http::header::RETRY_AFTER;
 use actix_web::middleware::Next;
-use actix_web::rt::time::timeout;
 use actix_web::{HttpResponse, Result};
-use flock_actix::{BirdName, CallError, Flock};
+use flock_actix::{CallError, Flock};
 
-use crate::bucket::{self, Limit, Take, Verdict};
+use crate::bucket::{Bucket, Limit, Take, Verdict};
 
-#[derive(Clone)]
 pub(crate) struct Limiter {
     pub(crate) flock: Flock,
     pub(crate) limit: Limit,
@@ -32,7 +31,7 @@ pub(crate) enum Fail {
 
 impl Limiter {
     pub(crate) async fn handle(
-        self,
+        self: Rc<Self>,
         request: ServiceRequest,
         next: Next<BoxBody>,
     ) -> Result<ServiceResponse> {
@@ -44,17 +43,15 @@ impl Limiter {
 
     async fn rejection(&self, request: &ServiceRequest) -> Option<HttpResponse> {
         // An invalid key or a full inbox must not fail open, because the client can cause both.
-        let Some(key) = api_key(request) else {
+        let Some(bucket) = api_key(request).and_then(|key| self.flock.bird::<Bucket>(key).ok())
+        else {
             return Some(HttpResponse::BadRequest().body("X-Api-Key is missing or invalid\n"));
         };
-        let call = bucket::call(&self.flock, key.as_str(), Take(self.limit));
-        match timeout(self.deadline, call).await {
-            Ok(Ok(Verdict::Allowed)) => None,
-            Ok(Ok(Verdict::RetryAfter(wait))) => Some(too_many_requests(wait)),
-            Ok(Err(error)) if matches!(error.downcast_ref(), Some(CallError::Overloaded)) => {
-                Some(too_many_requests(self.deadline))
-            }
-            Ok(Err(_)) | Err(_) => match self.fail {
+        match bucket.send(Take(self.limit)).deadline(self.deadline).await {
+            Ok(Verdict::Allowed) => None,
+            Ok(Verdict::RetryAfter(wait)) => Some(too_many_requests(wait)),
+            Err(CallError::Overloaded) => Some(too_many_requests(self.deadline)),
+            Err(_) => match self.fail {
                 Fail::Open => None,
                 Fail::Closed => Some(HttpResponse::ServiceUnavailable().finish()),
             },
@@ -62,8 +59,8 @@ impl Limiter {
     }
 }
 
-fn api_key(request: &ServiceRequest) -> Option<BirdName> {
-    BirdName::new(request.headers().get("x-api-key")?.to_str().ok()?).ok()
+fn api_key(request: &ServiceRequest) -> Option<&str> {
+    request.headers().get("x-api-key")?.to_str().ok()
 }
 
 fn too_many_requests(wait: Duration) -> HttpResponse {

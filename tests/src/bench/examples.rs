@@ -53,19 +53,22 @@ struct Medians {
     free_us: f64,
     local_us: f64,
     remote_us: f64,
-    ping_pong_us: f64,
+    tokio_us: f64,
+    blocking_us: f64,
 }
 
 fn limiter(_: &Options, progress: &Progress) -> anyhow::Result<Report> {
     let p50: Medians = run("limiter", &[], progress)?;
     let mut report = Report::new(&p50);
-    report.row("TCP ping-pong, p50", format!("{:.0} µs", p50.ping_pong_us));
+    report.row("TCP ping-pong with tokio, p50", format!("{:.1} µs", p50.tokio_us));
+    report.row("TCP ping-pong with blocking sockets, p50", format!("{:.1} µs", p50.blocking_us));
     report.row("request without the limiter, p50", format!("{:.0} µs", p50.free_us));
     for (nest, limited_us) in [("the same", p50.local_us), ("another", p50.remote_us)] {
         let added = limited_us - p50.free_us;
-        let ratio = added / p50.ping_pong_us;
-        let found = format!("{added:.0} µs, {ratio:.2} ping-pongs");
+        let ratio = added / p50.tokio_us;
+        let found = format!("{added:.0} µs, {ratio:.2} tokio ping-pongs");
         report.promise(format!("added by a bucket on {nest} nest"), found, "≤ 2", ratio <= 2.0);
+        report.row("… in blocking ping-pongs", format!("{:.2}", added / p50.blocking_us));
     }
     Ok(report)
 }
@@ -76,13 +79,14 @@ fn run<T: DeserializeOwned>(
     args: &[String],
     progress: &Progress,
 ) -> anyhow::Result<T> {
-    progress.now("building the examples");
-    // Both at once: separate builds would compile Flock twice, with different features.
-    let packages = ["--release", "-p", "bank", "-p", "limiter"];
-    cargo::run("build", Path::new(env!("CARGO_MANIFEST_DIR")), ".", packages)?;
+    progress.now(format_args!("building {example}"));
+    // Always the same packages, because each selection compiles Flock again, with other features.
+    // With `flock-tests`, one `cargo build` of these packages serves all benches.
+    let build =
+        "--profile optimized -p flock-tests -p bank -p limiter --bin".split(' ').chain([example]);
+    let program = cargo::build(Path::new(env!("CARGO_MANIFEST_DIR")), ".", build)?;
 
     progress.now(format_args!("running {example}"));
-    let program = cargo::target_dir()?.join("release").join(example);
     let mut child = Command::new(program).arg("bench").args(args).stdout(Stdio::piped()).spawn()?;
     let mut figures = None;
     for line in BufReader::new(child.stdout.take().context("no standard output")?).lines() {

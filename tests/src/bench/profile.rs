@@ -29,15 +29,7 @@ pub(super) fn ensure_optimized() -> anyhow::Result<()> {
 
 /// The command that builds a program of this package with full optimisation, and runs it.
 pub(super) fn cargo_run(program: &str, features: &str) -> Command {
-    let mut cargo = Command::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
-    // `cargo run` has set these variables. The build script of `ring` watches them, so inheriting
-    // them would rebuild `ring` and all crates that depend on it.
-    for (name, _) in std::env::vars_os() {
-        let text = name.to_string_lossy();
-        if ["CARGO_PKG_", "CARGO_MANIFEST_", "OUT_DIR"].iter().any(|it| text.starts_with(it)) {
-            cargo.env_remove(name);
-        }
-    }
+    let mut cargo = crate::cargo::program();
     cargo.args(["run", "--profile", "optimized", "--manifest-path", env!("CARGO_MANIFEST_PATH")]);
     cargo.args(["--bin", program, "--features", features, "--"]);
     cargo
