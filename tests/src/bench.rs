@@ -30,12 +30,15 @@
 //! - `calls::keyed`: calls with and without encryption.
 //! - `local`: calls within a thread, compared with actix's `Addr::send`.
 //! - `idle`: memory use of idle birds, and how fast birds start.
+//! - `demand`: first calls to birds on demand, and what idle times and labels cost a call.
+//! - `demand::reminders`: many reminders, while a nest is killed.
 //! - `examples`: a million transfers in the bank, and the time that the rate limiter adds.
 //! - `watch` (feature `http`): what scrapes, searches and open pages cost.
 
 mod attack;
 pub mod bulk;
 mod calls;
+mod demand;
 mod deploy;
 mod examples;
 mod idle;
@@ -102,6 +105,8 @@ const BENCHES: &[Bench] = &[
     calls::keyed::BENCH,
     local::BENCH,
     idle::BENCH,
+    demand::BENCH,
+    demand::reminders::BENCH,
     examples::BANK,
     examples::LIMITER,
     #[cfg(feature = "http")]
@@ -114,7 +119,7 @@ pub const AS_NEST: &str = "nest-under-test";
 
 /// If `word` names a child process of a bench, runs as this process. Otherwise returns `None`.
 pub fn play(word: &str) -> Option<anyhow::Result<()>> {
-    calls::play(word).or_else(|| soak::play(word))
+    calls::play(word).or_else(|| soak::play(word)).or_else(|| demand::nest::play(word))
 }
 
 /// Starts this many nests on the loopback, each in its own process. Waits until each nest sees that
