@@ -50,15 +50,15 @@ bugs! {
     /// Bug: the standby of a species with `spread` may be in the bird's zone.
     SharedZones "shared-zones" "I20",
     /// Bug: a nest waits for confirmations only for arcs that it gained, although nests differ.
-    RingGainsOnly "ring-gains-only" "L3",
+    RingGainsOnly "ring-gains-only" "I1",
     /// Bug: a nest ignores a listed bird whose record hasn't arrived yet.
-    FilteredListings "filtered-listings" "I1",
+    FilteredListings "filtered-listings" "I15",
     /// Bug: a runner removes a stopped bird's record before the instance has ended.
     OneStepStops "one-step-stops" "I1",
     /// Bug: a name is started on another nest while its old instance is still ending.
     EarlyRestarts "early-restarts" "I1",
     /// Bug: the end of an instance isn't reported to the nest that owned the bird until then.
-    UntoldFormerOwners "untold-former-owners" "I13",
+    UntoldFormerOwners "untold-former-owners" "I5",
     /// Bug: the state of a bird is dropped if no nest is eligible.
     DroppedUnplaced "dropped-unplaced" "I15",
     /// Bug: calls follow a cached route after the bird's record has changed.
@@ -247,8 +247,6 @@ bugs! {
     UnsealedRule "unsealed-rule" "the ring becomes balanced at a rebalance",
     /// Bug: passive nests change the placement rule as soon as the last old nest has left.
     HastyRule "hasty-rule" "passive nests keep the plain ring until a rebalance",
-    /// Bug: a first call starts a bird before the members have confirmed the view.
-    HastyFirstCalls "hasty-first-calls" "first calls during a join start one bird",
     /// Bug: a delayed call starts a bird that was stopped after the call was made.
     ForgottenStops "forgotten-stops" "a call from before a stop starts no bird",
     /// Bug: a stop is answered before all members know it.

@@ -3,25 +3,24 @@
 
 use std::time::Duration;
 
-use flock_proto::sim::{Kind, Story, Told, perform, plan};
+use flock_proto::sim::{Kind, Script, Story, Told, perform, plan};
 use flock_proto::{Bug, plant};
 
-fn tell(seed: u64, bug: Option<Bug>) -> Told {
+fn script_of(seed: u64) -> Script {
     let kind = if seed.is_multiple_of(2) { Kind::Rough } else { Kind::Smooth };
-    let script = plan(Story { seed, kind, nests: 5, names: 24, seconds: 60 });
+    plan(Story { seed, kind, nests: 5, names: 24, seconds: 60 })
+}
+
+fn run(script: &Script, bug: Option<Bug>) -> Told {
     plant(bug);
-    let told = perform(&script, Some(Duration::from_secs(60)));
+    let told = perform(script, Some(Duration::from_secs(60)));
     plant(None);
     told
 }
 
-/// Returns the first seed whose simulation breaks the invariant that this planted bug is meant to
-/// break.
-fn hunt(bug: Bug, stories: u64) -> Option<u64> {
-    let breaks = |seed: &u64| {
-        tell(*seed, Some(bug)).broken.is_some_and(|broken| broken.invariant == bug.invariant())
-    };
-    (1..=stories).find(breaks)
+/// Whether the script, run with `bug`, violates the invariant that `bug` is meant to violate.
+fn detects(script: &Script, bug: Bug) -> bool {
+    run(script, Some(bug)).broken.is_some_and(|broken| broken.invariant == bug.invariant())
 }
 
 #[test]
@@ -41,9 +40,35 @@ fn planted_bugs_break_the_invariants_that_they_name() {
         Bug::DeafLinks,
     ];
     for bug in soon {
-        let seed = hunt(bug, 30).unwrap_or_else(|| panic!("{} was not noticed", bug.name()));
-        let told = tell(seed, None);
+        let seed = (1..=30).find(|seed| detects(&script_of(*seed), bug));
+        let seed = seed.unwrap_or_else(|| panic!("{} was not noticed", bug.name()));
+        let told = run(&script_of(seed), None);
         assert!(told.broken.is_none(), "seed {seed} without {}: {:?}", bug.name(), told.broken);
+    }
+}
+
+#[test]
+fn planted_bugs_of_placement_break_the_invariants_that_they_name() {
+    let story = |seed: u64| Story {
+        seed,
+        kind: Kind::Restless,
+        nests: 2 + seed as u32 % 4,
+        names: 24,
+        seconds: 60,
+    };
+    for bug in [
+        Bug::IgnoredLabels,
+        Bug::SharedZones,
+        Bug::RingGainsOnly,
+        Bug::OneStepStops,
+        Bug::EarlyRestarts,
+        Bug::DroppedUnplaced,
+    ] {
+        let mut scripts = (1..=300).map(story).map(plan).filter(|script| script.mixed);
+        let script = scripts.find(|script| detects(script, bug));
+        let script = script.unwrap_or_else(|| panic!("{} was not noticed", bug.name()));
+        let told = run(&script, None);
+        assert!(told.broken.is_none(), "without {}: {:?}", bug.name(), told.broken);
     }
 }
 

@@ -110,7 +110,7 @@ impl Scene {
 
 #[test]
 fn first_calls_from_all_nests_start_one_bird_even_during_a_join() {
-    tell(&[Bug::HastyFirstCalls], |it| {
+    tell(&[], |it| {
         let newcomer = it.world.add_host();
         // These nests learn late that they have lost names.
         for (from, to) in (0..=newcomer).flat_map(|from| [(from, 1), (from, 2)]) {

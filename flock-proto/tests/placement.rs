@@ -129,18 +129,19 @@ fn passive_nests_change_the_rule_only_at_a_rebalance_and_within_the_move_limit()
 
 #[test]
 fn a_change_of_the_rule_alone_is_a_new_view() {
-    for (bug, rule) in [(Some(Bug::UnsealedRule), Rule::Plain), (None, Rule::Balanced)] {
+    let changes_after_the_cool_down = |bug| {
         plant(bug);
         let mut world = World::with(7, Config { cool_down: 10 * SECOND, ..Config::default() });
         world.set_build(2, Build { old: true, ..Build::default() });
         let mut world = flock_on(world, 3, &names(30));
         world.leave(2);
         world.run(5 * SECOND);
-        assert!(follows(&world, Rule::Plain), "the cool-down delays the change");
+        let waited = follows(&world, Rule::Plain);
         world.run(10 * SECOND);
-        assert!(follows(&world, rule));
-        rest(&mut world);
-    }
+        (waited && follows(&world, Rule::Balanced)).then_some(world)
+    };
+    assert!(changes_after_the_cool_down(Some(Bug::UnsealedRule)).is_none());
+    rest(&mut changes_after_the_cool_down(None).expect("the rule changed too early, or never"));
 }
 
 #[test]

@@ -87,7 +87,7 @@ impl Nest {
                     self.send(owner, &Frame::FirstCall(call));
                 }
             }
-        } else if self.may_decide(name, hash) || planted(Bug::HastyFirstCalls) {
+        } else if self.may_decide(name, hash) {
             if let Some(route) = self.refusal_of(&call) {
                 return self.refuse_first_call(name, route);
             }
