@@ -117,7 +117,8 @@ const BENCHES: &[Bench] = &[
 /// way.
 pub const AS_NEST: &str = "nest-under-test";
 
-/// If `word` names a child process of a bench, runs as this process. Otherwise returns `None`.
+/// Runs this program as a child process of a bench. `word`, the program's first argument, selects
+/// the role. Returns `None` if there is no such role.
 pub fn play(word: &str) -> Option<anyhow::Result<()>> {
     calls::play(word).or_else(|| soak::play(word)).or_else(|| demand::nest::play(word))
 }
@@ -160,8 +161,8 @@ fn median(times: impl Iterator<Item = Duration>) -> Duration {
     times.get(times.len() / 2).copied().unwrap_or_default()
 }
 
-/// Runs the bench that the command line names. The exit status is 0 if all promises are kept, 1 if
-/// not or if the bench failed, and 2 if the command line is wrong.
+/// Runs the bench named on the command line. Exits with 0 if all figures meet their targets, 1 on a
+/// missed target or an error, and 2 on wrong usage.
 pub fn run(words: Vec<String>) -> ExitCode {
     let mut words = words.into_iter();
     let name = match words.next().as_deref() {

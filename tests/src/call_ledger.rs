@@ -9,9 +9,9 @@ use crate::protocol::Raised;
 /// What is known about one bird.
 #[derive(Debug, Default)]
 struct Account {
-    /// The instances that started counting at zero, oldest first: the fencing token of each, and
-    /// the number of acknowledged calls. A bird that moves with its state still reports the first
-    /// instance's token, so its calls are added to the same entry.
+    /// One (fencing token, acknowledged calls) entry for each time the bird started counting at
+    /// zero, oldest first. A move that keeps the state adds no entry, because the bird still
+    /// reports the original token.
     lives: Vec<(u64, u64)>,
     /// Number of calls that failed. The bird may have counted some of them.
     open: u64,
@@ -101,8 +101,8 @@ impl CallLedger {
         forgetful.map(|(name, _)| name.as_str())
     }
 
-    /// Checks everything recorded so far. `may_forget` says which birds may have lost their state.
-    /// Returns how many birds lost theirs. Later checks don't count these losses again.
+    /// Checks everything recorded so far, and returns how many birds lost their state since the
+    /// last check. `may_forget` selects the birds for which such a loss is allowed.
     ///
     /// # Panics
     /// If a bird lost its state although it must not, or reported a wrong count.

@@ -16,8 +16,8 @@ pub(crate) fn target_dir() -> anyhow::Result<PathBuf> {
     Ok(target.to_owned())
 }
 
-/// Builds a package's program in `folder` below [`target_dir`], with the versions from the
-/// package's lock file. Returns the program's path.
+/// Builds the program of `package` with its locked dependencies, and returns the program's path.
+/// The build output goes to `folder` below [`target_dir`].
 pub(crate) fn build(
     package: &Path,
     folder: &str,
@@ -63,8 +63,7 @@ pub(crate) fn run(
     let (stdout, stderr) =
         (String::from_utf8_lossy(&done.stdout), String::from_utf8_lossy(&done.stderr));
     if !done.status.success() {
-        // Report the compiler's errors, the output of tests, and cargo's own errors without the
-        // progress lines before them.
+        // Report compiler errors, test output and cargo's own errors. Skip cargo's progress lines.
         let cargo = stderr.find("error").and_then(|at| stderr.get(at..)).unwrap_or(&stderr);
         bail!("{}{}{cargo}", errors(&stdout), printed(&stdout));
     }

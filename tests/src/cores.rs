@@ -42,8 +42,7 @@ pub struct Decision {
     view: Option<Fingerprint>,
     /// Time to handle the input that changed the ring.
     pub entered: Duration,
-    /// Time to handle the last confirmation from another nest that it uses the same ring. `None` if
-    /// the nest didn't have to wait for confirmations.
+    /// Time to handle the last peer's ack of the new ring. `None` if the nest needed no acks.
     pub settled: Option<Duration>,
 }
 

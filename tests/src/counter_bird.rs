@@ -48,8 +48,7 @@ pub struct Told {
     pub nest: String,
 }
 
-/// The nest and the fencing token of an instance when it started. Together they identify the
-/// instance.
+/// Identifies an instance of a bird: its nest's name and its initial fencing token.
 type LifeKey = (String, u64);
 
 /// A bird that counts its calls.

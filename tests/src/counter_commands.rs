@@ -201,8 +201,7 @@ pub async fn write(flock: &Flock, name: &str, what: String) -> Result<(), String
     diary_bird.send(diary_bird::Write(what)).await.map_err(|e| e.to_string())
 }
 
-/// Reads the text of a `DiaryBird`. `is_later` says whether this nest uses the second build of the
-/// species.
+/// Reads the text of a `DiaryBird`. With `is_later`, uses the newer version in `diary_bird::later`.
 pub async fn read(flock: &Flock, name: &str, is_later: bool) -> Result<String, String> {
     let read = if is_later {
         let diary_bird =

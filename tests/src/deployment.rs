@@ -1,5 +1,5 @@
-//! A rolling deployment under load: the nests of a flock are replaced one by one by nests of
-//! another build. Meanwhile two more nests, one of each build, call birds but run none.
+//! A rolling deployment under load: each nest in turn is restarted with another build. Meanwhile
+//! two client nests, one of each build, call birds but run none.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -182,8 +182,7 @@ impl Deployment {
         }
     }
 
-    /// Like [`Self::rest`], but birds for which `may_forget` returns true may have lost their
-    /// state.
+    /// Like [`Self::rest`], but tolerates state loss in the birds that `may_forget` selects.
     #[track_caller]
     fn rest_but(&mut self, may_forget: impl Fn(&str) -> bool) {
         self.agree();

@@ -103,9 +103,8 @@ pub mod later {
             Pages { lines: self.0.clone() }
         }
 
-        /// Restores a state in the second build's format. A state in the first build's format is
-        /// converted only if the bird's name begins with "dear". Other birds return the error, so
-        /// they hatch from their arguments without the state.
+        /// `pages` is an error if the snapshot has the old format. Birds named "dear…" convert such
+        /// a snapshot. Other birds return the error, so they start afresh from their arguments.
         fn restore(
             (): (),
             pages: Result<Pages, SnapshotError>,

@@ -8,8 +8,8 @@ use std::sync::mpsc::{Receiver, Sender, channel};
 use std::thread;
 use std::time::{Duration, Instant};
 
-/// A proxy in front of a nest, which advertises the proxy's address as its own. The proxy delays
-/// data and the end of a connection, but not its start.
+/// A proxy in front of a nest. The nest advertises the proxy's address as its own. Data and
+/// disconnects are delayed, but connecting is not.
 #[derive(Debug)]
 pub struct LatencyProxy {
     address: String,

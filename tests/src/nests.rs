@@ -247,9 +247,8 @@ impl Nests {
         census(self.all())
     }
 
-    /// The birds that run on two nests. The processes don't report at exactly the same time, so two
-    /// of them may report a bird that is just moving. To exclude such birds, this function asks
-    /// twice, and returns only birds that the same nests report both times.
+    /// The birds that run on two nests. Queries all nests twice, and keeps only duplicates found on
+    /// the same nests both times. A single query isn't atomic, so it could see a moving bird twice.
     #[track_caller]
     pub fn doubled(&self) -> Vec<String> {
         let doubled = |census: Census| -> BTreeSet<_> {
@@ -268,8 +267,8 @@ impl Nests {
         homes
     }
 
-    /// The nest of each bird, if each of these birds runs exactly once, no other bird runs, and
-    /// every nest knows which nest runs which bird.
+    /// Returns the nest of each bird. Checks that each bird in `names` runs exactly once, no other
+    /// bird runs, and all nests know where each bird is.
     ///
     /// # Errors
     /// If one of these conditions doesn't hold.

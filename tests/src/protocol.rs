@@ -78,7 +78,7 @@ pub struct Question {
 pub struct Reply {
     /// The id of the [`Question`].
     pub id: u64,
-    /// The result. Its type is given with each [`Command`].
+    /// The result. Each [`Command`] documents its result type.
     pub answer: Value,
 }
 

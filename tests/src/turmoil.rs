@@ -68,8 +68,8 @@ deeds! {
     moves,
     /// Birds that hatched again because their nest was lost.
     recoveries,
-    /// Events about a name with two records or two instances. Several nests may report the same
-    /// conflict.
+    /// `Conflict` and `Merged` events: a bird was registered twice or ran twice. Several nests may
+    /// report the same conflict.
     conflicts,
     /// Crashed hosts and killed processes.
     crashes,
@@ -88,9 +88,9 @@ deeds! {
     leaves,
     /// Birds that panicked.
     panics,
-    /// Names that must have a bird at the end of a phase, and have one.
+    /// Birds that existed at the end of a phase, as expected.
     kept,
-    /// Names that must have no bird at the end of a phase, and have none.
+    /// Birds that were absent at the end of a phase, as expected.
     gone,
 }
 

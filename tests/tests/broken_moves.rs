@@ -63,8 +63,7 @@ fn given_away(nests: &Nests) -> BTreeSet<String> {
     gone.into_iter().flatten().collect()
 }
 
-/// Finds out which birds move to `nest-2` when it joins. Lets the nest join for this, and leave
-/// again.
+/// Returns the birds that move to `nest-2` when it joins. To find out, `nest-2` joins and leaves.
 fn share_of_nest_2(nests: &mut Nests, birds: &[String]) -> BTreeSet<String> {
     nests.join("nest-2");
     nests.agree();

@@ -1,4 +1,4 @@
-//! Checks that decoding a frame never takes much more memory than the frame is long.
+//! Checks that the memory needed to decode a frame is at most a small multiple of the frame's size.
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
@@ -38,8 +38,7 @@ fn check(frame: &[u8], decode: impl FnOnce(&[u8]), what: &str) {
     );
 }
 
-/// Decodes a frame as a nest does: first the body, then the parts that have an encoding of their
-/// own.
+/// Decodes a control frame as a nest does, including the separately encoded items of `Ranges`.
 fn decode_control(frame: &[u8]) {
     match Frame::decode(frame) {
         Ok(Frame::Ranges(told)) => {

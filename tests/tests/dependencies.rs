@@ -8,7 +8,7 @@ use serde_json::Value;
 
 const CRATES_IO: &str = "registry+https://github.com/rust-lang/crates.io-index";
 
-/// The licences that `deny.toml` allows, for all packages and for single ones.
+/// The licences that `deny.toml` allows: the general list, and per-package exceptions.
 #[derive(Debug, Default)]
 struct Rules {
     allow: BTreeSet<String>,

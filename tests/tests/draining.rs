@@ -66,8 +66,8 @@ fn all_live(nests: &Nests) -> usize {
 fn a_second_signal_ends_it(block: bool) {
     let (mut nests, _) = with_a_stuck_bird(LONG, LONG, block);
     let leaver = begin_to_leave(&mut nests, "nest-1");
-    // Signal 0 only checks that the process still runs. After one SIGTERM, it waits up to an hour
-    // for the stuck call.
+    // Signal 0 only checks that the process still runs. The first SIGTERM must not end it: the nest
+    // waits up to an hour for the stuck call.
     leaver.signal("0");
     leaver.signal("TERM");
     let told = Instant::now();

@@ -1,5 +1,5 @@
-//! Checks that the folders of each crate don't depend on each other in a circle. A reader would
-//! have to know all folders in the circle to understand one of them.
+//! Checks that there is no dependency cycle between the folders of a crate. To understand one
+//! folder in a cycle, a reader would have to know all of them.
 //!
 //! The test reads the imports in the sources.
 
@@ -139,7 +139,7 @@ fn code_of(text: &str) -> String {
     parts.map(|(_, part)| part).collect()
 }
 
-/// The trees of all `use` declarations, and whether each is a re-export.
+/// Each `use` declaration, as (whether it is a re-export, the text between `use` and `;`).
 fn imports(code: &str) -> Vec<(bool, String)> {
     let parts: Vec<_> = code.split("use ").collect();
     let pairs = parts.windows(2).filter_map(|pair| {
@@ -160,7 +160,7 @@ fn inline_paths(code: &str) -> Vec<String> {
     paths.map(|path| path.trim_end_matches(':').to_owned()).collect()
 }
 
-/// The single paths of a tree such as `a::{b, c::{d, e}}`.
+/// Expands a `use` tree into paths: `a::{b, c::d}` becomes `a::b` and `a::c::d`.
 fn expand(tree: &str) -> Vec<String> {
     let tree = tree.trim().trim_end_matches(',');
     let Some((prefix, rest)) = tree.split_once('{') else {

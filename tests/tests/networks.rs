@@ -70,7 +70,7 @@ fn two_nests_without_a_link_reach_each_other_through_a_third() {
     let before = nests.all_answer(&birds, SOON);
 
     network.cut(0, 1);
-    // Within this time, a nest would be declared dead if anything were wrong.
+    // 12 s is long enough to notice if the cut link wrongly gets a nest declared dead.
     throughout(Duration::from_secs(12), || {
         let voices = nests.all_answer(&birds, SOON);
         if voices == before { Ok(()) } else { Err("a bird was restarted or has moved") }
@@ -121,8 +121,8 @@ fn a_network_that_loses_every_twentieth_packet_loses_no_bird() {
     assert!(few, "too many of {} calls failed: {honest:?}", load.answered);
 }
 
-/// If a firewall has dropped the connections for calls, the nests give these up within seconds and
-/// use new ones. This must also work if one nest is of the released build.
+/// A firewall silently drops the connections that carry calls. The nests must reconnect within
+/// seconds, even if one of them runs the released build.
 #[test]
 fn calls_are_answered_soon_after_a_firewall_has_dropped_their_connections() {
     if !allowed() {

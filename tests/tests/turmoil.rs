@@ -136,8 +136,8 @@ fn with_turmoils_own_streams(
     }
 }
 
-/// Shows why `flock-actix` has its own simulated streams: those of turmoil differ from TCP in three
-/// ways. If an assertion here fails, turmoil has improved, and our own may be unnecessary.
+/// Shows why `flock-actix` has its own simulated streams: turmoil's streams differ from TCP in
+/// three ways. If this test fails, turmoil has improved, and our streams may be unnecessary.
 #[test]
 fn turmoils_own_streams_would_mislead() {
     let a_loss_is_for_ever = async || {

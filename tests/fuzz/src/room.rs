@@ -3,8 +3,8 @@
 use std::alloc::{GlobalAlloc, Layout, System};
 use std::sync::atomic::{AtomicIsize, Ordering::Relaxed};
 
-/// Bytes in use, and their maximum since the last call of [`within`]. Each fuzz target has only one
-/// thread, so the two may be updated one after the other.
+/// `USED`: bytes in use. `MOST`: the peak of `USED` since the last call of [`within`]. Fuzz targets
+/// are single-threaded, so the two updates can't race.
 static USED: AtomicIsize = AtomicIsize::new(0);
 static MOST: AtomicIsize = AtomicIsize::new(0);
 

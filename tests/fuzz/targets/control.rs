@@ -8,8 +8,8 @@ use libfuzzer_sys::fuzz_target;
 fuzz_target!(|bytes: &[u8]| {
     let passed = Header::pass_on(bytes);
     assert!(passed.is_none_or(|frame| frame[3] <= MAX_HOPS && frame[4..] == bytes[4..]));
-    // Decoding a list reserves memory for the length that the input claims, up to 1 MiB. Lists may
-    // be nested three deep. One input byte may become a number of eight bytes.
+    // The memory limit includes 3 MiB for lists: they nest up to three deep, and each preallocates
+    // up to 1 MiB for its claimed length. Also, one input byte may decode to an 8-byte number.
     let read = within(64 * bytes.len() + (3 << 20) + (64 << 10), || Frame::decode(bytes));
     let (Ok(header), Ok(frame)) = (Header::decode(bytes), read) else { return };
     let written = frame.encode(header);

@@ -12,7 +12,7 @@ fuzz_target!(|bytes: &[u8]| {
     let limit = LIMITS[usize::from(how & 1)];
     let mut stream = feed.0.to_vec();
     if how & 2 != 0 {
-        // Make the stream long enough for a frame that doesn't fit into the shared buffer.
+        // Pad the stream, so that it can hold a frame larger than the shared read buffer.
         stream.resize(stream.len() + 40_000, how);
     }
     // Decoded frames may take more memory than the stream. An empty frame has only four bytes in

@@ -30,7 +30,7 @@ fuzz_target!(|bytes: &[u8]| {
         }
         let (who, kind) = (feed.byte(), feed.byte());
         let (from, author) = (PEERS[usize::from(who & 1)], PEERS[usize::from(who >> 1 & 1)]);
-        // If the author isn't the sender, the frame counts as forwarded.
+        // `author` created the frame, and `from` delivers it. If they differ, it was forwarded.
         let hops = u8::from(from != author);
         let dest = if who & 0x20 == 0 { nest.id() } else { PEERS[1] };
         let stamp = now.as_micros() << 12;

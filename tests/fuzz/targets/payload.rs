@@ -36,10 +36,9 @@ fuzz_target!(|bytes: &[u8]| {
     let mut feed = Feed(bytes);
     let shape = feed.byte();
     let bytes = feed.0;
-    // The second argument is how many bytes of memory each input byte may take, in addition to four
-    // that are always allowed. Lists need twice the size of an element, because they grow by
-    // doubling. Maps need more, because a single small entry may take a whole tree node or hash
-    // table.
+    // `check(bytes, n)` allows `4 + n` bytes of memory per input byte. For lists, `n` is twice the
+    // element size, because they grow by doubling. Maps need more: one small entry may allocate a
+    // whole tree node or hash table.
     match shape % 8 {
         0 => check::<ByteBuf>(bytes, 0),
         1 => check::<String>(bytes, 0),
@@ -60,8 +59,8 @@ fn check<T: Serialize + DeserializeOwned>(bytes: &[u8], beyond: usize) {
     // Compare sizes instead of values: NaN isn't equal to itself, and the order of map entries may
     // change.
     assert_eq!(encoded(&again).map(|bytes| bytes.len()), Some(written.len()));
-    // The format of version 0.1.0 must be readable, too. It may lose a `Some` inside a `Some`, so
-    // don't compare the decoded value.
+    // The format of version 0.1.0 must decode, too. Don't compare the values: that format doesn't
+    // always preserve nested `Option`s.
     let plain = encoded_plainly(&value).expect("a decoded value can be encoded in the old format");
     assert!(payload::<T>(&plain).is_some());
 }

@@ -1,4 +1,4 @@
-//! Fuzz target: encrypted records. Some are invented, others are real records that were changed.
+//! Fuzz target: the records of an encrypted connection, either forged or tampered with.
 #![no_main]
 
 use std::io;

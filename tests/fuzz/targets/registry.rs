@@ -77,7 +77,7 @@ fn take_in(registry: &mut Registry, what: u8, how: u8, bytes: &[u8]) {
     assert!(!refused || state(registry) == before, "a rejected message has changed the registry");
 }
 
-/// Creates a message with which two nests compare their registries.
+/// Builds a `Ranges` message from fuzzer input. Nests send these to compare their registries.
 fn told(how: u8, known: u64, bytes: &[u8]) -> Ranges {
     let vector: Vector = [Dot { origin: PEER, seq: u64::from(how >> 4) }].into_iter().collect();
     Ranges {

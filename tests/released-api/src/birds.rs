@@ -147,7 +147,7 @@ macro_rules! species {
 }
 species! { Plain Named Deaf NamedDeaf Fenced Migrating Both OtherWay Unnamed }
 
-/// A species in another module, which `bird!` gets as a path.
+/// Holds a species, to check that `bird!` accepts a path such as `elsewhere::Generic<u8>`.
 pub(crate) mod elsewhere {
     use super::{Actor, Add, Bird, Context, Handler, Hatching};
 

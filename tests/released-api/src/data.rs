@@ -16,8 +16,8 @@ fn names() {
     let _: fn(&NestName) -> u64 = NestName::hash64;
 }
 
-/// Programs can build these types and name all their fields in patterns. An additional field would
-/// break these programs.
+/// Users can construct these types and destructure them without `..`, so adding a field is a
+/// breaking change.
 fn numbers(Dot { origin, seq }: Dot) {
     let _ = Dot { origin, seq: is::<u64>(seq) };
     let _: u64 = origin.0;

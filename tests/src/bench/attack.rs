@@ -45,14 +45,14 @@ pub(super) const BENCH: Bench = Bench {
     run,
 };
 
-/// Duration of each measurement without an attack. These measurements alternate with attacks, so
+/// Duration of each baseline measurement, with attacks off. Baselines and attacks alternate, so
 /// that load from other processes affects both.
 const CALM: Duration = Duration::from_secs(2);
 /// Pause after an attack, until its remaining data has arrived and its connections are closed.
 const REST: Duration = Duration::from_millis(1500);
 const TURNS: u32 = 3;
 
-/// Promised minimum number of malformed frames per minute.
+/// The attackers must send at least this many malformed frames per minute.
 const BAD: u64 = 2_000_000;
 
 /// `RSS_RATIO`: promised maximum memory of a nest after the attacks, relative to its memory before
@@ -86,8 +86,8 @@ struct Half {
     warnings: u64,
     /// Number of nests that ended, plus panics in nests that kept running.
     crashes: u64,
-    /// Number of attacks that had an effect: members, birds or counts differ from what the honest
-    /// client caused, or a connection without the key was accepted.
+    /// Number of successful attacks: unexpected changes to members, birds or call counts, plus
+    /// connections accepted without the key.
     accepted: u64,
     hung_calls: u64,
     failed_calls: u64,
@@ -99,17 +99,17 @@ struct Half {
     /// during attacks (`fire`).
     calm_p99s_us: Vec<u32>,
     fire_p99s_us: Vec<u32>,
-    /// Memory after all attacks ÷ memory after the first attack, of the nest that grew most.
+    /// A nest's memory after all attacks ÷ its memory after the first attack. Maximum over nests.
     rss_ratio: f64,
-    /// Memory growth since before the first attack, of the nest that grew most.
+    /// A nest's memory after all attacks minus its memory before any attack. Maximum over nests.
     grown_kib: u64,
     fds_leaked: u64,
 }
 
 #[derive(Clone, Debug, Default, Serialize)]
 struct Figures {
-    /// The results of both runs. Counts are added up; of latencies, ratios and memory growth, the
-    /// larger value is kept.
+    /// The runs with and without a key, combined. Counts are summed. Latencies, ratios and memory
+    /// growth are the maximum of the two runs.
     #[serde(flatten)]
     all: Half,
     seconds: u64,
@@ -387,7 +387,8 @@ impl Flock {
         }
     }
 
-    /// Checks that the nests' members, birds and counts match the calls of the honest client.
+    /// Checks that the attacks changed nothing. Members and birds must be as before, and each bird
+    /// must have counted only the honest client's calls.
     fn examine(&mut self, half: &mut Half) -> anyhow::Result<()> {
         let mut odd = Vec::new();
         for nest in self.nests.all() {

@@ -1,4 +1,4 @@
-//! Measures one call that starts many birds, until every nest knows them.
+//! Starts many birds with one bulk call, and measures the time until every nest knows them.
 
 use std::time::{Duration, Instant};
 
@@ -66,8 +66,8 @@ fn run(options: &Options, progress: &Progress) -> anyhow::Result<Report> {
     Ok(report)
 }
 
-/// Starts this many birds with one call on one of three new nests, each in its own process. Returns
-/// how long it took until all three knew every name.
+/// Launches three nest processes, then starts `names` birds with one bulk call. Returns the time
+/// until all three nests knew every name.
 pub fn bulk_known(names: usize) -> anyhow::Result<Duration> {
     Ok(started(names)?.known)
 }

@@ -51,8 +51,8 @@ const AS_ECHO: &str = "echo-under-test";
 /// Warm-up before each measurement, until both processes have adapted their batch sizes.
 pub(super) const WARM: Duration = Duration::from_millis(100);
 
-/// If the rate of `chan` is less than this share of the rate of `loop`, other processes took too
-/// much CPU time, and the run is invalid. The module's documentation describes both references.
+/// Minimum throughput of the baseline `chan` relative to the baseline `loop` (see the module docs).
+/// A lower ratio invalidates the run: other processes took too much CPU time.
 const STARVED: f64 = 0.40;
 
 /// Number of birds that are called in turn, by default.
@@ -153,7 +153,7 @@ struct Rss {
 #[derive(Clone, Debug, Default, Serialize)]
 struct All {
     rounds: usize,
-    /// Whether the references got too little CPU time. If so, the ratios mean nothing.
+    /// Whether the plain TCP baselines were starved of CPU time. If so, the ratios mean nothing.
     void: bool,
     /// The share of the machine's CPU time that other processes used.
     others: f64,
@@ -164,8 +164,8 @@ struct All {
     rss: Rss,
 }
 
-/// If `word` names one of the bench's child processes, runs as this process until the bench ends.
-/// Otherwise returns `None`.
+/// Runs this program as a child process until the bench ends. `word`, the program's first argument,
+/// selects the role. Returns `None` if this bench has no such role.
 pub(super) fn play(word: &str) -> Option<anyhow::Result<()>> {
     let serve = match word {
         AS_CALLEE => echo::serve,
@@ -299,7 +299,7 @@ fn report(all: &All) -> Report {
         "≥ 0.40 ×",
         kept,
     );
-    // If the references got too little CPU time, the ratios are shown but not judged.
+    // If the baselines were starved of CPU time, show the ratios without checking their limits.
     let mut judge = |what: &str, found: f64, must: f64, at_least: bool| {
         if all.void {
             report.row(what, times(found));

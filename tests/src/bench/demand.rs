@@ -1,5 +1,5 @@
-//! Measures birds on demand in flocks of three processes. Each measurement alternates with its
-//! reference, and the median of the rounds' ratios is judged.
+//! Measures on-demand birds, which start at their first call, in flocks of three processes. Each
+//! round times an operation and its baseline. The limits apply to the median ratio of the two.
 //!
 //! - `birds`: the bird on demand.
 //! - `load`: the starts and calls that are timed.
@@ -35,9 +35,10 @@ const IN_FLIGHT: u32 = 256;
 const AWAKE_BIRDS: u32 = 1024;
 const CALLS_PER_ROUND: u32 = 50_000;
 
-/// Maximum time of a first call, relative to a start.
+/// The first call to an on-demand bird may take this many times as long as an explicit start.
 const FIRST_CALL: f64 = 2.0;
-/// Maximum time of a call that should be as fast as its reference. The margin covers noise.
+/// Maximum ratio of a call's time to its baseline where no slowdown is expected. The 10 % allow for
+/// noise.
 const AS_FAST: f64 = 1.1;
 
 #[derive(Serialize)]
@@ -49,7 +50,7 @@ struct Figures {
     labels: Comparison,
 }
 
-/// Concurrent first calls from all nests, to one new name in each round.
+/// The results of the race test: in each round, all nests call the same unstarted bird at once.
 #[derive(Default, Serialize)]
 struct Races {
     names: u32,
@@ -128,7 +129,8 @@ fn race(nests: &mut [Talk], names: u32, progress: &Progress) -> anyhow::Result<R
     Ok(races)
 }
 
-/// `seconds(round, is_reference)` times `count` operations. The order changes in each round.
+/// Compares an operation with its baseline, alternating which runs first. The callback
+/// `seconds(round, is_reference)` runs one of them `count` times and returns the elapsed time.
 fn compare(
     rounds: u32,
     count: u32,

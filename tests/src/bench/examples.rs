@@ -34,7 +34,8 @@ struct Transfers {
     seconds: f64,
 }
 
-/// The program fails if its audit finds a difference, so the report needs no promise.
+/// Runs the bank example. The report checks nothing, because the example itself fails if its audit
+/// finds a mismatch.
 fn bank(options: &Options, progress: &Progress) -> anyhow::Result<Report> {
     let number = |name| options.get::<u32>(name).map(|number| number.to_string());
     let args = [number("--transfers")?, number("--cuts")?, number("--kills")?];
@@ -80,8 +81,8 @@ fn run<T: DeserializeOwned>(
     progress: &Progress,
 ) -> anyhow::Result<T> {
     progress.now(format_args!("building {example}"));
-    // Always the same packages, because each selection compiles Flock again, with other features.
-    // With `flock-tests`, one `cargo build` of these packages serves all benches.
+    // Select the same packages for every example: another set would enable other features and
+    // recompile Flock. The set includes `flock-tests`, so that one build serves all benches.
     let build =
         "--profile optimized -p flock-tests -p bank -p limiter --bin".split(' ').chain([example]);
     let program = cargo::build(Path::new(env!("CARGO_MANIFEST_DIR")), ".", build)?;

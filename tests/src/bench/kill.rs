@@ -39,17 +39,17 @@ const PAUSE: Duration = Duration::from_millis(2);
 struct Kill {
     /// Time from the kill until all other nests had noticed it.
     noticed: Duration,
-    /// Time from the kill until as many bird actors ran as there are birds.
+    /// Time from the kill until the number of running birds was back to the full count.
     recovered: Duration,
     /// Birds that at least one nest couldn't call after the kill, or that no process ran.
     lost: BTreeSet<String>,
-    /// Birds that run in two processes, or for which two nests reached different instances.
+    /// Duplicated birds: two processes run the bird, or two callers reached different instances.
     doubled: BTreeSet<String>,
 }
 
 impl Kill {
-    /// Adds lost and doubled birds to this result. `answers` come from calls that every nest made
-    /// to every bird. `census` is what the processes report about the birds that they run.
+    /// Records which birds are lost or duplicated. `answers` has the results of calling every bird
+    /// from every nest. `census` lists the processes that run each bird.
     fn judge(
         &mut self,
         answers: impl IntoIterator<Item = Answered>,
@@ -214,8 +214,8 @@ fn kill(nests: &mut Nests, victim: &str, names: &[String]) -> anyhow::Result<Kil
     Ok(kill)
 }
 
-/// Waits until all processes together have as many bird actors as there are birds. Only counts
-/// them, because calling thousands of birds would slow down the recovery.
+/// Waits until the nests run `birds` actors in total. Counts the actors instead of calling them,
+/// because thousands of calls would slow down the recovery.
 fn until_all_live(nests: &Nests, birds: usize, since: Instant) -> Duration {
     loop {
         let lives = nests.all().map(|nest| nest.ask::<usize>(Command::Lives)).sum::<usize>();

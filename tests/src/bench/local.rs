@@ -22,8 +22,8 @@ pub(super) const BENCH: Bench = Bench {
     run,
 };
 
-/// Promised for a nest with this many names: a call by name takes at most `BY_NAME` times as long
-/// as `Addr::send`, and a call through a kept reference at most `KEPT` times as long.
+/// The limits below apply to a nest with `NAMES` birds, and are multiples of the time of
+/// `Addr::send`. `BY_NAME` limits a call by name, and `KEPT` a call through a reused `BirdRef`.
 const NAMES: usize = 10_000;
 const BY_NAME: f64 = 1.6;
 const KEPT: f64 = 1.4;
@@ -122,8 +122,8 @@ impl Handler<Drive> for Driver {
                 Box::pin(timed(to, async |to| to.send(Add(1)).await.is_ok()))
             }
             Way::Name => {
-                // All names are in one string, so that they are likely to be in the CPU cache. A
-                // real caller's name is there, too, because the caller has just built or read it.
+                // Pack all names into one string to keep them in the CPU cache. That is realistic:
+                // a real caller has just built or read the bird's name.
                 let names: String = places.map(|at| self.names[at].as_str()).collect();
                 let to: Vec<_> = (0..calls).map(|call| call * NAME..(call + 1) * NAME).collect();
                 Box::pin(timed(to, async move |at| {

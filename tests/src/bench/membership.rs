@@ -25,8 +25,8 @@ pub(super) const BENCH: Bench = Bench {
 /// How often conditions are checked, in simulated time.
 const STEP: Duration = Duration::from_millis(50);
 
-/// For flocks with more nests than this, the silent nest and the partition are left out, because
-/// simulating them would take minutes.
+/// Above this many nests, the bench skips both fault tests (unresponsive nest, partition).
+/// Simulating them would take minutes.
 const LARGE: usize = 200;
 
 /// Time-out for each condition, in simulated time.
@@ -38,8 +38,8 @@ const HALVED: Duration = Duration::from_secs(60);
 /// How long the traffic of an undisturbed flock is measured, in simulated time.
 const PEACE: Duration = Duration::from_secs(20);
 
-/// For measuring the simulator's speed: how long users make requests (in simulated time), and the
-/// number of bird names in these requests.
+/// The workload for measuring the simulator's speed: users send requests for `WORK` of simulated
+/// time, to `WORKED_ON` bird names.
 const WORK: Duration = Duration::from_secs(20);
 const WORKED_ON: usize = 1000;
 
@@ -224,15 +224,15 @@ impl Flock {
         self.nests = last;
         self.world.heal();
         self.until("the other nests agree", Self::is_one_view)?;
-        // While the nest was cut off, it and the other nests rightly declared each other dead.
-        // These cases don't count as false.
+        // Nest `last` was cut off, so it and the other nests rightly declared each other dead.
+        // Don't count that as a false positive.
         self.count_false_downs(|observer, dead| (observer == last) != (dead == last));
         Ok(took)
     }
 
-    /// Splits the flock into halves for a while, and starts birds in both. After the heal, measures
-    /// one after the other how long it takes until all nests have the same view, until all
-    /// registries are equal, and until each bird runs exactly once.
+    /// Splits the flock into halves, starts birds in both, and heals the partition. Returns the
+    /// durations of three consecutive stages: membership converges, registries converge, and each
+    /// bird runs exactly once.
     fn halve(&mut self, births: usize) -> anyhow::Result<[f64; 3]> {
         let half = self.nests / 2;
         let (left, right): (Vec<_>, Vec<_>) = (0..self.nests).partition(|host| *host < half);
@@ -280,8 +280,8 @@ impl Flock {
         hosts_by_bird.len() == names && hosts_by_bird.values().all(|hosts| hosts.len() == 1)
     }
 
-    /// Counts how often a nest was declared dead without a cause since the last call. `cause`
-    /// returns whether the first host had a reason to declare the second one dead.
+    /// Counts the failure detector's false positives since the last call. `cause(a, b)` returns
+    /// whether host `a` was right to declare host `b` dead.
     fn count_false_downs(&mut self, cause: impl Fn(usize, usize) -> bool) {
         let host_of = |name: &NestName| name.as_str().rsplit('-').next()?.parse().ok();
         let told = std::mem::take(&mut self.world.downs);

@@ -35,8 +35,8 @@ pub(super) const BENCH: Bench = Bench {
     run,
 };
 
-/// The numbers of concurrent calls that are measured, each with its key in the JSON figures. The
-/// promise [`TIMES`] applies only to the first.
+/// The concurrency levels, as (JSON key, calls in flight). The target [`TIMES`] applies only to the
+/// first level.
 const SCENES: [(&str, usize); 2] = [(MANY, 256), (ONE, 1)];
 const MANY: &str = "256";
 const ONE: &str = "1";

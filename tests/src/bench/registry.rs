@@ -35,7 +35,7 @@ const NESTS: usize = 100;
 /// million names are only records in the registry.
 const BULK: usize = 10_000;
 
-/// The number of names for which the promises hold.
+/// The bench checks its performance targets only with this many names.
 const NAMES: u64 = 1_000_000;
 
 #[derive(Serialize)]
@@ -116,8 +116,7 @@ impl Found {
             bulk_10k_known_s: self.bulk.as_secs_f64(),
         });
         let mut row = |what: &str, found: String, must: &str, kept: bool| {
-            // The promises hold only for a million names. For other numbers, the figures are only
-            // shown.
+            // The targets assume a million names. With any other number, just show the figures.
             if names == NAMES {
                 report.promise(what, found, must, kept);
             } else {

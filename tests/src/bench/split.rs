@@ -53,7 +53,7 @@ struct Figures {
     counted_twice: usize,
     /// Time from the cut until each side ran all birds.
     split_ms: u64,
-    /// Time from the heal until each bird ran only once, on the nest where all nests expect it.
+    /// Time from the heal until each bird ran on exactly one nest, and all nests knew which.
     healed_ms: u64,
 }
 

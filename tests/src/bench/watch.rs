@@ -1,4 +1,5 @@
-//! Measures what scrapes, searches and open pages cost. Two nests run in this process.
+//! Measures the cost of monitoring over HTTP: metric scrapes, bird searches, and browsers showing
+//! the live page. Two nests run in this process.
 
 use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpStream};
@@ -109,7 +110,7 @@ fn time(at: SocketAddr, path: &str) -> anyhow::Result<Duration> {
     Ok(median(times.collect::<Result<Vec<_>, _>>()?.into_iter()))
 }
 
-/// The bound of the first bucket that contains all steps of the core, in seconds.
+/// An upper bound, in seconds, on the slowest sample in the histogram `flock_inspection_seconds`.
 fn longest_step(metrics: &str) -> Option<f64> {
     let buckets =
         metrics.lines().filter_map(|it| it.strip_prefix("flock_inspection_seconds_bucket{le=\""));
@@ -132,7 +133,7 @@ fn keep_calling(caller: &Flock, birds: usize) -> anyhow::Result<Arc<AtomicU64>> 
     Ok(calls)
 }
 
-/// Measures the calls per second for three seconds, and sends the requests of this many pages.
+/// Measures calls per second for three seconds, while imitating `pages` browsers on the live page.
 fn rate(at: SocketAddr, calls: &AtomicU64, pages: usize) -> anyhow::Result<f64> {
     let _streams = (0..pages).map(|_| request(at, "/api/events")).collect::<Result<Vec<_>, _>>()?;
     let (begun, before) = (Instant::now(), calls.load(Relaxed));

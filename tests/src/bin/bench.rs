@@ -9,7 +9,7 @@ mod nest_under_test;
 static HEAP: flock_tests::heap::Counted = flock_tests::heap::Counted;
 
 fn main() -> ExitCode {
-    // An argument that isn't UTF-8 can't be an option. The error message will show it.
+    // Lossy conversion is fine: a non-UTF-8 argument is invalid, and only appears in the error.
     let words: Vec<_> =
         std::env::args_os().skip(1).map(|w| w.to_string_lossy().into_owned()).collect();
     // Benches start nests as child processes. `cargo run --bin bench` builds no other program, so

@@ -1,10 +1,10 @@
-//! Determines which names must have a bird at the end of a phase, and which must have none.
+//! Determines which birds must exist at the end of a scenario's phase, and which must not.
 //!
 //! For some names this is uncertain, for these reasons:
 //!
 //! - A request without a definite answer may still take effect.
 //! - If a start and a stop overlap, or reach different sides of a partition, either may win. A stop
-//!   on one side may also lose if the bird is grounded on the other side.
+//!   on one side may also lose if the bird exceeds its restart limit on the other side.
 //! - At first, only two nests have the record of an acknowledged request. If both crash, the record
 //!   is lost. Without faults, all nests soon have it.
 //! - The record of a request that was acknowledged during faults may be lost in any crash.
@@ -13,8 +13,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::post::Refusal;
 
-/// After this many milliseconds without faults, every nest has the records of all requests that
-/// were acknowledged before.
+/// An acknowledged request is replicated to every nest within this many fault-free milliseconds.
 const SPREAD: u64 = 2_000;
 
 /// How long a request without a definite answer may still take effect, in milliseconds after it was
@@ -29,7 +28,7 @@ pub(super) enum Wish {
     Revive,
 }
 
-/// The current time, and the times since which the flock has been undisturbed.
+/// The current time, and when the last fault and the last membership change ended.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Times {
     pub(super) now: u64,
@@ -47,7 +46,7 @@ pub(super) struct Requests {
     in_phase: BTreeMap<u64, Request>,
     /// The birds that existed when the phase began.
     lived: BTreeSet<String>,
-    /// The birds that were grounded or revived in this phase.
+    /// The birds that were grounded (suspended after too many crashes) or revived in this phase.
     grounded: BTreeSet<String>,
 }
 
@@ -65,8 +64,7 @@ struct Request {
     steady: Option<u64>,
     ended: Option<u64>,
     effect: Effect,
-    /// Whether the host of the user who sent the request has crashed, so that nobody receives the
-    /// answer.
+    /// Whether the sender's host has crashed, so that nobody receives the answer.
     orphan: bool,
     /// Whether every nest has the request's registry record, so that crashes can't lose it.
     spread: bool,
@@ -140,8 +138,8 @@ impl Requests {
         let calm = request.was_calm();
         request.effect = match (request.wish, outcome) {
             (Wish::Revive, _) | (_, Err(Refusal::NothingDone)) => Effect::Nothing,
-            // During faults, these errors may be true only on the user's side of a partition. In
-            // any case, the request changed nothing.
+            // During faults, these errors don't prove whether the bird exists: the other side of a
+            // partition may disagree. They only prove that the request changed nothing.
             (_, Err(Refusal::Exists | Refusal::NoSuchBird)) if !calm => Effect::Nothing,
             (Wish::Start, Ok(()) | Err(Refusal::Exists)) => Effect::Lives,
             (Wish::Stop, Ok(()) | Err(Refusal::NoSuchBird)) => Effect::LivesNot,
@@ -173,21 +171,21 @@ impl Requests {
         }
     }
 
-    /// Counts a nest's crash against each request that isn't replicated to every nest yet, because
-    /// its result may be lost.
+    /// Records a nest's crash. Any request that isn't fully replicated may be lost, so its
+    /// `crashes` count grows.
     pub(super) fn nest_died(&mut self) {
         for request in self.in_phase.values_mut().filter(|request| !request.spread) {
             request.crashes += 1;
         }
     }
 
-    /// Records that a bird was grounded or revived.
+    /// Records that a bird was grounded (suspended after too many crashes) or revived.
     pub(super) fn grounded(&mut self, bird: &str) {
         self.grounded.insert(bird.into());
     }
 
-    /// Counts a nest's leave as a crash for requests that were made during faults and aren't fully
-    /// replicated. The leaving nest may be the only one that knows their results.
+    /// Records that a nest leaves. If a request was made during faults and isn't fully replicated,
+    /// this nest may hold the only copy. For such requests, the leave counts as a crash.
     pub(super) fn nest_leaves(&mut self) {
         let unsafe_yet = |request: &&mut Request| !request.spread && !request.was_calm();
         for request in self.in_phase.values_mut().filter(unsafe_yet) {
@@ -217,8 +215,8 @@ impl Requests {
         lived && calm.is_some_and(|calm| calm <= since)
     }
 
-    /// Ends a phase of the scenario. Returns whether each name must have a bird. Uncertain names
-    /// are left out. `living` are the birds that exist.
+    /// Ends a phase of the scenario. Maps each name to whether its bird should exist, omitting
+    /// uncertain names. `living` lists the birds that do exist.
     pub(super) fn end_phase(
         &mut self,
         living: &BTreeSet<String>,

@@ -8,7 +8,7 @@ use turmoil::Sim;
 
 use super::ledger;
 
-/// Highest value of [`Fault::Loss`] for mild faults.
+/// Maximum [`Fault::Loss`] probability for mild faults, in thousandths.
 const MAX_LOSS: u64 = 20;
 
 /// A fault between two hosts.

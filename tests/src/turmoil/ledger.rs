@@ -34,8 +34,8 @@ thread_local! {
 }
 
 pub(super) struct Ledger {
-    /// The simulated time in milliseconds. The scenario sets it, because some code logs events
-    /// while a crashed host is dropped, and can't read the host's clock then.
+    /// The simulated time in milliseconds, set by the scenario. A host's own clock won't do: it is
+    /// unavailable while a crashed host is dropped, and destructors log events then.
     now: u64,
     rng: Rng,
     trace: String,
@@ -46,7 +46,7 @@ pub(super) struct Ledger {
     /// The time at which the last nest finished joining or leaving; `None` while a nest joins or
     /// leaves.
     steady_since: Option<u64>,
-    /// Whether it is a violation if a bird runs on two nests, even briefly.
+    /// If true, a bird must never run on two nests, even briefly.
     strict: bool,
     calls: BTreeMap<u64, Call>,
     last_call: u64,
@@ -191,7 +191,7 @@ pub(super) fn set_steady(steady: bool) {
     });
 }
 
-/// Sets whether it is a violation if a bird runs on two nests, even briefly.
+/// While `strict` is true, a bird must never run on two nests, even briefly.
 pub(super) fn set_strict(strict: bool) {
     with(|ledger| {
         ledger.strict = strict;
@@ -304,8 +304,8 @@ pub(super) fn grounded(bird: &str) {
     with(|ledger| ledger.requests.grounded(bird));
 }
 
-/// Ends a phase of the scenario. Returns whether each name must have a bird. Uncertain names are
-/// left out. `living` are the birds that exist.
+/// Ends a phase of the scenario. Maps each name to whether its bird should exist, omitting
+/// uncertain names. `living` lists the birds that do exist.
 pub(super) fn certain(living: &BTreeSet<String>) -> BTreeMap<String, bool> {
     with(|ledger| ledger.requests.end_phase(living, ledger.now))
 }

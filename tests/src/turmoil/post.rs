@@ -40,8 +40,7 @@ struct Inner {
     /// The addresses of all other nests.
     seeds: Vec<String>,
     chance: u64,
-    /// How far the host's clock is ahead of the simulated time, unless the scenario sets the clock
-    /// wrong.
+    /// The host's normal clock skew: how far its clock is ahead of the simulated time.
     ahead: Duration,
     clock: TestClock,
     setup: Setup,
@@ -74,7 +73,7 @@ pub(super) enum Stage {
 pub(super) struct Look {
     /// All nests, each with its state, as text.
     pub(super) nests: Vec<String>,
-    /// For each bird, the nest that owns it, and the reason if the bird is grounded.
+    /// For each bird: its owner nest, and why it is grounded (suspended after crashes), if it is.
     pub(super) birds: BTreeMap<String, (Option<String>, Option<String>)>,
     pub(super) pending_calls: u64,
     pub(super) repairs: u64,
@@ -334,7 +333,7 @@ impl Users {
     }
 }
 
-/// Whether a nest may fail to start for this reason. The nest then tries to start again.
+/// Whether this start error is expected in a scenario. If so, the nest retries.
 fn is_expected(error: &StartError) -> bool {
     match error {
         StartError::NameTaken(_) | StartError::Bind { .. } => true,

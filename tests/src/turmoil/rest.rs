@@ -14,7 +14,7 @@ const PATIENCE: u64 = 60_000;
 /// break.
 const STALLED: u64 = 5_000;
 
-/// For each bird, the nest that owns it, and the reason if the bird is grounded.
+/// For each bird: its owner nest, and why it is grounded (suspended after crashes), if it is.
 type Birds = BTreeMap<String, (Option<String>, Option<String>)>;
 
 impl ScenarioRunner<'_> {
@@ -139,9 +139,9 @@ fn birds_of(looks: &BTreeMap<String, Look>) -> Birds {
     looks.values().next().map(|look| look.birds.clone()).unwrap_or_default()
 }
 
-/// Returns the first rule that is violated, and how. All nests must see the same members and birds,
-/// no call or request may be open, and each bird must run exactly once, on the nest that owns it.
-/// `looks` are the reports of all nests.
+/// Checks the nests' reports (`looks`), and returns the first violation. All nests must see the
+/// same members and birds. No call or request may be pending. Each bird must run exactly once, on
+/// the nest that owns it.
 fn amiss(looks: &BTreeMap<String, Look>) -> Option<(&'static str, String)> {
     let Some((first, seen)) = looks.iter().next() else {
         return Some(("L1", "there is no nest".into()));
@@ -191,8 +191,8 @@ fn misplaced(birds: &Birds) -> Option<(&'static str, String)> {
     None
 }
 
-/// Ends a phase of the scenario. Compares the existing birds with those that must exist according
-/// to the acknowledged requests. Returns the first difference.
+/// Ends a phase of the scenario. Checks that `birds` matches the acknowledged starts and stops, and
+/// returns the first mismatch.
 fn lost_or_back(birds: &Birds) -> Option<String> {
     let living: BTreeSet<String> = birds.keys().cloned().collect();
     let certain = ledger::certain(&living);

@@ -21,8 +21,8 @@ const STEP: u64 = 1;
 /// Number of bird names in a scenario. It is small, so that requests often concern the same bird.
 const NAMES: u64 = 20;
 
-/// Duration of a slow call handler, in milliseconds. This is longer than the time that a bird has
-/// for finishing its calls before it moves or is stopped.
+/// Duration of a slow call handler, in milliseconds. It exceeds the drain time-out of a bird that
+/// is moving or stopping.
 const LONG: u64 = 6_500;
 
 /// How long the effects of a fault may last after its end, in milliseconds.
@@ -94,7 +94,7 @@ pub(super) struct ScenarioRunner<'a> {
     amiss: u64,
     /// The time until which nests may disagree about the flock's members.
     moved: u64,
-    /// Whether this phase has only faults that can't make a bird run on two nests.
+    /// Whether this phase has only mild faults. Mild faults never make a bird run on two nests.
     gentle: bool,
 }
 
@@ -342,7 +342,7 @@ impl<'a> ScenarioRunner<'a> {
         }
     }
 
-    /// Makes a bird panic, sometimes so often that it is grounded.
+    /// Makes a bird panic, sometimes often enough to exceed its restart limit.
     fn panic(&mut self, user: usize) {
         let bird = self.some_bird();
         let times = if self.rng.one_in(4) { 8 } else { 1 };

@@ -13,7 +13,7 @@ use peer::Role;
 use serde::{Deserialize, Serialize};
 use tokio::sync::oneshot;
 
-/// The encoding that `telepathy.yaml` names: MessagePack takes half the time of the default,
+/// A MessagePack serialiser, selected in `telepathy.yaml`. It is twice as fast as the default,
 /// FlexBuffers.
 struct Packed {}
 
@@ -41,8 +41,7 @@ struct Ping {
     data: Vec<u8>,
     /// Identifies the call, so that the answer finds its caller.
     id: u64,
-    /// The library sets this field on arrival to the connection on which the message came, so the
-    /// field isn't sent.
+    /// The connection on which the message arrived. Not sent: the receiver's library fills it in.
     #[serde(skip)]
     source: RemoteAddr,
 }

@@ -1,5 +1,5 @@
-//! The bench's program for atomr. Its `ask_with` puts a channel into the message, which can't be
-//! sent to another process. So a call is one `tell` there and one back.
+//! The bench's program for atomr. A call is one `tell` in each direction. `ask_with` doesn't work
+//! across processes, because it puts a channel into the message.
 
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};

@@ -41,7 +41,7 @@ pub(crate) async fn run(
         let (way, order, tally, end) = (way.clone(), *order, tally.clone(), end.clone());
         spawn(Box::pin(async move {
             let nanos = call_on(&way, &order, &tally).await;
-            // Sending fails if the round is over because this caller took too long.
+            // Sending fails if the round has already timed out waiting for this caller.
             let _ = end.send(nanos);
         }));
     }

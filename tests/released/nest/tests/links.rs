@@ -157,10 +157,10 @@ fn a_reply_to_an_unknown_call_is_ignored_and_not_counted() {
         write(&mut stream, &[&[1, HELLO], &rmp_serde::to_vec_named(&hello)?[..]].concat())?;
         let welcome: Value = rmp_serde::from_slice(&read(&mut stream)?[2..])?;
         let me = welcome["id"].as_u64().expect("the welcome has no nest id");
-        // A reply whose timestamp, slot and generation are 0.
+        // A reply whose timestamp and call id (slot and generation) are 0.
         let reply = [&[1, REPLY, 0, 0, 0][..], &[0; 16], &me.to_le_bytes()].concat();
         write(&mut stream, &reply)?;
-        // A frame of an unknown kind, which must be counted.
+        // The nest must count this frame as bad or unknown: there is no frame kind 199.
         write(&mut stream, &[1, 199])?;
         let counted = async {
             loop {

@@ -129,9 +129,9 @@ fn a_card_is_forwarded_without_unknown_fields_and_the_complete_card_is_then_igno
     let roster = |card: Value| frame(12, me, &packed(&json!({ "cards": [card] })));
     let passed = cards_of(core.on_frame(&roster(complete(3))));
     assert_eq!(passed, [card(3)]);
-    // Information about a member has a version. The released build forwards it with the same
-    // version but without the unknown field. If the next nest receives the complete information
-    // later, it ignores it, because it already has this version.
+    // A card is a member's versioned metadata. The released build forwards the card without the
+    // unknown field, but keeps the version. So `next` later ignores the complete card as a
+    // duplicate.
     let mut next = Core::new();
     let me = next.nest.id();
     let roster = |card: &Value| frame(12, me, &packed(&json!({ "cards": [card] })));
@@ -223,19 +223,19 @@ fn operations_with_an_unknown_flag_are_rejected_completely() {
         (matches!(joined, Joined::Applied(_)), reader.len())
     };
     assert_eq!(joined(&delta), (true, 1));
-    // Change first the version of the encoded operations, then the flags that apply to all of them.
-    // Both changes must be rejected.
+    // Byte 0 of the delta is its format version, and byte 1 holds its flags. An unknown value in
+    // either must be rejected.
     assert_eq!(joined(&changed(&delta, 0, |version| version + 1)), (false, 0));
     assert_eq!(joined(&changed(&delta, 1, |flags| flags | 0x80)), (false, 0));
-    // The last encoded operation is a removal. It consists of its kind and flags, the hash of the
-    // name, the cause, and more.
+    // Find the last operation, which removes "robin". Its encoding starts with one byte for kind
+    // and flags, then the hash of the name, then the cause of the removal.
     let bytes = rmp_serde::to_vec(&delta).expect("the operations are encoded as bytes");
     let hash = hash64("robin").to_le_bytes();
     let from_end =
         bytes.windows(8).rev().position(|it| it == hash).expect("the removal is encoded") + 8;
     let head = delta.len() - from_end - 1;
     assert_eq!(joined(&changed(&delta, head, |flags| flags | 0x80)), (false, 0));
-    // An unknown cause is accepted. The nest assumes that the bird ended itself.
+    // A removal with an unknown cause is accepted. The nest assumes that the bird stopped itself.
     assert_eq!(joined(&changed(&delta, head + 9, |_| 99)), (true, 1));
 
     // A nest that rejects operations counts a bad frame, and applies none of the operations.
@@ -256,12 +256,12 @@ fn additional_header_bytes_are_taken_for_payload_and_unknown_flags_are_lost() {
     call.extend_from_slice(added);
     let Ok(DataFrame::Call(read, payload)) = DataFrame::read(&call) else { panic!("{call:?}") };
     assert_eq!((read.kind, read.name, payload), (CallKind::Call, "robin", &added[..]));
-    // A nest that forwards the call writes the header again.
+    // Re-encode the header, as a nest does when it forwards the call.
     let mut passed = Vec::new();
     read.write(&mut passed);
     assert_eq!(passed[2], 1, "only the known flag may be left");
     assert_eq!(passed[3..], call[3..head]);
-    // Additional bytes in the header of a reply are read as payload, too.
+    // As with a call, extra bytes after a reply's known header fields are read as payload.
     let mut reply = vec![WIRE_VERSION, 102, 0, 0];
     reply.extend_from_slice(&[0; 25]);
     reply.extend_from_slice(added);

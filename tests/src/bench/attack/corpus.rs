@@ -48,7 +48,7 @@ pub(crate) fn bombs() -> Vec<Vec<u8>> {
         [0xdd, 0, 0, 0x10, 0].repeat(1000),
         vec![0xc1; 64],
     ];
-    // Every list and map of the control frames, with a wrong length.
+    // For each list or map field of the control frames, add values that claim a wrong length.
     for field in ["cards", "listing", "requests", "responses", "crashes", "ids", "granted", "up"] {
         for count in [&[0xdd, 0xff, 0xff, 0xff, 0xff][..], &[0xdd, 0, 1, 0, 0], &[0xdc, 0x20, 0]] {
             let name = [&[0xa0 | field.len() as u8], field.as_bytes()].concat();
@@ -134,8 +134,7 @@ fn is_bad_control(frame: &[u8], me: NestId, victim: NestId) -> bool {
     }
 }
 
-/// Malformed frames for a data link from the nest `me` to the nest `victim`, about an existing
-/// bird.
+/// Malformed frames for a data link from nest `me` to nest `victim`. `bird` names an existing bird.
 pub(super) fn data(me: NestId, victim: NestId, bird: &str, seed: u64) -> Vec<Vec<u8>> {
     let good = data_frames(victim, me, bird);
     let mut frames: Vec<_> = good.iter().flat_map(|frame| spoilt(frame)).collect();
@@ -280,7 +279,7 @@ fn is_good_hello(word: &[u8]) -> bool {
         })
 }
 
-/// Whether these bytes are the first message of an encrypted handshake, as an eavesdropper sees it.
+/// Whether these recorded bytes begin like the first message of an encrypted handshake.
 pub(super) const fn is_lock(bytes: &[u8]) -> bool {
     matches!(bytes, [50, 0, 0, 0, WIRE, LOCK, ..])
 }

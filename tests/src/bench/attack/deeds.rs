@@ -198,8 +198,8 @@ impl Field {
         });
     }
 
-    /// Opens thousands of connections and sends nothing. Half of them come from one IP address, and
-    /// each of the others from an address of its own. All stay open until the bench is over.
+    /// Opens thousands of connections and sends nothing. Half of them share one source IP, and the
+    /// rest have distinct IPs. All stay open until the bench is over.
     fn crowd(&self) {
         let Ok(runtime) = tokio::runtime::Builder::new_current_thread().enable_all().build() else {
             return;

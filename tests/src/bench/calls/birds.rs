@@ -28,8 +28,8 @@ pub(crate) enum Face {
 /// so each caller reaches all of them.
 const STRIDE: usize = 97;
 
-/// Number of casts before the caller asks how many arrived. So few casts never fill the link's
-/// buffer or the inbox.
+/// Number of casts before the caller asks how many arrived. A burst is small enough that it never
+/// fills the link's buffer or the inbox.
 const BURST: usize = 32;
 
 /// If the link's buffer is full, calls with more bytes than this wait instead of failing.

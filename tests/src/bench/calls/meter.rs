@@ -130,14 +130,14 @@ impl Machine {
         Ok(Self { busy: busy()?, at: Instant::now() })
     }
 
-    /// The share of the machine's CPU time that processes other than `own` have used since this
-    /// value was created. (Subtracts all CPU time of `own`, so these processes must be new.)
+    /// The fraction of the machine's CPU time used since `self.at`, excluding the processes in
+    /// `own`. Those processes must be new, because their lifetime CPU time is subtracted.
     pub(crate) fn others(&self, own: &[u32]) -> anyhow::Result<f64> {
         self.others_but(own.iter().map(|&pid| cpu_of(pid)).sum::<anyhow::Result<Duration>>()?)
     }
 
-    /// Like [`Self::others`], but `own` is the CPU time that the excluded processes have used since
-    /// this value was created.
+    /// The fraction of the machine's CPU time used since `self.at`, after subtracting `own`. `own`
+    /// is the bench's CPU time in that period.
     pub(crate) fn others_but(&self, own: Duration) -> anyhow::Result<f64> {
         let passed = self.at.elapsed().as_secs_f64();
         let cores = std::thread::available_parallelism().map_or(1, usize::from) as f64;

@@ -1,4 +1,4 @@
-//! A bird on demand, which logs its reminders.
+//! A bird that starts at its first call, and logs each reminder (replicated timer) that fires.
 
 use std::fs::File;
 use std::io::Write as _;

@@ -1,4 +1,4 @@
-//! Starts or calls that one nest makes and times.
+//! The timed workload of one nest: a batch of bird starts or calls.
 
 use std::cell::RefCell;
 use std::rc::Rc;
@@ -22,7 +22,7 @@ pub(super) enum Operation {
     },
 }
 
-/// `count` operations, which go to `names` birds in turn.
+/// A workload of `count` operations, spread round-robin over `names` birds.
 #[derive(Clone, Serialize, Deserialize)]
 pub(super) struct Load {
     pub(super) operation: Operation,

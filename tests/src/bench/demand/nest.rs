@@ -38,7 +38,7 @@ pub(super) enum Command {
     Run(Load),
 }
 
-/// Starts the nests, and waits until each has its share of the ring.
+/// Starts the nests, and waits until each owns a part of the hash ring.
 pub(super) fn start_flock(settings: &Settings) -> anyhow::Result<Vec<Talk>> {
     let (mut nests, mut seeds) = (Vec::new(), Vec::<String>::new());
     for _ in 0..NESTS {
@@ -56,7 +56,7 @@ pub(super) fn ask<T: DeserializeOwned>(nest: &mut Talk, command: &Command) -> an
     nest.next_json(PATIENCE)
 }
 
-/// Returns how many seconds a load takes. Fails if one of its operations fails.
+/// Runs `load` on `nest`, and returns the elapsed seconds. Fails if any operation fails.
 pub(super) fn time(nest: &mut Talk, load: Load) -> anyhow::Result<f64> {
     match ask(nest, &Command::Run(load))? {
         Outcome { failed, last_error: Some(last), .. } => bail!("{failed} errors, such as {last}"),
@@ -64,7 +64,7 @@ pub(super) fn time(nest: &mut Talk, load: Load) -> anyhow::Result<f64> {
     }
 }
 
-/// Runs as the child process if `word` names it.
+/// Runs this program as a nest if `word`, its first argument, is `ROLE`.
 pub(crate) fn play(word: &str) -> Option<anyhow::Result<()>> {
     (word == ROLE).then(serve)
 }
@@ -103,7 +103,7 @@ async fn execute(flock: &Flock, records: &Records, command: Command) -> anyhow::
         },
         Command::CountHatches => json!(records.hatches.load(Ordering::Relaxed)),
         Command::CountBirds => json!(flock.count().await),
-        // On the worker thread, as in the bench `calls`.
+        // Run the load on the nest's worker thread, as the bench `calls` does.
         Command::Run(load) => {
             let worker = flock.arbiters().pop().context("the nest has no worker thread")?;
             let (flock, (sender, task)) = (flock.clone(), tokio::sync::oneshot::channel());

@@ -31,9 +31,10 @@ struct Figures {
     set_seconds: f64,
     lost: usize,
     repeated: usize,
-    /// p50, p99 and maximum of the time from the due time to the first run.
+    /// How late each reminder first fired: p50, p99 and maximum.
     delay_ms: [u64; 3],
-    /// Idle birds stay registered while the killed nest may come back.
+    /// Birds still registered at the end. Idle birds aren't removed as long as the killed nest
+    /// might return.
     birds_left: u64,
 }
 

@@ -43,8 +43,8 @@ pub(super) fn repair(batches: &Batches, log_len: usize) -> Repair {
     for name in &old {
         cores.stop(0, name);
     }
-    // Wait until nest 0 has given up its requests. Until then, it repeatedly sends their operations
-    // to nest 1, which would repair the difference without a comparison of the registries.
+    // Let the start and stop requests of nest 0 time out. Otherwise their retries would update nest
+    // 1, and the registry comparison would have nothing to repair.
     cores.pass(Duration::from_secs(20));
     assert!(!cores.are_equal(), "the registries are equal, although one nest was cut off");
     cores.deafen(1, false);
@@ -63,8 +63,8 @@ fn own_names(cores: &Cores, count: usize) -> (Vec<BirdName>, Vec<BirdName>) {
     (own.by_ref().take(count).collect(), own.take(count).collect())
 }
 
-/// Measures the CPU time that a change of the hash ring costs a nest with all names. In a flock of
-/// a hundred nests, five other nests die, one at a time.
+/// Measures one nest's CPU time per hash ring change, with all names in its registry. To change the
+/// ring, five of the other nests are killed, one at a time.
 pub(super) fn ring_changes(
     batches: &Batches,
     nests: usize,

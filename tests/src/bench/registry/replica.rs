@@ -10,7 +10,7 @@ use flock_proto::{
 
 use crate::heap;
 
-/// The promises hold for names and arguments of these lengths, in bytes.
+/// Size of each bird's name and arguments, in bytes. The bench's targets assume these sizes.
 const NAME: usize = 24;
 const ARGS: usize = 32;
 

@@ -116,8 +116,8 @@ mod hunt {
             | Bug::CheckpointsAsEnds
             | Bug::StoppedCopies
             | Bug::ForgottenCalls
-            // The bugs below concern the policy that only a majority of nests may run birds. Only
-            // scenarios with severe faults (`Rough`) use it.
+            // The next three bugs break the quorum policy: only the majority side may run birds.
+            // Only scenarios with severe faults (`Rough`) enable that policy.
             | Bug::NoQuorum
             | Bug::HastyTakeOver
             | Bug::HastyReturn => Kind::Rough,

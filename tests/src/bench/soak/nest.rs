@@ -22,7 +22,7 @@ const BYTES: usize = 64;
 /// all birds.
 const STRIDE: usize = 97;
 
-/// With a rate limit, further calls are permitted at this interval.
+/// How often the rate limiter adds permits for calls.
 const TICK: Duration = Duration::from_millis(1);
 
 /// Time-out for all nests to see each other, and for all birds to start.
