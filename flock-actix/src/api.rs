@@ -5,8 +5,8 @@
 //! - `bulk`: starts, stops or revives many birds with one call.
 //! - `request`: the type of the requests to start, stop or revive birds.
 //! - `info`: reports on birds and nests.
-//! - `placement`: labels of starts, and where a bird would run.
-//! - `reminders`: timers that survive crashes, moves and idle ends.
+//! - `placement`: restricts a bird to labelled nests, and predicts where a bird would run.
+//! - `reminders`: timers that survive crashes, moves and idle timeouts.
 //! - `rebalance`: decides when birds move to new nests, and how many.
 //! - `quorum`: waits until enough nests are up, and forgets dead nests.
 //! - `leave`: leaves the flock.

@@ -188,7 +188,7 @@ pub trait Bird: Actor<Context = Context<Self>> + SpeciesInfo {
     ///
     /// # Errors
     /// After an error, or after [`drain_timeout`](crate::Builder::drain_timeout), the bird keeps
-    /// running and tries again when it has been idle once more.
+    /// running and tries again after the next idle timeout.
     fn before_idle_end(&mut self) -> actix::ResponseFuture<anyhow::Result<()>> {
         Box::pin(std::future::ready(Ok(())))
     }
@@ -257,8 +257,8 @@ pub enum Never {}
 /// to another nest: see [`Migrate`].
 ///
 /// `bird!(Ledger as "ledger", fenced { Post });` makes each new [fencing token](Hatching::fence) of
-/// a bird greater than all earlier ones, even after a crash of a nest whose clock was ahead. After
-/// a nest has died, these birds hatch later than others, by
+/// a bird greater than all earlier ones, even if its previous nest crashed with a fast clock. The
+/// cost: after a nest dies, the restart of these birds is delayed by
 /// [`clock_skew`](crate::Builder::clock_skew).
 ///
 /// Never change a wire name while nests of different builds share a flock: the builds would not

@@ -320,8 +320,8 @@ pub enum CallError {
     /// was sent.
     #[error("the `BirdRef` isn't bound to a flock; get one from `Flock::bird`")]
     Unbound,
-    /// The bird doesn't exist, and a member runs a version of Flock without birds
-    /// [on demand](crate::OnDemand). Nothing was handled.
+    /// The bird doesn't exist, and can't be started [on demand](crate::OnDemand) while a nest runs
+    /// an older Flock version. Nothing was handled.
     #[error(
         "a call can't start a bird while a nest runs an older version of Flock; upgrade all nests, or use `start_or_get`"
     )]
@@ -331,8 +331,8 @@ pub enum CallError {
         "no nest is eligible for the bird; start one with `.species::<B>()` and the labels that the bird needs"
     )]
     NoEligibleNest,
-    /// The nest that owns the name can't run this species, and an older member keeps the flock from
-    /// choosing another nest. Nothing was handled.
+    /// The nest that owns the name can't run this species. The bird can't be placed elsewhere while
+    /// a nest runs an older Flock version. Nothing was handled.
     #[error(
         "the nest that owns the name doesn't know the bird's species; register it with `.species::<B>()` on every nest"
     )]
@@ -439,7 +439,8 @@ pub enum CheckpointError {
     /// No other nest of the flock can own birds.
     #[error("no other nest of the flock can own birds, so none can hold the checkpoint")]
     NoOtherNest,
-    /// The species needs a standby in [another zone](crate::Standby::spread), and no nest is in one.
+    /// The checkpoint must go to [another zone](crate::Standby::spread), but no other zone has a
+    /// nest.
     #[error(
         "no nest is in another zone; set `Builder::zone` on all nests, with at least two zones"
     )]
@@ -465,8 +466,7 @@ pub enum CheckpointError {
     /// restored.
     #[error("{}", Shown(.0))]
     NotTaken(String),
-    /// No other nest confirmed before the deadline that it holds the copy. One may hold it all the
-    /// same.
+    /// No nest acknowledged the checkpoint before the deadline. It may still have been stored.
     #[error("no nest confirmed the checkpoint before the deadline; one may hold it")]
     TimedOut,
     /// The bird ended or moved away, or its nest is shutting down.

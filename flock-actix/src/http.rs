@@ -24,7 +24,7 @@ use serde_json::{Value, json};
 use crate::flock::Flock;
 use crate::inspector::{self, Inspector};
 
-/// What all scopes of one nest share.
+/// The HTTP state of a nest, shared by its own server and all `Flock::http_scope` mounts.
 pub(crate) struct Site {
     pub(crate) access: access::Access,
     /// The address of the nest's own server.
@@ -38,7 +38,7 @@ pub(crate) struct Site {
     pub(crate) inspector: Arc<inspector::State>,
 }
 
-/// The state of one scope.
+/// The app data of one actix-web `Scope`.
 struct Context {
     site: Arc<Site>,
     inspector: Inspector,

@@ -74,7 +74,7 @@ pub(crate) struct Inspector {
     pub(crate) state: Arc<State>,
 }
 
-/// The inspector's data. It holds no handle to the nest, because the nest owns it.
+/// The inspector's state. The nest owns it, so a `Flock` handle here would form a reference cycle.
 pub(crate) struct State {
     next_query: AtomicU64,
     waiting: Mutex<HashMap<(NestId, u64), oneshot::Sender<Value>>>,

@@ -10,7 +10,7 @@ use flock_actix::{Bird, BirdRef, CallError, Flock, Hatching, bird};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use tokio::sync::Semaphore;
 
-/// References from both nests to a bird on the first one.
+/// Starts a bird on nest 0, and returns one `BirdRef` to it from each nest.
 async fn seen_from_both(flock: &TestFlock) -> [BirdRef<Counter>; 2] {
     let (name, here) = start_on::<Counter>(flock, 0, || 0).await;
     [here, counter(flock.nest(1), &name)]
@@ -345,9 +345,8 @@ impl<'de> Deserialize<'de> for Ink {
     }
 }
 
-/// A message with two values. The bird returns the second one. The first value can fail on the way
-/// to the bird. The second can fail only in the answer, because the message contains it as a plain
-/// number.
+/// A message with two values. The bird returns the second one. The first value tests codec errors
+/// in the request. The second tests them in the reply, so the request carries it as a plain number.
 #[derive(Message)]
 #[rtype(result = "Result<Ink, ()>")]
 struct Copy(Ink, Ink);

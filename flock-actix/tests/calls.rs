@@ -174,8 +174,8 @@ async fn a_reference_is_encoded_as_its_name_and_is_unbound_when_decoded_outside_
     assert_eq!(loose.send(Add(1)).await, Err(CallError::Unbound));
 }
 
-/// A nest must not hold calls or answers back until every caller waits for an answer. Otherwise
-/// each nest would be idle while the other one works.
+/// A nest must flush its buffered calls and replies before all callers are blocked. Otherwise the
+/// two nests would take turns instead of working in parallel.
 #[tokio::test]
 async fn many_callers_keep_both_nests_busy_at_the_same_time() {
     const CALLERS: usize = 256;
@@ -212,8 +212,8 @@ async fn many_callers_keep_both_nests_busy_at_the_same_time() {
     }
 }
 
-/// A write costs as much as a dozen calls. So the calls that a worker thread makes before it waits
-/// for new events should be sent in one write.
+/// A socket write costs as much as a dozen calls. So all calls from one iteration of a worker's
+/// event loop should share one write.
 #[tokio::test]
 async fn callers_of_one_turn_share_a_write() {
     const CALLERS: usize = 20;

@@ -57,7 +57,7 @@ fn history(name: &str) -> Vec<(usize, String, BirdEvent)> {
     log.iter().enumerate().filter_map(of).collect()
 }
 
-/// The position in `LOG` of the first event of this kind that the bird had on that nest.
+/// The index in `LOG` of the first event that matches the bird's `name`, `nest` and `what`.
 fn position(name: &str, nest: &str, what: impl Fn(BirdEvent) -> bool) -> Option<usize> {
     history(name).into_iter().find(|(_, on, event)| on == nest && what(*event)).map(|(at, ..)| at)
 }

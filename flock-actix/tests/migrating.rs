@@ -11,8 +11,8 @@ use flock_actix::{Bird, BirdRef, Event, Flock, Hatching, Migrate, SnapshotError,
 use serde::{Deserialize, Serialize};
 use tokio::sync::Notify;
 
-/// A bird that counts messages, with a separate count for each of its instances. When two instances
-/// are merged, the messages that both of them know are counted only once.
+/// A bird that counts messages. Like a G-Counter, it keeps one count per instance, so a merge
+/// counts no message twice.
 struct Tally {
     life: u64,
     heard: BTreeMap<u64, u64>,

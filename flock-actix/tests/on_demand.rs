@@ -1,4 +1,4 @@
-//! Birds that calls start, and their idle ends.
+//! Birds that start on their first call and end when idle.
 
 use std::time::Duration;
 

@@ -8,7 +8,7 @@ use crate::common::*;
 use flock_actix::testing::TestFlock;
 use flock_actix::{Change, Event, Flock, NestState, Plan, PlanError, Rebalancing, RequestError};
 
-/// The number of birds that moved, by the nests that they moved from and to.
+/// The number of moved birds for each (source nest, destination nest).
 type Moved = BTreeMap<(String, String), usize>;
 
 /// Starts nests with passive rebalancing. These nests own names at once, because there are no birds
@@ -83,8 +83,8 @@ fn assert_planned(
     }
 }
 
-/// Returns what `nest` knows about each nest: the name, the current weight, and the weight that the
-/// nest waits to get (0 if it doesn't wait).
+/// Returns (name, weight, pending weight) of each member, as `nest` sees them. The pending weight
+/// applies after the next rebalance, and is 0 if there is none.
 async fn shares(nest: &Flock) -> Vec<(String, u32, u32)> {
     nest.nests().await.into_iter().map(|n| (n.name.to_string(), n.weight, n.due)).collect()
 }

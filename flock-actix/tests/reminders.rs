@@ -1,4 +1,4 @@
-//! Reminders on real nests. The simulator's stories cover partitions.
+//! Reminders on real nests. Partitions are tested in the simulator.
 
 use std::collections::BTreeSet;
 use std::time::{Duration, SystemTime};

@@ -1,4 +1,5 @@
-//! A bird on demand with a store, for the tests of placement, idle ends and reminders.
+//! `Room`, an `OnDemand` bird with a fake database. Tests of placement, idle timeouts and reminders
+//! share it.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard};
@@ -142,7 +143,7 @@ impl Migrate for Room {
 
 bird!(Room as "room", migrates { Add, Retire, Work, RemindIn, Reminder });
 
-/// Answered once the store has a total for room 0.
+/// A call that stays pending until the test puts a total for room 0 into the `Store`.
 #[derive(Message, Serialize, Deserialize)]
 #[rtype(result = "()")]
 pub(crate) struct Work;

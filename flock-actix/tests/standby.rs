@@ -346,7 +346,7 @@ async fn periodic_copies_are_made_only_after_changes() {
     }
     let (taken, most) = (TAKEN.load(Ordering::Relaxed), begun.elapsed().as_millis() / 100 + 2);
     assert!((2..=most).contains(&(taken as u128)), "{taken} copies of {sum} states");
-    // One more copy follows for the last calls, and then none.
+    // The last calls trigger one more checkpoint. After that, the idle bird must take no more.
     tokio::time::sleep(3 * PERIOD).await;
     let taken = TAKEN.load(Ordering::Relaxed);
     tokio::time::sleep(3 * PERIOD).await;

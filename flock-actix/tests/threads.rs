@@ -68,8 +68,7 @@ impl Handler<Do> for Meddler {
     }
 }
 
-/// Asks for the ids of the threads that run the bird, a task that it spawned, the arbiter of the
-/// bird's `System`, and a service.
+/// Asks for four thread ids: of the bird, a spawned task, the `System`'s arbiter and a service.
 #[derive(Message, Serialize, Deserialize)]
 #[rtype(result = "Vec<String>")]
 struct Where;

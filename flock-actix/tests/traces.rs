@@ -51,7 +51,7 @@ fn attribute(span: &SpanData, key: &str) -> String {
         .collect()
 }
 
-/// The span `root`, its child, that span's child and so on, each with its nest if it names one.
+/// Follows child spans down from `root`. Returns each span's name and `nest` attribute, if any.
 fn chain(spans: &[SpanData], root: &str) -> Vec<String> {
     let chain = std::iter::successors(spans.iter().find(|it| it.name == root), |parent| {
         let (trace, id) = (parent.span_context.trace_id(), parent.span_context.span_id());
@@ -104,7 +104,8 @@ async fn one_trace_covers_a_call_over_two_nests_and_a_healthy_flock_logs_no_warn
     wait_for("flock.join", "nest", "nest-1").await;
     wait_for("flock.hatch", "bird", &name).await;
 
-    // A nest whose hello doesn't ask for contexts gets none, so its handler begins a new trace.
+    // An old nest doesn't announce tracing support in its handshake. So it receives no trace
+    // context, and its handler begins a new trace.
     nest.stop(far.name().as_str()).await.unwrap();
     let old = lone("test").name("old").as_first_release().seeds([seed(nest)]);
     let old = old.form_after(PATIENCE).join().await.unwrap();

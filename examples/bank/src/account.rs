@@ -30,7 +30,8 @@ pub(crate) struct Account {
     funds: Option<Funds>,
 }
 
-/// The account has at least `cents` while `fence` is the newest token: other birds only add money.
+/// A cached balance. While `fence` is the newest fencing token, the real balance is at least
+/// `cents`, because other birds only add money to this account.
 struct Funds {
     cents: i64,
     fence: Fence,
@@ -81,8 +82,8 @@ async fn pay(
     fence: Fence,
     funds: Option<Funds>,
 ) -> Result<(Outcome, Option<Funds>)> {
-    // Read the balance if the token has changed, because another instance may have spent money
-    // during a partition. Also read it before declining, because money may have arrived.
+    // Read the balance if the fencing token has changed, because another instance may have spent
+    // money during a partition. Also read it before declining, because money may have arrived.
     let approved = funds.is_some_and(|funds| funds.fence == fence && funds.cents >= transfer.cents)
         || store.claim(transfer.payer, fence).await?.is_some_and(|cents| cents >= transfer.cents);
     let (outcome, balance) = store.record(&transfer, approved, fence).await?;

@@ -30,7 +30,7 @@ pub(crate) fn run(transfers: usize, cuts: usize, kills: usize) -> Result<serde_j
     let cluster = Cluster::start(&[("DATABASE_URL", &postgres.url())])?;
     println!("{transfers} transfers between {ACCOUNTS} accounts on 3 nests");
 
-    // Each fault and each repair happens in the middle of an equal share of the transfers.
+    // The transfers are split into equal batches. One fault or repair happens during each batch.
     let (begun, mut books, mut step) = (Instant::now(), Books::default(), 0);
     let mut under_load = |title: String, event: &(dyn Fn() -> Result<()> + Sync)| {
         println!("  {title}");

@@ -16,7 +16,8 @@ impl Store {
         Ok(Self(Pool::builder(Manager::new(url.parse()?, NoTls)).max_size(4).build()?))
     }
 
-    /// Locks out all instances with lower tokens. Returns the balance, if the account exists.
+    /// Stores the fencing token, so that the database rejects writes with lower tokens. Returns the
+    /// balance, if the account exists.
     pub(crate) async fn claim(&self, account: i32, fence: Fence) -> Result<Option<i64>> {
         let db = self.0.get().await?;
         let sql = "UPDATE accounts SET fence = greatest(fence, $2) WHERE id = $1 RETURNING balance";
@@ -48,7 +49,7 @@ impl Store {
     }
 }
 
-/// Shifts an unsigned token into the range of `bigint`, which keeps the order of tokens.
+/// Maps a `u64` fencing token to PostgreSQL's signed `bigint`. The mapping preserves order.
 fn bigint(fence: Fence) -> i64 {
     i64::MIN.wrapping_add_unsigned(fence.0)
 }

@@ -11,8 +11,8 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 /// The environment variable that marks a server as part of a [`Cluster`](crate::Cluster).
 pub(crate) const CONTROLLED: &str = "FLOCK_HARNESS";
 
-/// Lets a [`Cluster`](crate::Cluster) control this server, which must have printed its URL. Does
-/// nothing in a server that was started by hand.
+/// Lets a [`Cluster`](crate::Cluster) control this server. Call this after printing the server's
+/// URL. Does nothing in a server that was started by hand.
 pub fn attach(flock: &Flock) {
     if std::env::var_os(CONTROLLED).is_none() {
         return;

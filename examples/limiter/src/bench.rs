@@ -67,7 +67,8 @@ impl Samples {
     }
 
     async fn measure_ping_pongs(&mut self, echo: &mut tokio::net::TcpStream) -> Result<()> {
-        // Larger than a message: after a full buffer, tokio's next read makes an extra system call.
+        // Larger than a message. If a read filled the buffer, tokio would expect more data and make
+        // an extra system call.
         let mut buffer = [0; 1024];
         for _ in 0..PER_ROUND {
             let begun = Instant::now();

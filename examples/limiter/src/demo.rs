@@ -31,7 +31,8 @@ pub(crate) fn run() -> Result<()> {
 
     println!("{owner} is cut off: the bucket doesn't answer {}", others[0]);
     cluster.cut(owner)?;
-    // Both requests at once, because another nest replaces the bucket after about six seconds.
+    // Send both requests concurrently. After about six seconds another nest replaces the
+    // unreachable bucket, and requests get answers again.
     thread::scope(|scope| {
         let closed = scope.spawn(|| status(&cluster, others[0], "/closed", "alice"));
         println!("  /open: {}", status(&cluster, others[0], "/open", "alice")?);

@@ -38,7 +38,7 @@ fn last_event_id(request: &HttpRequest) -> Result<Option<i64>> {
 
 struct Subscription {
     ticker: BirdRef<Ticker>,
-    /// Keeps the ticker awake even while a slow client reads nothing, so that no calls are made.
+    /// Suspends the ticker's idle timeout. Needed because no calls are made while a client stalls.
     _awake: KeepAwake,
     /// The last position that was sent to the client.
     after: Option<i64>,
@@ -54,7 +54,7 @@ impl Subscription {
             }
             Err(error) => {
                 eprintln!("no price for {}: {error}", self.ticker.name());
-                // Clients ignore comments. The next call asks for the same position again.
+                // An SSE comment, which clients ignore. The next call retries the same position.
                 ": retrying\n\n".into()
             }
         }

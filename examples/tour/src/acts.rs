@@ -38,7 +38,7 @@ pub struct Stage {
     pub complaints: Vec<String>,
     /// Prints progress and results.
     pub show: Progress,
-    /// Whether a person watches the tour. It then pauses between its steps.
+    /// Whether a person is watching. If so, the tour pauses between steps.
     pub is_watched: bool,
     // Declared last, so dropped last: the nests use the folder until they are killed.
     folder: Folder,
@@ -75,7 +75,7 @@ impl Stage {
         Ok(())
     }
 
-    /// If a person watches, counts down these seconds before the next step.
+    /// Shows a countdown to the next step. Does nothing unless a person is watching.
     pub async fn pause(&self, seconds: u32, next: &str) {
         for left in (1..=seconds).rev().filter(|_| self.is_watched) {
             self.show.now(&format!("in {left} s: {next}"));
@@ -83,7 +83,7 @@ impl Stage {
         }
     }
 
-    /// If a person watches, makes these nests call birds from now on.
+    /// Makes these nests call birds continuously. Does nothing unless a person is watching.
     pub async fn add_traffic(&self, nests: &[&str]) -> anyhow::Result<()> {
         for nest in self.side(nests).into_iter().filter(|_| self.is_watched) {
             nest.done(Command::KeepCalling(self.names.clone())).await?;

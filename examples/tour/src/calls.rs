@@ -69,7 +69,7 @@ pub async fn each(flock: &Flock, names: Vec<String>, deed: Deed) -> Vec<Outcome>
 pub async fn forever(flock: Flock, names: Vec<String>) {
     let mut turn = 0.0_f64;
     loop {
-        // Steps of the golden ratio cover the range from 0 to 1 evenly.
+        // Adding the golden ratio modulo 1 spreads the values of `turn` evenly over 0..1.
         turn = (turn + 0.618_034).fract();
         if let Some(name) = names.get((turn.powi(4) * names.len() as f64) as usize) {
             let (flock, name) = (flock.clone(), name.clone());

@@ -38,8 +38,8 @@ pub struct Kill {
     pub lost: usize,
     /// Birds that ran on two nests at the same time.
     pub doubled: usize,
-    /// Birds of the killed nest that lost no progress: their first position after the kill wasn't
-    /// lower than the last one that they had acknowledged before.
+    /// Birds of the killed nest that lost no progress: they resumed at or after their last
+    /// acknowledged position in the price stream.
     pub resumed: usize,
     /// Number of birds that the killed nest ran.
     #[serde(skip)]

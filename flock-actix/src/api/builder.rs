@@ -48,8 +48,8 @@ use crate::supervision::bird_supervisor::{species, start_supervisors};
 use crate::supervision::watchdog::Watchdog;
 use crate::transport::{Identity, LinkConfig, Links};
 
-/// The upper limit of [`Builder::snapshot_bytes`]. When a bird moves, its state and the states that
-/// it still has to merge must fit into one frame.
+/// The upper limit of [`Builder::snapshot_bytes`]. A move must fit into one frame, which carries
+/// the bird's snapshot and any unmerged snapshots from a healed partition.
 const MAX_SNAPSHOT_BYTES: usize = 4 << 20;
 
 /// How long a nest without seeds waits before it founds a flock. If the nest was restarted, its old
@@ -212,8 +212,8 @@ impl Builder {
         self
     }
 
-    /// Sets a waiting time before this nest takes over its share of the birds. The time starts
-    /// again whenever the share of another nest changes. Default: 0.
+    /// Sets a delay before this nest takes over its share of the birds. The delay restarts whenever
+    /// the share of another nest changes. Default: 0.
     ///
     /// So nests that join one after the other take their shares together, and birds move fewer
     /// times. The nest doesn't wait when another nest leaves or dies, or when there are no birds.
@@ -256,9 +256,9 @@ impl Builder {
         self
     }
 
-    /// Sets how long [`join`](Self::join) waits while another nest with this nest's
-    /// [name](Self::name) is still leaving, or has disappeared but isn't known to be dead yet.
-    /// Default: 60 s.
+    /// Sets how long [`join`](Self::join) waits for this nest's [name](Self::name) to become free.
+    /// It waits if another nest of that name is still leaving, or has disappeared but isn't known
+    /// to be dead yet. Default: 60 s.
     ///
     /// If the other nest is alive and stays, `join` doesn't wait, but fails with
     /// [`StartError::NameTaken`].
@@ -329,9 +329,9 @@ impl Builder {
     /// [`CallError::NoQuorum`](crate::CallError::NoQuorum). Eight seconds later the other side
     /// hatches these birds.
     ///
-    /// The policy counts all nests that this nest has ever known as members of the flock, except
-    /// those that [left](crate::Flock::leave), were [forgotten](crate::Flock::forget), or have been
-    /// gone for an hour.
+    /// The policy counts every member that this nest has ever known. It excludes nests that
+    /// [left](crate::Flock::leave), were [forgotten](crate::Flock::forget), or have been gone for
+    /// an hour.
     pub const fn policy(mut self, policy: Policy) -> Self {
         self.config.policy = policy;
         self
@@ -358,15 +358,16 @@ impl Builder {
     }
 
     /// Sets by how much the clocks of two nests may differ. After a nest has died, its birds of
-    /// [fenced](crate::bird!) species wait this long before they hatch elsewhere, so that their new
-    /// [fencing tokens](crate::Hatching::fence) are greater than the old ones. Default: 500 ms.
+    /// [fenced](crate::bird!) species wait this long before they hatch elsewhere. This ensures that
+    /// their new [fencing tokens](crate::Hatching::fence) are greater than the old ones. Default:
+    /// 500 ms.
     pub const fn clock_skew(mut self, most: Duration) -> Self {
         self.config.clock_skew = most;
         self
     }
 
-    /// Sets whether this nest is [ready](crate::Health::ready) while it is the only member of its
-    /// flock although its seeds name other nests. Default: true.
+    /// Sets whether this nest reports [ready](crate::Health::ready) when it is alone: its seeds
+    /// list other nests, but it is the flock's only member. Default: true.
     pub const fn ready_when_alone(mut self, ready: bool) -> Self {
         self.settings.ready_when_alone = ready;
         self

@@ -42,8 +42,8 @@ pub struct StartMany<B: Bird> {
 
 /// The names of a bulk request. A name that is given twice is requested once.
 struct List<T> {
-    /// All names in the order in which they were given, each with the index of its request in
-    /// `requests`. A name without a request has an error instead.
+    /// All names in input order. Each has an index into `requests`, or an error if the name or its
+    /// data is invalid.
     names: Vec<(String, Result<usize, RequestError>)>,
     requests: Vec<(BirdName, T)>,
 }
@@ -67,17 +67,16 @@ impl<T> List<T> {
     }
 }
 
-/// Makes the outcome of each name from `ends`, the outcomes of the requests. If a request
-/// succeeded, `found` makes the result for its name. If the name was given before, `repeated` makes
-/// an error instead.
+/// Maps the results of the requests (`ends`) back to the names. After a success, `found` builds the
+/// value for a name's first occurrence, and `repeated` builds the error for its duplicates.
 fn outcomes<T>(
     names: Vec<(String, Result<usize, RequestError>)>,
     ends: &[End],
     found: impl Fn(&str) -> Result<T, RequestError>,
     repeated: impl Fn(&str) -> RequestError,
 ) -> Outcomes<T> {
-    // The requests are in the order of the names. So the request at `next` belongs to a new name,
-    // and an earlier request to a repeated name.
+    // Requests are ordered by the first occurrence of their names. So `at == next` means a first
+    // occurrence, and `at < next` a duplicate.
     let mut next = 0;
     let outcome = |(name, request): (String, Result<usize, RequestError>)| {
         let outcome = request.and_then(|at| {
@@ -127,8 +126,7 @@ impl<B: Bird> StartMany<B> {
     }
 
     /// If any start fails, stops the birds that this call has started, and doesn't start the
-    /// remaining ones. The rollback has a deadline of its own, which is as long as that of the
-    /// starts.
+    /// remaining ones. The rollback gets a fresh timeout, as long as the timeout for the starts.
     ///
     /// The outcome of each bird says what happened to it:
     ///
@@ -184,7 +182,7 @@ impl<B: Bird> StartMany<B> {
 }
 
 /// Undoes the starts that succeeded. Also undoes those that timed out, because they may still
-/// succeed. Each name must have a request of its own.
+/// succeed. `starts[i]` must belong to `names[i]`.
 async fn undo(
     flock: &Flock,
     within: Duration,

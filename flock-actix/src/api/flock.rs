@@ -77,7 +77,8 @@ impl Flock {
         parts.map(|parts| parts.threads.arbiters()).unwrap_or_default()
     }
 
-    /// Starts a bird on the first nest on the hash ring that can run it.
+    /// Starts a bird on the nest that the hash ring picks. Nests that can't run the bird are
+    /// skipped.
     ///
     /// Await the returned request. It resolves after the bird has hatched and two nests have stored
     /// its name (one, in a flock of one nest). From then on, the bird can be called from every nest

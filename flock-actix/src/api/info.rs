@@ -14,7 +14,7 @@ use crate::flock::Flock;
 pub struct BirdInfo {
     /// The bird's name.
     pub name: BirdName,
-    /// The nest that owns the bird; `None` while no nest is eligible for it.
+    /// The nest that owns the bird; `None` while no nest has the required species and labels.
     pub nest: Option<NestName>,
     /// The wire name of the bird's species; `None` if this nest doesn't know the species.
     pub species: Option<String>,
@@ -26,18 +26,18 @@ pub struct BirdInfo {
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Whereabouts {
-    /// The nest that owns the bird; `None` while no nest is eligible for it.
+    /// The nest that owns the bird; `None` while no nest has the required species and labels.
     pub nest: Option<NestName>,
     /// The wire name of the bird's species; `None` if this nest doesn't know the species.
     pub species: Option<String>,
-    /// The id of the start that created the bird. A later bird of the same name has another id.
+    /// The bird's creation id. A later bird of the same name has a different id.
     pub birth: flock_proto::Dot,
     /// The last crash, if the bird is grounded (not restarted after too many crashes).
     pub grounded: Option<String>,
     /// Why the last hatch failed, if the bird's nest keeps trying to hatch it. Only that nest knows
     /// the reason. On all others this is `None`.
     pub retrying: Option<String>,
-    /// The labels that the bird's start asked for.
+    /// The nest labels that were required when the bird was started.
     pub labels: Vec<String>,
 }
 
@@ -100,8 +100,8 @@ pub struct Counters {
     pub idle_ends: u64,
     /// Birds that this nest handed over to other nests.
     pub moves: u64,
-    /// How many times this nest's registry, the replicated list of all birds, had to be repaired.
-    /// It differed from that of another nest, although both had received the same operations.
+    /// How many times this nest's registry (the replicated list of all birds) was repaired. A
+    /// repair is needed if two replicas differ although they received the same operations.
     pub repairs: u64,
     /// Checkpoints that this nest holds at the moment for birds on other nests (see
     /// [`Standby`](crate::Standby)).

@@ -1,11 +1,11 @@
-//! Labels of single starts, and predictions of where a bird would run.
+//! Restricts a bird to nests with certain labels, and predicts where a bird would run.
 
 use bytes::Bytes;
 use flock_proto::{BirdName, Needs, NestName, SpeciesId, with_labels};
 
 use crate::{Bird, Flock, RequestError, Start, StartOrGet};
 
-/// Adds labels to the encoded arguments of a start.
+/// Validates the required nest labels, and adds them to a bird's encoded arguments.
 pub(super) fn labelled(args: Bytes, labels: &[String]) -> Result<Bytes, RequestError> {
     match labels.iter().find(|label| NestName::new(label).is_err()) {
         Some(bad) => Err(RequestError::BadLabel(bad.clone())),
@@ -15,7 +15,7 @@ pub(super) fn labelled(args: Bytes, labels: &[String]) -> Result<Bytes, RequestE
 
 impl<B> Start<B> {
     /// Runs this bird only on nests with this [label](crate::Builder::label), also after moves.
-    /// Several calls ask for all their labels.
+    /// Call this repeatedly to require several labels.
     pub fn on(mut self, label: impl Into<String>) -> Self {
         self.labels.push(label.into());
         self
@@ -37,7 +37,7 @@ impl Flock {
     ///
     /// # Errors
     /// - [`NoEligibleNest`](RequestError::NoEligibleNest): no nest has the species and the labels.
-    /// - [`OldNests`](RequestError::OldNests): a member's version doesn't support labels.
+    /// - [`OldNests`](RequestError::OldNests): a nest runs a Flock version without labels.
     /// - [`BadName`](RequestError::BadName), [`BadLabel`](RequestError::BadLabel).
     pub fn nest_for<B: Bird>(&self, name: &str, labels: &[&str]) -> Result<NestName, RequestError> {
         let (view, hash) = (self.plane().view(), BirdName::new(name)?.hash64());

@@ -1,5 +1,4 @@
-//! Functions that wait until enough nests are up, and that declare a nest dead, so that it no
-//! longer counts when a majority is needed.
+//! Waiting until enough nests are up, and removing dead nests from the quorum count.
 
 use std::time::Duration;
 

@@ -26,8 +26,8 @@ pub enum Change {
         /// The nest's weight.
         weight: u32,
     },
-    /// The nest of this name leaves or dies. If it has a share of the birds, nests that are waiting
-    /// for their own shares take them at the same time.
+    /// The nest of this name leaves or dies. If it has a share of the birds, this also triggers a
+    /// rebalance: all nests that are waiting for a share get theirs.
     Leave(String),
     /// A nest gets another weight.
     Weight {

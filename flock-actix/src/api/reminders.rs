@@ -1,4 +1,4 @@
-//! [`Reminders`]: timers that survive crashes, moves and idle ends.
+//! [`Reminders`]: timers that survive crashes, moves and idle timeouts.
 
 use std::time::{Duration, SystemTime};
 
@@ -14,7 +14,8 @@ const MIN_PERIOD: Duration = Duration::from_millis(100);
 /// [`Hatching::reminders`], and store it in the bird.
 ///
 /// A due reminder arrives as the message [`Reminder`], at least once, on whichever nest runs the
-/// bird. It wakes a sleeping bird. A stop, or the bird's own end, deletes all its reminders.
+/// bird. It wakes a sleeping (passivated) bird. A bird's reminders are deleted when it is stopped
+/// or stops itself.
 ///
 /// The futures do nothing until they are awaited. They don't borrow the handle, so a handler can
 /// return them as a `ResponseFuture`.
@@ -50,8 +51,8 @@ impl Reminders {
     ///
     /// # Errors
     /// - [`NoReminderHandler`](RequestError::NoReminderHandler): `bird!` doesn't list [`Reminder`].
-    /// - [`TooManyReminders`](RequestError::TooManyReminders): the bird has 64 others.
-    /// - [`OldNests`](RequestError::OldNests): a member's version has no reminders.
+    /// - [`TooManyReminders`](RequestError::TooManyReminders): the bird already has 64 reminders.
+    /// - [`OldNests`](RequestError::OldNests): a nest runs a Flock version without reminders.
     /// - The errors of [`cancel`](Self::cancel).
     pub fn remind(&self, name: impl Into<String>, at: SystemTime) -> Remind {
         Remind { reminders: self.clone(), name: name.into(), at, every: Duration::ZERO }

@@ -43,8 +43,8 @@ impl Standby {
         Self { when: When::Every(period), spread: false }
     }
 
-    /// Stores checkpoints only in another [zone](crate::Builder::zone) than that of the bird. If no
-    /// nest is there, they fail as [`CheckpointError::NoOtherZone`].
+    /// Stores checkpoints only outside the bird's own [zone](crate::Builder::zone). If no other
+    /// zone has a nest, checkpoints fail as [`CheckpointError::NoOtherZone`].
     #[must_use]
     pub const fn spread(self) -> Self {
         Self { spread: true, ..self }

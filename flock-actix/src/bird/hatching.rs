@@ -25,7 +25,8 @@ pub enum HatchWhy {
     Revive,
     /// The previous instance on this nest crashed, or the previous hatch on this nest failed.
     Crash,
-    /// The bird was [asleep](crate::Builder::idle_after), and a call or a reminder needs it.
+    /// The bird was [asleep](crate::Builder::idle_after) (passivated). A call or a reminder woke
+    /// it.
     Wake,
 }
 

@@ -89,7 +89,7 @@ impl<B: Actor<Context = Context<B>>> fmt::Debug for MessageHandler<B> {
     }
 }
 
-/// Makes the bird handle a message, whether typed or encoded.
+/// Runs the bird's handler for a message. Decodes the message first if it is encoded.
 #[inline(always)]
 pub(crate) fn run<B: Bird>(
     envelope: Envelope,
@@ -163,8 +163,8 @@ fn ready_answer<M: Wire, R: 'static>(response: &mut Option<R>) -> Option<M::Resu
     if is_plain::<R>() { response.downcast_mut::<Option<M::Result>>()?.take() } else { None }
 }
 
-/// Whether actix sends an answer of this type to the caller unchanged. This isn't known for a type
-/// of the user, which may have its own `MessageResponse`.
+/// Whether `R` is a standard type that actix returns to the caller unchanged. User types are
+/// excluded, because their `MessageResponse` impl may change the answer.
 fn is_plain<R: 'static>() -> bool {
     macro_rules! is_one_of {
         ($($plain:ty),*) => { $(TypeId::of::<R>() == TypeId::of::<$plain>())||* };

@@ -1,4 +1,4 @@
-//! Records the calls that fail, are timed or are traced. All other calls are only counted.
+//! Records metrics and spans for failed, sampled and traced calls. Other calls are only counted.
 
 use flock_proto::{CallId, Time};
 use tracing::Span;
@@ -13,7 +13,7 @@ use crate::spans;
 /// A call that is timed, traced, or both.
 pub(super) struct Measurement {
     begun: Time,
-    /// How many calls this call stands for in the histogram of call times.
+    /// The sampling weight: this call counts as this many calls in the latency histogram.
     weight: u8,
     pub(super) span: Option<Span>,
 }
@@ -40,7 +40,7 @@ impl Measurement {
     }
 }
 
-/// Records a call that got no answer. Its route follows from the hash ring.
+/// Records a failed call. Uses the hash ring to label the call as local or remote.
 #[cold]
 pub(super) fn failed(
     to: &Target,

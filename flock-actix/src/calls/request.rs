@@ -86,9 +86,10 @@ impl<B> BirdRef<B> {
         }
     }
 
-    /// Keeps the bird awake from any nest, for example while a client is connected. Until the guard is
-    /// dropped, this sends a [`Chirp`] once per `period`, which must be shorter than the species'
-    /// [idle time](crate::Builder::idle_after). These messages never start a bird.
+    /// Prevents the bird's idle timeout, for example while a client is connected. Works from any
+    /// nest. Until the guard is dropped, this sends a [`Chirp`] once per `period`, which must be
+    /// shorter than the species' [idle time](crate::Builder::idle_after). These messages never
+    /// start a bird.
     pub fn keep_awake(&self, period: Duration) -> KeepAwake
     where
         B: Hears<Chirp>,
@@ -257,7 +258,7 @@ impl<B: Hears<M>, M: Wire> Unsent<B, M> {
         let within = deadline.unwrap_or(plane.settings.call_deadline);
         let mut info = info::<B, M>(plane, plane.hlc());
         let call = if TRACED {
-            // A traced message needs an envelope to carry its span, so it isn't sent directly.
+            // Skip the fast path (`to.call`): only an `Envelope` can carry the call's span.
             plane.pending_calls().add(&mut info, within, waker, None).map(|it| (it, Ok(false)))
         } else {
             to.call(plane, &mut info, within, waker, (B::SPECIES, &message))
@@ -317,7 +318,8 @@ fn info<B: Hears<M>, M: Wire>(plane: &DataPlane, made: Hlc) -> CallInfo {
     CallInfo { made, ..CallInfo::new(plane.me(), const { SpeciesId::of(B::SPECIES) }, B::ID) }
 }
 
-/// Wraps a message that wasn't sent directly to another nest. `caller` is `None` for a cast.
+/// Wraps a message in an `Envelope`, for when the fast path to a remote nest wasn't taken. `caller`
+/// is `None` for a cast.
 #[inline(always)]
 #[cfg_attr(not(feature = "testing"), expect(unused_variables, reason = "only tests encode here"))]
 fn envelope<B: Hears<M>, M: Wire>(
@@ -368,7 +370,8 @@ struct CalledSpecies {
     on_demand: bool,
 }
 
-/// Says why a call didn't start a bird on demand. The answering nest may not know the species.
+/// Works out why a call didn't start an `OnDemand` bird. The caller's nest does this, because the
+/// nest that replied may not know the species.
 fn why_not_started(plane: &DataPlane, hash: u64, species: SpeciesId) -> CallError {
     let view = plane.view();
     match view.runner(hash, Needs::new(species, &[])) {

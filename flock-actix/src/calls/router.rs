@@ -3,8 +3,8 @@
 //! It accepts [`Call`] and [`Cast`] as ordinary actix messages, and sends them as
 //! [`BirdRef::send`] does, with the same limits. It has no state, so any number of routers can run.
 //!
-//! actix limits the messages of each clone of an address separately, and those of `do_send` not at
-//! all. So there is another limit, on all messages in this process that wait for routers.
+//! actix applies backpressure to each `Addr` clone separately, and `do_send` bypasses it. So this
+//! module adds a process-wide limit on the messages queued for routers.
 
 use std::sync::{Arc, LazyLock};
 

@@ -25,8 +25,8 @@ use crate::transport::Links;
 use crate::transport::interface;
 use crate::transport::interface::ControlSink;
 
-/// While the core's queue has more bytes than this, control links stop reading, because all that
-/// they read goes into this queue.
+/// Backpressure: while the core's queue holds more bytes than this, the control connections that
+/// feed it stop reading.
 const MAX_QUEUED: usize = 64 << 20;
 
 /// Assumed size of a queued input in addition to its payload, in bytes.
@@ -46,15 +46,15 @@ pub(crate) struct Core {
     closed: watch::Sender<bool>,
     pub(crate) leave: Leave,
     pub(crate) status: Mutex<Status>,
-    /// Receives the queries and answers of the live page that other nests send.
+    /// Forwards live-page queries and replies from other nests to the `inspector` module.
     pub(crate) posts: OnceLock<mpsc::Sender<(flock_proto::NestId, bytes::Bytes)>>,
-    /// The state of the module `http`. Its type is erased, because that module is built on this one.
+    /// The state of the `http` module. Type-erased, because `control` must not depend on `http`.
     #[cfg(feature = "http")]
     pub(crate) http: OnceLock<Arc<dyn std::any::Any + Send + Sync>>,
-    /// How long each step of a scrape or search has kept the core from its other work.
+    /// How long each step of a metrics scrape or a bird search blocked the core.
     #[cfg(feature = "metrics")]
     pub(crate) inspections: Mutex<flock_proto::Histogram>,
-    /// The nest's HTTP server holds a receiver until it has closed its port.
+    /// Lets shutdown wait for the HTTP server, which drops its receiver after closing its port.
     pub(crate) server: watch::Sender<()>,
 }
 
@@ -84,11 +84,10 @@ type MakeInputs = Box<dyn FnOnce(ReqId, &mut Vec<Input>) + Send>;
 /// Requests to the nest's core that are sent together.
 pub(crate) struct RequestBatch {
     pub(crate) count: usize,
-    /// Creates the inputs. The first one gets this request id, and the others the next ids.
+    /// Creates the core's inputs, with consecutive request ids that start at the given id.
     pub(crate) make: MakeInputs,
     pub(crate) answers: mpsc::UnboundedSender<Answered>,
-    /// The index of the first request, as the requester counts them. The others have the next
-    /// indices.
+    /// The offset of this batch in the caller's full list of requests.
     pub(crate) first_index: usize,
 }
 

@@ -20,8 +20,8 @@ use crate::transport::LogLimiter;
 /// events.
 const MAX_UNREAD: usize = 1024;
 
-/// The minimum time between two events about the wrong clock of a nest. Such a nest tries to
-/// connect every second, and is refused each time.
+/// The minimum interval between clock-skew events for one peer. A peer with a skewed clock
+/// reconnects every second, and is refused each time.
 const CLOCK_REPORT_INTERVAL: Duration = Duration::from_secs(3600);
 
 /// The maximum number of entries in `reported_clocks`.
@@ -49,7 +49,7 @@ struct RateLimits {
     bad_frames: LogLimiter,
     names_taken: LogLimiter,
     skewed_clocks: LogLimiter,
-    /// When the wrong clock of each nest was last reported.
+    /// When each peer's clock skew was last reported.
     reported_clocks: Mutex<BTreeMap<NestName, Time>>,
 }
 
@@ -73,7 +73,7 @@ impl RateLimits {
         }
     }
 
-    /// Whether the wrong clock of this nest may be reported again. That is allowed once per
+    /// Whether to report the clock skew of the peer `nest`: at most once per
     /// [`CLOCK_REPORT_INTERVAL`].
     fn may_report_clock(&self, now: Time, nest: &NestName) -> bool {
         let mut reported = lock(&self.reported_clocks);
@@ -130,8 +130,8 @@ impl Hub {
         self.changed.notify_waiters();
     }
 
-    /// Whether anybody can see an event about the start of a bird: there is a reader, or the log is
-    /// at debug level.
+    /// Whether anybody would see debug-level events, such as the start of a bird: an `Events`
+    /// reader, the live page or the log.
     pub(crate) fn has_audience(&self) -> bool {
         #[cfg(feature = "http")]
         if self.journal.is_watched() {

@@ -16,9 +16,9 @@ use crate::error::RequestError;
 /// `Builder::leave_timeout` ends the leave much earlier.
 const ANSWER_DEADLINE: Duration = Duration::from_secs(24 * 60 * 60);
 
-/// After a nest has left, it waits this long for its last frames to be written, and for calls that
-/// are still on their way to it. Then it waits up to this long for all callers of `leave` to
-/// receive the outcome.
+/// The timeout for each of two waits after a nest has left. First the nest flushes its last frames
+/// and waits for incoming calls in flight. Then it waits until all callers of `leave` have the
+/// outcome.
 const CLOSING_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The outcome of [`Flock::leave`](crate::Flock::leave).

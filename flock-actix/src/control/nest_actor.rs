@@ -275,8 +275,8 @@ impl NestActor {
         }
     }
 
-    /// Sets the timer to the core's next deadline. A running timer stays if it fires before the
-    /// deadline. That does no harm, and costs less than a new timer after every input.
+    /// Sets the timer to the core's next deadline, unless it is already set to fire earlier. An
+    /// early wake-up is harmless, and cheaper than resetting the timer after every input.
     fn set_timer(&mut self, ctx: &mut Context<Self>) {
         let deadline = self.nest.deadline();
         if deadline == Time::NEVER || self.timer.is_some_and(|(at, _)| at <= deadline) {

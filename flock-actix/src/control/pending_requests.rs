@@ -16,7 +16,7 @@ use crate::control::core_handle::Answered;
 #[derive(Debug, Default)]
 pub(crate) struct PendingRequests {
     last: u64,
-    /// Requests that were sent together, under the id of the first.
+    /// The pending batches, keyed by the id of their first request.
     batches: BTreeMap<ReqId, Batch>,
     /// The keys of those `batches` that have answers to send.
     answered: Vec<ReqId>,
@@ -25,8 +25,7 @@ pub(crate) struct PendingRequests {
 #[derive(Debug)]
 struct Batch {
     answers: mpsc::UnboundedSender<Answered>,
-    /// The index of the first request, as the requester counts them. The others have the next
-    /// indices.
+    /// The offset of this batch in the caller's full list of requests.
     first_index: usize,
     unanswered: usize,
     unsent: Answered,

@@ -9,11 +9,11 @@ use flock_proto::{LostNest, Nest, NestName, NestState, Time};
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Status {
     pub(crate) updated: Option<Instant>,
-    /// Whether all members have confirmed one of this nest's views. Never reset.
+    /// Set the first time that all members acknowledge this nest's member list. Never reset.
     pub(crate) has_settled: bool,
     pub(crate) lacks_quorum: bool,
     pub(crate) lacks_species: bool,
-    /// How many birds this nest owns for which no nest is eligible.
+    /// How many of this nest's birds can't run, because no nest has their species and labels.
     pub(crate) unplaced: usize,
     /// The seeds with the results of their dials. Empty unless this nest is the only member.
     pub(crate) unreached_seeds: Vec<(String, String)>,

@@ -15,7 +15,7 @@ use subtle::ConstantTimeEq;
 
 use crate::http::{Context, error};
 
-/// With Trusted Types, the browser refuses to parse any string of the page's scripts as HTML.
+/// The Content Security Policy. It requires Trusted Types, so scripts can't insert strings as HTML.
 const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; \
     connect-src 'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'; \
     require-trusted-types-for 'script'";
@@ -46,7 +46,8 @@ pub(super) async fn guard(
         response.headers_mut().insert(name, HeaderValue::from_static(value));
     }
     if context.is_mounted {
-        // An open page would keep its connection busy, and delay the shutdown of the user's server.
+        // Disable keep-alive. The live page polls constantly, so its connection would delay the
+        // graceful shutdown of the user's server.
         response.response_mut().head_mut().set_connection_type(ConnectionType::Close);
     }
     Ok(response)
@@ -84,7 +85,8 @@ fn refusal(context: &Context, request: &HttpRequest) -> Option<HttpResponse> {
     Some(response)
 }
 
-/// Whether a script of another site sent the request. This matters in apps that allow all origins.
+/// Whether a script of another site sent the request. Checked here, because the user's app may
+/// allow all origins through CORS.
 fn is_cross_origin(request: &HttpRequest) -> bool {
     let value = |name| request.headers().get(name).map(|it| it.to_str().unwrap_or_default());
     // Browsers send `Sec-Fetch-Site` only to localhost and over HTTPS.

@@ -22,14 +22,15 @@ use crate::inspector::{Inspector, Query};
 
 const POLL_EVERY: Duration = Duration::from_millis(500);
 
-/// In a user's app a response ends after this time, and the client resumes. actix-web would
-/// otherwise wait for the stream during its whole shutdown timeout.
+/// How long a stream lasts when served from the user's app; the client then reconnects. An endless
+/// stream would block actix-web's graceful shutdown until its timeout.
 const MOUNTED_FOR: Duration = Duration::from_secs(2);
 
-/// How many former members keep their position in an event id. They may return after a partition.
+/// The maximum number of departed nests whose journal positions stay in the SSE event id. These
+/// nests may return after a partition.
 const MAX_ABSENT: usize = 64;
 
-/// The maximum number of open streams. It leaves connections for the probes.
+/// The maximum number of open event streams, so that connections remain free for health probes.
 const MAX_STREAMS: usize = 64;
 
 pub(super) async fn respond(context: Data<Context>, request: HttpRequest) -> HttpResponse {
@@ -87,7 +88,7 @@ impl Cursor {
             }
             events.extend(lines.into_iter().map(|line| Reported { nest: &member.name, line }));
         }
-        // Ids grow with the start time of their nests, so this removes the oldest nests.
+        // Evict the oldest departed nests first: `NestId`s sort by start time.
         let excess = self.0.len().saturating_sub(view.members().len() + MAX_ABSENT);
         self.0.extract_if(.., |id, _| view.member(*id).is_none()).take(excess).for_each(drop);
         events.sort_by_key(|event| event.line.time_ms);

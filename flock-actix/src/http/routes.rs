@@ -78,7 +78,7 @@ async fn alive(state: State) -> HttpResponse {
 async fn ready(state: State) -> HttpResponse {
     let health = state.inspector.flock.health();
     let lines = health.problems.iter().map(|problem| match problem {
-        // The probe needs no token, so it doesn't name the bird, whose name may identify a user.
+        // Omit the bird's name: it may identify a user, and this endpoint is unauthenticated.
         crate::Problem::Blocked { .. } => "a worker thread is blocked; see the log\n".to_owned(),
         problem => format!("{problem}\n"),
     });
@@ -94,8 +94,9 @@ fn probe(what: &str, holds: bool, problems: &str) -> HttpResponse {
 }
 
 async fn metrics(state: State) -> HttpResponse {
-    // Anybody may ask, and each scrape counts all birds. So requests that arrive during a scrape
-    // share the next one. A separate task keeps the lock even if the client disconnects.
+    // This endpoint is unauthenticated, and a scrape is costly because it counts all birds. So all
+    // requests that arrive during one scrape share the next scrape. It runs in its own task, so
+    // that a client can't release the lock early by disconnecting.
     let asked = Instant::now();
     let scrape = actix_rt::spawn(async move {
         match &mut *state.site.scrape.lock().await {
@@ -111,8 +112,8 @@ async fn metrics(state: State) -> HttpResponse {
 
 /// Serves the page. Its links are relative, so that it works under any prefix.
 async fn page(request: HttpRequest) -> HttpResponse {
-    // Relative links need a slash after the prefix. The redirect leads to `index.html`, because a
-    // redirect to the bare slash would loop in apps that trim slashes.
+    // Relative links need a slash after the prefix, so redirect `/flock` to `/flock/index.html`. A
+    // redirect to `/flock/` would loop in apps that trim trailing slashes.
     let segment = request.path().rsplit('/').next().unwrap_or_default();
     if !segment.is_empty() && segment != "index.html" {
         let target = format!("./{segment}/index.html");

@@ -41,8 +41,8 @@ async fn serve(flock: &Flock, listener: TcpListener) -> io::Result<()> {
         if let Some(core) = watched.core() {
             core.closed().await;
         }
-        // Gives event streams a moment to send their end. actix-web's graceful shutdown would delay
-        // the nest's end by a whole second.
+        // Wait briefly for event streams to finish, then force the stop. actix-web's graceful
+        // shutdown would take a whole second.
         let has_streams = || watched.site().is_some_and(|it| Arc::strong_count(&it.streams) > 1);
         for _ in (0..10).take_while(|_| has_streams()) {
             tokio::time::sleep(Duration::from_millis(50)).await;

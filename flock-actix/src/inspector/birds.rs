@@ -38,7 +38,8 @@ pub(crate) struct Search {
 pub(super) struct Found {
     /// The number of matches on all pages.
     total: usize,
-    /// The first matches after `Search::after`. One more than the limit shows that a page follows.
+    /// The first matches after `Search::after`. Has one row more than the page size if there is a
+    /// next page.
     birds: Vec<Row>,
 }
 

@@ -35,7 +35,8 @@ struct Known {
     /// Set if the nest is a member but didn't report.
     absent: Option<Absent>,
     owned: usize,
-    /// If this nest has counted `owned` for an absent nest: in which view, and when.
+    /// If a peer doesn't report, we count its birds (`owned`) locally. This is the hash of the
+    /// member list at that count, and the time of the count.
     counted: Option<(Fingerprint, Instant)>,
 }
 

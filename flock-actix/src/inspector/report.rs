@@ -13,7 +13,7 @@ use crate::monitor::census::{Calls, Census};
 /// A report is reused for at least this long, however many pages ask for it.
 const REUSED_FOR: Duration = Duration::from_millis(800);
 
-/// A report is also reused for this multiple of the time that it took, up to [`WINDOW`]. This
+/// A report is cached for its computation time multiplied by this factor, up to [`WINDOW`]. This
 /// limits the cost on nests with very many birds.
 const REUSED_FOR_TIMES: u32 = 100;
 
@@ -27,7 +27,7 @@ pub(super) const LISTED: usize = 10;
 #[serde(default)]
 pub(super) struct Report {
     pub(super) figures: Figures,
-    /// The fingerprint of the nest's view.
+    /// A hash of the nest's member list.
     pub(super) view: u64,
     pub(super) owned: usize,
     pub(super) species: Vec<String>,
@@ -96,7 +96,8 @@ impl Reporter {
             _ => {
                 let report = Report { view, ..self.count(flock)? };
                 let reused_for = (now.elapsed() * REUSED_FOR_TIMES).clamp(REUSED_FOR, WINDOW);
-                // After a change of the view birds move, so the numbers are soon outdated.
+                // If the membership or the number of birds has changed, birds may be moving. The
+                // report then goes stale sooner, so cache it for less time.
                 let is_stable = self.last.as_ref().is_some_and(|(last, _)| {
                     last.view == view && last.figures.birds == report.figures.birds
                 });
@@ -148,7 +149,8 @@ impl Reporter {
         Some(report)
     }
 
-    /// Computes the rates of calls. Returns the seconds since the previous report, if that is recent.
+    /// Computes the call rates. Returns the age of the previous report in seconds, or `None` if
+    /// there is no recent report.
     fn add_rates(&mut self, figures: &mut Figures, calls: &Calls) -> Option<f64> {
         let [mut times, remote] = calls.times;
         times.merge(&remote);

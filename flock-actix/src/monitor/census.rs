@@ -22,7 +22,7 @@ pub(crate) struct Census {
     pub(crate) birds: BTreeMap<(SpeciesId, &'static str), usize>,
     /// How many names the hash ring assigns to this nest.
     pub(crate) owned: usize,
-    /// How many of these birds no nest can run.
+    /// How many of the `owned` birds can't run, because no nest has their species and labels.
     pub(crate) unplaced: usize,
     /// How many messages wait in inboxes.
     pub(crate) queued: usize,

@@ -18,7 +18,7 @@ const STUCK_AFTER: Duration = Duration::from_secs(15);
 pub struct Health {
     /// False if the nest is shut down or its control thread is stuck. Other nests never affect this.
     pub alive: bool,
-    /// True from the moment when the flock has first confirmed this nest until the nest begins to
+    /// Becomes true once all members have acknowledged this nest, and false when it begins to
     /// leave. See also [`Builder::ready_when_alone`](crate::Builder::ready_when_alone).
     pub ready: bool,
     /// What is wrong at the moment. A nest can be ready although it has problems.
@@ -33,7 +33,7 @@ pub enum Problem {
     ShutDown,
     /// The control thread hasn't run for 15 s.
     Stuck,
-    /// The other nests haven't confirmed this nest yet.
+    /// Some members haven't acknowledged this nest's member list yet.
     Joining,
     /// The nest is leaving the flock.
     Leaving,
@@ -46,8 +46,9 @@ pub enum Problem {
     CutOff(Vec<NestName>),
     /// Too few nests are up for the flock's [policy](crate::Policy).
     NoQuorum,
-    /// The flock has birds of a species that this nest doesn't know. Those that the hash ring assigns
-    /// to this nest don't run, because a member's version doesn't support eligibility.
+    /// The flock has birds of a species that this nest doesn't know. If the hash ring assigns such
+    /// a bird to this nest, the bird doesn't run. It can't be placed elsewhere while a nest runs an
+    /// older Flock version.
     UnknownSpecies,
     /// No nest has the species and the labels that some birds need.
     NoEligibleNest {

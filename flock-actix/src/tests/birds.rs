@@ -43,7 +43,7 @@ pub(super) enum Fault {
     Stubborn,
 }
 
-/// A fault that the first `lives` instances of a bird have.
+/// Injects `fault` into the first N instances of a bird, where N is `lives`.
 #[derive(Debug, Default, Serialize)]
 pub(super) struct Plan {
     pub(super) fault: Fault,
@@ -82,7 +82,7 @@ fn note(name: &str, what: impl Into<String>) -> usize {
     entries.len()
 }
 
-/// Gates by name. Handlers and hatches wait until the test opens the gate that they name.
+/// Named signals ("gates"). A handler or a hatch waits at a gate until the test opens it.
 static GATES: Mutex<Option<HashMap<String, Arc<Notify>>>> = Mutex::new(None);
 
 pub(super) fn gate(name: &str) -> Arc<Notify> {
@@ -147,7 +147,7 @@ impl Bird for Probe {
 #[derive(Debug, Message, Serialize, Deserialize)]
 #[rtype(result = "u64")]
 pub(super) struct Add(pub(super) u64);
-/// A message that a plain future answers, once the test has opened the gate with this name.
+/// The handler returns a plain future, which waits until the test opens the named gate.
 #[derive(Debug, Message, Serialize, Deserialize)]
 #[rtype(result = "u64")]
 pub(super) struct Later(pub(super) String);
@@ -156,8 +156,7 @@ pub(super) struct Later(pub(super) String);
 #[derive(Debug, Message, Serialize, Deserialize)]
 #[rtype(result = "u64")]
 pub(super) struct ActLater(pub(super) String);
-/// A message that adds 1 once the test has opened the gate with this name. Until then, it has
-/// exclusive access to the bird.
+/// Adds 1 once the test opens the named gate. The bird handles no other message meanwhile.
 #[derive(Debug, Message, Serialize, Deserialize)]
 #[rtype(result = "u64")]
 pub(super) struct Atomic(pub(super) String);
@@ -184,7 +183,7 @@ pub(super) struct Stop;
 #[derive(Debug, Message, Serialize, Deserialize)]
 #[rtype(result = "Option<u64>")]
 pub(super) struct ReadFence;
-/// Makes the bird write this number into its diary.
+/// Makes the bird append this number to its log in `DIARY`.
 #[derive(Debug, Message, Serialize, Deserialize)]
 #[rtype(result = "()")]
 pub(super) struct Note(pub(super) u64);

@@ -35,12 +35,11 @@ pub(super) const PATIENCE: Duration = Duration::from_secs(20);
 /// The wire name of a species whose instances can't start.
 pub(super) const NEVER_BEGINS: &str = "never-begins";
 
-/// Decides where the fake core sends the calls that wait for the bird with this name. With `None`,
-/// the calls keep waiting.
+/// The fake core's route lookup for a bird name. If it returns `None`, the calls keep waiting.
 pub(super) type Answers = Box<dyn Fn(&BirdName) -> Option<Route> + Send>;
 
-/// Stands in for a nest's core. Records its inputs, and says at once where to send calls that wait
-/// for an unknown bird.
+/// A fake of the nest's state machine. Records its inputs, and answers route lookups
+/// (`Input::Wanted`) immediately.
 pub(super) struct FakeCore {
     inputs: Mutex<Vec<Input>>,
     /// The sizes of the batches in which the inputs arrived.
@@ -382,8 +381,7 @@ pub(super) struct MemLink {
     state: Mutex<(Mode, Vec<Vec<u8>>)>,
     reader: Reader,
     other: OnceLock<Weak<Self>>,
-    /// The other end of the link, which must live as long as this end. Only set in the end that
-    /// opened the link.
+    /// Keeps the other end of the link alive. Only set on the dialling end.
     far: OnceLock<Arc<Self>>,
 }
 

@@ -10,7 +10,7 @@ use crate::error::CallError;
 use crate::tests::birds::*;
 use crate::tests::fake::*;
 
-/// Two nests, and a reference on the first one to a bird on the second.
+/// Starts two nests and a bird on the second. The returned `BirdRef` calls from the first nest.
 async fn pair(stem: &str) -> (Vec<Plane>, BirdRef<Probe>) {
     let nests = planes(2, settings());
     let bird = name_of(&nests[0], 2, stem);
@@ -294,8 +294,8 @@ async fn views_that_disagree_send_a_call_back_until_they_agree() {
 async fn a_call_that_came_back_often_still_arrives_once_views_agree() {
     let nests = planes(2, settings());
     let ours = view(NestId(1), &[NestId(1), NestId(2)], |_| Via::Link);
-    // The second nest believes that a third nest owns the bird. It sends calls for that nest
-    // through the first nest, which doesn't know the third one.
+    // Nest 2 believes that nest 3 owns the bird, and uses nest 1 as its relay to nest 3. Nest 1
+    // doesn't know nest 3.
     let all = [NestId(1), NestId(2), NestId(3)];
     let over = |id| if id == NestId(3) { Via::Relay(NestId(1)) } else { Via::Link };
     let theirs = view(NestId(2), &all, over);

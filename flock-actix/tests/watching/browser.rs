@@ -103,7 +103,8 @@ impl Browser {
         self.devtools("Emulation.setEmulatedMedia", &json!({ "features": features }));
     }
 
-    /// Saves a screenshot. Checks that the page fits the window, and that no name has become HTML.
+    /// Saves a screenshot. Checks that the page fits the window, and that no bird name was rendered
+    /// as HTML (XSS).
     #[track_caller]
     pub(crate) fn screenshot(&self, name: &str) {
         poll(

@@ -45,7 +45,7 @@ async fn calls_are_counted_by_route_and_outcome() {
 
 #[tokio::test]
 async fn birds_are_counted_by_state_and_restarts_by_cause() {
-    // More birds than the core lists in one step.
+    // More than `BIRDS_PER_STEP` birds, so that counting them takes several batches.
     let flock = flock_with(1, 5000).await;
     let nest = flock.nest(0);
     ground(nest, "user-0007").await;

@@ -10,7 +10,7 @@ use std::process::{Child, Command};
 use anyhow::{Context as _, Result, ensure};
 use harness::{TempDir, retry};
 
-/// The user and group of the server if this program runs as root, which PostgreSQL refuses.
+/// PostgreSQL refuses to run as root. If we are root, the server gets this user and group id.
 const NOBODY: u32 = 65534;
 
 pub(super) struct Postgres {
@@ -63,7 +63,8 @@ impl Drop for Postgres {
     }
 }
 
-/// A program of PostgreSQL that runs as the directory's owner, without variables such as `PGPORT`.
+/// Builds a command that runs a PostgreSQL program as the owner of `dir`. The program doesn't
+/// inherit environment variables such as `PGPORT`.
 fn command(dir: &TempDir, program: &str) -> Result<Command> {
     let programs = programs::find().context("PostgreSQL is missing: apt install postgresql")?;
     let mut command = Command::new(programs.join(program));

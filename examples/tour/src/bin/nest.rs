@@ -158,8 +158,8 @@ async fn shares_of(flock: &Flock) -> String {
     })
 }
 
-/// The events of one second. Some kinds of events, such as hatches, come in thousands. If several
-/// events of such a kind occurred, only their number is printed.
+/// A summary of one second's events. Frequent kinds, such as hatches, come in thousands, so
+/// repeated events of these kinds are printed as a count.
 #[derive(Debug, Default)]
 struct Digest {
     lines: Vec<String>,

@@ -27,8 +27,8 @@ const VERSION: &str = "1";
 /// The digits of a position: enough for any `u64`.
 const DIGITS: usize = 20;
 
-/// Lines are padded to a multiple of this length. So no position crosses a page boundary, where a
-/// kill can interrupt a write.
+/// Lines are padded to a multiple of this length, so that a stored position never spans two pages.
+/// SIGKILL can interrupt a write between pages.
 const ALIGN: usize = 32;
 
 /// How long to wait for the lock, which a frozen process may hold.
@@ -38,7 +38,7 @@ const LOCK_TIMEOUT: Duration = Duration::from_secs(10);
 pub(super) struct PositionFile {
     file: File,
     offsets: HashMap<String, u64>,
-    /// The offset after the last line in the index.
+    /// The file offset up to which lines have been indexed in `offsets`.
     end: u64,
 }
 

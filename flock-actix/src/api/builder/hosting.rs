@@ -21,8 +21,8 @@ impl Builder {
         self
     }
 
-    /// Ends birds of this species that have had no message and no unfinished answer for this time, or up
-    /// to a quarter longer. Default: never.
+    /// Sets the idle timeout of this species. A bird ends after `time` without messages or pending
+    /// replies. The timeout may fire up to 25% late. Default: never.
     ///
     /// The next call or [reminder](crate::Reminders) hatches the bird again. Its state is lost, unless
     /// [`Bird::before_idle_end`] saves it. Timers and spawned futures don't keep a bird awake, but
@@ -33,7 +33,7 @@ impl Builder {
         self
     }
 
-    /// Checks the labels and the zone, and collects the rules of all species.
+    /// Validates the labels and the zone. Copies the hosting rules of each species into `hosting`.
     pub(super) fn prepare_hosting(&mut self) -> Result<(), StartError> {
         let mut texts = self.hosting.labels.iter().chain(&self.hosting.zone);
         if let Some(bad) = texts.find(|text| NestName::new(text).is_err()) {

@@ -100,8 +100,8 @@ impl Builder {
         executors: &Executors,
     ) -> Result<Listener, StartError> {
         let (host, bind) = (self.host.clone(), self.bind.clone());
-        // The lookup and the socket need a tokio runtime. The caller may use another one, so they
-        // run on the control thread.
+        // The DNS lookup and the bind run on the control thread. They need tokio, and the caller
+        // may use another runtime.
         let found = executors
             .control
             .spawn(async move { sockets::resolve(&host, &bind, LOOKUP_TIMEOUT).await })

@@ -17,7 +17,7 @@ const KEPT: usize = 2048;
 /// The maximum number of entries that one read returns from each queue.
 const PER_READ: usize = 512;
 
-/// The journal counts as watched for this many seconds after a read.
+/// After a read, assume for this many seconds that a live page is still open and wants events.
 const WATCHED_FOR: u8 = 5;
 
 #[derive(Debug, Default)]
@@ -26,7 +26,8 @@ pub(crate) struct Journal {
     watched_for: AtomicU8,
 }
 
-/// There are three queues, so that a thousand moves or crashes don't evict a nest's death.
+/// One queue per level of importance, so that a burst of bird moves or crashes can't evict a rare
+/// event such as a nest's death.
 #[derive(Debug, Default)]
 struct Queues {
     routine: VecDeque<Entry>,
@@ -65,7 +66,7 @@ pub(crate) struct Excerpt {
     pub(crate) lines: Vec<Line>,
     /// How many entries were evicted before this read, or didn't fit into it.
     pub(crate) dropped: u64,
-    /// The sequence number to continue after.
+    /// The latest sequence number. Pass it as `after` to the next read.
     pub(crate) last: u64,
 }
 

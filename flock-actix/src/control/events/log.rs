@@ -1,6 +1,6 @@
-//! Writes events to the log. Some kinds of events can occur in masses, such as conflicts after a
-//! partition, or refusals caused by a port scanner. The first few events of such a kind have a line
-//! each. Further events are only counted, and the count is logged at growing intervals.
+//! Writes events to the log, with rate limits. Some events come in bursts, such as conflicts after
+//! a partition or refusals caused by a port scanner. The first few of each kind are logged. The
+//! rest are suppressed, and a summary line reports their number at growing intervals.
 
 use std::collections::HashMap;
 use std::mem::{self, Discriminant};
@@ -12,14 +12,15 @@ use tracing::Level;
 
 use crate::runtime::lock;
 
-/// How many events of one kind are logged with a line each. Further events are only counted.
+/// How many events of one kind are logged individually. Further events are only counted.
 const MAX_LINES: u32 = 8;
 
-/// The pause before the first count is logged. It doubles with each count, up to [`LAST_PAUSE`].
+/// The delay before the first summary of suppressed events. It doubles after each summary, up to
+/// [`LAST_PAUSE`].
 const FIRST_PAUSE: Duration = Duration::from_secs(10);
 
-/// The longest pause between two counts. After a kind of event hasn't occurred for this long, its
-/// next events have a line each again.
+/// The longest delay between summaries of suppressed events. The rate limit for a kind of event
+/// also resets after this long without such an event.
 const LAST_PAUSE: Duration = Duration::from_secs(600);
 
 /// Writes events to the log, with a limit for each kind of event.
@@ -29,11 +30,10 @@ pub(super) struct EventLog(Mutex<HashMap<Discriminant<Event>, Kind>>);
 #[derive(Debug)]
 struct Kind {
     lines: u32,
-    /// The last event that was only counted, and the number of events since the last logged count.
+    /// The last suppressed event, and how many were suppressed since the last summary line.
     counted: Option<(Event, u64)>,
     last_seen: Time,
-    /// When the next count may be logged. `pause` is the time between that count and the following
-    /// one.
+    /// When the next summary of suppressed events is due. The one after it is due `pause` later.
     next: Time,
     pause: Duration,
 }
@@ -45,7 +45,7 @@ impl EventLog {
         }
     }
 
-    /// Returns whether the event may have a line of its own. If not, counts the event.
+    /// Returns whether the rate limit allows logging the event. If not, counts it as suppressed.
     fn passes(&self, now: Time, event: &Event) -> bool {
         if !occurs_in_masses(event) {
             return true;
@@ -68,8 +68,8 @@ impl EventLog {
         false
     }
 
-    /// Logs the counts that are due. Call this every second, and with [`Time::NEVER`] at the end,
-    /// to log all remaining counts.
+    /// Logs the summaries of suppressed events that are due. Call this every second, and with
+    /// [`Time::NEVER`] at shutdown to flush the rest.
     pub(super) fn write_counts(&self, now: Time) {
         for (event, count) in self.due(now) {
             match count - 1 {
@@ -94,8 +94,8 @@ impl EventLog {
     }
 }
 
-/// Whether to limit the lines for this kind of event, because thousands of them can occur at once.
-/// All other events always have a line each, for example when a nest joins or dies.
+/// Whether this kind of event is rate-limited, because thousands can occur at once. Other events,
+/// such as a nest joining or dying, are always logged.
 const fn occurs_in_masses(event: &Event) -> bool {
     matches!(
         event,
