@@ -72,7 +72,7 @@ fn replica(deltas: &[Delta]) -> Registry {
 fn joined(registry: &mut Registry, deltas: &[Delta]) {
     for delta in deltas {
         match registry.join(delta) {
-            // A nest visits each change too, so the measured time must include that.
+            // A real nest iterates over the changes, so the benchmark does too.
             Joined::Applied(changes) => drop(black_box(changes.into_iter().count())),
             other => panic!("{other:?}"),
         }

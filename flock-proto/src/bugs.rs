@@ -26,8 +26,8 @@ macro_rules! bugs {
             /// Bugs that random simulations detect.
             pub const ALL: &[Self] = &[$(Self::$bug,)+];
 
-            /// Bugs that need a particular scenario, or that break no invariant. Each has a test of its
-            /// own in `tests/`.
+            /// Bugs that need a particular scenario, or that break no invariant. Each has its own
+            /// test in `tests/`.
             pub const MEMBERSHIP: &[Self] = &[$(Self::$other,)+];
 
             /// The bug's name on the command line.
@@ -47,19 +47,21 @@ macro_rules! bugs {
 bugs! {
     /// Bug: the labels that a start asks for are ignored.
     IgnoredLabels "ignored-labels" "I20",
-    /// Bug: the standby of a species with `spread` may be in the bird's zone.
+    /// Bug: a bird's checkpoint may be stored in the bird's own zone, despite `spread`.
     SharedZones "shared-zones" "I20",
-    /// Bug: a nest waits for confirmations only for arcs that it gained, although nests differ.
+    /// Bug: after a view change, a nest waits for its peers only if its part of the hash ring grew.
+    /// But it can also gain birds because of its species or labels.
     RingGainsOnly "ring-gains-only" "I1",
-    /// Bug: a nest ignores a listed bird whose record hasn't arrived yet.
+    /// Bug: a nest ignores a peer's report of a running bird if the report arrives before the
+    /// bird's registry record.
     FilteredListings "filtered-listings" "I15",
-    /// Bug: a runner removes a stopped bird's record before the instance has ended.
+    /// Bug: a nest removes a stopped bird's record before the instance has ended.
     OneStepStops "one-step-stops" "I1",
     /// Bug: a name is started on another nest while its old instance is still ending.
     EarlyRestarts "early-restarts" "I1",
-    /// Bug: the end of an instance isn't reported to the nest that owned the bird until then.
+    /// Bug: the end of an instance isn't reported to the bird's former owner, which waits for it.
     UntoldFormerOwners "untold-former-owners" "I5",
-    /// Bug: the state of a bird is dropped if no nest is eligible.
+    /// Bug: a bird's state is dropped if no nest can run the bird.
     DroppedUnplaced "dropped-unplaced" "I15",
     /// Bug: calls follow a cached route after the bird's record has changed.
     StaleRoutes "stale-routes" "L4",
@@ -74,21 +76,20 @@ bugs! {
     NoMergeGuard "no-merge-guard" "I4",
     /// Bug: a nest forgets a dead nest without rewriting the records that the dead nest wrote.
     UnwrittenHorizon "unwritten-horizon" "I4",
-    /// Bug: a bird isn't removed if another nest rewrites its record at the same time.
+    /// Bug: the removal of a bird is lost if another nest rewrites its record at the same time.
     OutdoneRemovals "outdone-removals" "I6",
-    /// Bug: a nest that compares its registry with a peer's counts the peer's operations as
-    /// received before the comparison is complete.
+    /// Bug: during anti-entropy, a nest counts the peer's registry operations as received before
+    /// the exchange is complete.
     EarlyVector "early-vector" "I4",
     /// Bug: a nest starts and stops birds before its registry has caught up with the version
     /// vectors in its peers' `Seal` messages.
     BlindSettling "blind-settling" "I15",
-    /// Bug: a `Seal` message counts as confirmation even if it is for another member list.
+    /// Bug: a peer's `Seal` message confirms the current view even if it was sent for another view.
     ForeignSeals "foreign-seals" "I1",
-    /// Bug: a `Seal` message is accepted although its digest shows that the author's version vector
-    /// differs from the receiver's.
+    /// Bug: a nest assumes that the sender of a `Seal` message has the same version vector, even if
+    /// the digests differ.
     BelievedSeals "believed-seals" "I15",
-    /// Bug: when another nest appears, the owner of a name doesn't wait for that nest's report of
-    /// the birds that it runs.
+    /// Bug: a nest doesn't wait for a new member to report which birds that member runs.
     UnsealedNewcomers "unsealed-newcomers" "I1",
     /// Bug: when a nest reports its birds to their new owner, it omits the birds that it has
     /// stopped but not handed over yet.
@@ -100,8 +101,7 @@ bugs! {
     UnsealedLinks "unsealed-links" "L4",
     /// Bug: a bird stops on its old nest before the new owner is ready to take it over.
     EarlyDeparts "early-departs" "I15",
-    /// Bug: a nest that was ready to take over birds in an earlier view still counts as ready after
-    /// the view has changed.
+    /// Bug: a nest's "ready to take over birds" message stays valid after a view change.
     StaleReady "stale-ready" "I15",
     /// Bug: a bird hatches although another nest has reported that it still runs the bird.
     IgnoredListings "ignored-listings" "I1",
@@ -173,14 +173,13 @@ bugs! {
     IgnoredToken "ignored-token" "I6",
     /// Bug: a stop is answered before the bird's instance has ended.
     EarlyStopped "early-stopped" "I6",
-    /// Bug: the owner of a name executes a late copy of a request without asking the requesting
-    /// nest whether it still waits for an answer.
+    /// Bug: a nest executes a delayed request without asking whether the requester still waits.
     UnclaimedCopies "unclaimed-copies" "I6",
     /// Bug: the owner of a name executes requests before the other nests have reported which birds
     /// they run.
     UnsettledAnswers "unsettled-answers" "I6",
-    /// Bug: the owner of a name executes requests although another nest runs a bird of that name
-    /// whose start the owner hasn't received yet.
+    /// Bug: a nest executes requests for a name too early. A peer has reported a running bird of
+    /// that name, but the bird's record hasn't arrived yet.
     DeniedBirths "denied-births" "I6",
     /// Bug: the owner of a name answers "no such bird" before the other nests have reported which
     /// birds they run.
@@ -206,8 +205,8 @@ bugs! {
     UnansweredSuspicion "unanswered-suspicion" "I14",
     /// Bug: a joining nest takes over birds at once, though its settings tell it to wait.
     HastyShares "hasty-shares" "I18",
-    /// Bug: a nest that waits for a rebalance keeps weight 0 when a nest that owns names leaves or
-    /// dies.
+    /// Bug: a new nest keeps waiting for a rebalance, with weight 0, even after a nest in the hash
+    /// ring has left or died.
     ForgottenShares "forgotten-shares" "L6",
     /// Bug: a nest that waits with weight 0 ignores rebalance requests made on other nests.
     DeafShares "deaf-shares" "L6",
@@ -231,8 +230,7 @@ bugs! {
     HastyVerdicts "hasty-verdicts" "a nest that others reach is not declared dead",
     /// Bug: a nest that doesn't answer pings isn't pinged through other nests.
     NoIndirectPings "no-indirect-pings" "a nest that others can reach is not suspected",
-    /// Bug: if two neighbours have different information about the members, they don't exchange all
-    /// of it.
+    /// Bug: two neighbours don't exchange their full member lists when the lists differ.
     NoFullExchange "no-full-exchange" "missed member updates are delivered later",
     /// Bug: in a large flock, a nest sends heartbeats on each link as often as in a small flock.
     BusyHeartbeats "busy-heartbeats" "an idle nest sends at most ten frames a second",
@@ -241,19 +239,20 @@ bugs! {
     /// Bug: a bird that moves twice without hatching in between counts as never having run. If its
     /// next hatch fails, the bird is removed.
     ForgottenHatches "forgotten-hatches" "an unavailable database costs no bird",
-    /// Bug: a joining nest whose name still belongs to a leaving nest forms a flock alone.
+    /// Bug: a joining nest forms its own flock if a leaving nest still has the same name.
     ImpatientSuccessors "impatient-successors" "a nest joins once the previous nest of its name has left",
-    /// Bug: `Seal` messages don't cover the placement rule.
+    /// Bug: nests confirm each other's views even if they use different placement rules.
     UnsealedRule "unsealed-rule" "the ring becomes balanced at a rebalance",
-    /// Bug: passive nests change the placement rule as soon as the last old nest has left.
+    /// Bug: nests with `Rebalancing::Passive` switch to the new placement rule without a rebalance,
+    /// as soon as the last nest of an old version has left.
     HastyRule "hasty-rule" "passive nests keep the plain ring until a rebalance",
     /// Bug: a delayed call starts a bird that was stopped after the call was made.
     ForgottenStops "forgotten-stops" "a call from before a stop starts no bird",
-    /// Bug: a stop is answered before all members know it.
+    /// Bug: a stop is answered before all members know of the stop.
     NoStopBarriers "no-stop-barriers" "a call after a stop starts a new bird",
-    /// Bug: calls that arrive during an idle end don't wake the bird.
+    /// Bug: if a call arrives while an idle bird is shutting down, the bird doesn't hatch again.
     LostWakeUps "lost-wake-ups" "the next instance answers a call that meets an idle end",
-    /// Bug: an idle end deletes the bird's reminders.
+    /// Bug: a bird loses its reminders when it shuts down for being idle.
     IdleDeletes "idle-deletes" "a reminder wakes its bird",
     /// Bug: a reminder is confirmed before a second nest has it.
     UnconfirmedReminders "unconfirmed-reminders" "a confirmed reminder survives its nest",
@@ -263,9 +262,10 @@ bugs! {
     UnsyncedReminders "unsynced-reminders" "reminders survive the replacement of all nests",
     /// Bug: a periodic reminder fires once for each missed period.
     CaughtUpPeriods "caught-up-periods" "missed periods fire once",
-    /// Bug: a new bird inherits the reminders of a bird that was stopped across a partition.
+    /// Bug: a bird is stopped during a partition, and the next bird of that name inherits its
+    /// reminders.
     InheritedReminders "inherited-reminders" "a stop deletes the reminders on both sides",
-    /// Bug: every nest passes each change of a member on to all its neighbours.
+    /// Bug: every nest forwards each update of member metadata to all its neighbours.
     FloodedCards "flooded-cards" "a mass join sends each nest only a few hundred member updates",
 }
 

@@ -14,7 +14,7 @@
 //! - `memory.rs`: the state of simulated birds.
 //! - `standby.rs`: checkpoints of birds' states on other nests.
 //! - `placement.rs`: nests with different species, labels and zones.
-//! - `demand.rs`: birds on demand, idle ends and reminders.
+//! - `demand.rs`: birds that start on their first call, idle shutdown, and reminders.
 //! - `many.rs`: batched requests.
 //! - `facts.rs`: which birds must exist, according to the answers that users received.
 //! - `check.rs`, `check/`: the invariants.

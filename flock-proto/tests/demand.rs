@@ -1,5 +1,7 @@
-//! Birds on demand, idle ends and reminders. Each story runs in flocks of equal nests and in flocks
-//! with a nest that lacks the species, and must fail with its planted bug.
+//! Birds that start on their first call, shut down when idle, and set reminders.
+//!
+//! Each scenario runs with identical nests, and with one nest that lacks the bird's species. It
+//! must fail when one of its deliberate bugs (`Bug`) is switched on.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -23,7 +25,7 @@ macro_rules! ensure {
     };
 }
 
-/// Three nests with the species, a fourth that may lack it, and the name of one bird.
+/// A flock of four nests, and the bird under test. The fourth nest may lack the bird's species.
 struct Scene {
     world: World,
     bird: BirdName,
@@ -112,7 +114,8 @@ impl Scene {
 fn first_calls_from_all_nests_start_one_bird_even_during_a_join() {
     tell(&[], |it| {
         let newcomer = it.world.add_host();
-        // These nests learn late that they have lost names.
+        // Delay frames to nests 1 and 2, so they learn late that the new nest owns some of their
+        // names.
         for (from, to) in (0..=newcomer).flat_map(|from| [(from, 1), (from, 2)]) {
             it.world.slow(from, to, 60 * MS);
         }

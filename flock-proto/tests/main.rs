@@ -1,4 +1,4 @@
-//! The tests of the protocol. They share one program, because each program takes long to build.
+//! The tests of the protocol. They share one binary, because each binary takes long to build.
 
 mod bugs;
 mod clocks;

@@ -275,8 +275,8 @@ fn a_restarted_nest_replaces_its_previous_incarnation_at_once() {
     });
 }
 
-/// Invariant L5: after a partition, a bird moves at most once. Here, each side runs each bird, so
-/// the instances on the side that doesn't own their names must move.
+/// Invariant L5: after a partition, a bird moves at most once. Here, each bird runs on both sides.
+/// After the heal, one of its two instances is on the wrong nest and must move.
 #[test]
 fn a_heal_moves_no_bird_twice() {
     let birds = names(300);

@@ -1,4 +1,5 @@
-//! Balance of the ring, changes of the placement rule, and deploys that change who is eligible.
+//! Balance of the ring, changes of the placement rule, and deploys that change which nests can run
+//! a bird.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -88,7 +89,7 @@ fn follows(world: &World, rule: Rule) -> bool {
         .all(|it| it.view().ring().rule() == rule)
 }
 
-/// A flock whose only old nest has just been upgraded.
+/// Creates a flock in which one nest runs an old version, and then upgrades that nest.
 fn upgraded(config: Config) -> World {
     let mut world = World::with(7, config);
     world.set_build(2, Build { old: true, ..Build::default() });

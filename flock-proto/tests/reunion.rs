@@ -13,8 +13,8 @@ fn state_of(name: &BirdName) -> Bytes {
     Bytes::copy_from_slice(name.as_str().as_bytes())
 }
 
-/// Nest 0 receives the other flock's registry before the other nest is up in its view. So it ends
-/// its birds in favour of the other flock's birds, although it still owns their names.
+/// Nest 0 receives nest 1's registry before it sees nest 1 as `Up`. Nest 1's birds win the name
+/// conflicts, so nest 0 ends its own birds while it still owns their names.
 #[test]
 fn states_of_instances_that_end_while_two_flocks_meet_are_merged() {
     let mut flocks = Direct::none();

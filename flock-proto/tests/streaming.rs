@@ -8,9 +8,8 @@ use flock_proto::{Answer, BirdName, Bug, Config, RegistryConfig, ReqId, plant};
 
 const BIRDS: usize = 3000;
 
-/// Settings that force a slow transfer of the whole registry: the operation log is too short for a
-/// new nest to catch up from, and messages are so small that the transfer takes over a hundred
-/// round trips.
+/// Settings that force a slow transfer of the whole registry. The operation log is too short for a
+/// new nest to catch up. Small messages make the transfer take over a hundred round trips.
 fn slow_streams() -> Config {
     let registry = RegistryConfig {
         log_len: 32,

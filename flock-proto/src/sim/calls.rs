@@ -86,7 +86,7 @@ impl World {
         self.hosts[host].id() == Some(id) || former
     }
 
-    /// Routes a message again that was queued for a bird instance that has ended.
+    /// Reroutes a queued message after the bird's instance has ended.
     pub(super) fn redispatch(&mut self, host: usize, mut envelope: Envelope) {
         envelope.redirected = true;
         self.dispatch(host, envelope);
@@ -97,7 +97,8 @@ impl World {
         self.dispatch_by(host, Local::Unknown, envelope);
     }
 
-    /// Like [`World::dispatch`]. `local` applies if the host's table has no entry for the name.
+    /// Like [`World::dispatch`], but uses `local` as the bird's status if the host's bird table has
+    /// no entry for the name.
     pub(super) fn dispatch_by(&mut self, host: usize, mut local: Local, mut envelope: Envelope) {
         self.note(host, "call", &envelope);
         if self.hosts[host].nest.is_none() || envelope.deadline < self.now {

@@ -122,8 +122,8 @@ pub(super) struct Checks {
     /// When each nest was last settled in each of its earlier views. A nest is settled in a view
     /// after all members have confirmed the view.
     settled: BTreeMap<(NestId, Fingerprint), Time>,
-    /// Like `settled`, but for the latest view in which each host's nest was settled. The entry
-    /// moves to `settled` when the nest is settled in another view.
+    /// For each host, its nest's latest confirmed view, with a time as in `settled`. The entry
+    /// moves to `settled` once all members have confirmed another view.
     settled_now: Vec<Option<((NestId, Fingerprint), Time)>>,
     refused: BTreeMap<(BirdName, Fence), u32>,
 

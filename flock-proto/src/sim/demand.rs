@@ -1,4 +1,4 @@
-//! Simulated birds on demand, their idle ends and their reminders.
+//! Simulates birds that start on their first call, shut down when idle, and set reminders.
 
 use std::time::Duration;
 
@@ -14,12 +14,14 @@ use crate::{BirdName, Fence, FirstCall, Hlc, Input, ReminderRequest, ReminderWis
 const BUSY_FOR: Duration = Duration::from_millis(20);
 
 impl World {
-    /// Makes calls start birds, and lets birds sleep. Call this before the first boot.
+    /// Lets birds start on their first call and shut down when idle. Call this before any nest
+    /// boots.
     pub const fn set_on_demand(&mut self) {
         self.variety.on_demand = true;
     }
 
-    /// The first call for a message, if it may start its bird after a stop at `stopped`.
+    /// Builds the request that starts a message's bird on demand. Returns `None` if that isn't
+    /// allowed, for example because the message predates the stop at time `stopped`.
     pub(super) fn first_call(
         &self,
         host: usize,
@@ -37,7 +39,7 @@ impl World {
         })
     }
 
-    /// Begins the idle end of a bird, if it runs on this host.
+    /// Begins to shut down a bird as if it were idle, if it runs on this host.
     pub fn idle(&mut self, host: usize, name: &BirdName) {
         let entry = self.hosts[host].body.table.get_mut(name);
         if let Some(entry) = entry.filter(|entry| entry.state == State::Running) {
@@ -65,7 +67,8 @@ impl World {
         self.feed(host, Input::Idled { name, fence, called });
     }
 
-    /// The bird on this host sets a reminder that is due `after` this time. A zero `every` fires once.
+    /// Makes the bird on this host set a reminder, with the delay `after` and the period `every`.
+    /// If `every` is zero, the reminder fires once.
     pub fn remind(
         &mut self,
         host: usize,

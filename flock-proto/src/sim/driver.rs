@@ -174,7 +174,8 @@ impl World {
                 "merged"
             }
             Event::Started(name) | Event::Ended(name, _) if self.variety.on_demand => {
-                // Birds come and go without requests, so the answers don't show which birds exist.
+                // On-demand birds start and end without requests, so earlier answers no longer
+                // prove whether this bird exists.
                 self.facts.on_undo(name);
                 return self.checks.on_request(name);
             }
@@ -258,8 +259,8 @@ impl World {
         self.facts.on_gone(host, |name, alive| {
             let mut others = nests.iter().filter_map(|host| host.nest.as_ref());
             let known = others.any(|nest| nest.find(name).is_some());
-            // `alive` is what users were last told about the bird. That fact survives this nest if
-            // the remaining registries agree with it.
+            // `alive` is whether the bird exists, according to the last answer to a user. The
+            // checks keep relying on that answer only if the surviving registries agree.
             known == alive
         });
     }

@@ -46,8 +46,7 @@ struct About {
     fresh: bool,
     /// When the bird last ended by itself. Other nests may learn of the end later.
     ended: Option<Time>,
-    /// If the bird ended on a nest that doesn't own its name: the time until which the owner may
-    /// not know of the end.
+    /// Until when the name's owner may be unaware that the bird ended on another nest.
     unheard: Option<Time>,
     /// Incremented at every request and event for this name. If the counter changes during a call,
     /// the bird may have been stopped or replaced meanwhile.
@@ -98,8 +97,8 @@ impl Facts {
         about.open.insert(req);
     }
 
-    /// Updates from an answer whether the bird must exist. `heard` returns whether the requesting
-    /// nest knows the start operation of every bird that had this name.
+    /// Records what an answer proves about the bird's existence. `heard(name)` returns whether the
+    /// requesting nest has received all start operations for the name.
     pub(super) fn on_answer(
         &mut self,
         req: ReqId,
@@ -190,9 +189,9 @@ impl Facts {
         }
     }
 
-    /// Stops expecting that stopped birds are gone, after a nest has rejoined whose incarnation was
-    /// garbage-collected. A stop on one side of the partition doesn't remove a record that the
-    /// other side has rewritten.
+    /// Records that a nest rejoined after its incarnation was garbage-collected. Stopped birds may
+    /// now reappear: a stop on one side of a partition doesn't remove a record that the other side
+    /// has rewritten.
     pub(super) fn on_renewed(&mut self) {
         for about in self.names.values_mut() {
             about.certain = about.certain.filter(|&lives| lives);
@@ -201,8 +200,9 @@ impl Facts {
         }
     }
 
-    /// Marks a lost nest's open requests, and the facts that only this nest knew, as uncertain.
-    /// `known(name, alive)` returns whether the other nests agree with `alive`.
+    /// Records that a nest is lost. Its pending requests become uncertain, and so does any fact
+    /// that only this nest knew. `known(name, alive)` returns whether the other nests agree with
+    /// `alive`.
     pub(super) fn on_gone(&mut self, host: usize, known: impl Fn(&BirdName, bool) -> bool) {
         let lost: Vec<ReqId> = self
             .asked

@@ -27,8 +27,8 @@ pub(super) struct Host {
     /// The part of the clock error that peers ignore when this nest connects. Otherwise they would
     /// reject the nest, and scenarios with wrong clocks would only test partitions.
     pub(super) tolerated: i64,
-    /// How many microseconds the nest's wall clock, and optionally the system clock, are ahead of
-    /// the nest's monotonic clock. From the nest's last `Effect::WallClock`.
+    /// The offsets of the wall clock and the system clock from the nest's monotonic clock, in
+    /// microseconds. Copied from the last `Effect::WallClock`.
     pub(super) wall: (i64, Option<i64>),
     pub(super) frozen_until: Time,
     /// When the suspended machine wakes up. Its clocks stop until then.
@@ -41,7 +41,7 @@ pub(super) struct Host {
     pub(super) timers: BTreeSet<Time>,
     /// The control links that this host regards as open, by peer.
     pub(super) control: NestMap<LinkId>,
-    /// For each other host, the incarnation of its nest to which this process last had a link.
+    /// For each other host, the ID that its nest had when this process last linked to it.
     pub(super) known: BTreeMap<usize, NestId>,
 }
 
@@ -106,7 +106,7 @@ pub(super) struct Envelope {
     pub(super) hop: u8,
     pub(super) id: CallId,
     pub(super) origin: NestId,
-    /// The last timestamp of the calling nest when the call was made.
+    /// The calling nest's hybrid logical clock at the time of the call.
     pub(super) made: crate::Hlc,
     pub(super) name: BirdName,
     pub(super) deadline: Time,

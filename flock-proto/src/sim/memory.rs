@@ -24,8 +24,8 @@ pub(super) struct Memory {
 /// The part of a bird's state that one instance contributed.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 struct Known {
-    /// The sequence number of the instance's latest checkpoint that was restored or merged, or
-    /// `u64::MAX` for its final state.
+    /// How much of the instance's state was restored or merged: the number of the latest
+    /// checkpoint, or `u64::MAX` for the final state.
     reach: u64,
     numbers: BTreeSet<u64>,
 }

@@ -61,9 +61,9 @@ impl Link {
 #[derive(Debug, Default)]
 pub(super) struct Net {
     links: Vec<Option<Link>>,
-    /// For each host, its links that aren't closed at both ends.
+    /// For each host, its links. A link is listed until both ends have closed it.
     by_host: Vec<Vec<LinkId>>,
-    /// Pairs of hosts, the sender first, between which frames are held back.
+    /// The `(sender, receiver)` pairs of hosts whose frames are held back.
     cuts: BTreeSet<(usize, usize)>,
     /// Pairs of hosts, the lower number first, that refuse connections from each other.
     walls: BTreeSet<[usize; 2]>,
@@ -145,12 +145,12 @@ impl Net {
         }
     }
 
-    /// Returns the links of a host that aren't closed at both ends.
+    /// Returns a host's links, including half-closed ones.
     pub(super) fn links_of(&self, host: usize) -> Vec<LinkId> {
         self.by_host.get(host).cloned().unwrap_or_default()
     }
 
-    /// Returns the links of one kind between two hosts that aren't closed at both ends.
+    /// Returns the links of one kind between two hosts, including half-closed ones.
     pub(super) fn between(&self, kind: LinkKind, a: usize, b: usize) -> Vec<LinkId> {
         let joins = |link: &Link| {
             let hosts = link.ends.map(|end| end.0);

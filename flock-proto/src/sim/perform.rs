@@ -149,7 +149,7 @@ const fn is_seed(host: usize) -> bool {
 }
 
 /// Returns the nests' configuration for a script. A short operation log often forces nests to
-/// compare whole registries. It is combined with small messages, so that even a scenario's few
+/// compare whole registries. Scripts with a short log also get small messages, so that even a few
 /// birds span many messages.
 fn config(script: &Script) -> Config {
     let log_len = script.log_len;

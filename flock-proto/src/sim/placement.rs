@@ -1,4 +1,4 @@
-//! Flocks whose nests differ: the species, labels and versions of hosts, and what birds need.
+//! Simulates nests with different species, labels and versions, and birds that require a label.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -15,20 +15,21 @@ const GPU: &str = "gpu";
 pub struct Build {
     /// The nest doesn't know the species of the simulated birds.
     pub lacks_species: bool,
-    /// The nest has the label that some starts ask for.
+    /// The nest has the label `gpu`, which some birds require.
     pub gpu: bool,
-    /// The nest's zone. With a zone, checkpoints must be stored in another one.
+    /// The nest's zone. If set, its birds' checkpoints must be stored in a different zone.
     pub zone: Option<u8>,
-    /// The nest imitates a version without profiles.
+    /// The nest imitates an old version that doesn't announce its species, labels and zone.
     pub old: bool,
 }
 
 /// How the nests and birds of a simulation differ.
 #[derive(Debug, Default)]
 pub(super) struct Variety {
-    /// Whether each boot gets a random build, and a third of the starts ask for the label.
+    /// Whether each booting nest gets a random `Build`, and a third of the birds require the label
+    /// `gpu`.
     pub(super) random: bool,
-    /// Whether calls start birds, and birds may sleep.
+    /// Whether birds start on their first call and may shut down when idle.
     pub(super) on_demand: bool,
     pub(super) builds: BTreeMap<usize, Build>,
 }
@@ -43,13 +44,13 @@ impl World {
         self.variety.builds.get(&host).copied().unwrap_or_default()
     }
 
-    /// The deadline of requests. If nests differ, a request crosses twice as many links, so it gets the
-    /// users' default instead of half of it.
+    /// The timeout of requests: normally 5 s, half of Flock's default. It is 10 s if nests have
+    /// random species and labels, because a request then crosses twice as many links.
     pub(super) const fn patience(&self) -> std::time::Duration {
         std::time::Duration::from_secs(if self.variety.random { 10 } else { 5 })
     }
 
-    /// Allows birds without an eligible nest to have lost their states in a fault.
+    /// After a fault, skips the check for lost state if no nest can run the bird.
     pub(super) fn excuse_unplaced(&mut self) {
         let nest = self
             .running()
@@ -83,7 +84,8 @@ impl World {
         ((!build.lacks_species).then_some(SPECIES).into_iter().collect(), hosting)
     }
 
-    /// The arguments of a start. If the start asks for the label, the arguments say so too.
+    /// Returns the arguments for a new bird. A bird that requires the label `gpu` also gets "gpu"
+    /// as its arguments, so that `check_eligible` can recognise it.
     pub(super) fn args(&mut self, name: &BirdName) -> Bytes {
         if self.variety.random && self.whims.one_in(3) {
             return with_labels(GPU.into(), &[GPU.into()]);
@@ -99,7 +101,7 @@ impl World {
         }
     }
 
-    /// Checks invariant I20: a bird and its standby are in different zones.
+    /// Checks invariant I20: a bird's checkpoint is stored outside the bird's zone.
     pub(super) fn check_zones(&mut self, host: usize, standby: usize, name: &BirdName) {
         let zone = self.build(host).zone;
         if zone.is_some() && zone == self.build(standby).zone {

@@ -165,8 +165,8 @@ pub struct Script {
     pub retire_ms: u64,
     /// One in this many hatches is slow. 0 disables slow hatches.
     pub slow_hatches: u64,
-    /// Which new nests take over birds only when a user asks for a rebalance. 0: none; 1: all; 2:
-    /// those on every other host.
+    /// Selects the nests that take over birds only when a user asks for a rebalance. 0: none; 1:
+    /// all; 2: every second nest.
     pub passive: u32,
     /// How many milliseconds the hash ring must be unchanged before a new nest takes over birds.
     pub cool_ms: u64,

@@ -114,9 +114,9 @@ impl World {
         self.feed(target, Input::LinkOpened { peer, dialled: None });
     }
 
-    /// Looks for another nest with this nest's name in the target's view. Returns whether that nest
-    /// is joining or leaving, so that the name may soon be free, or `None` if there is no such
-    /// nest.
+    /// Checks whether `target` sees another nest with the same name as the nest on `host`. Returns
+    /// `None` if not. `Some(true)` means that the other nest is joining or leaving, so the name may
+    /// soon be free.
     fn namesake_seen(&self, host: usize, target: usize) -> Option<bool> {
         let name = &self.hosts[host].name;
         let mut others =

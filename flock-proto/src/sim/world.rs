@@ -39,15 +39,15 @@ pub struct World {
     pub(super) stalls: u64,
     /// One in this many hatches takes up to two more seconds. 0 disables slow hatches.
     pub(super) slow_hatches: u64,
-    /// When the database that birds need to hatch is available again.
+    /// When the simulated database outage ends. Birds can't hatch until then.
     pub(super) store_back: Time,
     /// On average, a bird takes one checkpoint per this many calls. 0 disables checkpoints.
     pub(super) standby: u64,
     /// A separate random generator for optional behaviour. A seed's other random choices are
     /// therefore the same with and without this behaviour.
     pub(super) whims: Rng,
-    /// Whether only the nests on every other host use `Rebalancing::Passive`. With that setting,
-    /// new nests take over birds only when a user asks for a rebalance.
+    /// Whether `Rebalancing::Passive` applies only to every second host. With that setting, new
+    /// nests take over birds only when a user asks for a rebalance.
     pub(super) passive_by_halves: bool,
     /// The seeds of new nests, besides the first two hosts. If `None`, each new nest uses a random
     /// running nest instead.
@@ -233,9 +233,8 @@ impl World {
         self.stalls = one_in;
     }
 
-    /// Makes the database that birds need to hatch unavailable for `span`. During this time,
-    /// requests to start a bird fail. Birds that move to another nest hatch there once the database
-    /// is back.
+    /// Simulates a database outage, so that no bird can hatch for `span`. Requests to start a bird
+    /// fail meanwhile. Birds that move to another nest hatch there after the outage.
     pub fn take_store_away(&mut self, span: Duration) {
         self.store_back = self.now + span;
     }
@@ -245,8 +244,7 @@ impl World {
         self.slow_hatches = one_in;
     }
 
-    /// With `true`, the setting `Rebalancing::Passive` applies only to the nests on every other
-    /// host.
+    /// With `true`, `Rebalancing::Passive` applies only to every second host.
     pub const fn set_passive_by_halves(&mut self, halves: bool) {
         self.passive_by_halves = halves;
     }

@@ -34,7 +34,7 @@ pub(crate) struct Direct {
     pub(crate) why: BTreeMap<BirdName, Why>,
     /// Birds that are to stop so that they can move.
     pub(crate) departing: Vec<(usize, BirdName, Fence)>,
-    /// The states of second instances that birds were told to merge into their own.
+    /// The states that birds were told to merge, each from a duplicate instance.
     pub(crate) merged: Vec<(usize, BirdName, Bytes)>,
     /// The last `Effect::WallClock` of each nest: `ahead` and `system`.
     pub(crate) clocks: BTreeMap<usize, (i64, Option<i64>)>,
@@ -195,8 +195,8 @@ impl Direct {
         self.bring_one_but(|_| false)
     }
 
-    /// Delivers the first frame that `is_held` doesn't select. Returns `false` if there is no such
-    /// frame.
+    /// Delivers the next frame, skipping frames for which `is_held` is true. Returns `false` if
+    /// nothing was delivered.
     pub(crate) fn bring_one_but(&mut self, is_held: impl Fn(&Frame) -> bool) -> bool {
         let decode = |bytes: &Bytes| Frame::decode(bytes).expect("nests send valid frames");
         let muted = &self.muted;
@@ -239,8 +239,7 @@ impl Direct {
         self.now = end;
     }
 
-    /// Lets all birds hatch that nests have asked to hatch. Each nest gets a single report about
-    /// all its birds.
+    /// Completes all pending hatches. Each nest gets a single report about all its birds.
     pub(crate) fn hatch(&mut self) {
         for at in 0..self.nests.len() {
             let here = self.hatching.extract_if(.., |(on, ..)| *on == at);
@@ -249,7 +248,7 @@ impl Direct {
         }
     }
 
-    /// Ends all birds that nests have asked to end.
+    /// Completes the shutdown of all birds in `ending`.
     pub(crate) fn end(&mut self) {
         for at in 0..self.nests.len() {
             let here = self.ending.extract_if(.., |(on, ..)| *on == at);

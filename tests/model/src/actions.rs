@@ -28,7 +28,8 @@ pub enum Action {
     ChangeRule,
     /// A nest learns the current placement rule.
     LearnRule { me: u8 },
-    /// A nest sends a new `Seal` message, because it lacked operations when it sent the last one.
+    /// A nest confirms its view again with a `Seal` message, because it has since received registry
+    /// operations that the receiver requires.
     Reseal { from: u8, to: u8 },
     /// A nest learns another nest's state: joining, up, leaving or left. The other nest may be in a
     /// later state by now.
@@ -111,8 +112,8 @@ impl Step<'_> {
         next
     }
 
-    /// For a `Gossip` step with several operations: the step that delivers only the sender's next
-    /// own operation.
+    /// Turns a `Gossip` step with several operations into a `Push` step. The `Push` delivers only
+    /// the next operation that the sender itself issued.
     fn push_instead_of(&self, due: Action) -> Option<Action> {
         let Action::Gossip { from, to } = due else { return None };
         let new = self.nest(from.into()).known & !self.nest(to.into()).known;

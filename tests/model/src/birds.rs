@@ -107,13 +107,14 @@ impl Step<'_> {
         true
     }
 
-    /// Whether this nest has all `Seal` messages that it needs to hatch the bird of this name.
+    /// Whether this nest has all the view confirmations (`Seal` messages) needed to hatch this
+    /// bird.
     fn may_hatch(&self, me: Id, name: Name) -> bool {
         self.is_settled(me, name) || !self.follows(Rule::DecideSettled)
     }
 
-    /// Whether every nest that listed this bird in its `Seal` message has since ended its instance
-    /// or sent it here. Until then, this nest must not hatch the bird (rule 3).
+    /// Whether peers have ended or handed over every instance of this bird that they reported.
+    /// Until then, this nest must not hatch the bird (rule 3 in `rules.rs`).
     fn is_accounted_for(&self, me: Id, name: Name) -> bool {
         let here = self.here(me, name);
         let winner = self.winner_birth(me, name);

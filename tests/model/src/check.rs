@@ -17,7 +17,7 @@ impl Step<'_> {
         }
     }
 
-    /// Checks that birds run only on eligible nests.
+    /// Checks that each bird runs only on nests that the configuration allows for it.
     fn check_eligible(&mut self, name: Name) {
         for id in 0..self.config.nests {
             if self.here(id, name).bird.is_some_and(|bird| !self.eligible(bird.life.birth).has(id))
@@ -28,7 +28,7 @@ impl Step<'_> {
         }
     }
 
-    /// Checks that the configuration allows a request to remain unanswered until it is retried.
+    /// Records a violation if the configuration forbids retries (`Config::prompt`).
     pub(crate) fn check_retry(&mut self, request: usize) {
         if self.config.prompt {
             self.fail("no delay", format!("request {request} needs a retry"));
@@ -66,9 +66,8 @@ impl Step<'_> {
         }
     }
 
-    /// Records which owners have been ready to take over birds that still run on other nests. An
-    /// owner is ready when it uses the same view as the other nest, and all members have confirmed
-    /// this view.
+    /// Records in `were_ready` which owners are ready to take over a bird from another nest. An
+    /// owner is ready when both nests have the same view, and all members have confirmed it.
     fn record_ready(&mut self) {
         for me in 0..self.config.nests {
             for name in 0..self.config.names {
@@ -256,8 +255,8 @@ impl Step<'_> {
         self.config.side == 0 && self.config.budget.misjudged == 0 && !self.world.apart
     }
 
-    /// Whether a bird of this name certainly exists. It must have existed at the beginning, or its
-    /// start must have been acknowledged. Also, nobody has stopped it, and a running nest knows it.
+    /// Whether a bird of this name certainly exists. That requires an initial bird or an
+    /// acknowledged start. The bird must not have ended, and a running nest must know of it.
     fn is_sure(&self, name: Name) -> bool {
         let known = self.running().fold(0, |known, id| known | self.nest(id).known);
         let births = self.world.register.each(known).filter(|(_, op)| op.deed == Deed::Start);
@@ -318,7 +317,8 @@ impl Step<'_> {
         for &id in running {
             let here = self.here(id, name);
             if self.config.profiles && here.listed.iter().any(Option::is_some) {
-                // The entry would block the next bird of this name that the nest owns.
+                // A stale entry in `listed` would keep this nest from hatching a later bird of this
+                // name.
                 let what = format!("nest {id} waits for an instance of {called} that never comes");
                 return self.fail("no deadlock", what);
             }
@@ -390,8 +390,8 @@ impl Step<'_> {
                 let is_back = stopped
                     .map(|(_, op)| op.birth)
                     .any(|birth| self.is_alive(first, it.name, birth));
-                // A removal doesn't cover a record that the other side of a partition writes
-                // to resolve a conflict.
+                // A stopped bird may reappear if the other side of a partition rewrote its record
+                // to resolve a conflict. The stop doesn't remove that new record.
                 let register = &self.world.register;
                 let rewritten = register
                     .each(register.records(known, it.name))
@@ -423,7 +423,8 @@ impl Step<'_> {
             let over =
                 self.world.register.is_over(birth) || self.winner_birth(first, name).is_none();
             let excused = self.world.excused >> thing & 1 == 1;
-            // The state of a bird that lost a conflict ends with the winner.
+            // After a conflict, the loser's state belongs to the winning bird. So the state may be
+            // lost once the winner has ended.
             let register = &self.world.register;
             let winner_over = self.config.profiles
                 && register.each(self.nest(first).known).any(|(_, op)| {
@@ -437,7 +438,8 @@ impl Step<'_> {
         }
     }
 
-    /// The updates in a nest's running birds, and in the states that it keeps for unplaced birds.
+    /// Returns the state updates on a nest, one bit each. Includes running birds, and the stored
+    /// states of birds that no nest can run.
     fn lives_memory(&self, id: Id) -> u8 {
         let names = &self.nest(id).names;
         let running = names.iter().filter_map(|here| here.bird).map(|bird| bird.memory);

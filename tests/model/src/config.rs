@@ -70,8 +70,8 @@ pub struct Config {
     pub policy: Policy,
     /// Whether birds take their states along when they move.
     pub migrates: bool,
-    /// Whether nests announce which birds they can run. If not, all nests are eligible and every
-    /// stop takes one step, as in a flock with a nest of version 0.1.0.
+    /// Whether nests announce which birds they can run. If not, any nest can run any bird, and a
+    /// stop removes the record at once. Real flocks behave so while a nest runs version 0.1.0.
     pub profiles: bool,
     /// For each bird that exists at the beginning: the nests that can't run it, one bit each.
     pub ineligible: [u8; NAMES],
@@ -195,13 +195,13 @@ impl Config {
         self
     }
 
-    /// Lets only these nests (one bit each) run the bird that has this name at the beginning.
+    /// Restricts the initial bird `name` to these nests (one bit each).
     pub const fn bird_on(mut self, name: Name, nests: u8) -> Self {
         self.ineligible[name] = !nests;
         self.profiles()
     }
 
-    /// Lets only these nests (one bit each) run the bird of the start that was added last.
+    /// Restricts the bird of the preceding `start` call to these nests (one bit each).
     pub fn on(mut self, nests: u8) -> Self {
         if let Some(start) = self.requests.last_mut() {
             start.ineligible = !nests;
@@ -221,8 +221,8 @@ impl Config {
         self
     }
 
-    /// The nests that may run the bird that a request starts. With `None`, the bird is the one that
-    /// has this name at the beginning.
+    /// The nests that may run the bird started by `request`, or the initial bird `name` if
+    /// `request` is `None`.
     pub(crate) fn eligible(&self, name: Name, request: Option<usize>) -> Set {
         Set(!request.map_or(self.ineligible[name], |request| self.requests[request].ineligible))
     }

@@ -1,12 +1,14 @@
-//! Starts of birds that don't run on their ring owner. The ring owner writes the record, and passes
-//! the request to the runner, which answers after the hatch.
+//! Starts a bird when the nest chosen by the hash ring (the *ring owner*) can't run it. The ring
+//! owner writes the record and delegates the request to a nest that can (the *runner*). The runner
+//! hatches the bird and answers.
 
 use crate::rules::Rule;
 use crate::state::{Birth, Claim, Frame, Id, Outcome, Served, Stage};
 use crate::step::Step;
 
 impl Step<'_> {
-    /// Passes an executed start to the bird's runner.
+    /// Delegates a start request to `runner`, which will hatch the bird. The record is already
+    /// written.
     pub(crate) fn delegate(&mut self, me: Id, request: usize, runner: Id, birth: Birth) {
         let Some(served) = self.nest_mut(me).served[request].take() else { return };
         self.void_claims(me, request);
@@ -25,7 +27,7 @@ impl Step<'_> {
             Some(Served { hops: 0, again: false, claim: Claim::Due, stage, delegated: claimed });
     }
 
-    /// Whether the record of a delegated start has yet to arrive.
+    /// Whether this nest was asked to hatch a bird but still waits for the bird's registry record.
     pub(crate) fn awaits_record(&self, me: Id, birth: Birth) -> bool {
         let nest = self.nest(me);
         self.config.profiles
@@ -34,7 +36,8 @@ impl Step<'_> {
             && self.follows(Rule::AwaitDelegatedRecords)
     }
 
-    /// Whether the requesting nest accepts a runner's answer in place of the ring owner's.
+    /// Whether the requesting nest accepts an answer from the nest to which its request was
+    /// delegated.
     pub(crate) const fn accepts_runner(&self, request: usize) -> bool {
         self.follows(Rule::RunnersAnswer)
             && (self.world.asks[request].grants == 1

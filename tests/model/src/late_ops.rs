@@ -1,8 +1,8 @@
 //! Registry operations that arrive after a partition, under the policy `Majority`.
 //!
-//! A nest that is cut off may start or stop a bird before it notices the partition. If nests
-//! differ, that operation later passes the name to another nest, while the majority's instance
-//! still runs. A nest lists that instance to the new owner only once it knows the operation.
+//! An isolated nest may start or stop a bird before it notices the partition. If not all nests can
+//! run the same birds, this operation may later change the name's owner. An instance may still run
+//! on the majority side. Its nest reports it to the new owner only after receiving the operation.
 
 use crate::config::Policy;
 use crate::rules::Rule;
@@ -14,7 +14,8 @@ impl Step<'_> {
         self.config.profiles && self.config.policy == Policy::Majority
     }
 
-    /// Makes this nest wait for `Seal` messages whose senders knew all that this nest knows now.
+    /// Requires every member to confirm the view after receiving all registry operations that this
+    /// nest has now.
     pub(crate) fn require_informed_seals(&mut self, me: Id, rule: Rule) {
         if self.minds_late_ops() && self.follows(rule) {
             let gained = if self.is_uniform(me) { 0 } else { (1 << NAMES) - 1 };
@@ -24,14 +25,14 @@ impl Step<'_> {
         }
     }
 
-    /// Whether the nest `id` lacked required operations when it sent its last `Seal` message.
+    /// Whether the nest `id` lacked operations in `must_know` when it last confirmed the view.
     pub(crate) fn is_uninformed(&self, me: Id, id: Id) -> bool {
         let nest = self.nest(me);
         nest.seals[id].is_some_and(|kept| nest.must_know & !kept.knew != 0) && !self.is_uniform(me)
     }
 
-    /// Whether a new `Seal` message would end the wait of the nest `to`. This stands for that
-    /// nest's periodic requests.
+    /// Whether the nest `to` waits for a newer `Seal` message that `me` can now send. A real nest
+    /// would request that message periodically.
     pub(crate) fn owes_seal(&self, me: Id, to: Id) -> bool {
         let (nest, them, pair) = (self.nest(me), self.nest(to), (me as u8, to as u8));
         self.is_uninformed(to, me)

@@ -53,9 +53,8 @@ impl Step<'_> {
     }
 
     /// Rule 5: whether a joining nest may become a full member. Every member must have confirmed
-    /// that it has added the joining nest to its view, and the joining nest must know all registry
-    /// operations that the members know. This includes members that the joining nest has only heard
-    /// of from other members.
+    /// that the nest is in its view. The nest must also have all the members' registry operations.
+    /// Members that it knows only through other members count too.
     pub(crate) fn may_come_up(&self, me: Id) -> bool {
         let nest = self.nest(me);
         if nest.card(me) != Card::Joining {

@@ -51,9 +51,9 @@ impl Step<'_> {
             self.drop_snap(me, name);
             return true;
         }
-        // Hand the bird over only to an owner with the same view. In another view, that nest might
-        // regard this nest as the owner, and send the bird back.
-        // With profiles, the owner also depends on the registry, so it must have sent `Ready`.
+        // Hand the bird over only to an owner with the same view. With another view, the receiver
+        // might regard this nest as the owner and send the bird back. With `config.profiles`,
+        // ownership also depends on the registry, so wait for the receiver's `Ready` message.
         let agrees = if self.config.profiles {
             nest.ready[owner] == nest.view
         } else {
@@ -124,7 +124,8 @@ impl Step<'_> {
         }
         let mine = self.nest(me).view;
         if self.config.profiles {
-            // The refusal may come from the same view. Ask for new `Seal` and `Ready` messages.
+            // Even a nest with the same view may refuse, if its registry differs. Ask it for new
+            // `Seal` and `Ready` messages.
             let nest = self.nest_mut(me);
             if std::mem::take(&mut nest.ready[from]) == mine
                 && let Some(kept) = &mut nest.seals[from]
@@ -185,9 +186,9 @@ impl Step<'_> {
             && self.here(me, name).accepted & self.life_at(from, fence) != 0
     }
 
-    /// Takes over all instances of this bird that other nests want to hand over, and merges their
-    /// states. If no instance runs here yet, returns the state from which the bird must hatch: that
-    /// of the latest instance with the winning record.
+    /// Accepts all pending hand-overs of this bird, and merges their states. If no instance runs
+    /// here yet, returns the state to hatch from. That state comes from the latest instance of the
+    /// bird `winner`.
     pub(crate) fn take_offers(&mut self, me: Id, name: Name, winner: Option<u8>) -> Option<Before> {
         let mut best: Option<Offer> = None;
         let mut others = Vec::new();

@@ -1,8 +1,8 @@
-//! Finds the owner of a name if nests differ in the birds that they can run.
+//! Finds the owner of a name when not all nests can run the same birds.
 //!
-//! A free name belongs to its ring owner. An existing bird belongs to the first nest that is
-//! eligible according to its winning record, or to the ring owner if no nest is. So registry
-//! operations can change the owner within a view.
+//! An unused name belongs to its first nest on the hash ring. An existing bird belongs to the first
+//! nest that can run it, according to its registry record. If no nest can, the first nest on the
+//! ring owns it. So a registry operation can change the owner without a view change.
 
 use crate::register::Ops;
 use crate::rules::Rule;
@@ -34,19 +34,20 @@ impl Step<'_> {
         view.ring_owner(name)
     }
 
-    /// The nest to which this nest must list its instance in a view whose nests differ.
+    /// Returns the name's owner, if this nest must report a local instance to it. Always `None` if
+    /// all nests can run the same birds.
     pub(crate) fn destination(&self, me: Id, name: Name) -> Option<u8> {
         let lists = !self.is_uniform(me) && self.here(me, name).has_instance();
         self.owner(me, name).filter(|&owner| lists && owner != me).map(|owner| owner as u8)
     }
 
-    /// The operations that precede a forwarded request or a claim, because they may have changed
-    /// the name's owner.
+    /// The registry operations to send with a forwarded request or a `Claim` message. The receiver
+    /// needs them because they may have changed the name's owner.
     pub(crate) fn flushed(&self, me: Id) -> Ops {
         if self.is_uniform(me) { 0 } else { self.world.register.of(self.nest(me).known, me) }
     }
 
-    /// Handles a name whose owner may have changed within a view.
+    /// Handles a name whose owner may have changed without a view change.
     pub(crate) fn follow_owner(&mut self, me: Id, name: Name) {
         if !self.owns(me, name) && self.follows(Rule::FormerOwnersRefuse) {
             self.return_offers(me, name);
@@ -63,8 +64,8 @@ impl Step<'_> {
         }
     }
 
-    /// Passes the state of an instance that lost a conflict to the name's owner, if the owner has
-    /// changed since the last report.
+    /// If an instance lost a conflict here and the name's owner has changed since, passes the
+    /// instance's state to the new owner.
     pub(crate) fn redirect_lost(&mut self, me: Id, name: Name) {
         let Some(lost @ Lost { left: Some(left), .. }) = self.here(me, name).lost else { return };
         let owner = self.owner(me, name).map(|id| id as u8);
@@ -79,8 +80,8 @@ impl Step<'_> {
         }
     }
 
-    /// Keeps the state of a bird that no nest can run, for the next owner. `offer` is the state
-    /// that this nest has just taken over.
+    /// Stores a bird's state until some nest can run the bird. `offer` is the state that this nest
+    /// has just taken over.
     pub(crate) fn keep_unplaced(
         &mut self,
         me: Id,

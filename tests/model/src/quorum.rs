@@ -72,9 +72,9 @@ impl Step<'_> {
         }
     }
 
-    /// Whether this nest may hatch birds that ran on unreachable nests. It must have a quorum, and
-    /// those nests must have had enough time to stop their birds. With profiles,
-    /// [`Self::may_run_on_missing`] checks the latter for each name.
+    /// Whether this nest may hatch birds that ran on unreachable nests. It needs a quorum, and must
+    /// wait until those nests have had time to stop their birds. With `config.profiles`,
+    /// [`Self::may_run_on_missing`] enforces the wait for each name instead.
     pub(crate) fn may_take_over(&self, me: Id) -> bool {
         (self.config.profiles || self.nest(me).missing.is_empty()) && !self.must_stay_idle(me)
     }

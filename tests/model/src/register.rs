@@ -54,7 +54,7 @@ impl Op {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub(crate) struct Register {
     ops: Vec<Op>,
-    /// The records that lose a conflict even against earlier ones.
+    /// Low-priority records: they lose a conflict even against an older record.
     pub(crate) yielding: Ops,
 }
 
@@ -97,7 +97,8 @@ impl Register {
         live & !covered
     }
 
-    /// The record that wins if there are several: the latest, preferably one that doesn't yield.
+    /// The record that wins a conflict: the latest. Records in `yielding` count only if there are
+    /// no others.
     pub(crate) fn winner(&self, known: Ops, name: Name) -> Option<u8> {
         let records = self.records(known, name);
         let records =
@@ -110,7 +111,7 @@ impl Register {
         self.winner(known, name).map(|op| self.op(op).birth)
     }
 
-    /// Whether the bird that the operation `birth` started still has a record.
+    /// Whether the bird `birth` still has a record.
     pub(crate) fn is_alive(&self, known: Ops, name: Name, birth: Birth) -> bool {
         self.each(self.records(known, name)).any(|(_, op)| op.birth == birth)
     }
@@ -122,8 +123,7 @@ impl Register {
             .fold(0, |ops, (at, _)| ops | 1 << at)
     }
 
-    /// True if a user stopped the bird that the operation `birth` started, or if this bird ended by
-    /// itself.
+    /// Whether the bird `birth` was stopped by a user or ended by itself.
     pub(crate) fn is_over(&self, birth: Birth) -> bool {
         self.ops
             .iter()

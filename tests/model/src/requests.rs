@@ -180,9 +180,9 @@ impl Step<'_> {
         }
     }
 
-    /// Whether this nest may execute requests for a name. It needs a quorum, the members' `Seal`
-    /// messages, and the start operation of each instance that they list for the name. Earlier
-    /// stops must be complete.
+    /// Whether this nest may execute requests for a name. It needs a quorum and a confirmed view.
+    /// If peers have reported instances for the name, their start operations must have arrived.
+    /// Earlier stops must be complete.
     pub(crate) fn may_decide(&self, me: Id, name: Name) -> bool {
         let listed = &self.here(me, name).listed;
         let known =
@@ -222,7 +222,8 @@ impl Step<'_> {
         false
     }
 
-    /// Makes this nest ignore the answers to its earlier claims, because it has lost the name.
+    /// Makes this nest ignore replies to its earlier `Claim` messages, because it no longer owns
+    /// the name.
     pub(crate) fn void_claims(&mut self, me: Id, request: usize) {
         if self.config.profiles && self.follows(Rule::FreshGrants) {
             self.nest_mut(me).claim_numbers[request] += 1;
@@ -359,8 +360,8 @@ impl Step<'_> {
             && self.answer_held(me, request, op, Outcome::Started)
     }
 
-    /// Whether all instances of stopped birds with this name have ended, both here and on the nests
-    /// that listed one in a `Seal` message.
+    /// Whether all instances of stopped birds with this name have ended. Includes instances that
+    /// peers have reported.
     fn is_over(&self, me: Id, name: Name) -> bool {
         let here = self.here(me, name);
         let bird = here.bird.map(|bird| bird.life.birth);
@@ -370,9 +371,8 @@ impl Step<'_> {
         births.into_iter().all(|birth| self.is_alive(me, name, birth))
     }
 
-    /// Answers a request, but only after a second nest has stored the registry operation that it
-    /// caused. If the request came from another nest, that nest is the second one: it gets the
-    /// operation with the answer.
+    /// Answers a request once a second nest has stored the request's registry operation. A remote
+    /// requester counts as that second nest, because it receives the operation with the answer.
     pub(crate) fn answer_held(&mut self, me: Id, request: usize, op: u8, outcome: Outcome) -> bool {
         let own = usize::from(self.world.register.op(op).origin) == me;
         if self.asker(request) != me || !own || !self.follows(Rule::TwoHolders) {
@@ -381,8 +381,8 @@ impl Step<'_> {
         self.set_stage(me, request, Stage::Holding(op, outcome))
     }
 
-    /// Whether another nest that isn't leaving has stored the registry operation that a request
-    /// caused.
+    /// Whether a second nest has stored the request's registry operation. Leaving nests don't
+    /// count.
     pub(crate) fn may_release(&self, me: Id, request: usize) -> bool {
         let nest = self.nest(me);
         let holds = |op: u8, id: Id| {
@@ -437,8 +437,8 @@ impl Step<'_> {
         true
     }
 
-    /// Sends the answer to a request, together with all registry operations of this nest up to the
-    /// one that the request caused.
+    /// Sends the answer to a request. Attaches the request's registry operation and all earlier
+    /// operations of this nest.
     fn send_response(&mut self, me: Id, request: usize, answer: Answer) {
         let own = answer.op.filter(|op| usize::from(self.world.register.op(*op).origin) == me);
         let upto = |op: u8| {

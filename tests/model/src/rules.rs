@@ -69,11 +69,11 @@ rules! {
     /// If a `Seal` message lists a bird, the new owner starts or stops this bird only after the
     /// sender has handed it over or reported its end.
     AwaitListed,
-    /// If `Seal` messages list several birds of the same name, the new owner waits until each has
-    /// been handed over or has ended, not only the one that wins the conflict.
+    /// If peers report several birds of one name, the new owner waits until each was handed over or
+    /// has ended. Waiting only for the winner of the conflict isn't enough.
     AwaitEveryBirth,
-    /// If several nests list a bird in their `Seal` messages, the new owner waits for all these
-    /// nests, not only for the first one that hands the bird over.
+    /// If several peers report the same bird, the new owner waits for all of them, not only for the
+    /// first hand-over.
     AwaitEveryListing,
     /// A nest that refuses a hand-over remembers that the sender has the bird. If the nest becomes
     /// the owner later, it waits for another hand-over instead of hatching the bird.
@@ -93,8 +93,8 @@ rules! {
     // Rule 4: how a bird is handed over to its new owner.
     /// The old owner runs the bird until it receives the new owner's `Ready` message.
     AwaitReady,
-    /// A `Ready` message permits a hand-over only if it answers a `Seal` message that was sent
-    /// since the old owner's last view change.
+    /// The old owner ignores a stale `Ready` message: a reply to a `Seal` message from before its
+    /// last view change.
     FreshReady,
     /// A nest hands a bird over only to an owner that has confirmed the nest's current view.
     DepartToSealed,
@@ -107,11 +107,11 @@ rules! {
     KeepSnaps,
     /// When a link opens, hand-overs without an answer are repeated.
     RepeatDeparts,
-    /// If a bird was handed over to a nest that is gone and hasn't answered, the bird may be handed
-    /// over to another nest.
+    /// If the receiver of a hand-over disappears without answering, the bird may be handed over to
+    /// another nest.
     FreeSnaps,
-    /// A nest that has sent a bird to a running nest doesn't hatch the bird itself before the
-    /// receiver has answered. (No tested configuration fails without this rule: see
+    /// After handing a bird over to a running nest, the sender waits for the answer before it may
+    /// hatch the bird itself. (No tested configuration fails without this rule: see
     /// `docs/internals/model-checker.md`.)
     SentSnapsWait,
     /// If a nest can't take over a bird and the sender is gone, the nest keeps the bird's state and
@@ -153,9 +153,8 @@ rules! {
     /// A request is answered only after two nests have stored the registry operation that it
     /// caused.
     TwoHolders,
-    /// The answer to a request contains all registry operations of the sender up to the one that
-    /// the request caused. (No tested configuration fails without this rule: see
-    /// `docs/internals/model-checker.md`.)
+    /// An answer carries the request's registry operation and all earlier operations of the sender.
+    /// (No tested configuration fails without this rule: see `docs/internals/model-checker.md`.)
     WholePrefix,
     /// A bird's registry record keeps the idempotency key of the request that started the bird, so
     /// that a repeated start is recognised.
@@ -215,95 +214,111 @@ rules! {
     TellMissing,
 
     // Rules of placement. A view is *mixed* if the nests in its ring can't all run the same birds.
-    /// A bird belongs to the first nest that is eligible according to its winning record.
+    /// A bird belongs to the first nest on the ring that can run it. If the bird's records
+    /// conflict, the winning record decides which nests can.
     EligibleOwners,
-    /// An owner that isn't eligible doesn't hatch the bird.
+    /// The owner of a name hatches the bird only if it meets the bird's placement constraints.
     HatchOnlyEligible,
     /// A `Seal` message confirms a view only if both nests follow the same placement rule.
     SealsNameRules,
-    /// A view that returns to an earlier placement rule differs from the earlier view, so delayed
-    /// `Seal` messages don't confirm it.
+    /// The placement rule has a version number. So if the rule changes from A to B and back,
+    /// delayed `Seal` messages from the first A are ignored.
     VersionRules,
-    /// A nest that enters a mixed view needs the confirmation of all members for each name that, by
-    /// its current record, the nest didn't own in one of the views since it was last settled.
+    /// If not all nests in a new view can run the same birds, a nest uses the current records to
+    /// find its newly owned names. A name is new if it had another owner in any view since the last
+    /// confirmed one. For these names, the nest waits until all members have confirmed the view.
     GainInMixed,
-    /// The same holds for a nest that enters a uniform view from a mixed one.
+    /// `GainInMixed` also applies to the view change after which all nests can run the same birds
+    /// again.
     GainAfterMixed,
-    /// In a mixed view, a nest records a listed instance even if it doesn't own the name. The
-    /// record that makes it the owner may arrive later.
+    /// If not all nests can run the same birds, a nest remembers peers' instances even for names
+    /// that it doesn't own. A later record may make it the owner.
     KeepListings,
-    /// The end of an instance is also reported to the nest to which the instance was listed.
+    /// A nest also reports the end of an instance to the former owner, which may still wait for it.
     TellFormerOwners,
-    /// If the owner of a name changes within a view, a nest with an instance lists it to the new
+    /// If a name's owner changes without a view change, each nest reports its instance to the new
     /// owner in a new `Seal` message.
     ResealNewOwners,
-    /// If the owner of a name changes within a view, a nest with an instance sends the former owner
-    /// a `Seal` message without that instance.
+    /// If a name's owner changes without a view change, each nest withdraws its report of an
+    /// instance. It sends the former owner a `Seal` message without that instance.
     ResealFormerOwners,
-    /// A nest that loses a name within a view refuses the hand-overs that it has queued.
-    /// (No tested configuration fails without this rule: see `docs/internals/model-checker.md`.)
+    /// If a name's owner changes without a view change, the former owner refuses its queued
+    /// hand-overs. (No tested configuration fails without this rule: see
+    /// `docs/internals/model-checker.md`.)
     FormerOwnersRefuse,
-    /// In a mixed view, a nest keeps the state in an `Ended` message even if it doesn't own the
-    /// name. The record that makes it the owner may arrive later.
+    /// If not all nests can run the same birds, a nest keeps the state from an `Ended` message even
+    /// for names that it doesn't own. A later record may make it the owner.
     KeepEarlyStates,
     /// The state of an instance that lost a conflict is passed to each new owner of the name.
     LostStatesFollowOwners,
-    /// Under the policy `Majority`, a nest also waits for an unreachable nest that owned a bird
-    /// without being its ring owner.
+    /// Under the policy `Majority`, a take-over also waits for an unreachable nest that owned the
+    /// bird only because of placement constraints.
     AwaitMissingRunners,
-    /// Under the policy `Majority`, an operation of a nest outside the view makes a nest in a mixed
-    /// view wait for `Seal` messages whose senders knew that operation.
+    /// When a registry operation from a non-member arrives, all members must receive it and then
+    /// confirm the view again. Applies under the policy `Majority`, if not all nests can run the
+    /// same birds.
     ResealAfterLateOps,
-    /// Under the policy `Majority`, a nest that has received a new member's operations needs `Seal`
-    /// messages whose senders knew them, before it is settled in a mixed view.
+    /// All members must receive a new member's registry operations before their confirmations of
+    /// the view count. Applies under the policy `Majority`, if not all nests can run the same
+    /// birds.
     ResealAfterNewcomers,
 
     // Rules for *unplaced* birds, which no nest in the ring can run.
-    /// The ring owner keeps the state of an unplaced bird.
+    /// If no nest can run a bird, the name's first nest on the hash ring stores the bird's state.
     KeepUnplaced,
-    /// The kept state gets a new fencing token, so that a later hand-over isn't taken for a
-    /// duplicate.
+    /// If no nest can run a bird, its stored state gets a new fencing token. Otherwise a later
+    /// hand-over would look like a duplicate.
     RefenceUnplaced,
-    /// States that wait to be merged into an unplaced bird are kept and handed over with its state.
+    /// If no nest can run a bird, the unmerged states of its other instances are stored and handed
+    /// over with its own state.
     UnplacedKeepLeftovers,
 
-    // Rules for stops in two steps: the owner marks the record, and removes it after the end.
-    /// A stop takes two steps if the bird's owner isn't the ring owner.
+    // Rules for stops in two steps: the owner marks the record as stopping, and removes it once the
+    // instance has ended.
+    /// If a bird's owner isn't the name's first nest on the hash ring, a stop marks the record
+    /// first and removes it later.
     RunnersMark,
-    /// A stop takes two steps if the bird is moving.
+    /// If a bird is moving, a stop marks its record first and removes it later.
     MarkMovingBirds,
-    /// A marked record loses every conflict with an unmarked one.
+    /// A record that is marked as stopping loses every conflict with an unmarked record.
     MarksLose,
-    /// No request for a name is executed while its record is marked.
-    /// (No tested configuration fails without this rule: see `docs/internals/model-checker.md`.)
+    /// Requests for a name wait while its record is marked as stopping. (No tested configuration
+    /// fails without this rule: see `docs/internals/model-checker.md`.)
     MarksDelayRequests,
-    /// In a mixed view, no request for a name is executed while an instance without a record is
-    /// left.
+    /// After a bird's record is removed, requests for its name wait until all its instances have
+    /// ended. Applies if not all nests can run the same birds.
     EndsDelayRequests,
-    /// Requests also wait for such an instance if the view isn't mixed, because the next view may
-    /// be.
+    /// `EndsDelayRequests` also applies if all nests can run the same birds, because that may
+    /// change with the next view.
     EndsDelayUniformRequests,
 
-    // Rules for requests whose bird runs on another nest than the ring owner, its *runner*.
-    /// The ring owner passes an executed start to the runner, which answers it.
+    // Rules for delegated requests. The hash ring assigns a name to its *ring owner*. If that nest
+    // can't run the bird, another nest does: the *runner*.
+    /// If a nest writes a new bird's record but can't run the bird, it delegates the request to a
+    /// nest that can. That nest answers.
     DelegateStarts,
-    /// A runner keeps a delegated start until the bird's record arrives.
+    /// The receiver of a delegated start request keeps it until the bird's record arrives.
     AwaitDelegatedRecords,
-    /// The requesting nest accepts a runner's answer although the ring owner claimed the request.
+    /// If the requester permits nest A to execute a request and A delegates it to B, the requester
+    /// accepts B's answer.
     RunnersAnswer,
-    /// The requesting nest ignores such an answer if it has granted another claim since.
+    /// The requester ignores the answer to a delegated request if it has granted another `Claim`
+    /// message since.
     RunnersAnswerFirstClaim,
-    /// In a mixed view, a request is also forwarded to the requesting nest, which may not have
-    /// known that it owns the name.
+    /// A request may be forwarded back to the requester, which may not have known that it owns the
+    /// name. Applies if not all nests can run the same birds.
     ForwardToRequesters,
-    /// A view change doesn't resend a request whose only copy was sent in a mixed view. That copy
-    /// needs no claim, and the name may leave its receiver and return without a `Seal` message.
+    /// A view change doesn't trigger a request's first retry, because the original may still be
+    /// executed without the requester's permission. Its receiver can lose and regain the name
+    /// without a `Seal` message. Applies to requests sent while not all nests could run the same
+    /// birds.
     PinFirstCopies,
-    /// A nest ignores the answer to a claim that it made before it lost the name.
+    /// Once a nest stops owning a name, it ignores replies to its earlier `Claim` messages.
     FreshGrants,
-    /// In a mixed view, the requesting nest grants a claim only to the name's current owner.
+    /// The requester permits only the name's current owner to execute a request. Applies if not all
+    /// nests can run the same birds.
     GrantOnlyOwners,
-    /// The ring owner remembers the starts that it has delegated, and doesn't execute them again.
+    /// A nest remembers the start requests that it has delegated, and doesn't execute them again.
     RememberDelegations,
 }
 

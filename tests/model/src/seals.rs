@@ -89,8 +89,8 @@ impl Step<'_> {
         ops & !self.nest(me).known != 0
     }
 
-    /// Whether this nest still lacks the `Seal` message of the nest `id` for the current view, or
-    /// registry operations that the message lists.
+    /// Whether this nest still waits for the nest `id`. It needs that nest's `Seal` message for the
+    /// current view, and the registry operations listed there.
     fn is_waited_for(&self, me: Id, id: Id) -> bool {
         let nest = self.nest(me);
         nest.seals[id].is_none_or(|Kept { seal, .. }| {
@@ -167,7 +167,8 @@ impl Step<'_> {
             if let Some(mut kept) = due {
                 kept.readied = true;
                 if self.config.profiles {
-                    // The message also counts for birds that this nest owns only later in the view.
+                    // The `Ready` message also applies to birds that this nest gains later in the
+                    // same view.
                     self.world.were_ready[id].insert(me);
                 }
                 self.nest_mut(me).seals[id] = Some(kept);
@@ -176,8 +177,8 @@ impl Step<'_> {
         }
     }
 
-    /// Records that another nest is ready to take over birds. Ignores a `Ready` message that
-    /// answers a `Seal` message from before this nest's last view change.
+    /// Records that another nest is ready to take over birds. Ignores a stale `Ready` message: a
+    /// reply to a `Seal` message from an earlier view.
     pub(crate) fn on_ready(&mut self, me: Id, from: Id, view: View, entered: u8) {
         if entered == self.nest(me).entered || !self.follows(Rule::FreshReady) {
             self.nest_mut(me).ready[from] = view;

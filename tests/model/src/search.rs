@@ -174,8 +174,8 @@ impl Model {
             if let Some(violation) = violation {
                 return search.broken(found, violation, at, None);
             }
-            // Nests with different registries may repeat an offer and its refusal until gossip
-            // arrives. Such a cycle isn't a livelock.
+            // While two registries differ, one nest may keep handing over a bird that the other
+            // keeps refusing. Gossip ends this cycle, so it isn't a livelock.
             let transient = self.config.profiles
                 && next.due.iter().any(|action| matches!(action, Action::Gossip { .. }));
             let due = next.due.iter().map(|action| (*action, true));
@@ -213,8 +213,8 @@ impl Model {
         const CHANCES: u64 = 6;
         /// Maximum length of a run. A longer run counts as a livelock.
         const LONGEST: usize = 2000;
-        // With profiles, each run postpones a quarter of the steps, such as the deliveries on one
-        // link. Many races between owners need a message that is overtaken by dozens of steps.
+        // With `config.profiles`, each run postpones a quarter of the steps, such as the deliveries
+        // on one link. Many races between owners occur only if a message is dozens of steps late.
         let redraws = if self.config.profiles { 8 } else { 0 };
         let mut walked = Walked::default();
         let mut chance = seed.wrapping_mul(0x9E37_79B9_7F4A_7C15) | 1;

@@ -88,7 +88,8 @@ impl View {
         Self(self.0 & 0xFF | (version as u16) << 8)
     }
 
-    /// The version of the placement rule. Even versions are plain, and odd ones balanced.
+    /// The version of the placement rule. Even versions model the plain hash ring, and odd versions
+    /// the load-balanced ring.
     pub(crate) const fn rule(self) -> u8 {
         (self.0 >> 8) as u8
     }
@@ -127,7 +128,7 @@ impl View {
         (0..NESTS).filter(|&id| self.is_up(id)).collect()
     }
 
-    /// The nest that owns a name while no bird has it.
+    /// The nest to which the ring assigns a name. It is the owner while no bird has the name.
     pub(crate) fn ring_owner(self, name: Name) -> Option<Id> {
         self.first(name, Set::ALL)
     }
@@ -212,7 +213,7 @@ pub(crate) struct Snap {
     pub(crate) life: Life,
     /// The state that the instance left behind.
     pub(crate) carried: Carried,
-    /// The nest to which this bird was handed over and which hasn't answered yet.
+    /// The receiver of the pending hand-over, until it answers.
     pub(crate) sent_to: Option<u8>,
 }
 
@@ -231,7 +232,7 @@ pub(crate) struct Offer {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct Lost {
     pub(crate) life: Life,
-    /// With profiles: the owner to which the end was last reported.
+    /// The owner to which the end was last reported. Used only with `Config::profiles`.
     pub(crate) reported_to: Option<u8>,
     /// The state that the instance left behind.
     pub(crate) left: Option<Snapshot>,
@@ -255,7 +256,8 @@ pub(crate) struct Here {
     pub(crate) accepted: Lives,
     /// The last instance that ended here because another instance won a conflict.
     pub(crate) lost: Option<Lost>,
-    /// In a view whose nests differ: the nest to which this nest lists its instance.
+    /// The owner to which this nest reports its instance. `None` if all nests can run the same
+    /// birds.
     pub(crate) listed_to: Option<u8>,
 }
 
@@ -291,7 +293,7 @@ pub(crate) struct Kept {
     pub(crate) seal: Seal,
     /// Whether this nest has answered with a `Ready` message.
     pub(crate) readied: bool,
-    /// If late operations matter: the operations that the sender knew. Never cleared.
+    /// A copy of `seal.known` that is never cleared. Used only by `late_ops.rs`.
     pub(crate) knew: Ops,
 }
 
@@ -323,7 +325,8 @@ pub(crate) struct Answer {
     pub(crate) outcome: Outcome,
     /// The registry operation that the request caused.
     pub(crate) op: Option<u8>,
-    /// Whether a runner answers for the ring owner that claimed the request.
+    /// Whether the sender answers on behalf of another nest, which had permission to execute the
+    /// request.
     pub(crate) delegated: bool,
 }
 
@@ -338,7 +341,8 @@ pub(crate) enum Stage {
     /// A stop request waits until no instance of its bird runs. The field is the operation that
     /// removed the bird's record. It is `None` for a retried request that found no record.
     Ending(Option<u8>),
-    /// A stop request has marked the record of this bird, and waits for its removal.
+    /// A stop request has marked this bird's record as stopping, and waits for the record's
+    /// removal.
     Stopping(Birth),
     /// The request is done, but a second nest must store its registry operation before the answer
     /// is sent.
@@ -366,7 +370,8 @@ pub(crate) struct Served {
     pub(crate) again: bool,
     pub(crate) claim: Claim,
     pub(crate) stage: Stage,
-    /// Whether the ring owner has claimed and executed the request, and this nest answers for it.
+    /// Whether another nest executed the request with the requester's permission, and delegated the
+    /// answer to this nest.
     pub(crate) delegated: bool,
 }
 
@@ -394,9 +399,9 @@ pub(crate) struct Nest {
     /// Names whose birds this nest may not start or stop yet, because another nest may still run
     /// them. One bit each.
     pub(crate) gained: u8,
-    /// The views that this nest has left since it was last settled, if they or their successors
-    /// were mixed. A name is also gained if its current record gives it another owner in one of
-    /// them.
+    /// This nest's earlier views, kept until all members confirm its current view. If a name's
+    /// current record implies another owner in one of them, the name is treated as in `gained`. A
+    /// view change adds no entry if all nests can run the same birds both before and after it.
     pub(crate) since: Vec<View>,
     /// New members whose `Seal` messages this nest still waits for.
     pub(crate) newcomers: Set,
@@ -418,7 +423,7 @@ pub(crate) struct Nest {
     /// For each request: the number that a `Claimed` message must echo. It grows when this nest
     /// passes the request to a new owner.
     pub(crate) claim_numbers: [u8; REQUESTS],
-    /// For each start that this nest has passed to a runner: the bird.
+    /// For each start request that this nest has delegated to another nest: the new bird.
     pub(crate) delegated: [Option<Birth>; REQUESTS],
     /// Cached answers, which are resent if a request is retried.
     pub(crate) answered: [Option<Answer>; REQUESTS],
@@ -429,16 +434,19 @@ pub(crate) struct Nest {
     /// Names that the nests in `missing` owned, one bit each. This nest may not start or stop their
     /// birds yet.
     pub(crate) awaited: u8,
-    /// The operations that members must have known when they confirmed a view whose nests differ.
+    /// The registry operations that a member must have before its confirmation of the view counts.
+    /// Ignored if all nests can run the same birds.
     pub(crate) must_know: Ops,
-    /// With profiles, for each nest in `missing`: the last view that contained it.
+    /// For each nest in `missing`: the last view that contained it. Used only with
+    /// `Config::profiles`.
     pub(crate) last_seen: [View; NESTS],
     /// The version of the placement rule, as far as this nest knows it.
     pub(crate) rule: u8,
 }
 
 impl Nest {
-    /// Whether this nest may have gained names since it was last settled.
+    /// Whether this nest may have become the owner of more names since all members last confirmed
+    /// its view.
     pub(crate) const fn has_gains(&self) -> bool {
         self.gained != 0 || !self.since.is_empty()
     }
@@ -520,10 +528,11 @@ pub(crate) struct Ask {
     pub(crate) pinned: bool,
     /// The nest that has permission to execute the request. Answers from other nests are ignored.
     pub(crate) decider: Option<u8>,
-    /// With profiles: how often the permission was given. Counts up to 2.
+    /// How often a nest was permitted to execute the request, capped at 2. Used only with
+    /// `Config::profiles`.
     pub(crate) grants: u8,
-    /// An answer that this nest can't use yet, because it lacks the registry operation that the
-    /// request caused: sender, result, operation.
+    /// A buffered answer, as `(sender, result, operation)`. It waits until this nest has received
+    /// that registry operation.
     pub(crate) pending: Option<(u8, Outcome, u8)>,
     /// The request's result, with the registry operation that the request caused.
     pub(crate) answer: Option<(Outcome, Option<u8>)>,
@@ -592,7 +601,8 @@ pub(crate) struct World {
     /// The state updates that birds may lose, because of a crash or because the bird was stopped.
     /// One bit each.
     pub(crate) excused: u8,
-    /// The registry operations that may be lost, because their nest left while it saw no other.
+    /// The registry operations that may be lost, because the issuing nest left with no peer in its
+    /// view.
     pub(crate) abandoned: Ops,
     /// For each state update: the bird that received it.
     pub(crate) told: [Birth; 4],

@@ -14,9 +14,9 @@ pub(crate) struct Before {
 }
 
 impl Before {
-    /// Builds the initial states from a bird that stopped in order to move but is still here. If
-    /// `snap` belongs to the bird `birth`, the new instance continues from its state. Otherwise,
-    /// the state is only merged into the new instance.
+    /// Builds the initial states from `snap`, the data of an unfinished hand-over. If `snap`
+    /// belongs to the bird `birth`, the new instance continues from its state. Otherwise, the state
+    /// is only merged into the new instance.
     pub(crate) fn kept(snap: Snap, birth: u8) -> Self {
         let carried = if snap.life.birth == birth {
             snap.carried
@@ -57,7 +57,8 @@ impl Step<'_> {
     pub(crate) fn left_by(&mut self, me: Id, name: Name, bird: Bird) -> Option<Snapshot> {
         let winner = self.winner_birth(me, name)?;
         if self.config.profiles && winner == bird.life.birth {
-            // Flock drops the state if the bird that won the conflict ends before this instance.
+            // This instance lost a conflict, and the winner has already ended. Flock then drops the
+            // state.
             self.world.excused |= bird.memory;
         }
         if bird.ends_here || winner == bird.life.birth || !self.follows(Rule::LeaveStates) {

@@ -142,7 +142,8 @@ impl<'m> Step<'m> {
         let birth = birth.unwrap_or(next);
         let mut op = Op { deed, name: name as u8, origin: me as u8, birth, covers, request };
         if self.config.profiles && !op.writes() {
-            // A removal also covers the starts, because it may overtake the operations in between.
+            // Also remove each bird's original record. A nest may receive this removal before the
+            // operation that replaced the original.
             self.world.register.each(covers).for_each(|(_, it)| op.covers |= 1 << it.birth);
         }
         let yields = deed == Deed::Mark && self.follows(Rule::MarksLose);

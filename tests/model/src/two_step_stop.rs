@@ -1,5 +1,6 @@
-//! Stops in two steps: the owner marks the bird's record, and removes it once no instance is left.
-//! The removal passes the name back to its ring owner, which may not know where the bird ran.
+//! Stops a bird in two steps: the owner marks its record as stopping, and removes the record once
+//! no instance is left. The removal must wait because it returns the name to its first nest on the
+//! hash ring. That nest may not know where the bird ran.
 
 use crate::register::Deed;
 use crate::rules::Rule;
@@ -14,7 +15,7 @@ impl Step<'_> {
         self.config.profiles && register.winner(self.nest(me).known, name).is_some_and(is_mark)
     }
 
-    /// Marks or removes the records of the bird `birth`, which a request stops.
+    /// Executes a request to stop the bird `birth`: removes its records, or marks them as stopping.
     pub(crate) fn begin_stop(&mut self, me: Id, request: usize, birth: Birth) -> bool {
         let (name, by) = (self.name_of(request), Some(request as u8));
         let records = self.world.register.records(self.nest(me).known, name);
@@ -38,7 +39,8 @@ impl Step<'_> {
                 || (moves && self.follows(Rule::MarkMovingBirds)))
     }
 
-    /// Executes a stop again if a concurrent operation has replaced its mark.
+    /// Executes a stop again if a concurrent operation has overwritten the record's "stopping"
+    /// mark.
     pub(crate) fn check_stop(&mut self, me: Id, request: usize, birth: Birth) -> bool {
         let name = self.name_of(request);
         if !self.may_decide(me, name) || self.is_stopping(me, name) {
@@ -50,7 +52,7 @@ impl Step<'_> {
         }
     }
 
-    /// Removes the marked record of a bird that has no instance any more.
+    /// Completes a stop: removes the bird's record after its last instance has ended.
     pub(crate) fn finish_stop(&mut self, me: Id, name: Name, birth: Birth) {
         let register = &self.world.register;
         let records = register.each(register.records(self.nest(me).known, name));

@@ -18,8 +18,8 @@ impl Step<'_> {
     }
 
     fn enter(&mut self, me: Id, view: View) {
-        // This must come before the view changes, which invalidates the `Seal` messages. A member
-        // that has confirmed the current view must not count as new in the next one.
+        // Do this first, because the view change invalidates the stored `Seal` messages. A member
+        // that has confirmed the current view must not count as new in the next view.
         self.drop_sealed_newcomers(me);
         let before = self.nest(me).view;
         let gone = Set(before.members().0 & !view.members().0);
@@ -53,8 +53,8 @@ impl Step<'_> {
         for name in 0..self.config.names {
             if !self.owns(me, name) {
                 // This nest doesn't own the name, so it stops waiting for hand-overs of the bird.
-                // It refuses those already received before it sends its `Seal` messages, because
-                // the nests that get the bird back must list it in theirs.
+                // Refuse queued hand-overs before sending `Seal` messages: a peer that gets the
+                // bird back must list it in its own `Seal` message.
                 self.here_mut(me, name).listed = [None; NESTS];
                 self.return_offers(me, name);
             }

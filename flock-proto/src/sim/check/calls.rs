@@ -14,8 +14,8 @@ pub(in crate::sim) struct Made {
     pub(in crate::sim) host: usize,
     pub(in crate::sim) name: BirdName,
     pub(in crate::sim) deadline: Time,
-    /// If the bird certainly was running when the call was made, the change counter of its name
-    /// (see `Facts::certain_life`).
+    /// The result of `Facts::certain_life` at the time of the call. `None` unless the bird was
+    /// certainly running.
     pub(in crate::sim) life: Option<u64>,
 }
 

@@ -65,8 +65,8 @@ impl Checks {
         }
     }
 
-    /// Ends all instances on a host that is gone, and stops checking the fencing tokens and bird
-    /// crashes that only this host knew.
+    /// Ends all instances on a lost host. Forgets the fencing tokens and crash histories that were
+    /// lost with the host.
     pub(in crate::sim) fn on_host_gone(&mut self, host: usize) {
         let here = self.lives.iter().filter(|(_, lives)| hosts(lives).contains(&host));
         let names: Vec<_> = here.map(|(name, lives)| (name.clone(), lives.len() > 1)).collect();
@@ -154,8 +154,8 @@ impl Checks {
         host: usize,
         others: &BTreeSet<usize>,
     ) {
-        // Ignore an instance that started after its host had entered this host's view. Its host may
-        // not have known this host yet.
+        // Count only instances that started before the peer entered this host's view. The peer may
+        // have started a later instance without knowing this host yet.
         let Some(sees) = self.sees.get(&host) else { return };
         let lives = self.lives.get(name).into_iter().flatten();
         let before = |life: &&Life| {
@@ -269,7 +269,7 @@ impl Checks {
         self.crashes.remove(name);
     }
 
-    /// Records an idle end, after which the bird hatches without its state and its crashes.
+    /// Records that an idle bird shut down. Its next instance has no state and no crash history.
     pub(in crate::sim) fn on_idle_end(&mut self, name: &BirdName) {
         self.crashes.remove(name);
         self.left_behind.insert(name.clone());
@@ -311,8 +311,8 @@ impl Checks {
         self.at_rest.remove(name);
     }
 
-    /// Returns the start operation of the bird that had this name when the flock last converged, or
-    /// `None` if a start or stop was requested since then.
+    /// Returns the start operation of this name's bird, as of the last convergence. Returns `None`
+    /// if a start or stop was requested since then.
     pub(super) fn birth_at_rest(&self, name: &BirdName) -> Option<Dot> {
         self.at_rest.get(name).copied()
     }

@@ -38,8 +38,8 @@ impl World {
         thawed > crate::Time::default() && self.now < thawed + AWAKE
     }
 
-    /// Checks invariant I19: with `Policy::Majority`, no bird hatches while another instance of it
-    /// runs, unless the nest of that instance was frozen.
+    /// Checks invariant I19: with `Policy::Majority`, a bird never gets a second instance.
+    /// Instances on recently frozen nests don't count.
     pub(in crate::sim) fn check_majority(
         &mut self,
         (name, birth): (&BirdName, Dot),

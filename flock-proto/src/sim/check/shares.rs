@@ -56,9 +56,13 @@ impl Checks {
 }
 
 impl World {
-    /// Checks invariant I18: a new nest doesn't take over its share of the birds too early. It may
-    /// do so after its cool-down (unless it is passive), after a rebalance request, after a nest in
-    /// the ring has gone, or if there are no birds or no other nests in the ring.
+    /// Checks invariant I18: a new nest takes over its share of the birds only if one of these
+    /// holds:
+    ///
+    /// - Its cool-down has passed, and it doesn't use `Rebalancing::Passive`.
+    /// - A user asked for a rebalance.
+    /// - A nest in the ring has gone.
+    /// - There are no birds, or no other nests in the ring.
     pub(in crate::sim) fn check_share(&mut self, host: usize, before: Option<&View>, after: &View) {
         let now = self.now;
         let due = self.checks.shares.entry(host).or_default();

@@ -20,8 +20,8 @@ pub(in crate::sim) struct Remembered {
     held: BTreeMap<Dot, Held>,
     /// For each instance, the operation that started its bird.
     births: BTreeMap<(BirdName, LifeKey), Dot>,
-    /// Instances whose checkpoint was restored while the instance may still have run on the other
-    /// side of a partition.
+    /// Instances that may have forked: one side of a partition restored their checkpoint while they
+    /// still ran on the other side.
     forked: BTreeSet<(BirdName, LifeKey)>,
 }
 
@@ -46,8 +46,7 @@ impl Remembered {
         self.given_up.insert(birth);
     }
 
-    /// Stops expecting the calls in `memory` in the bird's state, because the instance that held
-    /// them is lost.
+    /// Records that an instance is lost, so the bird's state may lack the calls in `memory`.
     pub(in crate::sim) fn forget(&mut self, birth: Dot, memory: &Memory) {
         if let Some(numbers) = self.numbers.get_mut(&birth) {
             let gone: BTreeSet<u64> = memory.numbers().collect();
@@ -67,8 +66,8 @@ impl Remembered {
         self.held.insert(birth, Held { runner, holder, numbers });
     }
 
-    /// Stops expecting a checkpoint of an instance that has ended on a running nest. The
-    /// checkpoint's holder may now drop it.
+    /// Records that an instance ended while its nest kept running. Its checkpoint may now be
+    /// deleted.
     pub(in crate::sim) fn on_life_over(&mut self, birth: Dot, host: usize) {
         self.held.retain(|of, held| *of != birth || held.runner != host);
     }
@@ -88,8 +87,8 @@ impl Remembered {
 }
 
 impl Checks {
-    /// Clears the calls expected in the birds' states, after the flock has converged and all states
-    /// were checked.
+    /// Forgets which calls the birds' states must contain. Runs after the flock has converged and
+    /// all states were checked.
     pub(super) fn calm_states(&mut self) {
         let Remembered { held, births, forked, .. } = std::mem::take(&mut self.remembered);
         self.remembered = Remembered { held, births, forked, ..Remembered::default() };
@@ -172,7 +171,7 @@ impl World {
         lost.into_iter().for_each(|what| self.checks.fail("I17", what));
     }
 
-    /// Stops expecting the parts of birds' states that existed only on this lost host.
+    /// Records that a host is lost, so birds may lack any state that only this host had.
     pub(in crate::sim) fn forget_states_of(&mut self, host: usize) {
         let dead = self.hosts[host].id();
         let others = self.hosts.iter().filter_map(Host::id).filter(|id| Some(*id) != dead);

@@ -142,8 +142,8 @@ impl Checks {
 }
 
 impl World {
-    /// Checks invariant I16: a nest comes up only after all nests that are up have it in their
-    /// views. Nests that came up just before are excused, because they may not know this nest yet.
+    /// Checks invariant I16: a joining nest becomes `Up` only once it is in the view of every `Up`
+    /// nest. Nests that have only just become `Up` are exempt: they may not know it yet.
     pub(in crate::sim) fn check_up(&mut self, host: usize, before: Option<&View>, after: &View) {
         let me = after.me();
         let is_up =
@@ -179,9 +179,9 @@ impl World {
         }
     }
 
-    /// Checks invariant I14: a nest is declared dead only if its process is gone, or if it was
-    /// suspected first and couldn't refute the suspicion. `before` contains the nests that the host
-    /// regarded as alive until now, and `suspects` those that it suspected.
+    /// Checks invariant I14: a nest is declared dead only if its process is gone, or if it failed
+    /// to refute a suspicion. Until now, the host regarded the nests in `before` as alive, and
+    /// suspected the nests in `suspects`.
     pub(in crate::sim) fn check_downs(
         &mut self,
         host: usize,

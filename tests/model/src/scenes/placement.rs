@@ -1,5 +1,5 @@
-//! Configurations in which nests differ in the birds that they can run, or the placement rule
-//! changes. Under the first rule, the ring owner of name 0 is the nest with the lowest number.
+//! Configurations in which not all nests can run the same birds, or the placement rule changes.
+//! Initially, the ring assigns name 0 to the nest with the lowest number.
 
 use crate::config::Config;
 use crate::scenes::called;
@@ -9,8 +9,8 @@ fn bird(name: &'static str, nests: usize, up: u8, eligible: u8) -> Config {
     called(name, nests, up, 0b1).bird_on(0, eligible)
 }
 
-/// A flock without birds whose nest 0 is cut off. Nests 0 and 1 then start the same name, for these
-/// eligible nests.
+/// A flock without birds, in which a partition isolates nest 0. Nests 0 and 1 then each start a
+/// bird of the same name. `eligible[i]` holds the nests that can run the bird started by nest `i`.
 fn conflict(name: &'static str, nests: usize, eligible: [u8; 2]) -> Config {
     let flock = called(name, nests, (1 << nests) - 1, 0).cut(0b1);
     flock.start_in_cut(0, 0).on(eligible[0]).start_in_cut(0, 1).on(eligible[1])
