@@ -86,8 +86,9 @@ pub struct Record {
     pub token: u64,
     /// Set if the bird crashed too often. A grounded bird is not hatched.
     pub grounded: Option<Grounding>,
-    /// Whether this record is a copy that replaced a dead nest's record, so that the dead nest can
-    /// be removed from the version vectors. Removing the original also removes the copy.
+    /// Whether a live nest copied this record from a record written by a dead nest. Copying lets
+    /// the dead nest be dropped from the version vectors. A concurrent removal of the original also
+    /// removes the copy.
     pub anew: bool,
 }
 
@@ -100,7 +101,8 @@ pub struct Grounding {
     pub crashes: u32,
 }
 
-/// The grounding reason that marks a bird as being stopped. A real grounding has at least one crash.
+/// A sentinel for `Record::grounded` (reason, crash count) that means "being stopped". Real values
+/// have a crash count of at least 1.
 const STOPPING: (&str, u32) = ("the bird is being stopped", 0);
 
 impl Record {
@@ -109,7 +111,7 @@ impl Record {
         Needs::new(self.species, &self.args)
     }
 
-    /// Whether the bird must end, after which its owner removes the record.
+    /// Whether a stop is in progress. The owning nest removes the record once the bird has ended.
     pub(crate) fn is_stopping(&self) -> bool {
         self.entry().grounded == Some(STOPPING)
     }
@@ -122,8 +124,8 @@ pub struct Registry {
     config: RegistryConfig,
     live: LiveRecords,
     vector: Vector,
-    /// Tombstones for records that were removed or replaced before the operation that wrote them
-    /// arrived here. When that operation arrives, its record must not be added.
+    /// Tombstones for records whose removal or replacement arrived before the record itself. They
+    /// keep the late record from being added.
     dead: BTreeSet<Dot>,
     /// The latest operations of all nests, for peers that lack some of them.
     log: VecDeque<Logged>,
@@ -133,8 +135,8 @@ pub struct Registry {
     /// The sequence number of this nest's last operation that [`Registry::take_delta`] returned.
     taken: u64,
     diverged: u64,
-    /// Copies of dead nests' records (see [`Record::anew`]) that may have to be removed. Another
-    /// nest may have removed the original record without knowing the copy.
+    /// The queue of `remove_outdone`: copied records (see [`Record::anew`]) whose originals may
+    /// have been removed concurrently.
     outdone: Vec<Outdone>,
     /// Incremented at every change of this replica. Peers that compare their registry with this one
     /// use it to recognize outdated messages.
@@ -239,8 +241,7 @@ impl Registry {
         self.winning(hash, name).map(Record::from)
     }
 
-    /// Whether the name has exactly one record, its bird was started by operation `birth`, and this
-    /// bird isn't grounded.
+    /// Whether the name has exactly one record, with this `birth` and with `grounded` unset.
     pub(crate) fn is_sound(&self, hash: u64, name: &BirdName, birth: Dot) -> bool {
         let mut siblings = self.live.siblings(hash, name.as_str());
         siblings.next().is_some_and(|entry| entry.life() == (birth, false))
@@ -263,7 +264,8 @@ impl Registry {
         self.winning(hash, name).is_some_and(|entry| entry.grounded == Some(STOPPING))
     }
 
-    /// Marks a bird as being stopped. The marked record loses every conflict.
+    /// Marks a bird as being stopped. The new record has timestamp 0, so any concurrent record wins
+    /// over it.
     pub(crate) fn mark_stopping(&mut self, name: &BirdName) -> Option<Change> {
         self.overwrite(
             name,
@@ -282,7 +284,7 @@ impl Registry {
         self.live.siblings(name.hash64(), name.as_str()).map(Record::from).collect()
     }
 
-    /// Whether this name has a record of the bird that the operation `birth` started.
+    /// Whether the name has a record with this `birth` (the ID of the bird's start operation).
     pub fn is_alive(&self, name: &BirdName, birth: Dot) -> bool {
         self.live.siblings(name.hash64(), name.as_str()).any(|entry| entry.birth == birth)
     }
@@ -395,8 +397,8 @@ impl Registry {
         grounded: Option<Grounding>,
     ) -> Option<Change> {
         let winner = self.winner(name)?;
-        // `anew` marks the copy of a dead nest's record, which must be removed together with the
-        // original record. If the grounding stays the same, the new record is still such a copy.
+        // Keep `anew` unless `grounded` changes. The flag marks a copy of a dead nest's record, so
+        // that a removal of the original also removes the copy.
         let anew = winner.anew && winner.grounded == grounded;
         let mut record = Record { dot: self.next_dot(), hlc, grounded, anew, ..winner };
         if planted(Bug::NewBirth) {
@@ -405,8 +407,8 @@ impl Registry {
         Some(self.write(name, name.hash64(), &record.entry(), |_| true))
     }
 
-    /// Restores the removed record of a bird that still runs on this nest. Records of a separately
-    /// started bird of the same name are kept.
+    /// Restores a removed record, because its bird still runs on this nest. Keeps any records of
+    /// the name that have a different `birth`.
     pub fn re_add(&mut self, record: &Record, hlc: Hlc) -> Change {
         let dot = self.next_dot();
         let entry = Entry { dot, hlc, anew: false, ..record.entry() };
@@ -418,8 +420,7 @@ impl Registry {
         self.remove_those(name, Removal::new(&cause, Fence(0)), |_| true)
     }
 
-    /// Like [`Registry::remove`], but removes only the records of the bird that the operation
-    /// `birth` started.
+    /// Like [`Registry::remove`], but only for records with this `birth` (start operation).
     pub fn remove_birth(&mut self, name: &BirdName, birth: Dot, cause: Cause) -> Option<Change> {
         self.remove_those(name, Removal::new(&cause, Fence(0)), |other| other == birth)
     }
@@ -430,7 +431,8 @@ impl Registry {
         self.remove_those(name, Removal::new(&Cause::Ended, fence), |_| true)
     }
 
-    /// Removes the records of a stopped bird. Calls up to the timestamp `at` must not start it again.
+    /// Removes the records of a stopped bird. Calls made at or before `at` must not restart the
+    /// bird on demand.
     pub(crate) fn stop_at(&mut self, name: &BirdName, birth: Dot, at: Hlc) -> Option<Change> {
         self.remove_those(name, Removal::new(&Cause::Stopped, Fence(at.0)), |other| other == birth)
     }
@@ -443,8 +445,8 @@ impl Registry {
     ) -> Option<Change> {
         let hash = name.hash64();
         let siblings = self.live.siblings(hash, name.as_str()).filter(|entry| those(entry.birth));
-        // Also list each bird's start operation. A peer may hold a copy of the record that this
-        // nest doesn't know (see `Record::anew`), and finds that copy by its start operation.
+        // List `birth` as well as `dot`. A peer may have copied the record under a new `dot` (see
+        // `Record::anew`), and can then match the removal only by `birth`.
         let mut covers: Vec<_> = siblings.flat_map(|entry| [entry.dot, entry.birth]).collect();
         if covers.is_empty() {
             return None;
@@ -516,25 +518,25 @@ impl Registry {
         if let Some(removal) = removal {
             self.note_outdone(hash, &covers, removal);
         }
-        // A peer that receives a mark only after the removal must still learn that it was a stop.
+        // Log a `STOPPING` record with the cause `Stopped`. The record may be gone when a peer
+        // fetches this operation, and the peer must still learn why the bird ended.
         let marks = matches!(op, Op::Add(entry) if entry.grounded == Some(STOPPING));
         let removal = removal.or(marks.then_some(Removal::new(&Cause::Stopped, Fence(0))));
         self.log(Logged { dot, hash, covers, removal });
     }
 
-    /// Detects that an operation resolved a conflict between two concurrent starts of a name,
-    /// although this nest received only the winning start. Returns the winning record and the ID of
-    /// the losing start.
+    /// Detects a conflict between two concurrent starts when this nest has received only the
+    /// winner. Returns the winning record and the ID of the losing start.
     ///
-    /// Such an operation replaces both a bird's first record, which this nest has, and an unknown
-    /// record. The unknown record must come from a concurrent start: a later record of the same
-    /// bird would already have replaced the first record.
+    /// The sign is that `op` replaces two records: a bird's first record, which this nest has, and
+    /// an unknown record. The unknown record must come from a concurrent start. If it belonged to
+    /// the same bird, it would already have replaced the first record.
     fn unseen_conflict(&self, hash: u64, op: &Op<'_>, covers: &[Dot]) -> Option<(Entry<'_>, Dot)> {
         let lives = |dot: Dot| self.live.group(hash).find(|entry| entry.dot == dot);
         let winner = match op {
             Op::Add(entry) => covers.contains(&entry.birth).then(|| lives(entry.birth))?,
-            // The operation rewrote the winning record, but arrives without the new record, because
-            // a later operation has replaced that too.
+            // `op` rewrote the winning record. It arrives as `Void` (without a record), because a
+            // later operation replaced the record again.
             Op::Void => covers.iter().find_map(|&dot| lives(dot)).filter(|it| it.birth == it.dot),
             Op::Remove(_) => None,
         };
@@ -593,8 +595,8 @@ impl From<Entry<'_>> for Record {
     }
 }
 
-/// Copies a bird's arguments, which its nest keeps while the bird runs. Short arguments share one
-/// allocation with their reference count.
+/// Copies a bird's arguments for long-term storage. Up to 16 bytes are stored together with the
+/// reference count of `Bytes`, which saves an allocation.
 fn copy_args(args: &[u8]) -> Bytes {
     let mut short = [0; 16];
     let Some(used) = short.get_mut(..args.len()) else { return Bytes::copy_from_slice(args) };

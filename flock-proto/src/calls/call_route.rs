@@ -14,7 +14,7 @@ pub const MAX_CALL_HOPS: u8 = 3;
 pub enum Local {
     /// The table has no entry for the name.
     Unknown,
-    /// The bird runs here, or its calls wait here.
+    /// The bird runs on this nest, or this nest queues the calls for it.
     Here,
     /// The core reported that this other nest runs the bird.
     Moved(NestId),
@@ -60,7 +60,8 @@ pub fn route(view: &View, local: Local, callee: Callee, hop: u8) -> Step {
     let owner = view.owner_for(callee.hash, Needs::new(callee.species, &[]));
     let dest = match (local, owner) {
         (Local::Here, _) => return Step::Deliver,
-        // If nests differ, the species gives only a first guess. The core knows the bird's record.
+        // Not all nests can run the same birds, so `owner` is only a guess from the species. `to`
+        // comes from the core, which also knows the labels that the bird needs.
         (Local::Moved(to), Some(_)) if !view.is_uniform() => to,
         (_, Some(_)) if !view.is_uniform() && (callee.received || hop > 0) => view.me(),
         // Only the owner of a name knows whether the bird still runs on another nest. All other

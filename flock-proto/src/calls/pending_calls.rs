@@ -17,8 +17,7 @@ pub struct Pending<T> {
     /// Slots of new calls. Their timeouts start when [`Pending::expired`] runs next. Some of these
     /// calls may already have ended.
     fresh: Vec<u32>,
-    /// No call has an earlier deadline than this, so most searches for expired calls can return at
-    /// once.
+    /// A lower bound of all deadlines. Before this time, `expired` needn't scan the table.
     earliest: Time,
 }
 

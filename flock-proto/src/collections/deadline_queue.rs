@@ -1,8 +1,8 @@
-//! A queue of open requests, ordered by the time at which each must be retried or times out.
+//! A queue of pending requests, ordered by deadline: the time of their next retry or timeout.
 //!
-//! Requests that arrive together are due together, so the queue keeps one list for each time.
-//! Nearly all requests are answered before they are due. An answer only decrements a counter, which
-//! is faster than removing an entry from a tree.
+//! Requests that arrive together share a deadline, so the queue keeps one list per deadline. Nearly
+//! all requests are answered in time. An answer only decrements a counter, which is faster than
+//! removing an entry from a tree.
 
 use std::collections::BTreeMap;
 
@@ -39,8 +39,8 @@ impl DeadlineQueue {
         due.open += 1;
     }
 
-    /// Counts one request that is due at `at` as answered, and drops that time's list once all its
-    /// requests are answered.
+    /// Records an answer to one request with the deadline `at`. Drops the list for `at` once all
+    /// its requests are answered.
     pub(crate) fn remove(&mut self, at: Time) {
         if let Some(due) = self.times.get_mut(&at) {
             due.open = due.open.saturating_sub(1);

@@ -21,8 +21,8 @@ const SMALL: usize = 1 << 12;
 #[derive(Clone, Debug)]
 pub(crate) struct NameMap<T>(
     IndexMap<BirdName, T, RandomState>,
-    /// The position of the last name that was found. A start looks up its name about 25 times, and
-    /// this saves most of the hashing (`bench idle`).
+    /// Caches the index of the last name found. Starting a bird looks up its name about 25 times,
+    /// so this saves most of the hashing (measured with `bench idle`).
     Cell<usize>,
 );
 

@@ -31,8 +31,8 @@ impl NameList {
         self.0.len()
     }
 
-    /// Truncates the list to `others` entries if all later entries equal `name`. Returns whether
-    /// any entry was removed.
+    /// Removes the entries from index `others` on, but only if they all equal `name`. Returns
+    /// whether any entry was removed.
     pub(crate) fn take_after(&mut self, others: usize, hash: u64, name: &BirdName) -> bool {
         let came = self.0.get(others..).unwrap_or_default();
         let alone = !came.is_empty() && came.iter().all(|(at, came)| *at == hash && came == name);

@@ -15,8 +15,8 @@ pub(crate) struct RequestMap<T> {
     len: usize,
 }
 
-/// The queue is compacted when it has more tombstones than this, plus three per live entry. Lookups
-/// then need a binary search, because positions no longer follow from sequence numbers.
+/// The queue is compacted when it has more than `GONE + 3 * len` tombstones. Compaction shifts the
+/// entries, so lookups then need a binary search.
 const GONE: usize = 1024;
 
 impl<T> Default for RequestMap<T> {

@@ -22,7 +22,7 @@ pub struct Me {
     /// birds wait for [`Config::clock_skew`] before they hatch again. Must be a subset of
     /// [`species`](Self::species).
     pub fenced: BTreeSet<SpeciesId>,
-    /// The nest's labels and zone, and the rules of its species.
+    /// The nest's labels and zone, and per-species settings for where and when birds run.
     pub hosting: crate::Hosting,
     /// Addresses of nests through which to join the flock, as `host:port` each.
     pub seeds: Vec<String>,
@@ -68,13 +68,13 @@ pub struct Config {
     /// of its previous flock can reach it during this time, because they dial its address once a
     /// second.
     pub listen_for: Duration,
-    /// How long a joining nest waits for its name to become free while the previous nest of that
-    /// name is leaving or unresponsive. Must be longer than a leave takes.
+    /// How long a joining nest waits for its name if a leaving or unresponsive nest still has that
+    /// name. Must be longer than a graceful leave takes.
     pub wait_for_name: Duration,
     /// How often a joining nest asks whether its name is free.
     pub ask_name_every: Duration,
-    /// Whether a nest that reaches no other nest forms a flock alone. Nests that start together and
-    /// reach each other form a flock in any case.
+    /// Whether this nest may form a flock alone if it can't reach any other nest. Even if `false`,
+    /// nests that start together and reach each other form a flock.
     pub founds: bool,
     /// How long nests that start together wait for each other before one of them forms the flock.
     pub gather_for: Duration,
@@ -95,13 +95,12 @@ pub struct Config {
     /// For how long to keep dialling a nest whose link broke. After that, only the failure detector
     /// (SWIM) decides whether the nest is dead.
     pub probe_for: Duration,
-    /// How many times a nest must refuse a connection before it is declared dead, if no third nest
-    /// can dial it as well. With the default, a process that restarts at once listens again in
-    /// time.
+    /// A peer is declared dead after this many refused connections, if there is no third nest to
+    /// double-check. With the default, a process that restarts at once is listening again before
+    /// then.
     pub lone_refusals: u32,
-    /// How many other nests are asked to dial a nest that refuses this nest's connections. The nest
-    /// is declared dead only if it refuses them all. If it accepts one, it is alive, and perhaps a
-    /// firewall blocks only this nest.
+    /// If a peer refuses connections, this many other nests are asked to dial it too. The peer is
+    /// declared dead only if it refuses them all, because a firewall may block only this nest.
     pub witnesses: usize,
     /// The features that this nest announces. Tests remove some to imitate a nest of an earlier
     /// release.
@@ -124,21 +123,21 @@ pub struct Config {
     /// A heartbeat is sent on a link that has been idle for this long. By default a third of
     /// [`link_silence`](Self::link_silence).
     pub heartbeat_every: Duration,
-    /// Maximum number of heartbeats a second, over all links together. So the traffic of an idle
-    /// nest doesn't grow with the flock. Heartbeats may be rare, because only half-open connections
-    /// need them: a dead process closes its links, and SWIM detects silent hosts.
+    /// Maximum heartbeats per second over all links, so that idle traffic doesn't grow with the
+    /// flock. Rare heartbeats are enough, because they only have to detect half-open connections. A
+    /// dead process closes its links, and SWIM detects silent hosts.
     pub heartbeats: u32,
     /// How long to batch updates of members' metadata before gossiping them. When many nests join
     /// at once, each nest then sends a few frames instead of one for each new member and neighbour.
     pub pass_cards_after: Duration,
-    /// The gossip fan-out: an update of a member's metadata goes to this many random neighbours,
-    /// and to this many nests that have no link to the member. With four, an update reaches all of
-    /// a hundred nests in four rounds. With three, one nest in twenty misses it until the next
+    /// The gossip fan-out for updates of a member's metadata. An update goes to this many random
+    /// neighbours that have a link to the member, and to as many that have none. With 4, it reaches
+    /// a hundred nests in four rounds. With 3, one nest in twenty misses it until the next
     /// heartbeat.
     pub pass_cards_to: usize,
-    /// How many entries of member metadata a nest sends per second to neighbours whose metadata
-    /// differs from its own. With the default, a joining nest gets the entries of a hundred nests
-    /// within 20 ms. A seed isn't overloaded even if a hundred nests dial it at once.
+    /// Rate limit for sending member metadata (one `Card` per member) to neighbours that are out of
+    /// sync. With the default, a joining nest gets a hundred cards within 20 ms. A seed isn't
+    /// overloaded even if a hundred nests dial it at once.
     pub cards_per_second: u32,
     /// How often a nest compares the digest of its registry with that of another nest. This finds
     /// every lost operation and costs a hundred bytes.
@@ -166,13 +165,12 @@ pub struct Config {
     /// The maximum number of unknown names for which calls may wait on this nest. Calls for further
     /// names aren't looked up, because so many unknown names suggest an attack or a bug.
     pub wanted_cap: usize,
-    /// How long a nest remembers an instance that it ended as a duplicate after a partition. The
-    /// surviving instance may have to merge the ended instance's state, and needs a greater fencing
-    /// token.
+    /// How long a nest remembers a duplicate instance of a bird after ending it, when a partition
+    /// heals. The surviving instance may have to merge the duplicate's state, and must exceed its
+    /// fencing token.
     pub aftermath: Duration,
-    /// The largest step of the system clock that this nest follows without confirmation. A peer
-    /// must first confirm a larger step. Timestamps from peers are ignored if they are ahead by
-    /// more than this.
+    /// If the system clock jumps by more than this, the nest ignores the jump until a peer confirms
+    /// the new time. It also ignores peers' timestamps that are ahead by more than this.
     pub max_clock_skew: Duration,
     /// How often a request without an answer is sent again.
     pub retry_every: Duration,
@@ -180,14 +178,13 @@ pub struct Config {
     /// nest. This time should be longer than most partitions. Until a nest is forgotten, it adds 14
     /// bytes to each version vector.
     pub retire_after: Duration,
-    /// How many forgotten nests are still dialled at their last addresses, in case a partition
-    /// ends. If there are more, only the most recent ones are dialled. Nests that left the flock
-    /// are never dialled.
+    /// How many dead nests are still dialled after `retire_after`, in case they are only behind a
+    /// partition. The most recent ones are chosen. Nests that left gracefully are never dialled.
     pub lost_nests: usize,
-    /// How many registry records a nest checks per [`sync_every`](Self::sync_every), to find those
-    /// that dead nests wrote. Such records must be rewritten before a dead nest is forgotten. The
-    /// default covers a million records in eight minutes. Limited to half of
-    /// [`log_len`](RegistryConfig::log_len).
+    /// How many registry records a nest scans per [`sync_every`](Self::sync_every) to find records
+    /// written by dead nests. A dead nest stays in the version vectors until live nests have
+    /// rewritten its records. The default scans a million records in eight minutes. Limited to half
+    /// of [`log_len`](RegistryConfig::log_len).
     pub retire_looks: usize,
     /// Whether this nest takes over its share of the birds when it joins, or later.
     pub rebalancing: Rebalancing,
@@ -226,31 +223,31 @@ pub struct Config {
     /// Maximum bytes of state that may be moving to one other nest at a time. A larger single state
     /// is sent alone.
     pub depart_bytes: usize,
-    /// Maximum bytes of state that are sent with a bird when it moves: its own, and states of other
-    /// instances that it has yet to merge. States beyond the limit are lost, which is reported as
+    /// Maximum bytes of state that move with one bird, including unmerged states of its duplicate
+    /// instances. States beyond the limit are lost, which is reported as
     /// [`Event::StateLost`](crate::Event::StateLost).
     pub carried_bytes: usize,
     /// Maximum bytes of checkpoints that this nest holds for birds on other nests. Beyond the
     /// limit, new checkpoints are refused, and the previous ones are kept. The states of this
     /// nest's own birds don't count, but usually take about as much memory again.
     pub standby_bytes: usize,
-    /// The maximum number of birds listed in one `Seal` or `Listing` message. With the longest
-    /// names, the default gives frames of two megabytes.
+    /// Maximum number of birds per frame when a nest lists the birds that it will hand over (frames
+    /// `Seal` and `Listing`). With the longest names, the default gives frames of two megabytes.
     pub listed_at_once: usize,
-    /// How many newly owned names this nest checks at a time for birds to take over. A joining nest
-    /// may gain half a million names, and checking them all at once would delay heartbeats for a
-    /// second. The default takes a few milliseconds.
+    /// After a ring change, this nest scans its new names for birds to take over, in batches of
+    /// this size. A joining nest may gain half a million names, and scanning them all at once would
+    /// delay heartbeats for a second. A default batch takes a few milliseconds.
     pub gained_at_once: usize,
 }
 
 impl Config {
-    /// Returns two times for a flock of this many nests: how long a link may be idle before it gets
-    /// a heartbeat, and how long a link may receive nothing before it counts as broken.
+    /// Returns the heartbeat interval and the link timeout for a flock of this many nests. A link
+    /// that receives nothing within the timeout counts as broken.
     pub fn heartbeat_times(&self, nests: u32) -> (Duration, Duration) {
         let every = Duration::from_secs(1) * nests / self.heartbeats.max(1);
         let every = every.max(self.heartbeat_every);
-        // A link may be silent for longer than one heartbeat interval, because a heartbeat may be
-        // delayed, and because a peer that counts more members sends its heartbeats less often.
+        // The timeout exceeds the interval, because a heartbeat may be delayed. Also, the peer may
+        // know more members, and then uses a longer interval.
         let silence = every + every / 2 + self.link_silence / 2;
         (every, silence.max(self.link_silence))
     }
@@ -335,8 +332,9 @@ pub struct SwimConfig {
     /// longer. With the default, all of a hundred nests learn about a silent host within seven
     /// seconds. A killed process is detected sooner, because its address refuses connections.
     pub suspect_for: Duration,
-    /// The suspicion timeout is this time multiplied by log10 of the number of nests, if that
-    /// exceeds [`suspect_for`](Self::suspect_for). By default, it does from 225 nests on.
+    /// Scales the suspicion timeout in large flocks: the timeout is this value times
+    /// `log10(nests)`, but at least [`suspect_for`](Self::suspect_for). With the defaults, it grows
+    /// from 225 nests on.
     pub suspect_for_tenfold: Duration,
     /// How many times each membership update is passed on. With foca's default of 10, some of a
     /// hundred nests miss an update when frames are delayed.
@@ -344,9 +342,8 @@ pub struct SwimConfig {
     /// How often a nest announces itself to another one, which answers with all members that it
     /// knows. So a nest learns about members whose updates it missed.
     pub announce_every: Duration,
-    /// The minimum time between two announcements is this time multiplied by the number of members.
-    /// Each answer lists all members, so answers are requested less often in a large flock. They
-    /// take two hundred bytes a second in a flock of any size.
+    /// A nest announces itself at most once per `announce_for_each * members`, because each answer
+    /// lists all members. The answers then take two hundred bytes a second in a flock of any size.
     pub announce_for_each: Duration,
     /// A nest that was wrongly declared dead gets a new SWIM identity. It announces the new
     /// identity at most this often to a nest that still uses the old one.
@@ -379,9 +376,9 @@ pub struct RegistryConfig {
     /// The peer then requests the rest. Applying 256 KiB takes about three milliseconds, during
     /// which the core does nothing else.
     pub delta_bytes: usize,
-    /// Approximate maximum bytes of a delta of a nest's own operations. A request is answered only
-    /// when another nest has the resulting operation, so a delta should contain all new operations.
-    /// But it must stay well below a frame's limit of 16 MiB.
+    /// Approximate maximum bytes of a batch of this nest's own operations. All new operations
+    /// should fit, because users' requests aren't answered until their operations are replicated.
+    /// Must stay well below the frame limit of 16 MiB.
     pub own_delta_bytes: usize,
     /// Approximate maximum bytes of one message of a registry comparison. A message full of records
     /// is applied within a millisecond, and a message full of digests covers six thousand ranges of
@@ -391,17 +388,17 @@ pub struct RegistryConfig {
     /// answer is sent per round trip, so this determines the throughput: a million names take five
     /// seconds at a round trip of 50 milliseconds.
     pub window_bytes: usize,
-    /// Into how many parts a range of name hashes is divided if its digest differs between two
-    /// registries. More parts take fewer round trips, fewer parts take fewer bytes. With 16, ten
-    /// different names in a million are found in five round trips and 7 KB.
+    /// If two registries differ in a range of name hashes, the range is split into this many parts.
+    /// More parts take fewer round trips, fewer parts take fewer bytes. With 16, ten different
+    /// names in a million are found in five round trips and 7 KB.
     pub fan_out: u32,
     /// A range of name hashes with at most this many records is compared record by record. That
     /// saves a round trip, and costs little: the IDs of 64 records take 250 bytes, and digests of
     /// 16 parts would take 160.
     pub leaf_records: u32,
-    /// If the peer has at least this many times as many records in a range of name hashes as this
-    /// nest, all of the peer's records in the range are requested at once. That saves round trips,
-    /// but also transfers records that this nest already has.
+    /// A registry comparison fetches a whole hash range if `peer_records >= far_more * own_records`
+    /// in that range. That saves round trips, but also transfers records that this nest already
+    /// has.
     pub far_more: u64,
 }
 

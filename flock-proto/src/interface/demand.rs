@@ -1,18 +1,18 @@
-//! The inputs for birds on demand and for reminders.
+//! Inputs for on-demand birds (started by their first call) and reminders (replicated timers).
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use crate::{BirdName, Fence, Hlc, ReqId, SpeciesId, Time};
 
-/// A call that starts its bird if the name is free.
+/// A call that starts its bird if the bird doesn't exist yet.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FirstCall {
     /// The bird's name.
     pub name: BirdName,
     /// The species that the caller expects.
     pub species: SpeciesId,
-    /// The encoded arguments that follow from the name.
+    /// The bird's encoded start arguments, derived from its name.
     pub args: Bytes,
     /// The calling nest's [last timestamp](crate::Nest::last_stamp) when the call was made.
     pub made: Hlc,
@@ -25,11 +25,11 @@ pub struct ReminderRequest {
     pub req: ReqId,
     /// The bird's name.
     pub name: BirdName,
-    /// The fencing token of the instance that asks.
+    /// The fencing token of the requesting instance.
     pub fence: Fence,
     /// The requested action.
     pub wish: ReminderWish,
-    /// When the bird stops waiting.
+    /// When the request times out.
     pub deadline: Time,
 }
 
@@ -42,7 +42,7 @@ pub enum ReminderWish {
         key: BirdName,
         /// When the reminder fires, in microseconds since the Unix epoch.
         due: u64,
-        /// The period in microseconds, or 0.
+        /// The repeat interval in microseconds; 0 fires only once.
         every: u64,
     },
     /// Delete a reminder.

@@ -17,8 +17,7 @@ pub enum Cause {
     Ended,
     /// The bird's first hatch failed.
     HatchFailed,
-    /// A bird of the same name was also started on the other side of a partition, and that bird's
-    /// record won.
+    /// Both sides of a partition started a bird of this name, and the other side's bird won.
     LostConflict,
     /// The bird was started on demand, and became idle. The next call starts it again.
     Idle,
@@ -42,8 +41,7 @@ pub enum Event {
     NestLeft(NestName),
     /// A nest was declared dead.
     NestDown(NestName),
-    /// The weight of a nest changed: a rebalance applied its pending weight, or a user set another
-    /// weight.
+    /// A nest's weight on the hash ring changed, because of a rebalance or because a user set it.
     ShareChanged {
         /// The nest whose weight changed.
         nest: NestName,
@@ -85,8 +83,8 @@ pub enum Event {
         /// The error with which that bird's hatch failed.
         reason: String,
     },
-    /// The problem that [`HatchesFail`](Self::HatchesFail) reported is over: all birds of the
-    /// species that couldn't hatch on this nest have hatched, ended or moved away.
+    /// Ends a [`HatchesFail`](Self::HatchesFail) alert: all affected birds have hatched, ended or
+    /// moved away.
     HatchesWork {
         /// The wire name of the species.
         species: String,
@@ -106,13 +104,12 @@ pub enum Event {
     Conflict {
         /// The name that both sides used.
         bird: BirdName,
-        /// The nest that wrote the record that remains, if the nest is known.
+        /// The nest that wrote the winning record, if known.
         winner: Option<NestName>,
-        /// The nest that wrote the record that is dropped, if the nest is known.
+        /// The nest that wrote the losing record, if known.
         loser: Option<NestName>,
     },
-    /// A bird continues without its previous state, or without the state of another instance that
-    /// it should have merged.
+    /// A bird lost its previous state, or the state of a duplicate instance before merging it.
     StateLost {
         /// The bird whose state was lost.
         bird: BirdName,
@@ -130,8 +127,8 @@ pub enum Event {
     /// Both sides of a partition ran this bird. The instance on this nest continues, and any state
     /// of the other instance was passed to it.
     Merged(BirdName),
-    /// This nest owns a bird whose species it wasn't built with. The bird doesn't run until another
-    /// nest owns it.
+    /// A bird is assigned to this nest, but this build lacks its species. The bird doesn't run
+    /// until it is assigned to another nest.
     UnknownSpecies(BirdName),
     /// No nest has the species and the labels that this bird needs. The bird hatches when such a nest
     /// joins.
@@ -145,8 +142,8 @@ pub enum Event {
     },
     /// A reminder of this bird is due, but this build has no handler for it. The reminder is kept.
     ReminderNotHeard(BirdName),
-    /// This member runs an older version of Flock. Until it leaves, the flock ignores eligibility, and
-    /// birds on demand, idle ends and new reminders are unavailable.
+    /// This member runs an older version of Flock. Until it leaves, placement ignores species and
+    /// labels. Also, calls don't start birds, idle birds keep running, and no reminders can be set.
     OldNest(NestName),
     /// A nest tried to join under the name of a nest that is alive, and was refused.
     NameTaken(NestName),

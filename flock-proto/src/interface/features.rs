@@ -6,8 +6,7 @@
 
 use serde::{Deserialize, Serialize};
 
-/// A set of protocol features. Features of later releases, which this release doesn't know, are
-/// kept.
+/// A set of protocol features, one bit each. Unknown bits from later releases are preserved.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Features(u64);
 
@@ -21,8 +20,8 @@ impl Features {
     /// [`Input::Post`](crate::Input::Post).
     pub const QUERIES: Self = Self(2);
 
-    /// The nest sends a [`Profile`](crate::Profile), and supports eligibility, the balanced ring, birds
-    /// on demand and reminders.
+    /// The nest sends a [`Profile`](crate::Profile). It supports placement by species and labels,
+    /// `Rule::Balanced`, on-demand birds and reminders.
     pub const PROFILES: Self = Self(4);
     /// The features that every build of this release supports.
     pub const OURS: Self = Self::PAYLOADS_2.and(Self::PROFILES);

@@ -6,10 +6,10 @@ use litemap::LiteMap;
 
 use crate::SpeciesId;
 
-/// A nest's labels and zone, and the rules of its species.
+/// A nest's labels and zone, and per-species settings for where and when birds run.
 #[derive(Clone, Debug, Default)]
 pub struct Hosting {
-    /// The labels that species and starts can ask for.
+    /// This nest's labels. A species or a start request can require labels to restrict placement.
     pub labels: BTreeSet<String>,
     /// The nest's failure domain, such as a rack or a data centre.
     pub zone: Option<String>,
@@ -24,9 +24,9 @@ pub struct SpeciesRules {
     pub labels: &'static [&'static str],
     /// Whether a bird's checkpoints must be stored in another zone.
     pub spread: bool,
-    /// Whether a call starts a bird.
+    /// Whether calling a bird that doesn't exist starts it.
     pub on_demand: bool,
-    /// Whether the driver ends idle birds. Such birds hatch only when they are needed.
+    /// Whether idle birds are passivated: they end, and hatch again only when they are needed.
     pub sleeps: bool,
 }
 

@@ -33,7 +33,7 @@ pub enum Input {
     Many(Vec<Input>),
     /// A control frame was received on a link.
     Frame {
-        /// The neighbour at the other end of the link. The frame's author may be another nest,
+        /// The neighbour at the other end of the link. Another nest may have created the frame,
         /// because frames may be relayed.
         from: NestId,
         /// The frame without its length prefix.
@@ -68,19 +68,18 @@ pub enum Input {
         /// The error message.
         why: String,
     },
-    /// During a handshake, a peer reported that it knows this nest's name with a later incarnation.
-    /// This nest must choose a new incarnation that is greater than the reported one.
+    /// A peer's handshake showed that a nest of the same name has used a greater incarnation
+    /// (`NestId`). This nest must choose a new incarnation.
     Outdated {
         /// The incarnation that the new one must exceed.
         above: NestId,
     },
     /// A peer rejected this joining nest, because another nest has the same name.
     NameTaken {
-        /// `true` if the name may soon be free, because the nest that has it is leaving or still
+        /// Whether the name may soon be free, because its current holder is leaving or still
         /// joining.
         soon_free: bool,
-        /// How long ago the rejecting peer last received anything from the nest that has the name,
-        /// if known.
+        /// The time since the peer last received anything from the name's current holder, if known.
         silent_for: Option<Duration>,
     },
     /// A user starts a bird.
@@ -98,7 +97,7 @@ pub enum Input {
         args: Bytes,
         /// If a bird of this name and species already runs, succeed instead of failing.
         or_get: bool,
-        /// When the user stops waiting.
+        /// When the request times out.
         deadline: Time,
     },
     /// A user stops a bird.
@@ -107,7 +106,7 @@ pub enum Input {
         req: ReqId,
         /// The bird's name.
         name: BirdName,
-        /// When the user stops waiting.
+        /// When the request times out.
         deadline: Time,
     },
     /// A user revives a grounded bird, so that it hatches again.
@@ -116,14 +115,14 @@ pub enum Input {
         req: ReqId,
         /// The bird's name.
         name: BirdName,
-        /// When the user stops waiting.
+        /// When the request times out.
         deadline: Time,
     },
-    /// A user undoes a start whose result may be unknown. The bird is stopped if that start created
-    /// it; a bird that existed before, or was started again by somebody else, stays.
+    /// A user cancels a start request, which may or may not have been executed. The bird is stopped
+    /// only if that request created it.
     ///
-    /// After [`Answer::Stopped`] or [`Answer::NoSuchBird`], the start has no effect, even if a
-    /// delayed copy of it still arrives.
+    /// After [`Answer::Stopped`] or [`Answer::NoSuchBird`], the start request has no effect, even
+    /// if a delayed duplicate still arrives.
     Undo {
         /// The request's id, repeated in its answer.
         req: ReqId,
@@ -131,7 +130,7 @@ pub enum Input {
         start: ReqId,
         /// The bird's name.
         name: BirdName,
-        /// When the user stops waiting.
+        /// When the request times out.
         deadline: Time,
     },
     /// This nest leaves the flock. It hands over its birds and then answers.
@@ -139,8 +138,8 @@ pub enum Input {
         /// The request's id, repeated in its answer.
         req: ReqId,
     },
-    /// A user requests a rebalance: all nests with a pending weight apply it now and take over
-    /// their share of the birds.
+    /// A user requests a rebalance. Nests that have waited with weight 0 since joining now switch
+    /// to their configured weights and take over birds.
     Rebalance {
         /// The request's id, repeated in its answer.
         req: ReqId,
@@ -175,14 +174,15 @@ pub enum Input {
         name: BirdName,
         /// The instance's fencing token.
         fence: Fence,
-        /// Whether calls have arrived meanwhile. They wait for [`Effect::Hatch`] or [`Effect::Route`].
+        /// Whether calls arrived while the instance was ending. They stay queued until
+        /// [`Effect::Hatch`] or [`Effect::Route`].
         called: bool,
     },
     /// A bird sets, cancels or lists its reminders.
     Reminder(Box<ReminderRequest>),
     /// The driver has carried out [`Effect::Remind`].
     Reminded {
-        /// The entry from the effect.
+        /// The reminder from `Effect::Remind`.
         fired: Box<ReminderEntry>,
         /// Whether the bird's handler has returned. If not, the reminder fires again.
         handled: bool,
@@ -195,8 +195,8 @@ pub enum Input {
         /// The fencing token from [`Effect::Hatch`].
         fence: Fence,
     },
-    /// The first hatch of a bird failed. Sent only for a hatch that [`Effect::Hatch`] requested
-    /// with [`Why::Start`]; the driver retries all others.
+    /// The first hatch of a bird failed. Sent only for an [`Effect::Hatch`] with [`Why::Start`].
+    /// The driver retries other failed hatches itself.
     HatchFailed {
         /// The bird's name.
         name: BirdName,
@@ -307,8 +307,8 @@ impl Input {
 pub enum DialFailure {
     /// The host refused the connection, so no process listens there.
     Closed,
-    /// A nest answered, but the two nests can't be in one flock until somebody changes a key,
-    /// certificate, flock name, version or clock.
+    /// A nest answered, but the handshake was rejected. Retries will fail until somebody fixes a
+    /// key, certificate, flock name, version or clock.
     Barred,
     /// The address leads back to this nest.
     Myself,
@@ -325,7 +325,8 @@ pub enum Unheld {
     /// The nest that should hold the checkpoint has no room: see
     /// [`Config::standby_bytes`](crate::Config::standby_bytes).
     Full,
-    /// The species needs a standby in another zone, and no nest is known to be in one.
+    /// The species must store its checkpoints in another zone, but no nest in another zone is
+    /// known.
     NoOtherZone,
 }
 
@@ -349,7 +350,7 @@ pub enum Why {
     Move,
     /// The nest that ran the bird is gone.
     NestLost,
-    /// The bird was asleep, and a call or a reminder needs it.
+    /// The bird was passivated because it was idle, and now a call or a reminder needs it.
     Wake,
     /// The bird was grounded, and a user revived it.
     Revive,
@@ -361,8 +362,7 @@ pub enum Why {
 pub enum EndWhy {
     /// A user stopped the bird.
     Stopped,
-    /// A bird of the same name was also started on the other side of a partition, and that bird's
-    /// record won.
+    /// Both sides of a partition started a bird of this name, and the other side's bird won.
     LostConflict,
     /// After a partition, both this nest and the nest that owns the name run the bird. Only the
     /// owner's instance continues.
@@ -378,12 +378,13 @@ pub enum EndWhy {
 pub enum Route {
     /// To the nest with this ID, which runs the bird or will run it.
     To(NestId),
-    /// This nest knows no such bird, but only the ring owner with this ID can be sure. Forward the
-    /// waiting calls there, except those that may start the bird. Don't remember this route.
+    /// This nest has no record of the bird. Only the given nest can be sure, because it owns the
+    /// name on the hash ring. Forward the waiting calls there, but keep calls that may start the
+    /// bird on demand. Don't cache this route.
     AskRingOwner(NestId),
     /// Nowhere: no bird of this name exists.
     NoSuchBird,
-    /// Nowhere: the bird was stopped. Calls with later timestamps may start it again.
+    /// Nowhere: this on-demand bird was stopped. Only calls made after `at` may start it again.
     Stopped {
         /// The timestamp of the stop.
         at: Hlc,
@@ -412,7 +413,7 @@ pub enum Answer {
     /// The bird runs. Its registry record is on at least two nests, unless the flock has only one
     /// nest.
     Started {
-        /// `false` if the bird already existed, which only `or_get` accepts.
+        /// `false` if the bird already existed. That is possible only if the request set `or_get`.
         fresh: bool,
     },
     /// A bird of this name already exists. Nothing changed.
@@ -446,9 +447,9 @@ pub enum Answer {
         /// there.
         left_behind: Vec<BirdName>,
     },
-    /// The rebalance has begun: all nests with a pending weight will now take over birds.
+    /// The rebalance has begun: the nests that were waiting for it will now take over birds.
     Rebalancing {
-        /// The nests that still have a pending weight, as far as this nest knows.
+        /// The nests that still wait with weight 0, as far as this nest knows.
         waiting: Vec<NestName>,
     },
     /// This nest has the new weight, and the other nests are being notified.
@@ -471,7 +472,8 @@ pub enum Answer {
     NoEligibleNest,
     /// A member runs a version that doesn't support the request. Nothing changed.
     OldNests,
-    /// Two nests have the change of a reminder, unless the flock has only one nest.
+    /// The reminder was set or cancelled. The change is stored on two nests, unless the flock has
+    /// only one.
     Stored,
     /// The reminders of a bird, the earliest first.
     Reminders(Vec<ReminderEntry>),
@@ -518,8 +520,7 @@ pub enum Effect {
         /// The nest that has left.
         peer: NestId,
     },
-    /// This nest can't join, because another nest has its name and keeps it. May be sent several
-    /// times.
+    /// This nest can't join, because a running nest has the same name. May be sent several times.
     NameTaken,
     /// This nest can't join, because for some time fewer nests have been up than the flock's
     /// [`Policy`](crate::Policy) requires. May be sent several times.
@@ -605,7 +606,7 @@ pub enum Effect {
         /// The instance's fencing token.
         fence: Fence,
     },
-    /// Raise a running instance's fencing token, so that it exceeds that of a duplicate instance.
+    /// Raise a running instance's fencing token above the token of a duplicate instance.
     SetFence {
         /// The bird's name.
         name: BirdName,
@@ -614,8 +615,8 @@ pub enum Effect {
         /// The instance's new fencing token.
         new: Fence,
     },
-    /// Forward or fail the calls that wait here for this name, and the calls for this name that
-    /// arrive shortly afterwards.
+    /// Forward or fail the queued calls for this bird. Do the same with calls that arrive shortly
+    /// afterwards.
     Route {
         /// The bird's name.
         name: BirdName,
@@ -647,10 +648,10 @@ pub enum Effect {
     WallClock {
         /// How many microseconds wall time is ahead of the nest's own [`Time`], which never jumps.
         ahead: i64,
-        /// How many microseconds the system clock is ahead of the nest's own [`Time`]. Only set
-        /// after a large jump of the system clock that is unconfirmed but may be right. In that
-        /// case, also accept peers whose time agrees with the system clock. If a peer rejects this
-        /// nest because of its wall time, dial the peer again with the system clock's time.
+        /// How many microseconds the system clock is ahead of the nest's own [`Time`]. Set only
+        /// after a large clock jump, until a peer confirms it. Either clock may then be right, so
+        /// accept peers that agree with either. If a peer rejects this nest's wall time, redial
+        /// with the system time.
         system: Option<i64>,
     },
 }

@@ -85,8 +85,8 @@ pub struct Hlc(pub u64);
 
 const COUNTER_BITS: u32 = 12;
 
-/// Timestamps before the year 2000 mark records that should lose conflicts: see [`Hlc::yielding`].
-/// All later timestamps are normal.
+/// Timestamps below this value aren't real times. [`Hlc::yielding`] creates them for registry
+/// records that should lose conflicts.
 const YEAR_2000: Hlc = Hlc(946_684_800_000_000 << COUNTER_BITS);
 
 impl Hlc {
@@ -100,16 +100,15 @@ impl Hlc {
         Time(self.0 >> COUNTER_BITS)
     }
 
-    /// Maps a timestamp below all normal timestamps since 2000, so that its record loses conflicts
-    /// against normal records. The mapping reverses the order, so of two such records, the older
-    /// one wins.
+    /// Returns a low-priority timestamp, for a registry record that should lose conflicts. The
+    /// result lies before the year 2000, so any normal timestamp beats it. The mapping reverses the
+    /// order: of two low-priority records, the older one wins.
     pub const fn yielding(self) -> Self {
         Self((u64::MAX - self.0) >> 2)
     }
 
-    /// Returns the timestamp from which a [yielding](Self::yielding) one was computed, or this
-    /// timestamp if it is a normal one. The result may be smaller than the original by up to 3,
-    /// because of rounding.
+    /// The inverse of [`yielding`](Self::yielding); returns a normal timestamp unchanged. Because
+    /// of rounding, the result may be up to 3 below the original.
     #[must_use]
     pub const fn before_yielding(self) -> Self {
         if self.0 < YEAR_2000.0 { Self(u64::MAX - (self.0 << 2 | 3)) } else { self }

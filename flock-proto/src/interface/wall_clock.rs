@@ -69,8 +69,8 @@ impl WallClock {
         self.disputed.is_some_and(|system| self.is_near(peer.ahead_of(now), system))
     }
 
-    /// Returns whether a peer's time `peer` agrees with this nest's wall time, with its system
-    /// clock after an unconfirmed large step, or with neither (`None`).
+    /// Returns which local clock agrees with the time `peer`, or `None` if neither does. The system
+    /// clock is considered only after a large, unconfirmed step.
     pub(crate) fn side(&self, now: Time, peer: Time) -> Option<Side> {
         let ahead = peer.ahead_of(now);
         if self.is_near(ahead, self.ahead) {

@@ -50,7 +50,7 @@ pub(super) fn read(
     Some((header, (0..count).map_while(move |_| member(&mut packet))))
 }
 
-/// Whether a packet asks its receiver to ping a nest that doesn't answer the sender.
+/// Whether the packet is a SWIM `PingReq`, a request for an indirect ping.
 pub(crate) fn asks_for_a_ping(packet: &[u8]) -> bool {
     read(packet).is_some_and(|(header, _)| matches!(header.message, Message::PingReq { .. }))
 }

@@ -96,9 +96,9 @@ impl Roster {
         }
     }
 
-    /// Removes the metadata of former members, selected by `is_lost`. Keeps the `keep` newest
-    /// incarnations that disappeared without leaving, because their addresses are needed to
-    /// reconnect after a partition.
+    /// Removes the metadata of former members, selected by `is_lost`. Of the members that didn't
+    /// leave gracefully, the newest `keep` stay: their addresses are needed to reconnect after a
+    /// partition.
     pub(crate) fn forget_lost(&mut self, keep: usize, is_lost: impl Fn(NestId) -> bool) {
         let lost = self.cards.values().filter(|card| is_lost(card.id));
         let (left, lost): (Vec<_>, Vec<_>) = lost.partition(|card| card.left);

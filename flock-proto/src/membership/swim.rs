@@ -49,8 +49,8 @@ pub(crate) struct Swim {
     /// them.
     timers: BTreeMap<Time, Vec<foca::Timer<SwimId>>>,
     alive: BTreeSet<NestId>,
-    /// For each nest that still used an earlier SWIM identity of this nest: when this nest last
-    /// announced its current identity to it.
+    /// When `introduce` last sent this nest's current SWIM identity to each peer, for rate
+    /// limiting.
     introduced: NestMap<Time>,
     /// The peers that didn't answer a ping of this nest. Each stays here until its suspicion expires.
     suspected: BTreeSet<NestId>,
@@ -119,12 +119,12 @@ impl Swim {
         read(packet).is_some_and(|(_, mut members)| members.any(suspects))
     }
 
-    /// Announces this nest's current SWIM identity to the sender of a packet that is addressed to
-    /// an earlier identity.
+    /// If a packet is addressed to an old SWIM identity of this nest, announces the current
+    /// identity to the sender.
     ///
-    /// foca drops such packets. So two nests that have both renewed their identities would ignore
-    /// each other until one declared the other dead. But foca accepts an announcement whatever
-    /// identity it is addressed to.
+    /// foca drops packets for old identities. So two nests that have both renewed their identities
+    /// would ignore each other until one declared the other dead. Announcements get through,
+    /// because foca accepts them for any identity.
     fn introduce(&mut self, now: Time, packet: &[u8]) {
         let (me, Some((header, _))) = (self.foca.identity(), read(packet)) else { return };
         let (from, to) = (header.src, header.dst);
@@ -158,8 +158,8 @@ impl Swim {
         });
     }
 
-    /// The members that are suspected to be dead, each with the SWIM incarnation in which it is
-    /// suspected. To refute the suspicion, the member must announce a greater SWIM incarnation.
+    /// The suspected members, with their SWIM incarnations. A member refutes the suspicion by
+    /// announcing a greater SWIM incarnation.
     pub(crate) fn suspects(&self) -> Vec<(NestId, u16)> {
         let suspects = self.foca.iter_members().filter(|m| m.state() == State::Suspect);
         suspects.map(|m| (m.id().id, m.incarnation())).collect()

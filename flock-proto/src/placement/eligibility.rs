@@ -7,12 +7,13 @@ use litemap::LiteMap;
 use crate::collections::nest_map::NestMap;
 use crate::{Member, Needs, NestId, NestState, Profile, Ring, Rule, SpeciesId};
 
-/// The ring of a view, and what its nests can run. Equal in all views with the same fingerprint.
+/// The hash ring, and which birds each nest can run. Depends only on data that is hashed into
+/// `View::fingerprint`.
 #[derive(Debug)]
 pub(crate) struct Placement {
     pub(super) ring: Arc<Ring>,
-    /// The nests that have or await a share. `None` if a member has sent no profile: then
-    /// eligibility is ignored.
+    /// The species and labels of each nest that is on the ring or waits to enter it. `None` if a
+    /// member has sent no `Profile`; placement then ignores species and labels.
     hosts: Option<NestMap<Arc<Profile>>>,
     /// `None` if all hosts can run the same birds.
     mixed: Option<Mixed>,
@@ -26,7 +27,7 @@ struct Mixed {
     waiting: Ring,
 }
 
-/// The rule that these members follow. `None` if one of them has sent no profile.
+/// The placement rule that all members accept. `None` if a member has sent no `Profile`.
 pub(super) fn agreed_rule(members: &[Member]) -> Option<Rule> {
     let mut rule = Rule::Balanced;
     for member in members.iter().filter(|it| it.state != NestState::Joining) {
@@ -52,7 +53,8 @@ impl Placement {
             agreed.map(|_| hosts.filter_map(|it| Some((it.id, it.profile.clone()?))).collect());
         let mixed = hosts.as_ref().filter(|hosts| differ(hosts)).map(|hosts| Mixed {
             by_species: rings_by_species(&ring, hosts),
-            // The fingerprint doesn't cover pending weights, so they must not matter.
+            // Every waiting nest gets weight 1, not its pending weight `due`. Views with equal
+            // fingerprints must place birds alike, and the value of `due` isn't hashed.
             waiting: ring_by(&|it| u32::from(weight(it) == 0 && it.due > 0)),
         });
         Self { ring, hosts, mixed }

@@ -12,14 +12,14 @@ use crate::bugs::{Bug, planted};
 /// What a nest can run. Only `keeps_plain_ring` and `version` change while the nest runs.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Profile {
-    /// The species that the nest knows, and whose required labels it has.
+    /// The species that the nest can run: it has both their code and their required labels.
     pub species: BTreeSet<SpeciesId>,
     /// The nest's labels.
     pub labels: BTreeSet<String>,
     /// The nest's failure domain, such as a rack or a data centre.
     pub zone: Option<String>,
-    /// Whether the nest delays the change to [`Rule::Balanced`](crate::Rule::Balanced), because its
-    /// rebalancing setting doesn't allow the moves yet.
+    /// Whether the nest blocks the flock's switch to [`Rule::Balanced`](crate::Rule::Balanced). The
+    /// switch moves birds, which the nest's rebalancing setting may not allow yet.
     pub keeps_plain_ring: bool,
     /// Grows with each change.
     pub version: u64,
@@ -44,8 +44,8 @@ impl Profile {
     }
 }
 
-/// Starts the stored arguments of a bird that needs labels. No payload starts with these bytes. The
-/// labels follow, one per line, then a zero byte, then the user's arguments.
+/// Prefix of a bird's stored arguments if the bird needs labels. The labels follow, one per line,
+/// then a zero byte, then the user's arguments. No user payload starts with this prefix.
 ///
 /// Registry records have no field for labels, because version 0.1.0 would drop that field.
 const LABELLED: &[u8] = b"\xc1\xffon:";
@@ -64,7 +64,7 @@ impl<'a> Needs<'a> {
         Self { species, labels: labels_in(args).unwrap_or_default() }
     }
 
-    /// The labels that the bird's start asked for.
+    /// The nest labels required by the bird's start request.
     pub fn labels(self) -> impl Iterator<Item = &'a str> {
         self.labels.lines()
     }

@@ -20,12 +20,14 @@ pub const POINTS_PER_WEIGHT: u32 = 256;
 /// ring.
 pub const MAX_WEIGHT: u32 = 64;
 
-/// How the owner of a name follows from the points on the ring.
+/// The algorithm that maps a name's hash to a nest on the ring.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Rule {
-    /// The first point at or after the name's hash decides. Version 0.1.0 knows only this rule.
+    /// Classic consistent hashing: a name belongs to the first point at or after its hash. Version
+    /// 0.1.0 knows only this rule.
     Plain = 1,
-    /// The closest point after any of 48 probes decides, which gives more even shares.
+    /// Multi-probe consistent hashing, which spreads names more evenly. A name is looked up at 48
+    /// positions, and belongs to the point that follows one of them most closely.
     Balanced = 2,
 }
 
@@ -166,7 +168,7 @@ impl Ring {
         owned as f64 / (1u128 << 64) as f64
     }
 
-    /// The arcs that a nest owns, in ascending order.
+    /// The hash ranges that a nest owns, in ascending order.
     pub fn arcs(&self, nest: NestId) -> impl Iterator<Item = Arc> + '_ {
         let mut arcs = Vec::<Arc>::new();
         if let (Some(slots), Ok(index)) = (&self.slots, self.weights.find_index(&nest)) {
@@ -185,8 +187,8 @@ impl Ring {
         arcs.into_iter()
     }
 
-    /// The arcs that `nest` owns in this ring but didn't own in `before`. If the rules differ,
-    /// returns all arcs of the nest.
+    /// The hash ranges that `nest` owns in this ring but didn't own in `before`. If the rings use a
+    /// different `Rule`, returns all ranges of `nest`.
     pub fn gained(&self, before: &Self, nest: NestId) -> Vec<Arc> {
         if self.slots.is_some() != before.slots.is_some() {
             return self.arcs(nest).collect();
@@ -199,7 +201,7 @@ impl Ring {
         parts.filter(|part| before.owner(part.to) != Some(nest)).collect()
     }
 
-    /// Splits an arc at the points of this ring, so that each part has a single owner here.
+    /// Splits a hash range at the points of this ring, so that each part has a single owner.
     fn split(&self, arc: Arc) -> impl Iterator<Item = Arc> {
         let inner = self.points_from(arc.after.wrapping_add(1)).map(|point| point.at);
         let inner = inner.take_while(move |&at| at != arc.to && arc.contains(at));
@@ -373,7 +375,7 @@ mod tests {
     #[test]
     fn gained_arcs_are_right_at_every_hash_around_the_end_of_the_circle() {
         let mut rng = crate::Rng::new(11);
-        // With so few points, each nest sometimes owns the hashes around the end of the circle.
+        // The rings are tiny, so that each nest sometimes owns the range that wraps around.
         let mut small = || {
             let count = 1 + rng.below(12);
             let points: std::collections::BTreeMap<u64, NestId> =

@@ -14,16 +14,18 @@ const SLOTS: usize = 1 << SLOT_BITS;
 /// The bits of a hash that don't select its slot.
 const WITHIN: u64 = u64::MAX >> SLOT_BITS;
 
-/// With 48 probes, the share of each of three nests has a standard deviation below 1 %.
+/// Ring lookups per slot. With 48 and three nests, each nest's share of the names has a standard
+/// deviation below 1 %.
 const PROBES: usize = 48;
 
-/// The distances from the start of a slot to its probes. They must be the same in all versions.
+/// The offsets from a slot's first hash at which the ring is probed. They must be the same in all
+/// versions.
 fn offsets() -> impl Iterator<Item = u64> {
     let mut rng = Rng::new(0);
     (0..PROBES).map(move |_| rng.next_u64())
 }
 
-/// The positions at which the slot of this hash probes the ring.
+/// The ring positions to look up for this hash. They are the same for all hashes in a slot.
 pub(super) fn probes(hash: u64) -> impl Iterator<Item = u64> {
     offsets().map(move |offset| (hash & !WITHIN).wrapping_add(offset))
 }
@@ -39,8 +41,9 @@ pub(super) struct Slots(Box<[u16]>);
 impl Slots {
     /// Assigns all slots. Each point is a position on the ring with the index of its nest.
     pub(super) fn new(points: &[(u64, u16)]) -> Self {
-        // Shifting the points backwards equals shifting the probes forwards, and needs no search.
-        // An element holds the distance to the slot's closest point, followed by that point's nest.
+        // Subtract each offset from the points instead of adding it to the slots. The result is the
+        // same, without a search. `closest[slot]` holds the distance to the nearest point in its
+        // high bits, and that point's nest in its low 16 bits.
         let mut closest = vec![u64::MAX; SLOTS];
         for offset in offsets() {
             for &(at, nest) in points {

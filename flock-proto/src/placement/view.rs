@@ -50,7 +50,7 @@ pub struct Member {
     /// The nest's share of the names, relative to the weights of the other nests. With weight 0,
     /// the nest owns no names.
     pub weight: u32,
-    /// The pending weight of a nest that waits with weight 0 for a rebalance, otherwise 0.
+    /// The weight that the nest will get at the next rebalance; 0 if it isn't waiting for one.
     pub due: u32,
     /// How frames from this nest reach the member.
     pub via: Via,
@@ -83,8 +83,7 @@ impl View {
         empty.revised(members, Features::NONE)
     }
 
-    /// Returns a view of the same nest with a new member list. `features` are those that all
-    /// members support.
+    /// Returns a copy of this view with a new member list. All members must support `features`.
     #[must_use]
     pub fn revised(&self, mut members: Vec<Member>, features: Features) -> Self {
         members.sort_unstable_by_key(|m| m.id);
@@ -134,20 +133,20 @@ impl View {
         self.member(self.me).map(|me| me.state)
     }
 
-    /// The ring over the members that are `Up`, by weight. If all of them have weight 0, the ring
-    /// uses their pending weights (`due`), because the names need owners.
+    /// The hash ring of the `Up` members. If all have weight 0, names would have no owner, so the
+    /// ring uses the weights planned for the next rebalance (`due`).
     pub fn ring(&self) -> &Ring {
         &self.placement.ring
     }
 
-    /// Whether all members that have joined have sent their profiles. If not, the flock works like
-    /// version 0.1.0: eligibility is ignored, and the ring has the plain rule.
+    /// Whether every member, except joining ones, has sent its `Profile`. If not, placement works
+    /// as in version 0.1.0: it ignores species and labels, and uses `Rule::Plain`.
     pub fn has_profiles(&self) -> bool {
         self.placement.has_profiles()
     }
 
-    /// Whether the ring alone determines the owner of every bird, because all nests can run the same
-    /// birds or eligibility is ignored.
+    /// Whether placement depends only on a name's hash. True if all nests can run the same birds,
+    /// or if `has_profiles` is false.
     #[inline]
     pub fn is_uniform(&self) -> bool {
         self.placement.is_uniform()
@@ -163,7 +162,8 @@ impl View {
         self.placement.runner(hash, needs)
     }
 
-    /// The owner of an existing bird: its runner, or the ring owner if no nest is eligible.
+    /// The nest responsible for an existing bird: the first nest on the ring that can run it. If no
+    /// nest can, falls back to `owner(hash)`.
     pub fn owner_for(&self, hash: u64, needs: Needs<'_>) -> Option<NestId> {
         if self.is_uniform() {
             return self.owner(hash);
@@ -171,8 +171,8 @@ impl View {
         self.runner(hash, needs).or_else(|| self.owner(hash))
     }
 
-    /// The *ring owner* of a hash, which owns a name while no bird has it.
-    /// `None` if the ring is empty.
+    /// The *ring owner*: the nest for this hash, ignoring species and labels. It is responsible for
+    /// a name as long as no bird of that name exists. `None` if the ring is empty.
     pub fn owner(&self, hash: u64) -> Option<NestId> {
         if planted(Bug::SelfishRing) && hash.is_multiple_of(4) {
             return Some(self.me);
@@ -190,22 +190,22 @@ impl View {
         self.fingerprint
     }
 
-    /// How frames from the nest that this view belongs to reach the nest `id`.
+    /// How this nest reaches the nest `id`.
     pub fn via(&self, id: NestId) -> Via {
         self.member(id).map_or(Via::Nothing, |m| m.via)
     }
 }
 
-/// Returns a function that gives each member's weight in the ring. If all `Up` nests have weight 0,
-/// it uses their pending weights (`due`). Without this rule, the last nest that owns names couldn't
-/// hand over its birds when it leaves.
+/// Returns a function from a member to its weight in the ring. If all `Up` nests have weight 0, it
+/// uses the weights planned for the next rebalance (`due`). This lets the last nest with birds hand
+/// them over when it leaves.
 fn weight_in_ring(members: &[Member]) -> impl Fn(&Member) -> u32 + use<> {
     let some = members.iter().any(|m| m.state == NestState::Up && m.weight > 0);
     move |m| if some || m.state != NestState::Up { m.weight } else { m.due }
 }
 
-/// Creates the ring of a view. In a simulation, a hundred nests enter the same view one after the
-/// other, so they share one ring.
+/// Builds the `Placement` of a view. The simulator caches it by fingerprint, because a hundred
+/// simulated nests would each build the same ring.
 fn new_placement(view: Fingerprint, make: impl FnOnce() -> Placement) -> Arc<Placement> {
     #[cfg(feature = "sim")]
     return crate::sim::shared_ring(view, make);
@@ -231,7 +231,8 @@ pub(crate) fn fingerprint(members: &[Member]) -> Fingerprint {
         if let (Some(rule), Some(profile)) = (rule, &member.profile) {
             if !planted(Bug::UnsealedRule) {
                 hash.update(&[rule as u8]);
-                // If the rule changes and changes back, the first view must not recur.
+                // Hash the version too, so that switching `rule` and back doesn't repeat an old
+                // fingerprint.
                 hash.update(&profile.version.to_le_bytes());
             }
             hash.update(&[u8::from(weight(member) == 0 && member.due > 0)]);

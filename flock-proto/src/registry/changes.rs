@@ -28,8 +28,8 @@ pub struct Change<Name = BirdName> {
     /// of the same name replaced it. Also `None` if the cause is unknown: when nests compare their
     /// whole registries, they see only that a record is missing.
     pub cause: Option<Cause>,
-    /// The fencing token of the instance that ended, if the bird ended by itself. The timestamp of
-    /// the stop, if a bird on demand was stopped. Otherwise 0.
+    /// If the bird ended by itself: its last fencing token. If an on-demand bird was stopped: the
+    /// timestamp of the stop. Otherwise 0.
     pub fence: Fence,
     /// Set if birds of this name were started separately, for example on two sides of a partition.
     /// Contains the start operation that won, and the one that lost.
@@ -66,24 +66,23 @@ pub(super) type Touched<'a> = IndexMap<Cow<'a, str>, Touch, RandomState>;
 #[derive(Debug)]
 pub(super) struct Touch {
     hash: u64,
-    /// The new bird's start operation and whether it is grounded, if the name had no record before
-    /// the batch.
+    /// Set if the batch added the name's first record: the bird's start operation, and whether the
+    /// bird is grounded.
     only: Option<(Dot, bool)>,
     /// Set if the name had a record before, or if several operations of the batch affected it.
     /// Boxed to save memory, because neither is true for most names in a large batch.
     past: Option<Box<Past>>,
 }
 
-/// What a batch of operations did to the records that a name had before.
+/// A name's state before a batch of operations, and how the batch changed it.
 #[derive(Debug, Default)]
 struct Past {
-    /// The birds that had a record of this name before the batch, as returned by
-    /// [`Registry::lives`].
+    /// The result of [`Registry::lives`] for this name before the batch.
     before: Vec<(Dot, bool)>,
-    /// What happened to the records of the bird that had this name before the batch.
+    /// What the batch did to the record of the name's previous bird.
     end: RecordEvent,
-    /// The winning and the losing start operation, if the batch resolved a conflict between
-    /// concurrent starts of which this nest had received only the winner.
+    /// `(winner, loser)` of two concurrent starts. Set if the batch resolved their conflict, but
+    /// this nest never received the loser's record.
     won: Option<(Dot, Dot)>,
 }
 
@@ -98,8 +97,8 @@ pub(super) enum RecordEvent {
     /// that the peer had the record once, and doesn't have it any more.
     #[default]
     Missing,
-    /// This record won a conflict with the record of a separately started bird, which this nest
-    /// never received. Contains the start operation that lost.
+    /// This record won against a concurrent start that this nest never received. Contains the ID of
+    /// the losing start.
     Won(Dot),
 }
 
@@ -163,8 +162,8 @@ impl Registry {
                     change.cause = Some(removal.cause());
                     change.fence = Fence(removal.fence);
                 }
-                // The record of a separately started bird has replaced the old bird's record. So
-                // another nest has already resolved the conflict between the two starts.
+                // Another bird of the same name overwrote the record. So the name was started twice
+                // concurrently, and another nest has already chosen the winner.
                 (RecordEvent::Overwritten, Some((new, _))) => change.conflict = Some((new, old)),
                 _ => {}
             }

@@ -16,21 +16,23 @@
 //!
 //! Variable-length integers are LEB128 varints; fixed-length ones are little-endian.
 //!
+//! A record's ID is the ID of the operation that wrote it.
+//!
 //! An item starts with a byte for its kind and flags. Then follows the ID of an operation: the
 //! nest's index in the table, and a sequence number. The ID is omitted if it directly follows that
 //! of the previous item or, for the first item, the start of the first span. The rest depends on
 //! the kind:
 //!
 //! - void: an operation that added no record, or whose record has been removed or replaced since.
-//!   Contains the hash of the name, and the IDs of the operations whose records it replaced.
-//! - add: an operation that added a record. Contains the IDs of the operations whose records it
+//!   Contains the hash of the name, and the IDs of the records that it replaced.
+//! - add: an operation that added a record. Contains the IDs of the records that it
 //!   replaced, and the new record.
 //! - remove: an operation that removed records. Contains the hash of the name, the cause, the
-//!   fencing token if there is one (8 bytes), and the IDs of the operations whose records it
+//!   fencing token if there is one (8 bytes), and the IDs of the records that it
 //!   removed.
 //! - slot: a record that is sent without the operation that wrote it.
-//! - seen: a tombstone for a record that was removed or replaced before the operation that wrote it
-//!   reached the sender. Contains only that operation's ID.
+//! - seen: a tombstone. The sender received a record's removal or replacement, but not yet the
+//!   record. Contains only the record's ID.
 //! - have: a record in the preceding range that isn't sent, because the requesting nest already has
 //!   it. Contains only the ID of the operation that wrote the record.
 //! - range: a range of hashes, to which the following items belong. Contains the first and the last
@@ -138,8 +140,8 @@ pub(super) struct Removal {
     /// The cause of the removal. A number, so that this nest can pass on causes that only later
     /// versions know.
     pub(super) cause: u8,
-    /// The fencing token of the instance that ended, or the timestamp of the stop of a bird on
-    /// demand; otherwise 0.
+    /// If the bird ended by itself: its last fencing token. If an on-demand bird was stopped: the
+    /// timestamp of the stop. Otherwise 0.
     pub(super) fence: u64,
 }
 
@@ -247,8 +249,8 @@ impl Writer {
         self.body.len()
     }
 
-    /// Sets `from` as the ID before the first item. If the first item is the operation directly
-    /// after `from`, its ID can then be omitted. Only the first call has an effect.
+    /// Sets the baseline for operation IDs: the first item omits its ID if it directly follows
+    /// `from`. Only the first call has an effect.
     pub(super) fn start(&mut self, from: Dot) {
         self.last.get_or_insert(from);
     }

@@ -53,8 +53,8 @@ pub enum Compared {
 #[derive(Clone, Debug)]
 pub(super) struct Comparison {
     peer: NestId,
-    /// The peer's version vector when the comparison began. `dead` holds the peer's tombstones at
-    /// that time, for operations that the vector doesn't cover.
+    /// The peer's version vector when the comparison began. `dead` holds the peer's tombstones from
+    /// the same moment.
     vector: Vector,
     dead: BTreeSet<Dot>,
     /// The revision of the peer's registry when the comparison began. Older messages have a lower
@@ -85,17 +85,17 @@ enum Wants {
 }
 
 impl Comparison {
-    /// Whether the peer knew this operation when the comparison began, and the range with this hash
-    /// was already compared. If so, and this nest lacks the operation's record, the record was
-    /// removed or replaced.
+    /// Whether the comparison has already dealt with the record `dot`: the peer knew it from the
+    /// start, and the range containing `hash` is done. If this nest still lacks such a record, it
+    /// was removed or replaced.
     pub(super) fn compared(&self, hash: u64, dot: Dot) -> bool {
         self.knew(dot) && !self.is_open(hash)
     }
 
     fn knew(&self, dot: Dot) -> bool {
-        // Unlike `Vector::covers`, don't count operations of dead nests that the peer has removed
-        // from its version vector. This nest may be the only one that still has records of these
-        // dead nests, and must not remove them.
+        // Don't use `Vector::covers`: once a dead nest is dropped from the vector, it returns
+        // `true` for all that nest's operations. This nest may hold the only replica of a dead
+        // nest's record, and must not remove it.
         self.vector.seq(dot.origin) >= dot.seq || self.dead.contains(&dot)
     }
 
@@ -250,8 +250,8 @@ impl Registry {
                 comparison.close(&part);
                 continue;
             }
-            // Skip this subrange if any of it was already compared: the message is a duplicate, and
-            // the first copy has determined what to request next.
+            // Skip a subrange that is already partly compared. In that case this message is a
+            // duplicate, and the next request was already chosen.
             if let [(open, Wants::Parts)] = &*comparison.open_in(&part)
                 && *open == part
             {
@@ -315,8 +315,8 @@ impl Registry {
         self.adopt(comparison.vector.iter());
     }
 
-    /// Advances the version vector to cover these operations, and drops the tombstones that it then
-    /// covers.
+    /// Advances the version vector to include these operations, and drops the tombstones that
+    /// become redundant.
     pub(super) fn adopt(&mut self, known: impl Iterator<Item = Dot>) {
         for dot in known {
             if !self.vector.covers(dot) {

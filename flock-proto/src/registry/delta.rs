@@ -63,14 +63,14 @@ pub enum Joined<'a> {
     Bad(DecodeError),
 }
 
-/// An operation in the log, without the record that it added. That record is read from the live
-/// records when needed; once it is removed or replaced, no peer needs it.
+/// An operation in the log. Its record isn't stored here, but read from `Registry::live` when
+/// needed. No peer needs a record that has been removed or replaced.
 #[derive(Clone, Debug)]
 pub(super) struct Logged {
     pub(super) dot: Dot,
     /// The hash of the name.
     pub(super) hash: u64,
-    /// The operations whose records this operation removed or replaced.
+    /// The IDs of the records that this operation removed or replaced.
     pub(super) covers: Vec<Dot>,
     /// Set if the operation is a removal, or marks a bird as being stopped.
     pub(super) removal: Option<Removal>,
@@ -228,9 +228,9 @@ impl Registry {
         }
     }
 
-    /// Encodes the operations that a peer lacks, up to about `max_bytes`. For each nest, `after`
-    /// returns the sequence number of the last operation that the peer has, or `None` to skip the
-    /// nest. Returns `None` if the log no longer holds all operations that the peer lacks.
+    /// Encodes the operations that a peer lacks, up to about `max_bytes`. Returns `None` if the log
+    /// no longer holds them all. `after(nest)` is the peer's version vector entry for `nest`, or
+    /// `None` to skip that nest.
     pub(super) fn encode(
         &self,
         after: impl Fn(NestId) -> Option<u64>,
@@ -285,13 +285,12 @@ impl Registry {
         blob.op(dot, hash, &op, covers);
     }
 
-    /// Appends the current records of names for which the delta contains an operation whose record
-    /// has since been replaced.
+    /// Appends the current records for the name hashes in `dead`. The delta has operations on these
+    /// names, but their records have since been replaced.
     ///
-    /// The delta may contain the start of a bird, but not the later operation that replaced the
-    /// bird's first record. The receiver would then know that the bird was started, but have no
-    /// record of it. Without the current record, it would treat the bird as removed until the later
-    /// operation arrives.
+    /// Example: nest A starts a bird, and nest B overwrites the record. A delta of only A's
+    /// operations contains the start, but no record. Without B's record, the receiver would treat
+    /// the bird as removed until B's operation arrives.
     fn encode_heirs(&self, dead: &mut Vec<u64>, knows: impl Fn(Dot) -> bool, blob: &mut Writer) {
         dead.sort_unstable();
         dead.dedup();

@@ -190,8 +190,7 @@ impl Tree {
         self.parts.get(at).filter(|first| **first > 0).map(|first| *first as usize)
     }
 
-    /// Returns the list that contains all records with this hash, and the greatest hash that
-    /// belongs to the same list.
+    /// Finds the leaf for this hash. Returns its records and the last hash of its range.
     fn list(&self, hash: u64) -> (&[Packed], u64) {
         let (mut at, mut depth) = (0, 0);
         while let Some(first) = self.first_part(at) {
@@ -237,8 +236,8 @@ impl Tree {
         }
     }
 
-    /// Collapses the first subtree with fewer than `SPARSE` records on the path to this hash into a
-    /// leaf.
+    /// Walks from the root towards this hash. The first subtree with fewer than `SPARSE` records is
+    /// collapsed into a leaf.
     fn merge(&mut self, hash: u64) {
         let (mut at, mut depth) = (0, 0);
         while let Some(first) = self.first_part(at) {

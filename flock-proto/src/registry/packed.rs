@@ -15,9 +15,8 @@ use crate::{Dot, Hlc, NestId, SpeciesId};
 #[derive(Clone, Debug)]
 pub(super) struct Packed {
     pub(super) hash: u64,
-    /// Contains the operation that wrote the record; flags; species; timestamp; idempotency key;
-    /// the operation that started the bird, if that differs from the first field; and the fields
-    /// that `put_details` writes. Nests and species are replaced by short numbers: see [`Tables`].
+    /// In order: `dot`, flags, `species`, `hlc`, `token`, `birth` (omitted if it equals `dot`), and
+    /// the output of `put_details`. Nest and species IDs are interned: see [`Tables`].
     record: Box<[u8]>,
 }
 

@@ -1,11 +1,9 @@
-//! The sending side of a comparison of two registries, which is needed if a peer lacks more
-//! operations than this nest's log holds. This nest sends digests or records of hash ranges. It
-//! keeps no state between requests: the requesting nest knows which ranges remain (see
-//! [`Comparison`](super::comparison::Comparison)).
+//! The sending side of a registry comparison, used when a peer is too far behind to catch up from
+//! the log. This nest sends digests or records of hash ranges. It keeps no state between requests:
+//! the peer tracks the remaining ranges (see [`Comparison`](super::comparison::Comparison)).
 //!
-//! The size of an answer is limited, whatever the size of the registry. An answer ends when it
-//! reaches [`RegistryConfig::window_bytes`](crate::RegistryConfig::window_bytes), and the peer then
-//! requests the remaining ranges.
+//! An answer ends at [`RegistryConfig::window_bytes`](crate::RegistryConfig::window_bytes), however
+//! large the registry is. The peer then requests the remaining ranges.
 
 use std::ops::RangeInclusive;
 
@@ -57,9 +55,9 @@ pub struct Opening {
 pub struct RangesWanted {
     /// The sequence number of this request within the comparison.
     pub number: u64,
-    /// The requested ranges, in the registry's binary format. For some ranges, the peer must send
-    /// the digests of their subranges. For others, it must send the records, except those that the
-    /// request lists because the requesting nest already has them.
+    /// The requested ranges, in the registry's binary format. Each asks either for digests of its
+    /// subranges or for records. A request for records can list the IDs that the requester already
+    /// has.
     pub items: Bytes,
 }
 

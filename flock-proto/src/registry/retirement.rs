@@ -19,9 +19,8 @@ use crate::registry::delta::Logged;
 use crate::registry::{Change, Registry};
 use crate::{BirdName, Dot, NestId};
 
-/// A copy of a dead nest's record that may have to be removed. Another nest may have removed the
-/// original record without knowing the copy. `removal` is that removal, or `None` until it is found
-/// in the log.
+/// A copy of a dead nest's record, queued because another nest may have removed the original
+/// concurrently. `removal` is `None` until such a removal is found in the log.
 #[derive(Clone, Debug)]
 pub(super) struct Outdone {
     name: BirdName,
@@ -57,21 +56,21 @@ impl Registry {
         (found, None)
     }
 
-    /// Replaces a dead nest's record by a copy that this nest writes, so that the dead nest can be
-    /// removed from the version vector. Other records of the same name stay. The copy keeps the
-    /// timestamp, because it decides which record a lookup returns.
+    /// Replaces a dead nest's record by a copy under this nest's ID, so that the dead nest can be
+    /// dropped from the version vector. Other records of the name stay. The copy keeps the
+    /// timestamp, so lookups still choose the same winner.
     pub fn rewrite(&mut self, name: &BirdName, dot: Dot) -> Option<Change> {
         let record = self.siblings(name).into_iter().find(|record| record.dot == dot)?;
-        // Set `anew` only on copies of a bird's first record, because the flag makes a removal of
-        // that record remove the copy too. A record restored by `re_add`, and its copies, must
-        // survive that removal.
+        // With `anew`, a removal of the bird's first record also removes this copy. So set it only
+        // on copies of that first record. If `re_add` restored a record after such a removal, its
+        // copies must survive.
         let anew = record.anew || record.dot == record.birth;
         let entry = Entry { dot: self.next_dot(), anew, ..record.entry() };
         self.issue(name.hash64(), vec![dot], Op::Add(entry))
     }
 
-    /// Queues for `remove_outdone` the copies that a removal missed. A nest may have copied a dead
-    /// nest's record while another nest concurrently removed the original.
+    /// Finds copies of the removed records `covers`, and queues them for `remove_outdone`. One nest
+    /// may have copied a dead nest's record while another nest removed the original.
     pub(super) fn note_outdone(&mut self, hash: u64, covers: &[Dot], removal: Removal) {
         let copies = self.live.group(hash).filter(|entry| entry.anew);
         self.outdone.extend(copies.filter(|entry| covers.contains(&entry.birth)).map(|entry| {
@@ -80,9 +79,8 @@ impl Registry {
         }));
     }
 
-    /// Queues a received copy of a dead nest's record for `remove_outdone` if the original is
-    /// already gone here. Another nest may have removed the original concurrently, so
-    /// `find_removals` must search the log for that removal.
+    /// Handles a copy of a dead nest's record that arrives after the original is gone. The bird may
+    /// have been stopped concurrently, so the copy is queued for `remove_outdone` to check.
     pub(super) fn note_late(&mut self, hash: u64, entry: &Entry<'_>) {
         if entry.anew
             && self.remembers(entry.birth)
@@ -93,9 +91,8 @@ impl Registry {
         }
     }
 
-    /// Removes copies of dead nests' records if another nest removed the original record without
-    /// knowing the copy. Otherwise, a bird could survive a stop if its record was copied at the
-    /// same time.
+    /// Resolves a race: one nest copied a dead nest's record while another nest removed the
+    /// original. Removes the copy too, because the bird would otherwise survive its stop.
     pub fn remove_outdone(&mut self) -> Vec<Change> {
         if self.outdone.is_empty() || planted(Bug::OutdoneRemovals) {
             return Vec::new();
@@ -113,8 +110,8 @@ impl Registry {
         changes
     }
 
-    /// Searches the log for removals of these copies' original records. Usually there are none,
-    /// because the originals were only replaced by the copies.
+    /// For each copied record in `outdone`, searches the log for a removal of the original. Usually
+    /// there is none: the original is gone only because the copy replaced it.
     fn find_removals(&self, outdone: &mut [Outdone]) {
         let late = outdone.iter_mut().filter(|outdone| outdone.removal.is_none());
         let mut late: BTreeMap<Dot, &mut Outdone> = late.map(|late| (late.birth, late)).collect();
@@ -130,9 +127,9 @@ impl Registry {
         }
     }
 
-    /// Reissues under this nest's ID the operations with which the dead nests `origins` removed or
-    /// replaced other nests' records. Peers that have already dropped the dead nests from their
-    /// version vectors ignore the original operations.
+    /// The dead nests `origins` may have removed or replaced other nests' records. Reissues these
+    /// removals under this nest's ID, because peers ignore a dead nest's operations after dropping
+    /// it from their version vectors.
     pub fn remove_anew(&mut self, origins: &[NestId]) {
         let logged = self.log.iter().filter(|logged| origins.contains(&logged.dot.origin));
         for Logged { hash, mut covers, removal, .. } in logged.cloned().collect::<Vec<_>>() {

@@ -51,10 +51,9 @@ const WANTS: u8 = 2;
 const VECTOR: u8 = 4;
 
 impl Registry {
-    /// Compares a peer's registry with this nest's. Returns `None` if the digests differ, and the
-    /// status doesn't contain the version vector that would show who lacks operations. If the
-    /// vectors are equal but the records differ, increments the counter that [`Registry::diverged`]
-    /// returns.
+    /// Compares a peer's registry with this nest's. Returns `None` if that needs the peer's version
+    /// vector, but `peer.vector` is omitted. Each `Diverged` result is counted in
+    /// [`Registry::diverged`].
     pub fn standing(&mut self, peer: &Status) -> Option<Standing> {
         if peer.known == self.vector_digest() {
             if peer.digest == self.digest() {

@@ -80,8 +80,8 @@ impl Vector {
         }
     }
 
-    /// Removes the dead nests `gone`, and raises the garbage collection mark to at least `horizon`,
-    /// which must not be lower than their IDs.
+    /// Removes the dead nests `gone`, and raises `self.horizon` to at least `horizon`. All IDs in
+    /// `gone` must be at most `horizon`.
     pub(super) fn retire(&mut self, horizon: NestId, gone: &[NestId]) {
         self.seqs.retain(|origin, _| !gone.contains(origin));
         self.horizon = self.horizon.max(horizon);

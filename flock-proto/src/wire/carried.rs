@@ -50,9 +50,8 @@ pub struct Snapshot {
 }
 
 impl Snapshot {
-    /// The maximum length of `past`. Each move adds one entry, and the oldest entries are dropped.
-    /// A snapshot whose entry was dropped could be merged twice, but only if a copy of it arrived
-    /// `PAST` moves late.
+    /// The maximum length of `past`. Each move of the bird adds an entry and may evict the oldest.
+    /// So a duplicate snapshot can be merged twice only if it arrives `PAST` moves late.
     pub const PAST: usize = 32;
 
     /// The identifier of this state.
@@ -79,8 +78,8 @@ pub struct Carried {
     /// Whether another nest should always hold a checkpoint of the bird.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub standby: bool,
-    /// Whether `snapshot` is only a checkpoint instead of a final state, because the instance's
-    /// nest was declared dead. No nest saw that instance end.
+    /// Whether `snapshot` is a checkpoint, used because the bird's nest was declared dead. It isn't
+    /// a final state: the old instance may have kept running.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub copy: bool,
 }

@@ -10,8 +10,8 @@
 //! | 1 | kind |
 //! | 2 | flags, always 0 |
 //! | 3 | number of links crossed so far |
-//! | 4..12 | timestamp of the author's clock; all numbers are little-endian |
-//! | 12..20 | author |
+//! | 4..12 | timestamp of the sender's clock; all numbers are little-endian |
+//! | 12..20 | sender (`author`): the nest that created the frame, never a relay |
 //! | 20..28 | receiver |
 
 use std::collections::BTreeMap;
@@ -37,7 +37,7 @@ pub const WIRE_VERSION: u8 = 1;
 pub const HEADER: usize = 28;
 
 /// The maximum number of links that a frame may cross before it is dropped. Without a limit, nests
-/// with different views could relay a frame in a circle. The author of a dropped frame retries.
+/// with different views could relay a frame in a circle. The sender of a dropped frame retries.
 pub const MAX_HOPS: u8 = 3;
 
 /// Why bytes aren't a valid frame.
@@ -64,7 +64,7 @@ pub enum FrameError {
 pub struct Header {
     /// The number of links that the frame has crossed.
     pub hops: u8,
-    /// The timestamp of the author's clock.
+    /// The timestamp of the sender's clock.
     pub stamp: Hlc,
     /// The nest that created the frame. Relays don't change this field.
     pub author: NestId,
@@ -122,53 +122,51 @@ frames! {
     13 Probe(Probe),
     /// The answer to `Probe`.
     14 Probed(Probed),
-    /// The author has left the flock for good.
+    /// The sender has left the flock for good.
     15 Goodbye(()),
-    /// Confirms to a joining nest that it is in the author's member list, and says which registry
-    /// operations and further confirmations it needs to become `Up`.
+    /// Confirms that a joining nest is in the sender's member list. Also says what that nest needs
+    /// to become `Up`: which registry operations, and whose confirmations.
     16 Held(Held),
-    /// Tells the receiver that the author suspects it to be dead, so that the receiver can refute
+    /// Tells the receiver that the sender suspects it to be dead, so that the receiver can refute
     /// the suspicion.
     17 Suspected(Suspected),
-    /// The protocol features that the author supports beyond the first release.
+    /// The protocol features that the sender supports beyond the first release.
     18 Knows(Knows),
     /// Tells a joining nest that it can't become `Up`, because the flock has no quorum.
     19 KeptOut(KeptOut),
-    /// Digests of the author's registry, to detect differences.
+    /// Digests of the sender's registry, to detect differences.
     20 Status(Status),
     /// Registry operations.
     21 Ops(Ops),
-    /// Confirms that the author has the receiver's registry operations up to a sequence number.
+    /// Confirms that the sender has the receiver's registry operations up to a sequence number.
     22 Acked(Acked),
-    /// Digests or records of hash ranges of the author's registry, for anti-entropy.
+    /// Digests or records of hash ranges of the sender's registry, for anti-entropy.
     23 Ranges(Ranges),
     /// Requests digests or records of hash ranges of the receiver's registry.
     24 RangesWanted(RangesWanted),
-    /// Requests registry operations that the author lacks.
+    /// Requests registry operations that the sender lacks.
     25 OpsWanted(OpsWanted),
-    /// A part of the list of birds of the next `Seal` message, if that list is too long for one
-    /// frame.
+    /// Lists birds to hand over, if they don't all fit into the `Seal` frame that follows.
     29 Listing(Listing),
-    /// Confirms the author's member list. Also says which registry operations the author has, and
-    /// lists the birds that the receiver must take over from the author.
+    /// A barrier after a membership change: confirms the sender's member list and version vector.
+    /// Also lists the birds that the sender will hand over to the receiver.
     30 Seal(Seal),
-    /// Asks the receiver to hand over the birds listed in its `Seal` message. Sent once all members
-    /// have confirmed the author's member list.
+    /// Asks the receiver to begin handing over birds. Sent once all members have confirmed the
+    /// sender's member list with a `Seal` frame.
     31 Ready(Ready),
-    /// Hands over a bird to the receiver. The author has already stopped the bird.
+    /// Hands over a bird to the receiver. The sender has already stopped the bird.
     32 Depart(Depart),
-    /// The answer to `Depart`: the author has taken over the bird, or already runs an instance that
+    /// The answer to `Depart`: the sender has taken over the bird, or already runs an instance that
     /// takes precedence.
     33 Hatched(Life),
-    /// The answer to `Depart`: the author doesn't own the name in its view.
+    /// The answer to `Depart`: the sender doesn't own the name in its view.
     34 Refused(Refused),
     /// The answer to `Depart`: the bird was stopped, or lost a conflict with another bird of the
     /// same name.
     35 Gone(Life),
-    /// Reports that a bird listed in the author's last `Seal` message has ended, so the receiver
-    /// must not wait for its hand-over.
+    /// Cancels a hand-over announced in the sender's last `Seal` frame, because the bird has ended.
     36 Ended(Ended),
-    /// A bird's checkpoint, for the nest that would own the bird if the author died.
+    /// A bird's checkpoint, for the nest that would own the bird if the sender died.
     37 Checkpoint(Checkpoint),
     /// The answer to `Checkpoint`.
     38 Checkpointed(Checkpointed),
@@ -178,29 +176,31 @@ frames! {
     42 Requests(Requests),
     /// The answers to `Requests`.
     43 Responses(Responses),
-    /// Asks the nest on which requests were made for the exclusive right to execute them. A retried
-    /// request may have reached several nests, and only one may execute it.
+    /// Asks the requesting nest for the exclusive right to execute its requests. A retried request
+    /// may have reached several nests, and only one may execute it.
     44 Claims(Claims),
     /// The answer to `Claims`.
     45 Claimed(Claimed),
-    /// Reports a large jump of the author's system clock. The author doesn't use the new time until
+    /// Reports a large jump of the sender's system clock. The sender doesn't use the new time until
     /// a peer confirms it.
     46 SystemClock(SystemClock),
     /// A query of the live status page, or its answer. The core passes it to the driver unread.
     47 Post(Bytes),
-    /// The species, labels and zone of the author.
+    /// The species, labels and zone of the sender.
     48 Profile(crate::Profile),
-    /// The author has registered a bird that the receiver must run. The receiver answers the start.
+    /// Hands over a start request after the sender has registered the bird. The receiver hatches
+    /// the bird and answers the request.
     49 Delegated(super::Delegated),
-    /// Asks the ring owner to start a bird for a call that waits at the author.
+    /// Asks the name's owner on the hash ring to start a bird on demand. The call itself stays
+    /// queued at the sender.
     50 FirstCall(crate::FirstCall),
     /// Changed reminders, or the answer to `RemindersWanted`.
     51 Reminders(super::Reminders),
-    /// Confirms the `Reminders` message with this number.
+    /// Acknowledges a `Reminders` frame by returning its `ack` number.
     52 RemindersStored(u64),
-    /// A digest of the author's reminders, to detect differences.
+    /// A digest of the sender's reminders, to detect differences.
     53 RemindersDigest(super::RemindersDigest),
-    /// Requests the reminders in which the receiver differs from the author.
+    /// Sends digests of the sender's reminders, and requests the reminders that differ.
     54 RemindersWanted(super::RemindersWanted),
 }
 
@@ -257,7 +257,7 @@ impl Header {
 /// The body of [`Frame::Heartbeat`], which keeps an idle link open.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Heartbeat {
-    /// A digest of all member metadata that the author has. A receiver whose digest differs replies
+    /// A digest of all member metadata that the sender has. A receiver whose digest differs replies
     /// with a `Roster` message.
     pub cards: u64,
 }
@@ -267,7 +267,7 @@ pub struct Heartbeat {
 pub struct Swim {
     /// The packet, as encoded for foca, the library that implements SWIM.
     pub packet: Bytes,
-    /// The author's time in microseconds since the Unix epoch. Only set in the answer to a ping.
+    /// The sender's time in microseconds since the Unix epoch. Only set in the answer to a ping.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub clock: Option<u64>,
 }
@@ -296,15 +296,15 @@ pub struct Card {
     /// that the flock forgot its previous incarnation.
     #[serde(default)]
     pub renewed: bool,
-    /// The pending weight of a nest that waits for a rebalance, otherwise 0. While the nest waits,
-    /// `weight` is 0, so that earlier releases, which ignore this field, assign it no names either.
+    /// The weight that the nest will get at the next rebalance; 0 if it isn't waiting for one.
+    /// Until then `weight` is 0, so older releases can safely ignore this field.
     #[serde(default, skip_serializing_if = "is_default")]
     pub due: u32,
-    /// How many rebalances users have requested on this nest. When the count grows, each nest with
-    /// a pending weight applies that weight and takes over birds.
+    /// How many rebalances users have requested on this nest. An increase signals all waiting nests
+    /// to switch to their `due` weight and take over birds.
     #[serde(default, skip_serializing_if = "is_default")]
     pub rebalances: u64,
-    /// Increases whenever the nest changes its card.
+    /// Increases whenever the nest changes this metadata.
     pub version: u64,
 }
 
@@ -315,7 +315,7 @@ fn is_default<T: Default + PartialEq>(value: &T) -> bool {
 /// The body of [`Frame::Roster`], which gossips members' metadata.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Roster {
-    /// The metadata of the author alone, of the members that changed, or of all known members.
+    /// The metadata of the sender alone, of the members that changed, or of all known members.
     #[serde(deserialize_with = "sparing")]
     pub cards: Vec<Card>,
 }
@@ -339,7 +339,7 @@ pub struct Probed {
 /// The body of [`Frame::Suspected`], which tells a nest that it is suspected to be dead.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Suspected {
-    /// The receiver's SWIM incarnation, as far as the author knows. The receiver refutes the
+    /// The receiver's SWIM incarnation, as far as the sender knows. The receiver refutes the
     /// suspicion by announcing a greater incarnation.
     pub incarnation: u16,
 }
@@ -347,7 +347,7 @@ pub struct Suspected {
 /// The body of [`Frame::Knows`], which announces protocol features.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Knows {
-    /// The features that the author supports. They don't change during an incarnation.
+    /// The features that the sender supports. They don't change during an incarnation.
     pub features: Features,
 }
 
@@ -367,21 +367,21 @@ impl KeptOut {
     pub const MAX_MISSING: usize = 32;
 }
 
-/// The body of [`Frame::SystemClock`], which reports a large jump of the author's system clock.
+/// The body of [`Frame::SystemClock`], which reports a large jump of the sender's system clock.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SystemClock {
-    /// The time of the author's system clock, in microseconds since the Unix epoch.
+    /// The time of the sender's system clock, in microseconds since the Unix epoch.
     pub micros: u64,
 }
 
-/// The body of [`Frame::Held`], which confirms that a joining nest is in the author's member list.
+/// The body of [`Frame::Held`], which confirms that a joining nest is in the sender's member list.
 /// The joining nest needs this confirmation from every other nest to become `Up`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Held {
-    /// The author's version vector. The joining nest's registry must catch up with it before the
+    /// The sender's version vector. The joining nest's registry must catch up with it before the
     /// nest becomes `Up`.
     pub vector: Vector,
-    /// The nests that are up in the author's view. The joining nest becomes `Up` only when all
+    /// The nests that are up in the sender's view. The joining nest becomes `Up` only when all
     /// these nests have it in their views.
     #[serde(default, deserialize_with = "sparing")]
     pub up: Vec<NestId>,
@@ -399,20 +399,19 @@ pub struct Ops {
 /// The body of [`Frame::Acked`], which confirms registry operations.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Acked {
-    /// The author has all registry operations of the receiver up to this sequence number.
+    /// The sender has all registry operations issued by the receiver, up to this sequence number.
     pub seq: u64,
 }
 
 /// The body of [`Frame::OpsWanted`], which requests missing registry operations.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct OpsWanted {
-    /// For each incarnation, the sequence number of the last operation that the author has. The
-    /// author requests all later operations.
+    /// The sender's last known sequence number for each nest. All later operations are requested.
     pub after: BTreeMap<NestId, u64>,
 }
 
-/// A bird that the receiver of a `Seal` message must take over. The author still runs the bird, or
-/// has stopped it for the hand-over.
+/// A bird that the sender will hand over to the receiver. It still runs on the sender, or has
+/// already been stopped for the hand-over.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Listed {
     /// The bird's name.
@@ -426,35 +425,33 @@ pub struct Listed {
 /// The body of [`Frame::Seal`], with which a nest confirms its member list to every other nest.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Seal {
-    /// The hash of the member list that the author confirms.
+    /// The hash of the member list that the sender confirms.
     pub view: Fingerprint,
     /// The sequence number of this `Seal` message, so that the receiver can ignore outdated ones.
     pub seq: u64,
-    /// A digest of the author's version vector.
+    /// A digest of the sender's version vector.
     pub known: u64,
-    /// The author's version vector. Omitted if the receiver's is probably equal. That saves
+    /// The sender's version vector. Omitted if the receiver's is probably equal. That saves
     /// traffic, because after each change of the ring, every nest sends a `Seal` message to every
     /// other nest.
     pub vector: Option<Vector>,
-    /// Whether the receiver should reply with its own `Seal` message for this member list. The
-    /// author may lack that message because it considered the receiver dead for a while, and the
-    /// receiver didn't notice.
+    /// Asks the receiver to reply with its own `Seal` for this member list. The sender may have
+    /// missed that frame while it considered the receiver dead, without the receiver's knowledge.
     pub wanted: bool,
-    /// The author's birds whose names the receiver owns in this view. Includes birds that the
-    /// author has stopped but not handed over yet.
+    /// The birds that must move from the sender to the receiver under this member list. Includes
+    /// birds that are already stopped but not yet handed over.
     #[serde(deserialize_with = "sparing")]
     pub listing: Vec<Listed>,
-    /// How many [`Listing`] frames preceded this frame, with the birds that didn't fit into
-    /// `listing`.
+    /// How many [`Listing`] frames preceded this frame. They carry the overflow of `listing`.
     #[serde(default)]
     pub parts: u32,
-    /// The author's placement [`Rule`](crate::Rule) as a number, or 0 if its version has no profiles.
-    /// `view` covers the rule and all profiles.
+    /// The sender's placement [`Rule`](crate::Rule) as a number, or 0 if its release predates
+    /// `Profile`. The rule and all members' profiles are also hashed into `view`.
     #[serde(default, skip_serializing_if = "is_default")]
     pub rule: u8,
 }
 
-/// The body of [`Frame::Listing`]: birds that didn't fit into the list of a `Seal` message.
+/// The body of [`Frame::Listing`]: birds to hand over that didn't fit into `Seal::listing`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Listing {
     /// The sequence number of the [`Seal`] frame that this part belongs to.
@@ -469,9 +466,9 @@ pub struct Listing {
 /// The body of [`Frame::Ready`], which asks the receiver to begin handing over birds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Ready {
-    /// The hash of the member list that all members have confirmed to the author.
+    /// The hash of the sender's member list. All members have confirmed this list.
     pub view: Fingerprint,
-    /// The sequence number of the receiver's [`Seal`] frame that listed the birds.
+    /// Identifies the list of birds to hand over: the `seq` of the receiver's [`Seal`] frame.
     pub seal: u64,
 }
 
@@ -506,14 +503,13 @@ pub struct Life {
 /// The body of [`Frame::Refused`], which rejects a hand-over.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Refused {
-    /// The bird that the author didn't take over.
+    /// The bird that the sender didn't take over.
     pub life: Life,
-    /// The hash of the author's member list, according to which the author doesn't own the name.
+    /// The hash of the sender's member list. Under that list, the sender doesn't own the name.
     pub view: Fingerprint,
 }
 
-/// The body of [`Frame::Ended`], which reports that a bird listed in a `Seal` message has ended and
-/// won't be handed over.
+/// The body of [`Frame::Ended`], which cancels an announced hand-over because the bird has ended.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Ended {
     /// The bird's name.
@@ -523,9 +519,8 @@ pub struct Ended {
     /// The fencing token of the instance that ended.
     #[serde(default)]
     pub fence: Fence,
-    /// The sequence number of the author's registry operation that made the bird end. The receiver
-    /// must know this operation before it handles the frame. Otherwise it would hatch the bird
-    /// again.
+    /// The sequence number of the sender's registry operation that ended the bird. The receiver
+    /// must apply that operation before it handles this frame, or it would hatch the bird again.
     #[serde(default)]
     pub after: u64,
     /// The final state of an instance that ended as a duplicate, for the surviving instance to
@@ -552,7 +547,7 @@ pub struct Checkpointed {
     pub name: BirdName,
     /// The sequence number of the checkpoint that this message answers.
     pub number: u64,
-    /// Whether the author has no room for the checkpoint and didn't store it.
+    /// Whether the sender has no room for the checkpoint and didn't store it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub refused: bool,
 }

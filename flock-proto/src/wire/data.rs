@@ -62,8 +62,7 @@ pub enum CallKind {
     Call,
     /// A message without a reply.
     Cast,
-    /// A message that certainly wasn't delivered, and returns to the nest that sent it. That nest
-    /// routes the message again.
+    /// A message that is returned to its origin to be routed again. It certainly wasn't delivered.
     Retry {
         /// Whether the message is a call; otherwise it is a cast.
         call: bool,

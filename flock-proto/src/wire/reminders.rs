@@ -5,8 +5,8 @@ use serde::{Deserialize, Serialize};
 use crate::wire::walk::sparing;
 use crate::{BirdName, Dot, Hlc, SpeciesId};
 
-/// One entry of the replicated map of reminders. Of two entries with the same bird and key, the one
-/// with the greater `set` wins, and then the one with the greater `due`.
+/// One entry of the replicated map of reminders. If two entries have the same `bird` and `key`, the
+/// greater `(set, due, birth)` wins.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ReminderEntry {
     /// The bird's name.
@@ -21,7 +21,7 @@ pub struct ReminderEntry {
     pub set: Hlc,
     /// When the reminder fires next, in microseconds since the Unix epoch. `u64::MAX` in a tombstone.
     pub due: u64,
-    /// The period in microseconds, or 0.
+    /// The repeat interval in microseconds; 0 fires only once.
     pub every: u64,
 }
 
@@ -45,26 +45,27 @@ pub struct Reminders {
     pub entries: Vec<ReminderEntry>,
     /// A number that the receiver must send back in `RemindersStored`.
     pub ack: Option<u64>,
-    /// In the answer to `RemindersWanted`: the first bucket that was compared, and the first one that
-    /// wasn't.
+    /// Set in an answer to `RemindersWanted`: the range `start..end` of hash buckets that were
+    /// compared.
     pub page: Option<(u16, u16)>,
 }
 
 /// The body of [`Frame::RemindersDigest`](super::Frame::RemindersDigest).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RemindersDigest {
-    /// A digest of the author's reminders.
+    /// A digest of the sender's reminders.
     pub digest: u64,
-    /// Whether owners have changed, so that the receiver must catch up before it uses its reminders.
+    /// If set and the digests differ, the receiver must fetch the differences before it uses its
+    /// reminders. Set when birds have changed owners, for example.
     pub urgent: bool,
 }
 
 /// The body of [`Frame::RemindersWanted`](super::Frame::RemindersWanted).
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RemindersWanted {
-    /// The first bucket to compare.
+    /// The first hash bucket of reminders to compare.
     pub from: u16,
-    /// The digests of the author's buckets from there on, in ascending order. Omits empty buckets.
+    /// `(bucket, digest)` for the sender's non-empty buckets, ascending and starting at `from`.
     #[serde(deserialize_with = "sparing")]
     pub digests: Vec<(u16, u64)>,
 }

@@ -18,8 +18,8 @@ pub struct Requests {
     pub origin: NestId,
     /// How many times the requests were forwarded by nests that don't own the names.
     pub hops: u8,
-    /// `origin` has all registry operations of the receiver up to this sequence number. 0 if the
-    /// requests were forwarded.
+    /// Acknowledges that `origin` has the receiver's registry operations up to this sequence
+    /// number. 0 if the requests were forwarded.
     pub known: u64,
     /// All requests of `origin` with lower ids have been answered. The receiver ignores delayed
     /// copies of them.
@@ -73,11 +73,11 @@ pub enum Wish {
     },
 }
 
-/// The body of [`Frame::Claims`](super::Frame::Claims), which asks the nest on which requests were
-/// made for the exclusive right to execute them, so that no retry is executed twice.
+/// The body of [`Frame::Claims`](super::Frame::Claims). Asks the requesting nest for the exclusive
+/// right to execute its requests, so that a retried request isn't executed twice.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Claims {
-    /// The requests that the author wants to execute, by the ids that the receiver assigned.
+    /// The requests that the sender wants to execute, by the ids that the receiver assigned.
     #[serde(deserialize_with = "sparing")]
     pub ids: Vec<u64>,
     /// The sequence number of this message. Version 0.1.0 sends none.
@@ -97,8 +97,8 @@ pub struct Claimed {
     /// requests.
     #[serde(deserialize_with = "sparing")]
     pub closed: Vec<u64>,
-    /// The time at which each granted request was made, by the author's clock and in the order of
-    /// `granted`. Empty if the author runs an earlier release.
+    /// The time at which each granted request was made, by the sender's clock and in the order of
+    /// `granted`. Empty if the sender runs an earlier release.
     #[serde(default, deserialize_with = "sparing", skip_serializing_if = "Vec::is_empty")]
     pub made: Vec<Hlc>,
     /// The number of the `Claims` message that this message answers.
@@ -112,8 +112,8 @@ pub struct Responses {
     /// The answers to several requests.
     #[serde(deserialize_with = "sparing")]
     pub responses: Vec<Response>,
-    /// The author's registry operations that the answers report. They are sent along so that they
-    /// are replicated on two nests before a user gets an answer.
+    /// The registry operations that resulted from the requests. They travel with the answers, so
+    /// that two nests have them before a user sees an answer.
     pub delta: Option<Delta>,
 }
 
@@ -124,9 +124,10 @@ pub struct Response {
     pub id: u64,
     /// The result of the request.
     pub outcome: Outcome,
-    /// The registry operation that the result relies on.
+    /// The receiver must have this registry operation before it accepts the answer.
     pub op: Option<Dot>,
-    /// Whether the author answers for the ring owner, which had claimed the request.
+    /// Whether the sender answers on behalf of another nest. That nest had the exclusive right to
+    /// execute the request, and passed it on with `Frame::Delegated`.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub delegated: bool,
 }
@@ -163,12 +164,12 @@ pub enum Outcome {
     NoQuorum,
     /// No nest has the species and the labels that the bird needs.
     NoEligibleNest,
-    /// The start asks for labels, and a member's version doesn't support them.
+    /// The start request requires labels, but a member runs an older version without labels.
     OldNests,
 }
 
-/// The body of [`Frame::Delegated`](super::Frame::Delegated), which passes an executed start to the
-/// nest that runs the bird.
+/// The body of [`Frame::Delegated`](super::Frame::Delegated). The sender has registered a new bird.
+/// The receiver must hatch it and answer the start request.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Delegated {
     /// The nest whose user made the request.
@@ -177,7 +178,7 @@ pub struct Delegated {
     pub request: Request,
     /// The registry operation that started the bird. It arrives after this frame.
     pub birth: Dot,
-    /// Whether the author had claimed the request.
+    /// Whether `origin` had granted the sender the exclusive right to execute the request.
     pub claimed: bool,
 }
 

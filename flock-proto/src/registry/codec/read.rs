@@ -24,16 +24,16 @@ type Table<'a> = &'a [[u8; 8]];
 
 #[derive(Clone, Debug)]
 pub(in crate::registry) enum Item<'a> {
-    /// An operation on the name with this hash. `covers` are the operations whose records it
-    /// removed or replaced.
+    /// An operation on the name with this hash. It removed or replaced the records listed in
+    /// `covers`.
     Op { dot: Dot, hash: u64, covers: Vec<Dot>, op: Op<'a> },
     /// A record that is sent without the operation that wrote it.
     Slot(Entry<'a>),
-    /// A tombstone for a record that was removed or replaced before the operation that wrote it
-    /// reached the sender.
+    /// A tombstone: the sender received this record's removal or replacement, but not yet the
+    /// record.
     Seen(Dot),
-    /// A record in the current hash range. Contains only the ID of the operation that wrote it,
-    /// because the requesting nest already has the record.
+    /// The ID of a record in the current hash range. The content is omitted, because the requesting
+    /// nest already has it.
     Have(Dot),
     /// The start of a hash range. If `in_parts` is set, the next items are digests of its
     /// subranges. Otherwise they are records.
@@ -147,7 +147,7 @@ impl<'a> Items<'a> {
         })
     }
 
-    /// Reads the list of operations whose records an operation removed or replaced.
+    /// Reads the IDs of the records that an operation removed or replaced.
     fn covers(&mut self, head: u8) -> Result<Vec<Dot>, DecodeError> {
         if head & HAS_COVERS == 0 {
             return Ok(Vec::new());

@@ -304,17 +304,17 @@ impl World {
         }
     }
 
-    /// Checks that each reported change matches the record that a lookup of the name returns, and
-    /// that the replica's records match its version vector.
+    /// Checks `changes` against lookups in the replica, and the replica's records against its
+    /// version vector.
     fn check(&self, at: usize, changes: Vec<Change>) {
         let nest = &self.nests[at];
         assert!(changes.into_iter().all(|c| c.after == nest.winner_birth(&c.name)));
         self.truth.check(nest);
     }
 
-    /// Returns the records that must survive synchronization: those that no replica has seen and
-    /// then dropped. In hash ranges that a running comparison has finished, a replica counts as
-    /// having seen everything that its peer has seen.
+    /// Returns the records that must survive synchronization. A record is excluded if any replica
+    /// has seen it but no longer holds it. During a comparison, "seen" includes what the peer has
+    /// seen in the finished hash ranges.
     fn joined(&self) -> BTreeSet<(BirdName, Dot)> {
         let lives: Vec<_> = self.nests.iter().map(live).collect();
         let lost = |record: &(BirdName, Dot)| {

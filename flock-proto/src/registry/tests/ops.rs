@@ -110,8 +110,8 @@ fn a_conflict_that_two_nests_resolved_at_once_is_reported_by_a_third() {
     sync(&b, &mut a);
     a.overwrite(&name("robin"), Hlc(4), None).unwrap();
     sync(&a, &mut b);
-    // Replica B resolved the conflict by writing a record, which has been replaced since. So
-    // replica C doesn't receive it, but must still report the conflict.
+    // B resolved the conflict by writing a record, which A then replaced. C never receives B's
+    // record, but must still report the conflict.
     let change = sync(&b, &mut c).pop().unwrap();
     assert_eq!(change.conflict, Some((winner, loser)));
     assert_eq!(live(&c), live(&a));

@@ -2,8 +2,7 @@
 
 use crate::registry::tests::*;
 
-/// Returns replicas 1, 3 and 4. All of them have the record of a bird that was started by nest 2,
-/// which is gone.
+/// Returns replicas 1, 3 and 4. Each holds one record, written by the dead nest 2.
 fn after_a_death() -> [Registry; 3] {
     let [mut one, mut gone, mut three, mut four] = [1, 2, 3, 4].map(registry);
     let _change = start(&mut gone, "robin", 5);

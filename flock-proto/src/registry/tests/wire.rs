@@ -72,8 +72,7 @@ fn the_binary_format_of_comparisons_does_not_change() {
     assert_eq!(lines.join("\n"), include_str!("golden_ranges.hex").trim());
 }
 
-/// Returns the request that another nest sends when it compares its registry with this one. That
-/// nest has all birds except one.
+/// Returns a comparison request to `nest` from a peer that lacks one of its birds.
 fn wanted_of(nest: &Registry) -> RangesWanted {
     let mut other = registry(3);
     copy(nest, &mut other);
