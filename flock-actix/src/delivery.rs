@@ -14,7 +14,7 @@
 //!   name.
 //! - `envelope`: a message on its way, for example in an inbox.
 //! - `decode`: decodes messages and answers, and binds the `BirdRef`s in them to this nest.
-//! - `unanswered_calls`: the unfinished answers of one instance.
+//! - `unanswered_calls`: the calls in progress of one instance.
 //! - `reply`: sends answers to their callers.
 //!
 //! When something goes wrong:
@@ -90,7 +90,7 @@ pub(crate) struct Settings {
     pub(crate) backoff: Duration,
     /// A hatch that takes longer than this fails.
     pub(crate) hatch_timeout: Duration,
-    /// How long an ending instance waits for its unfinished answers.
+    /// How long an ending instance waits for its calls in progress.
     pub(crate) drain_timeout: Duration,
     /// Maximum size of a bird's state that is sent to another nest, in bytes.
     pub(crate) snapshot_bytes: usize,
@@ -98,7 +98,7 @@ pub(crate) struct Settings {
     pub(crate) forward_for: Duration,
     /// Default deadline of calls. Also the longest time that a cast may take to reach its bird.
     pub(crate) call_deadline: Duration,
-    /// Whether the nest counts as ready while it is alone although its seeds name other nests.
+    /// Whether the nest reports ready without any peer, even if its seed list names other nests.
     pub(crate) ready_when_alone: bool,
     /// The values that birds can read when they hatch.
     pub(crate) data: Vec<Arc<dyn std::any::Any + Send + Sync>>,
@@ -159,7 +159,7 @@ pub(crate) struct DataPlane {
     pub(crate) workers: OnceLock<Vec<Recipient<StartInstances>>>,
     pending: PendingCalls,
     parked: Mutex<VecDeque<Parked>>,
-    /// Counts the bytes of long messages from other nests that wait on this nest.
+    /// The total size of the large messages from other nests that are queued on this nest.
     waiting_bytes: WaitingBytes,
     /// Entries without a running instance. They are checked periodically.
     ageing: Mutex<Vec<Arc<Entry>>>,
@@ -168,13 +168,12 @@ pub(crate) struct DataPlane {
     /// Former ids of this nest. Calls made under these ids still get their answers.
     former: Mutex<Vec<NestId>>,
     forwarded: Mutex<Forwarded>,
-    /// Links to nests that have left the flock, each with a deadline. Such a nest may have
-    /// forwarded the calls that it received, and then reports where. So these calls don't fail when
-    /// the link closes, but only if no report arrives before the deadline.
+    /// Links to peers that have left the flock, each with a deadline. A leaving peer may forward
+    /// our calls, and then reports their new destination. So these calls don't fail when the link
+    /// closes. They fail if no report arrives by the deadline.
     parted: Mutex<Vec<(LinkId, Time)>>,
-    /// The thread that runs users' code outside of birds, for example the `drop` of messages. This
-    /// code must not block the control thread. Not set in simulations, where the calling thread
-    /// runs it.
+    /// Runs user code outside of birds, such as the `drop` of messages, so that this code can't
+    /// block the control thread. Not set in simulations, which use the calling thread instead.
     pub(crate) side_thread: OnceLock<Executor>,
     /// Each unfinished job of the side thread holds a clone, so the reference count shows whether
     /// any job is left.
@@ -187,8 +186,7 @@ pub(crate) struct DataPlane {
     bad_frames: AtomicU64,
     lost_casts: AtomicU64,
     lost_answers: AtomicU64,
-    /// Errors to send to callers whose answers were lost, each with the time after which this nest
-    /// gives up.
+    /// Error replies to retry, each with a deadline. They tell callers that their answer was lost.
     lost_replies: Mutex<Vec<(Time, ReplyHead)>>,
 }
 
@@ -273,17 +271,16 @@ impl DataPlane {
         NestId(self.me.load(Ordering::Acquire))
     }
 
-    /// Whether this is the current or a former id of this nest. Two nests may start with the same
-    /// id, and then one of them gets a new one. So a former id doesn't count if another member has
-    /// it.
+    /// Whether `id` is the current or a former id of this nest. A former id doesn't count if
+    /// another member has it. That happens when two nests start with the same id, and one changes
+    /// its id.
     #[inline]
     fn is_me(&self, id: NestId) -> bool {
         id == self.me() || self.was_me(id)
     }
 
     fn was_me(&self, id: NestId) -> bool {
-        // Nearly all other ids belong to members. For these, the view is enough and the lock isn't
-        // taken.
+        // Checks the view first to avoid the lock: `id` nearly always belongs to another member.
         let view = self.view.load();
         (view.me() == id || view.member(id).is_none()) && lock(&self.former).contains(&id)
     }

@@ -8,7 +8,8 @@ use std::fmt::{self, Display, Write};
 pub(super) const ESCAPE: u8 = 0xc1;
 /// Starts a payload in the extended format.
 pub(super) const EXTENDED: u8 = 2;
-/// `Some` of the value that follows. Used where the value alone would be decoded as `None`.
+/// Wraps the next value in `Some`. Needed for values such as `Some(None)`, which would otherwise be
+/// decoded as `None`.
 pub(super) const SOME: u8 = 3;
 /// A list of `u8`. The bytes follow as a MessagePack `bin`.
 pub(super) const BYTE_LIST: u8 = 4;
@@ -20,7 +21,7 @@ pub(super) const NIL: u8 = 0xc0;
 /// A map with one entry. It stands for an enum variant with values.
 pub(super) const VARIANT: u8 = 0x81;
 
-/// The name of the newtype that stands for MessagePack's `ext` in rmp-serde and rmpv.
+/// rmp-serde and rmpv represent MessagePack's `ext` type as a newtype struct with this name.
 pub(super) const EXT: &str = rmp_serde::MSGPACK_EXT_STRUCT_NAME;
 
 /// How payloads are encoded.
@@ -73,8 +74,8 @@ impl Depth {
     }
 }
 
-/// Why a value can't be encoded or decoded. As small as possible, because it is part of the result
-/// for every single value.
+/// Why a value can't be encoded or decoded. Boxed to keep `Result`s small: every nested value
+/// returns one.
 #[derive(Debug, thiserror::Error)]
 #[error("{}", .0.0)]
 pub(super) struct Error(Box<Text>);

@@ -15,8 +15,8 @@ use crate::codec::write::{Encoded, carried_by_plain, read_back, write_value};
 /// An encoded value that is to be stored.
 pub(crate) struct Kept {
     pub(crate) bytes: Bytes,
-    /// Why the value can't be decoded, or would be decoded as another value. `None` if it is
-    /// decoded correctly.
+    /// Why the value doesn't survive a round trip: decoding fails or yields a different value.
+    /// `None` if the round trip works.
     pub(crate) flaw: Option<String>,
 }
 
@@ -52,8 +52,8 @@ pub(crate) fn keep<T: Serialize + DeserializeOwned>(
     Ok(Kept { bytes, flaw })
 }
 
-/// Whether two values are encoded as the same bytes, apart from the order of the bytes. A `HashMap`
-/// has no fixed order.
+/// Whether two values encode to the same bytes. The bytes are sorted before the comparison, because
+/// a `HashMap` has no fixed order.
 fn are_alike<T: Serialize>(one: &T, other: &T) -> Result<bool, String> {
     let sorted = |value: &T| {
         let mut bytes = Vec::new();

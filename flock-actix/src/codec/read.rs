@@ -97,7 +97,7 @@ impl<'de> Input<'de> {
         Ok(self.take(len)?.iter().fold(0, |number, &byte| number << 8 | u64::from(byte)))
     }
 
-    /// Reads a length of this many bytes, and then as many bytes as it says.
+    /// Reads a length prefix of `len` bytes, and returns the data that follows the prefix.
     fn sized(&mut self, len: usize) -> Result<&'de [u8], Error> {
         let len = self.number(len)?;
         self.take(len as usize)
@@ -167,8 +167,7 @@ fn text(bytes: &[u8]) -> Result<&str, Error> {
 struct Reader<'r, 'de> {
     input: &'r mut Input<'de>,
     depth: Depth,
-    /// How many values must follow this one, according to the lengths of the lists and maps around
-    /// it.
+    /// How many values the enclosing lists and maps still expect after this value.
     owed: u32,
 }
 
@@ -372,8 +371,7 @@ impl<'de> Deserializer<'de> for Reader<'_, 'de> {
         visitor.visit_newtype_struct(self)
     }
 
-    /// Decodes the name of a variant without values, or a map from the variant's name to its
-    /// values.
+    /// Decodes a variant. A unit variant is encoded as its name, any other as `{name: values}`.
     #[inline]
     fn deserialize_enum<V: Visitor<'de>>(
         self,

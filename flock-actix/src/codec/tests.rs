@@ -244,8 +244,8 @@ fn numbers_of_serde_json_arrive_as_numbers_with_any_of_its_features() {
     assert_eq!(read("-7"), Any::Number(-7));
     assert_eq!(read("1.5"), Any::Float(1.5));
     assert_eq!(read("1e300"), Any::Float(1e300));
-    // No `u64`, `i64` or `f64` is printed as exactly this text. So each of these numbers stays a
-    // map, as serde_json encodes it.
+    // Converting these numbers to `u64`, `i64` or `f64` would change their text. So they keep
+    // serde_json's encoding, which is a map.
     for text in ["1.50", "-0", "18446744073709551616", "0.1000000000000000000001", "1e999"] {
         assert!(matches!(read(text), Any::Map(_)), "{text}");
     }
@@ -333,8 +333,8 @@ fn stored_values_are_plain_if_nests_of_the_first_release_can_read_them() {
                 plain += 1;
             }
         }
-        // `Plain` is the format while a nest of version 0.1.0 is in the flock. A value that such a
-        // nest can't read must be reported as flawed.
+        // The flock uses `Plain` while a member runs version 0.1.0. If `Plain` can't represent the
+        // value, `flaw` must be set.
         let kept = keep(Plain, &value).expect("it can be encoded");
         assert!(kept.flaw.is_some() || read::<Shape>(&kept.bytes).unwrap() == value, "{value:?}");
     }

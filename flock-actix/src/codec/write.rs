@@ -25,8 +25,8 @@ use crate::runtime::panics::caught;
 /// Maximum size of a payload, in bytes.
 const MAX_PAYLOAD: usize = 16 << 20;
 
-/// The name that serde_json gives to numbers if its feature `arbitrary_precision` is on. It is the
-/// name of a struct and of the only field, which contains the digits.
+/// With its feature `arbitrary_precision`, serde_json serializes a number as a struct with one
+/// field, the digits. Both the struct and the field have this name.
 const JSON_NUMBER: &str = "$serde_json::private::Number";
 
 thread_local! {
@@ -39,7 +39,7 @@ pub(crate) struct Encoded(pub(crate) Vec<u8>);
 impl Encoded {
     #[inline]
     pub(super) fn empty() -> Self {
-        // Taken out and not borrowed, so that a nested call gets a buffer of its own.
+        // Takes the buffer instead of borrowing it, so that a nested call gets its own buffer.
         let mut bytes = SCRATCH.take();
         bytes.clear();
         Self(bytes)
@@ -127,7 +127,7 @@ pub(super) fn read_back<T: DeserializeOwned>(bytes: &[u8], written: &Notes) -> R
     })
 }
 
-/// What was noticed while a value was encoded.
+/// Facts about a value, collected during encoding, that show whether decoding it may go wrong.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Notes {
     /// A `Some` will be decoded as `None`, because the plain format can't represent it.
@@ -159,7 +159,7 @@ struct Output {
     bytes: Vec<u8>,
     format: Format,
     notes: Notes,
-    /// Whether the last element of a byte list was a `u8`, so that it was written as a byte.
+    /// Whether the element just added to a byte list was a `u8`, and so was written as a raw byte.
     added_byte: bool,
 }
 
@@ -434,12 +434,12 @@ impl<'w> Serializer for Writer<'w> {
 }
 
 impl Output {
-    /// Replaces a number that serde_json encoded as a map by a plain number, if that is exact.
-    /// serde_json uses maps if its feature `arbitrary_precision` is on, and builds without this
-    /// feature can't decode them as numbers.
+    /// Rewrites a serde_json number from a map to an ordinary number, if that is lossless.
+    /// serde_json encodes numbers as maps if its feature `arbitrary_precision` is on. Builds
+    /// without the feature can't decode these maps as numbers.
     #[cold]
     fn simplify_number(&mut self, start: usize) -> Result<(), Error> {
-        // The digits follow the map's marker, the key with its marker, and their own marker.
+        // Skips the key and three one-byte markers: for the map, the key and the digit string.
         let digits = self.bytes.get(start + 3 + JSON_NUMBER.len()..).unwrap_or_default();
         let digits = String::from_utf8_lossy(digits).into_owned();
         let is_exact = |number: &dyn Debug| format!("{number:?}") == digits;

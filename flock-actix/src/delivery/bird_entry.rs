@@ -29,14 +29,14 @@ pub(crate) enum Phase {
     Retrying(Arc<String>),
     Running,
     Ending,
-    /// The instance has ended because the bird moves or was idle. Calls wait until the nest's core
-    /// says where the bird continues.
+    /// The instance has ended because the bird is moving or was idle. Calls wait until the nest's
+    /// core says where the bird runs next.
     Departed,
     /// The bird has moved to the nest with this id. Until this time, calls that still arrive here
     /// are forwarded to that nest. Boxed, like `Grounded`, to keep `Phase` small.
     Moved(Box<(NestId, Time)>),
-    /// The bird is grounded: it crashed too often and isn't restarted. Calls fail with this reason.
-    /// After this time, a call makes this nest check again whether the bird is grounded.
+    /// The bird crashed too often and isn't restarted. Calls fail with the stored reason. The entry
+    /// expires at the stored time, and the next call then looks the bird up again.
     Grounded(Box<(String, Time)>),
     /// The entry has been removed from the table.
     #[default]
@@ -60,8 +60,8 @@ impl InstanceHandle {
 /// The state of one bird name. Every bird has an entry and every call reads it, so it is kept
 /// small: state that most birds never have is in `Rare`.
 pub(crate) struct Entry {
-    /// Set if the instance may have unhandled commands, or if its task isn't registered to be
-    /// woken.
+    /// Tells the instance's task to lock `state`: commands may be queued, or the task must register
+    /// its waker.
     news: AtomicBool,
     /// Set once the entry has been removed from the table.
     gone: AtomicBool,
@@ -83,7 +83,8 @@ pub(crate) struct State {
     /// The instance's species, as its position in `DataPlane::all_species`. An id would make the entry
     /// larger.
     pub(crate) species: u16,
-    /// How many messages the bird has taken from its inbox since the live page last reset this count.
+    /// How many messages the bird has taken from its inbox. The inspector resets this count when it
+    /// measures the message rate.
     pub(crate) handled: u32,
     pub(crate) phase: Phase,
     waker: Option<Waker>,
@@ -104,7 +105,7 @@ struct Rare {
     room: Option<Arc<Notify>>,
     /// How often the bird was restarted on this nest, and the reason for the last restart.
     restarts: (u32, String),
-    /// Each guard that keeps the bird awake holds a clone.
+    /// Each guard from `Awake::keep` holds a clone. While one exists, the bird isn't ended as idle.
     awake: Arc<()>,
 }
 
@@ -139,8 +140,7 @@ impl State {
         self.phase = Phase::Hatching;
     }
 
-    /// Removes the instance. Returns the reason of an `End` command that the instance hadn't
-    /// handled, if there is one.
+    /// Removes the instance. If an `End` command was still queued, returns its reason.
     pub(crate) fn let_go(&mut self) -> Option<EndWhy> {
         self.instance = None;
         self.pending_end()
@@ -221,8 +221,7 @@ impl Entry {
                 self.gone.store(state.phase == Phase::Gone, Ordering::Release);
             }
             let waker = if changed || state.has_news() {
-                // The waker is removed below, so the task must register again. `news` makes it do
-                // so.
+                // The waker is removed below. Setting `news` makes the task register a new one.
                 self.news.store(true, Ordering::Release);
                 self.asleep.store(false, Ordering::Relaxed);
                 state.waker.take()
@@ -252,19 +251,21 @@ impl Entry {
         self.home.all_species().nth(lock(&self.state).species.into())
     }
 
-    /// Returns a reference that keeps the bird awake while it is upgraded.
+    /// Returns a weak handle. Upgrading it gives a guard that keeps the bird from being ended as
+    /// idle.
     pub(crate) fn awake(&self) -> std::sync::Weak<()> {
         Arc::downgrade(&lock(&self.state).rare().awake)
     }
 
-    /// Whether the bird runs, and neither a message nor a guard keeps it awake.
+    /// Whether the bird is running, its inbox is empty, and no guard from `Awake::keep` exists.
     pub(crate) fn may_sleep(&self) -> bool {
         let state = lock(&self.state);
         let is_kept = state.rare.as_ref().is_some_and(|rare| Arc::strong_count(&rare.awake) > 1);
         state.phase == Phase::Running && state.inbox.is_empty() && !is_kept
     }
 
-    /// Ends a running instance as idle, unless it has a command. It handles no further message.
+    /// Tells a running instance to end as idle, without handling further messages. Does nothing if
+    /// another command is queued.
     pub(crate) fn end_idle(&self) {
         self.with(|state| {
             if state.phase == Phase::Running && !state.has_news() {
@@ -285,8 +286,8 @@ impl Entry {
     /// Whether the instance's task has nothing to do until a message or a command wakes it.
     pub(crate) fn is_idle(&self) -> bool {
         let state = lock(&self.state);
-        // An instance that isn't asleep hasn't checked the inbox yet, because its actor waits for a
-        // future first.
+        // An empty inbox isn't enough. If `is_asleep` is false, the actor is still waiting for a
+        // future and hasn't polled the inbox yet.
         self.is_asleep() && state.inbox.is_empty() && !state.has_news()
     }
 
@@ -402,7 +403,7 @@ impl Commands {
     /// other commands.
     pub(crate) fn pending_end(&self) -> Option<EndWhy> {
         let mut state = lock(&self.entry.state);
-        // The commands may be for a later instance, which must get them.
+        // If a newer instance has taken over the entry, leave the commands for that instance.
         let is_current = state.instance.as_ref().is_none_or(|instance| self.is_for(instance));
         if is_current { state.pending_end() } else { None }
     }
@@ -450,8 +451,8 @@ struct Rest {
 impl Rest {
     fn pop(&mut self) -> Option<Envelope> {
         let envelope = self.envelopes.pop_front();
-        // Usually 0, because short messages don't count. Checked first, because getting the size of
-        // a message reads its memory.
+        // `bytes` is usually 0, because short messages count as 0 bytes. The check then saves the
+        // memory access in `Envelope::bytes`.
         if self.bytes > 0 {
             self.bytes -= envelope.as_ref().map_or(0, Envelope::bytes);
         }

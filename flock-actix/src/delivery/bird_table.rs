@@ -55,9 +55,9 @@ impl BirdTable {
         }
     }
 
-    /// Sets the phase of an entry, if `applies` returns `true` for its state. With `Phase::Gone`,
-    /// removes the entry. Returns the waiting messages, unless the new phase is `Departed`: then
-    /// they go on waiting. `applies` is called under the locks of the shard and the entry.
+    /// Sets an entry's phase if `applies` returns `true`. `Phase::Gone` also removes the entry.
+    /// Drains the inbox and returns its messages, except with `Phase::Departed`, which leaves them
+    /// queued. `applies` runs while the shard and the entry are locked.
     pub(super) fn enter(
         &self,
         entry: &Arc<Entry>,

@@ -11,7 +11,7 @@ use crate::runtime::lock;
 
 type Held = Result<NestName, CheckpointError>;
 
-/// Survives crashes of the bird.
+/// The pending checkpoint requests of one bird. They survive crashes of the bird.
 #[derive(Debug, Default)]
 pub(crate) struct CheckpointRequests(Mutex<Asked>);
 
@@ -22,7 +22,7 @@ struct Asked {
     /// The number of the last checkpoint that was begun.
     taken: u64,
     pump: Option<Waker>,
-    /// The waiting tasks. Each of them needs the checkpoint with its number, or a later one.
+    /// The waiting tasks, each with the lowest checkpoint number that satisfies its request.
     waiting: Vec<(u64, oneshot::Sender<Held>)>,
 }
 
@@ -69,7 +69,8 @@ impl CheckpointRequests {
         asked.taken
     }
 
-    /// Reports the result of checkpoint `upto` to all who wait for it or for an earlier one.
+    /// Sends the result of checkpoint `upto` to the tasks that wait for this or an earlier
+    /// checkpoint.
     pub(crate) fn settle(&self, upto: u64, held: &Held) {
         let mut asked = lock(&self.0);
         let due: Vec<_> = asked.waiting.extract_if(.., |(number, _)| *number <= upto).collect();

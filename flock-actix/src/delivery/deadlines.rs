@@ -14,15 +14,15 @@ use crate::delivery::send::Parked;
 use crate::error::CallError;
 use crate::runtime::lock;
 
-/// How often the deadlines are checked. A call's time is measured from one check to another, so the
-/// call may time out up to two intervals late.
+/// How often deadlines are checked. A call's timer starts at one check and expires at a later one,
+/// so the call may time out up to two intervals late.
 const EVERY: Duration = Duration::from_millis(20);
 
 /// How often the nest's core is asked again where a bird is, while calls wait for the answer.
 const ASK_EVERY: Duration = Duration::from_secs(1);
 
-/// If a bird can't hatch, a call from another nest fails this long before its deadline. So the
-/// reason reaches the caller in time.
+/// While a bird can't hatch, calls from other nests fail this long before their deadline. The hatch
+/// error then reaches the caller before the call times out.
 const WAY_BACK: Duration = Duration::from_millis(100);
 
 impl DataPlane {
@@ -77,7 +77,7 @@ impl DataPlane {
         }
     }
 
-    /// Has this entry checked periodically until it has a running instance or is removed.
+    /// Schedules periodic checks of this entry, until it has a running instance or is removed.
     pub(super) fn watch_age(&self, entry: &Arc<Entry>) {
         lock(&self.ageing).push(entry.clone());
     }
@@ -119,8 +119,8 @@ impl DataPlane {
         is_valid
     }
 
-    /// Whether to keep waiting until the nest's core says where this bird is. Asks the core again
-    /// if calls wait for the answer.
+    /// Whether to keep waiting for the nest's core to locate this bird. Repeats the lookup every
+    /// `ASK_EVERY` while messages are queued.
     fn waits_on(&self, entry: &Entry, asked: Time, now: Time) -> bool {
         let view = self.view.load();
         if view.is_uniform() && view.owner(entry.hash).is_some_and(|owner| owner != view.me()) {

@@ -1,4 +1,5 @@
-//! Decodes what birds and callers receive, and binds the `BirdRef`s in it to this nest.
+//! Decodes received values. Each `BirdRef` in a value is bound to this nest, so that it sends its
+//! calls from here.
 
 use std::cell::RefCell;
 use std::sync::{Arc, Weak};
@@ -13,7 +14,7 @@ thread_local! {
     static BINDING: RefCell<Binding> = const { RefCell::new(Binding { to: Weak::new(), on: false }) };
 }
 
-/// The nest to which this thread binds the bird references that it decodes, while `on` is set.
+/// While `on` is set, each `BirdRef` decoded on this thread is bound to the nest `to`.
 ///
 /// `to` stays set after a payload, because the next payload is nearly always for the same nest.
 /// Setting `to` for each payload would make all threads write to the same reference count.
@@ -36,8 +37,8 @@ impl DataPlane {
         });
         let value = codec::decode(bytes);
         BINDING.with_borrow_mut(|binding| {
-            // A user's `Deserialize` may call `decode` while it decodes an outer value. The rest of
-            // the outer value must be bound to its own nest again.
+            // Restores the binding of the outer `decode`: a user's `Deserialize` may call `decode`
+            // recursively.
             if let Some(other) = other.filter(|_| was_on) {
                 binding.to = other;
             }

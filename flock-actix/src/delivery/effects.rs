@@ -46,8 +46,8 @@ pub(crate) struct InstanceOrder {
     pub(crate) commands: Commands,
 }
 
-/// Starts these birds on the thread of the receiver. They share one message, because thousands of
-/// birds may start together, and each message may have to wake the thread.
+/// Tells a worker thread to start these birds. They are batched, because thousands of birds may
+/// start together, and each message may have to wake the thread.
 #[derive(Message)]
 #[rtype(result = "()")]
 pub(crate) struct StartInstances(pub(crate) Vec<InstanceOrder>);
@@ -71,9 +71,8 @@ pub(crate) enum InstanceEnd {
 }
 
 impl DataPlane {
-    /// Applies `Effect::Hatch`: starts an instance of the bird, which reads the inbox of the bird's
-    /// name. Does nothing if an instance with the same fencing token exists. If there is an
-    /// instance with another token, ends that one first.
+    /// Applies `Effect::Hatch`: starts an instance of the bird. Does nothing if an instance with
+    /// the same fencing token exists. An instance with another token is ended first.
     pub(crate) fn hatch(self: &Arc<Self>, order: HatchOrder) {
         self.start_instances(self.add_instance(order));
     }
@@ -162,8 +161,8 @@ impl DataPlane {
         }
     }
 
-    /// Carries out an order to end a bird whose instance has ended already for another reason, for
-    /// example because the bird moves.
+    /// Applies `Effect::End` when the instance has already ended, for example because the bird is
+    /// moving.
     fn end_departed(self: &Arc<Self>, entry: &Arc<Entry>, fence: Fence, why: EndWhy) {
         let ended = Input::Ended { name: entry.name.clone(), fence, snapshot: None };
         let (waiting, _) = self.remove_instance(entry, Phase::Gone, ended);
@@ -261,9 +260,9 @@ impl DataPlane {
         if before.fingerprint() == view.fingerprint() {
             return;
         }
-        // A `Moved` entry redirects the calls for a name that this nest owns. The entry is removed
-        // if this nest no longer owns the name, or if the other nest is no longer a member. Then
-        // calls are routed by the view.
+        // A `Moved` entry forwards calls from the name's owner, this nest, to the bird's new nest.
+        // Remove the entry if the owner may have changed or the new nest is no longer a member.
+        // Calls are then routed by the view.
         let ageing = lock(&self.ageing).clone();
         for entry in ageing {
             let Phase::Moved(moved) = entry.phase() else { continue };
@@ -309,8 +308,8 @@ impl DataPlane {
     /// Handles the end of a bird's last instance on this nest. `crashes` says how long ago each
     /// recent crash was.
     ///
-    /// The waiting calls fail after the nest's core is informed, because their callers may start
-    /// the bird again at once.
+    /// Informs the nest's core before failing the queued calls, because a caller may react by
+    /// starting the bird again at once.
     pub(crate) fn instance_ended(
         self: &Arc<Self>,
         entry: &Arc<Entry>,
@@ -321,7 +320,8 @@ impl DataPlane {
         let name = entry.name.clone();
         let no_such_bird = Some(CallError::NoSuchBird);
         let ended = |snapshot| Input::Ended { name: entry.name.clone(), fence, snapshot };
-        // A bird that ends without taking a message must not be started again by the same calls.
+        // Queued calls may restart the bird on demand only if it took at least one message.
+        // Otherwise the same calls could restart it forever.
         let may_restart = matches!(end, InstanceEnd::Itself) && entry.with(|state| state.has_taken);
         let (phase, input, error) = match end {
             InstanceEnd::Idle => return self.instance_idled(entry, fence),
@@ -381,8 +381,8 @@ impl DataPlane {
     /// Removes an ended instance, sets the entry's new phase, and informs the nest's core. If the
     /// bird hatches again on this nest, the entry and its messages stay.
     ///
-    /// Returns the messages that must not wait any longer. Also returns the reason of the core's
-    /// order to end the instance, if there was such an order and the instance didn't handle it.
+    /// Returns the messages to fail or reroute. If an `End` command was still queued, also returns
+    /// its reason.
     fn remove_instance(
         &self,
         entry: &Arc<Entry>,
@@ -391,9 +391,9 @@ impl DataPlane {
     ) -> (Vec<Envelope>, Option<EndWhy>) {
         let mut pending_end = None;
         let waiting = self.table.enter(entry, phase, |state| {
-            // The nest's core is informed under the locks. So a thread that sees the new phase can
-            // ask the core about the bird, and a thread that hears of the end from the core sees
-            // the new phase.
+            // Informs the core under the locks, so that other threads see the report and the phase
+            // change as one step. After seeing the new phase, a thread can safely query the core.
+            // After learning of the end from the core, a thread sees the new phase.
             self.nest.tell(input);
             pending_end = state.let_go();
             state.next().is_none()
@@ -420,8 +420,8 @@ impl DataPlane {
         });
     }
 
-    /// With an error, fails the messages that waited at this entry. Otherwise routes them again, in
-    /// order. Both may run users' code, so this must not be called on the core's thread.
+    /// Fails the `waiting` messages with `error`, or reroutes them in order if `error` is `None`.
+    /// Both may run user code, so don't call this on the core's thread.
     pub(super) fn release(
         self: &Arc<Self>,
         entry: &Entry,
@@ -437,8 +437,8 @@ impl DataPlane {
     }
 }
 
-/// The error for messages that wait for a bird that the nest's core has ended. `None` if another
-/// instance continues the bird: it gets the messages.
+/// The error for a bird's queued messages after the nest's core has ended the bird. `None` if
+/// another instance takes over and gets the messages.
 fn after(why: EndWhy) -> Option<CallError> {
     (why == EndWhy::Stopped).then_some(CallError::NoSuchBird)
 }

@@ -1,8 +1,8 @@
 //! A call or cast on its way to a bird: a typed message that was made in this process, or encoded
 //! bytes.
 //!
-//! A bird can handle either kind, and either kind can be sent to another nest or fail. Each message
-//! ends its call exactly once, at the latest when the message is dropped.
+//! Both forms can be handled by a bird, sent to another nest, or failed. Each message completes its
+//! call exactly once, at the latest when the message is dropped.
 
 use std::any::Any;
 use std::sync::Arc;
@@ -33,26 +33,27 @@ pub(crate) struct CallInfo {
     /// Identifies the call in the table of pending calls of the nest that made it. A cast has the
     /// default id.
     pub(crate) id: CallId,
-    /// `Time::NEVER` for a call that was made on this nest and hasn't crossed a link. The table of
-    /// pending calls enforces its deadline, so the clock isn't read when the call is made.
+    /// `Time::NEVER` for a local call that hasn't crossed a link. The table of pending calls
+    /// enforces the real deadline, which saves reading the clock for each call.
     pub(crate) deadline: Time,
     pub(crate) species: SpeciesId,
     pub(crate) message: MessageId,
     pub(crate) origin: NestId,
-    /// The calling nest's timestamp, which shows whether the call was made after a stop.
+    /// The calling nest's timestamp when the call was made. A call made before its bird was stopped
+    /// must not restart the bird on demand.
     pub(crate) made: flock_proto::Hlc,
     pub(crate) is_call: bool,
     pub(crate) hop: u8,
-    /// How many calls from the sender's thread are pending, including this one. Threads that share
-    /// a table of pending calls are counted together. 0 if unknown.
+    /// A batching hint: the number of pending calls from the sender's thread, including this call.
+    /// Threads that share a table of pending calls are counted together. 0 if unknown.
     pub(crate) among: u32,
-    /// How many calls this call stands for in the histogram of call times. 0 if it isn't timed.
+    /// The call's sample weight in the latency histogram. 0 if the call isn't sampled.
     pub(crate) weight: u8,
 }
 
 impl CallInfo {
-    /// Creates the metadata of a cast from this nest. The cast becomes a call when it is added to
-    /// the pending calls.
+    /// Creates the metadata of a cast (a one-way message). For a call, `id` and `is_call` are set
+    /// later, when it is added to the pending calls.
     #[inline]
     pub(crate) fn new(origin: NestId, species: SpeciesId, message: MessageId) -> Self {
         let (id, deadline) = (CallId::default(), Time::NEVER);
@@ -143,7 +144,7 @@ impl TypedMessage for Traced {
 pub(crate) struct EncodedCall {
     pub(crate) info: CallInfo,
     pub(crate) body: Payload,
-    /// Counts the bytes of a long body as waiting until this is dropped.
+    /// For a large body, a guard that counts its size in `WaitingBytes`.
     pub(crate) held: Option<Held>,
     pub(crate) reply: ReplyTo,
     pub(crate) parent: Option<Box<Parent>>,
@@ -193,9 +194,8 @@ impl Envelope {
         self.info().deadline <= now || self.is_cancelled()
     }
 
-    /// Whether a caller in this process has stopped waiting, because it has gone or already has an
-    /// outcome. This includes expired calls, because their callers get an error soon after the
-    /// deadline.
+    /// Whether a local caller has stopped waiting: it was dropped, or already has an outcome. That
+    /// includes expired calls, which fail soon after their deadline.
     #[inline]
     pub(crate) fn is_cancelled(&self) -> bool {
         match self {
@@ -239,8 +239,8 @@ impl Envelope {
         }
     }
 
-    /// Drops the message without ending its call, because another nest has received the call and
-    /// answers it.
+    /// Drops the message without failing its call. Used once another nest is responsible for the
+    /// reply.
     pub(crate) fn disarm(self) {
         let _ = caught(|| match self {
             Self::Typed(message) => message.disarm(),
@@ -253,11 +253,11 @@ impl Envelope {
 /// allocation of their own.
 pub(crate) type Payload = SmallVec<[u8; 96]>;
 
-/// Messages of at least this size are counted. For shorter messages, the maximum number of messages
-/// per inbox is limit enough. Counting them would make threads contend for the counter.
+/// Messages of at least this size count towards `WaitingBytes`. Counting smaller ones would make
+/// threads contend for the counter, and the message limit per inbox already bounds their memory.
 const COUNTED: usize = 4096;
 
-/// Counts the bytes of the long messages from other nests that wait on this nest. They wait in
+/// The total size of the large messages from other nests that are queued on this nest. They wait in
 /// inboxes, or for a route to their bird.
 #[derive(Debug, Default)]
 pub(crate) struct WaitingBytes(Arc<AtomicUsize>);
@@ -284,7 +284,7 @@ impl WaitingBytes {
     }
 }
 
-/// The part of a [`WaitingBytes`] that one message takes.
+/// A guard that subtracts one message's size from [`WaitingBytes`] when dropped.
 pub(crate) struct Held {
     length: usize,
     sum: Arc<AtomicUsize>,

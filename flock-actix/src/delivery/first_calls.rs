@@ -10,12 +10,12 @@ use crate::delivery::envelope::{CallInfo, Envelope};
 use crate::error::CallError;
 use crate::runtime::panics::caught;
 
-/// The timestamp of messages that never start a bird.
+/// The value of `CallInfo::made` for messages that must not start a bird on demand.
 pub(crate) const NEVER_STARTS: Hlc = Hlc(0);
 
 impl DataPlane {
-    /// The request to start the bird for this call, or the call's error if the name is free. Runs
-    /// users' code.
+    /// Builds the request that starts this call's bird on demand. `Err` means that the call can't
+    /// start a bird; the caller gets this error unless the bird already exists. Runs user code.
     fn first_call(&self, name: &BirdName, info: &CallInfo) -> Result<FirstCall, CallError> {
         let &CallInfo { species, made, .. } = info;
         let args =
@@ -27,14 +27,15 @@ impl DataPlane {
         Ok(FirstCall { name: name.clone(), species, args, made })
     }
 
-    /// Asks the core for the bird of a waiting call.
+    /// Asks the nest's core to locate the called bird, and to start it on demand if the call may do
+    /// so.
     pub(super) fn want(&self, name: BirdName, info: &CallInfo) {
         self.nest
             .tell(self.first_call(&name, info).map_or(Input::Wanted { name }, Input::FirstCall));
     }
 
-    /// Forwards the messages that can't start a bird to the name's ring owner. The others stay here,
-    /// because the ring owner may not know their species.
+    /// Forwards messages to `owner`, the name's owner on the hash ring. Messages that can start the
+    /// bird on demand are routed from this nest instead, because `owner` may not know the species.
     pub(super) fn start_or_forward(
         self: &Arc<Self>,
         entry: &Entry,
@@ -52,8 +53,8 @@ impl DataPlane {
         }
     }
 
-    /// Handles the messages that waited for a name without a bird. Those that were made after
-    /// `stopped` may start a new bird. All others fail.
+    /// Handles queued messages whose bird doesn't exist. `stopped` is when the bird was stopped.
+    /// Only later messages may start it again on demand; all others fail.
     pub(super) fn start_or_fail(
         self: &Arc<Self>,
         entry: &Entry,

@@ -21,7 +21,8 @@ use crate::transport::interface::LinkId;
 /// a lock.
 const TABLES: u32 = super::stats::SHARDS;
 
-/// After each check of the deadlines, this many calls are timed. So a quiet nest times all calls.
+/// Latency is measured for this many calls after each periodic deadline check. Later calls are only
+/// sampled. So a nest with little traffic measures every call.
 const TIMED_FIRST: u8 = 4;
 
 /// A busy nest times one call in this many, because reading the clock is expensive. The number is
@@ -36,7 +37,7 @@ pub(crate) struct PendingCalls(Vec<Mutex<Table>>);
 #[derive(Default)]
 struct Table {
     calls: Pending<PendingCall>,
-    /// How many of the next calls are all timed.
+    /// How many more calls are timed before sampling starts.
     timed: u8,
     /// How many calls were skipped since the last sample.
     skipped: u8,
@@ -72,9 +73,8 @@ impl PendingCalls {
     /// Adds a call, and sets its id in `info`. From now on its deadline is enforced. Returns `None`
     /// if too many calls are pending.
     ///
-    /// `link` is the link that the call will be sent over. It is recorded before that, because it
-    /// may break at once. `waker` wakes the task that waits for the outcome. It is `None` if no
-    /// task waits yet.
+    /// `link` is the link that the call will use. It is recorded before the call is sent, because
+    /// the link may break at once. `waker` wakes the caller's task, if a task is already waiting.
     #[inline(always)]
     pub(crate) fn add<R: DeserializeOwned + Send + 'static>(
         &self,
@@ -141,8 +141,8 @@ impl PendingCalls {
         sent.flatten().is_some()
     }
 
-    /// Records that a call has been forwarded `forwards` times, and the link to the nest that it
-    /// was forwarded to.
+    /// Records that a call has been forwarded `forwards` times. `link` leads to its new
+    /// destination.
     pub(super) fn forwarded(&self, id: CallId, forwards: u8, link: Option<LinkId>) {
         self.with_table(id, |table, id| {
             if let Some(call) = table.call_mut(id)
@@ -308,8 +308,8 @@ impl<R> Completion<R> {
 
 impl<R: DeserializeOwned + Send + 'static> PendingCaller for Completion<R> {
     fn end(&self, outcome: Result<(&Arc<DataPlane>, &[u8]), CallError>) {
-        // The caller almost certainly still waits, because the call was in the table of pending
-        // calls a moment ago. So the answer is decoded without a check.
+        // Decodes without checking that the caller still waits. It almost certainly does, because
+        // the call was pending a moment ago.
         self.put(outcome.and_then(|(plane, bytes)| plane.decode(bytes)), true);
     }
 }

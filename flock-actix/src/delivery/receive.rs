@@ -18,12 +18,11 @@ use crate::runtime::lock;
 use crate::spans::Parent;
 use crate::transport::interface::{DataLink, DataSink};
 
-/// The size limit for all waiting messages from other nests together, as a multiple of the limit
-/// for one inbox.
+/// The nest-wide byte limit for queued messages from other nests, as a multiple of one inbox's
+/// limit.
 const FULL_INBOXES: usize = 16;
 
-/// The data plane as the links see it. The links don't keep the data plane alive, because the data
-/// plane keeps the links alive.
+/// The links' handle to the data plane. Weak to avoid a cycle: the data plane owns the links.
 pub(crate) struct FrameReceiver(pub(crate) Weak<DataPlane>);
 
 impl DataSink for FrameReceiver {
@@ -31,8 +30,8 @@ impl DataSink for FrameReceiver {
         self.0.upgrade().map(|plane| Arc::new(plane) as Arc<dyn DataSink>)
     }
 
-    /// Only called once the data plane is gone, so the frame is dropped. Until then, the links pass
-    /// frames to the data plane that `hold` returns.
+    /// Drops the frame. Links call this only after the data plane is gone; normally they call
+    /// `on_frame` on the result of `hold`.
     fn on_frame(&self, _: &Arc<dyn DataLink>, _: &[u8]) {}
 
     fn on_closed(&self, link: &Arc<dyn DataLink>, unwritten: &[u8]) {
@@ -101,8 +100,8 @@ impl DataSink for Arc<DataPlane> {
 }
 
 impl DataPlane {
-    /// Handles a frame that arrived over `link`. `link` is `None` for a frame of this nest that
-    /// comes back here because its link closed before it was written.
+    /// Handles a frame that arrived over `link`. `link` is `None` for an outgoing frame that a
+    /// closed link returned unsent.
     fn handle(self: &Arc<Self>, link: Option<&Arc<dyn DataLink>>, frame: &DataFrame<'_>) {
         match frame {
             DataFrame::Call(head, body) => {
@@ -138,8 +137,7 @@ impl DataPlane {
         }
     }
 
-    /// Takes back a call or cast that certainly wasn't delivered. It is routed again after a short
-    /// wait.
+    /// Retries a call or cast that is known to be undelivered: routes it again after a short wait.
     pub(super) fn on_undelivered(self: &Arc<Self>, head: &CallHead<'_>, body: &[u8]) {
         let is_call = matches!(head.kind, CallKind::Call | CallKind::Retry { call: true });
         let mut head =
@@ -169,8 +167,8 @@ impl DataPlane {
         self.settle(head.id, outcome);
     }
 
-    /// Removes a cancelled call from the inbox where it waits, or forwards the cancel frame to the
-    /// nest that the call was forwarded to.
+    /// Removes a cancelled call from its inbox. If the call went to another nest, forwards the
+    /// cancel frame there.
     fn on_cancelled(&self, head: &CallHead<'_>) {
         let (hash, view) = (hash64(head.name), self.view.load());
         let step = if self.is_me(head.dest) {
@@ -241,7 +239,7 @@ impl DataPlane {
             self.lose(Envelope::Encoded(call));
             return None;
         }
-        // Copied in place, because moving a call with its payload is slow.
+        // The body is copied in after boxing, because moving a call with its payload is slow.
         call.body.extend_from_slice(body);
         call.held = self.waiting_bytes.hold(body.len());
         Some(Envelope::Encoded(call))

@@ -17,17 +17,17 @@ use crate::transport::interface::{DataLink, LinkError, LinkId};
 /// forgotten, because it has probably been answered.
 const KEPT: usize = 16_384;
 
-/// How long to wait for the reports of a nest that has left: they say where it forwarded calls. The
-/// nest runs for one more second after leaving, and its reports may take a detour.
+/// How long to wait for a departed nest to report where it forwarded our calls. That nest runs for
+/// one more second after leaving, and its reports may be relayed by other nests.
 pub(super) const REPORT_WITHIN: Duration = Duration::from_secs(5);
 
 /// Reported in place of a nest's id if a forwarded call may be lost because a link broke. The
 /// outcome of the call is then unknown.
 const NOBODY: NestId = NestId(0);
 
-/// Calls that this nest forwarded, by the link that they were sent over. Each has its deadline, and
-/// the header of the frame that informs the caller's nest if the link breaks. A call may already
-/// have been answered, because a reply may take a route that avoids this nest.
+/// The calls that this nest forwarded, by outgoing link. Each item holds the call's deadline, and
+/// the header for notifying the caller's nest if the link breaks. Some calls may already be
+/// answered, because replies can bypass this nest.
 pub(super) type Forwarded = BTreeMap<LinkId, VecDeque<(Time, ReplyHead)>>;
 
 impl DataPlane {
@@ -73,8 +73,8 @@ impl DataPlane {
         let back = CallHead {
             kind: CallKind::Retry { call: head.kind == CallKind::Call },
             redirected: true,
-            // The count of forwards starts again. Otherwise this frame, too, would count as
-            // forwarded too often and be sent back.
+            // Resets the hop count. Otherwise the returned frame could itself exceed the hop limit
+            // and be sent back.
             hop: 0,
             dest: head.origin,
             ..*head
@@ -82,12 +82,11 @@ impl DataPlane {
         self.append_toward(link, 0, &DataFrame::Call(back, body))
     }
 
-    /// Records that a call of another nest was forwarded over this link, and tells the caller's
-    /// nest where it went. `back` is the link that the call came over.
+    /// Records that another nest's call arrived over `back` and was forwarded over `link`. Reports
+    /// the new destination to the caller's nest.
     ///
-    /// After that, the call fails if the link between the caller's nest and the new destination
-    /// breaks. It no longer fails if the link between the caller's nest and this nest closes. So a
-    /// forwarded call survives when this nest leaves.
+    /// From then on, the caller's nest watches its link to that destination instead of its link to
+    /// this nest. The call fails if the watched link breaks, so it survives when this nest leaves.
     pub(super) fn record_forward(
         &self,
         link: LinkId,
@@ -118,16 +117,15 @@ impl DataPlane {
         } else if to == NOBODY {
             self.pending.lost(head.id, head.code);
         } else {
-            // Uses only an existing link. A new connection could fail although the call is still on
-            // its way, for example if the nest `to` can be reached only through a relay. The call
-            // would then fail, too.
+            // Doesn't dial a new link, because a failed dial would fail a call that may still
+            // succeed. For example, `to` may be reachable only through a relay.
             let link = self.links.get().and_then(|links| links.dialled_to(to));
             self.pending.forwarded(head.id, head.code, link.map(|link| link.id()));
         }
     }
 
-    /// Informs the nests whose calls were forwarded over a lost link. Skips the calls in `kept`,
-    /// which were never sent.
+    /// For each call forwarded over the broken `link`, tells the caller's nest that the outcome is
+    /// unknown. Skips the calls in `kept`, which were never sent.
     pub(super) fn report_lost_calls(&self, link: LinkId, kept: &[(NestId, CallId)]) {
         if self.is_closed() {
             // The links close because this nest is shutting down. The forwarded calls will still be

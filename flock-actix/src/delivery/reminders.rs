@@ -25,7 +25,7 @@ const HANDLE_WITHIN: Duration = Duration::from_secs(600);
 pub struct Reminder {
     /// The name that the bird gave the reminder.
     pub name: String,
-    /// When the reminder is or was due. A repeated delivery has the same time.
+    /// When the reminder is or was due. The time stays the same if the delivery is retried.
     pub due: SystemTime,
     /// The period, if the reminder repeats.
     pub every: Option<Duration>,

@@ -19,8 +19,7 @@ use crate::error::CallError;
 use crate::runtime::lock;
 use crate::transport::interface::{DataLink, LinkError};
 
-/// Maximum number of callers that still have to be told that their answer was lost. Further calls
-/// end at their deadlines.
+/// Maximum number of "answer lost" errors queued for a retry. Beyond that, callers just time out.
 const MAX_LOST: usize = 16_384;
 
 /// How long this nest tries to tell a caller that an answer was lost. Most calls have reached their
@@ -30,8 +29,7 @@ const NOTIFY_FOR: Duration = Duration::from_secs(60);
 /// Where the answer of a bird goes.
 pub(crate) enum AnswerTo<R> {
     Caller(Caller<R>),
-    /// The caller's nest, and the name of the bird's species for the error if the answer can't be
-    /// encoded.
+    /// The caller's nest, and the name of the bird's species. The name appears in encoding errors.
     Nest(ReplyTo, &'static str),
 }
 
@@ -44,8 +42,8 @@ impl<R: Serialize + DeserializeOwned> AnswerTo<R> {
     }
 }
 
-/// The caller of a message that was made in this process; `None` for a cast. If it is dropped
-/// without an answer, for example because the handler panicked, the call ends as `Crashed`.
+/// The local caller of a message; `None` for a cast. Dropping this value without an answer fails
+/// the call with `Crashed`. That happens, for example, if the handler panics.
 pub(crate) struct Caller<R>(pub(crate) Option<Arc<Completion<R>>>);
 
 impl<R> Caller<R> {
@@ -66,9 +64,8 @@ impl<R> Drop for Caller<R> {
     }
 }
 
-/// Where to send the answer to an encoded call. The caller is on another nest, or on this one if
-/// its call came back undelivered. If this is dropped without an answer, the call ends as
-/// `Crashed`.
+/// Where to send the answer to an encoded call. The caller is usually remote, but is local if its
+/// call came back undelivered. Dropping this value without an answer fails the call with `Crashed`.
 pub(crate) struct ReplyTo {
     pub(crate) plane: Arc<DataPlane>,
     /// The link that the call arrived over. If this link leads to the caller, the answer is sent
@@ -192,9 +189,9 @@ impl DataPlane {
         lock(&self.lost_replies).append(&mut lost);
     }
 
-    /// Sends a small frame about a call to the nest that made the call. Uses every link that was
-    /// opened by that nest, so that the frame arrives before any of these links closes. If there is
-    /// none, uses another link.
+    /// Sends a small status frame about a call to the caller's nest. That nest fails the call when
+    /// the call's link closes, so the frame must arrive first. It is therefore sent over every link
+    /// that the caller's nest dialled, or over another link if there is none.
     pub(super) fn notify(
         &self,
         back: Option<&Arc<dyn DataLink>>,
@@ -226,8 +223,8 @@ impl DataPlane {
                 return sent;
             }
         }
-        // `hop` already counts this forward, but `pass_on` expects only the earlier ones. (It is 0
-        // for a frame that this nest created.)
+        // `hop` includes the hop about to be made, but `pass_on` expects only the completed hops.
+        // `hop` is 0 if this nest created the frame.
         match pass_on(&self.view.load(), dest, hop.saturating_sub(1)) {
             Step::Forward { link, .. } => {
                 let link = self.link(link, None).ok_or(LinkError::Closed)?;

@@ -43,13 +43,12 @@ pub(crate) struct NoRoom {
     pub(crate) full: Full,
 }
 
-/// What must have room before a message can be sent again.
+/// Which queue was full. The message can be retried once that queue has room.
 pub(crate) enum Full {
     Inbox(Arc<Entry>),
     /// The link's send buffer.
     Link(Arc<dyn DataLink>),
-    /// The queue of messages whose bird is still being located, or the queue of messages to be
-    /// routed again.
+    /// One of two queues: messages that wait for a bird lookup, or messages that wait for a retry.
     Queues,
 }
 
@@ -63,21 +62,21 @@ struct RemoteRoute {
 /// The bird to which a message goes.
 #[derive(Clone)]
 pub(crate) enum Target {
-    /// The bird had an entry in this process's table when the target was made. The entry has
-    /// everything that a call needs.
+    /// The bird was in this nest's bird table when the `Target` was created. Calls use the entry
+    /// directly.
     Here(Arc<Entry>),
     Named(Arc<NamedBird>),
 }
 
-/// A bird that wasn't in this process's table of birds when a `BirdRef` to it was made. All clones of
-/// the `BirdRef` share this.
+/// The target of a `BirdRef` whose bird had no local entry when the reference was created. Shared
+/// by all clones of the `BirdRef`.
 pub(crate) struct NamedBird {
     name: BirdName,
     hash: u64,
     home: Option<Arc<DataPlane>>,
 }
 
-/// The outcome of a call that was added to the pending calls, and whether its message was sent.
+/// A new pending call: the slot for its outcome, and whether its message was sent.
 type AddedCall<R> = (Arc<Completion<R>>, Result<bool, CallError>);
 
 impl Target {
@@ -167,8 +166,8 @@ impl Target {
 }
 
 impl DataPlane {
-    /// Returns the route to a bird that this nest's table doesn't know. Only covers the usual case,
-    /// in which another nest owns the name and the link to it has room. `None` otherwise.
+    /// The fast path for a bird without a local entry. Returns a route if another nest owns the
+    /// name and the link to that nest has room.
     fn remote_route(&self, hash: u64, species: SpeciesId) -> Option<RemoteRoute> {
         if self.is_closed() {
             return None;
@@ -246,7 +245,8 @@ impl DataPlane {
         self.dispatch_by(name, hash, Local::Unknown, envelope)
     }
 
-    /// Like [`DataPlane::dispatch`]. `hint` applies if the table has no entry for the name.
+    /// Like [`DataPlane::dispatch`]. `hint` says where the bird is if the table has no entry for
+    /// it.
     pub(super) fn dispatch_by(
         self: &Arc<Self>,
         name: &str,
@@ -384,8 +384,9 @@ impl DataPlane {
         Ok(())
     }
 
-    /// The newest format in which a message may be forwarded to `dest`. The flock's format is plain
-    /// until the version of a new member is known, but all nests with profiles read both formats.
+    /// The newest format in which a message may be forwarded to `dest`. `self.format()` falls back
+    /// to `Plain` while any member's version is unknown. But if `dest` has sent a `Profile`, it is
+    /// new enough to read `Extended`.
     fn format_for(&self, envelope: &Envelope, dest: NestId) -> Format {
         let has_profile = || self.view.load().member(dest).is_some_and(|it| it.profile.is_some());
         match envelope {
@@ -420,8 +421,8 @@ impl DataPlane {
         Ok(())
     }
 
-    /// Handles a message that was forwarded too often: sends it back to the nest that made it. If
-    /// that is this nest, queues the message to be routed again.
+    /// Returns a message that exceeded the hop limit to its origin nest. If this nest is the
+    /// origin, queues the message for a retry.
     fn return_to_sender(&self, name: &str, mut envelope: Envelope) -> Result<(), NoRoom> {
         if let Envelope::Encoded(call) = &mut envelope
             && self.is_me(call.info.origin)

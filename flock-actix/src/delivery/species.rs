@@ -11,12 +11,12 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use crate::delivery::effects::InstanceOrder;
 use crate::runtime::lock;
 
-/// If no other bird has failed to hatch for this long, the next one that fails counts as a new
-/// outage. Otherwise a single bird that can never hatch would hide all later outages of its
-/// species.
+/// After this long without a newly failing bird, the next bird that can't hatch starts a new
+/// outage. Otherwise one bird that can never hatch would hide all later outages of its species.
 const NEW_AFTER: Duration = Duration::from_secs(60);
 
-/// Computes the encoded arguments of a bird on demand. Returns `None` if the name is refused.
+/// Derives the encoded arguments of an on-demand bird from its name. Returns `None` if the species
+/// rejects the name.
 pub(crate) type ArgsOfName = fn(&str, crate::codec::Format) -> Option<Result<bytes::Bytes, String>>;
 
 pub(crate) type SpeciesTable = BTreeMap<SpeciesId, Species>;
@@ -28,7 +28,7 @@ pub(crate) struct Species {
     pub(crate) fenced: bool,
     pub(crate) args_of_name: Option<ArgsOfName>,
     pub(crate) idle_after: Option<Duration>,
-    /// The id under which the species accepts reminders.
+    /// The message id of `Reminder`, if the species handles reminders.
     pub(crate) reminder: Option<MessageId>,
     pub(crate) rules: flock_proto::SpeciesRules,
     /// Whether birds of this species have checkpoints on another nest.
@@ -107,8 +107,8 @@ const HELD_FOR: Duration = Duration::from_millis(250);
 /// same database together.
 #[derive(Debug)]
 pub(crate) struct HatchLimit {
-    /// Whether a hatch of this species ever had to wait for something. Until then no permits are
-    /// needed, because hatches that don't wait run one after the other anyway.
+    /// Whether a hatch of this species has ever returned `Pending`. Until then no permits are
+    /// needed, because hatches that finish in one poll run one after the other anyway.
     applies: AtomicBool,
     permits: Arc<Semaphore>,
 }

@@ -26,11 +26,11 @@ pub(crate) struct Stats {
     pub(crate) overloaded: AtomicU64,
     /// How long tasks waited before they ran, by the kind of their thread.
     pub(crate) thread_lag: Mutex<BTreeMap<&'static str, Histogram>>,
-    /// What blocks each blocked worker thread, and for how long so far.
+    /// For each blocked worker thread: what blocks it, and how long it has been blocked.
     pub(crate) blocked: Mutex<Vec<(String, Duration)>>,
 }
 
-/// The calls of the threads that share one shard. Aligned, so that shards share no cache line.
+/// One shard of the call counters. Aligned to avoid false sharing.
 #[derive(Debug, Default)]
 #[repr(align(128))]
 pub(crate) struct CallStats {

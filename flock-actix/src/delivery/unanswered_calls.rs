@@ -1,4 +1,5 @@
-//! State that one instance of a bird shares with its unfinished answers.
+//! Tracks a bird instance's calls in progress: the handler has returned, but its asynchronous
+//! answer isn't ready yet.
 
 use std::cell::{Cell, OnceCell, RefCell};
 use std::rc::Rc;
@@ -16,7 +17,8 @@ use crate::error::CallError;
 /// because they answer all calls at once.
 pub(crate) type LazyInFlight = OnceCell<Rc<InFlight>>;
 
-/// State that one instance shares with its unfinished answers. All of it is used on one thread.
+/// State shared by a bird instance and the tasks that await its asynchronous answers. Used on one
+/// thread only.
 #[derive(Default)]
 pub(crate) struct InFlight {
     count: Cell<u32>,
@@ -33,7 +35,8 @@ pub(crate) struct InFlight {
     cut_short: Notify,
     /// The task to wake when an answer is finished.
     pub(crate) on_answer: Cell<Option<Waker>>,
-    /// States of other instances, to be merged before the next message is handled.
+    /// Snapshots from other instances of this bird, to be merged before the next message is
+    /// handled.
     pub(crate) merges: RefCell<Vec<Bytes>>,
     /// The snapshot, or why it could not be taken.
     pub(crate) taken: Cell<Option<Result<Bytes, String>>>,
@@ -47,8 +50,8 @@ impl InFlight {
         self.news.notify_one();
     }
 
-    /// Spawns a task that waits for an unfinished answer and passes it to `answer_to`. The
-    /// handler's `span` stays open until then.
+    /// Spawns a task that awaits `answer` and passes it to `answer_to`. The handler's `span` stays
+    /// open until then.
     pub(crate) fn follow<R: Serialize + DeserializeOwned + 'static>(
         self: &Rc<Self>,
         answer: oneshot::Receiver<R>,
@@ -74,18 +77,18 @@ impl InFlight {
         });
     }
 
-    /// Counts one unfinished answer until the result is dropped.
+    /// Counts one call as in progress until the returned guard is dropped.
     pub(crate) fn begin(self: &Rc<Self>) -> Flight {
         self.count.set(self.count.get() + 1);
         Flight(self.clone())
     }
 
-    /// Whether an answer is unfinished, or a state must be merged.
+    /// Whether a call is in progress, or a snapshot waits in `merges`.
     pub(crate) fn has_work(&self) -> bool {
         self.count.get() > 0 || !self.merges.borrow().is_empty()
     }
 
-    /// Resolves when there are no unfinished answers.
+    /// Resolves when no call is in progress.
     pub(crate) async fn idle(&self) {
         while self.count.get() > 0 {
             self.news.notified().await;
@@ -105,7 +108,7 @@ impl InFlight {
         self.gentle.set(true);
     }
 
-    /// Ends all calls with unfinished answers. Their callers get `Interrupted`.
+    /// Fails all calls in progress with `Interrupted`.
     pub(crate) fn cut(&self) {
         self.gentle.set(true);
         self.cut.set(true);
@@ -113,7 +116,7 @@ impl InFlight {
     }
 }
 
-/// Counts one unfinished answer until dropped.
+/// A guard that counts one call as in progress.
 pub(crate) struct Flight(Rc<InFlight>);
 
 impl Drop for Flight {

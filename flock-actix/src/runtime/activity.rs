@@ -41,8 +41,8 @@ impl Activity {
         ACTIVITY.with(|activity| _ = activity.set(self));
     }
 
-    /// The thread may change some fields while this reads them one by one. But if two snapshots in
-    /// a row are equal, their fields belong together.
+    /// Not atomic: the worker may write while the fields are read. Two equal snapshots in a row are
+    /// consistent.
     pub(crate) fn snapshot(&self) -> Snapshot {
         Snapshot {
             steps: self.steps.load(Relaxed),

@@ -6,10 +6,10 @@ use std::hint::black_box;
 /// which doesn't grow the heap.
 const MOST: usize = 60_000;
 
-/// Grows the current thread's heap at once, before this many bytes are allocated in small pieces.
+/// Grows the current thread's heap in one step, ahead of many small allocations that total `bytes`.
 ///
-/// Without this, glibc's allocator makes a system call for every few allocations: on every thread
-/// except the first, it grows a full heap only by the size of the current allocation.
+/// Without this, glibc's allocator makes a system call every few allocations. Outside the main
+/// thread, it grows a full heap only by the size of the current allocation.
 pub(crate) fn make_room(bytes: usize) {
     drop(black_box(Vec::<u8>::with_capacity(bytes.min(MOST))));
 }

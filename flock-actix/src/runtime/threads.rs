@@ -43,8 +43,8 @@ pub(crate) struct Executors {
     number: u64,
 }
 
-/// A thread that reads and writes data links: the worker with this index, or the data thread if
-/// `None`.
+/// The thread that handles a data link. `Some(i)` is worker `i`. `None` is the data thread, which
+/// runs no birds.
 pub(crate) type WorkerIndex = Option<u8>;
 
 /// With more workers than this, one data link per pair of workers would be too many. The data
@@ -101,7 +101,7 @@ pub(crate) struct Threads {
 
 #[derive(Debug)]
 enum Control {
-    /// The actix `System` of the control thread, and that of all other threads.
+    /// Two actix `System`s: `control` for the control thread, `birds` for all other threads.
     Systems { control: System, birds: System },
     #[cfg(feature = "turmoil")]
     Simulated(turmoil::Jobs),
@@ -132,8 +132,8 @@ impl Executors {
         self.workers.len() as u8
     }
 
-    /// Returns the thread that reads the replies to calls from the current thread. A worker that
-    /// reads data links reads its own replies. For all other threads, the data thread does it.
+    /// Returns which thread reads the replies to the current thread's calls. That is the current
+    /// thread if it is a worker with its own data links, otherwise the data thread (`None`).
     pub(crate) fn current_worker(&self) -> WorkerIndex {
         WORKER.get().filter(|(nest, _)| *nest == self.number).map(|(_, index)| index)
     }
@@ -171,11 +171,11 @@ impl Executor {
 }
 
 impl TaskQueue {
-    /// Calls `begin` with the queue in which it should spawn its tasks. On a worker that reads data
-    /// links, this is the queue of the worker's actors, because tasks wake actors of the same queue
-    /// more cheaply. On other threads, it is the runtime's queue.
+    /// Chooses a task queue for the current thread, and passes it to `begin`. A worker that reads
+    /// data links gets `Actors`, because waking an actor from its own queue is cheaper. Other
+    /// threads get `Others`.
     ///
-    /// On such a worker, `begin` runs after this function has returned.
+    /// With `Actors`, `begin` runs after this function has returned.
     pub(crate) fn begin(begin: impl FnOnce(Self) + Send + 'static) {
         match WORKER.get().and_then(|_| Arbiter::try_current()) {
             // If the worker has ended, `begin` never runs.
@@ -288,7 +288,7 @@ static NEXT_NUMBER: AtomicU32 = AtomicU32::new(1);
 
 thread_local! {
     static NUMBER: Cell<u32> = Cell::new(NEXT_NUMBER.fetch_add(1, Ordering::Relaxed));
-    /// For a worker that reads data links: the number of its nest (`Executors::number`), and its
-    /// index.
+    /// This thread's nest (`Executors::number`) and worker index. Set only on workers that read
+    /// data links.
     static WORKER: Cell<Option<(u64, u8)>> = const { Cell::new(None) };
 }

@@ -1,5 +1,5 @@
-//! Certificates: a nest with a certificate of the flock's authority may join, under a name that is
-//! in the certificate.
+//! Certificates for mutual TLS. A nest may join if the flock's certificate authority signed its
+//! certificate, and the certificate contains the nest's name.
 //!
 //! `verifier` decides which certificates of other nests are accepted.
 
@@ -221,8 +221,8 @@ pub(crate) fn provider() -> CryptoProvider {
 }
 
 impl Trust {
-    /// Checks this nest's own certificate as its peers would, whether they dial or accept. Returns
-    /// the names in it.
+    /// Verifies this nest's own certificate as peers would, both as a server and as a client
+    /// certificate. Returns the names in it.
     fn check(&self, chain: &[CertificateDer<'static>]) -> Result<Vec<String>, rustls::Error> {
         let (own, between) = chain.split_first().ok_or(rustls::Error::NoCertificatesPresented)?;
         let (now, nobody) = (UnixTime::now(), ServerName::IpAddress(Ipv4Addr::LOCALHOST.into()));

@@ -19,8 +19,8 @@ const BYTES: usize = 32;
 /// Maximum length of a key's text in bytes, including whitespace around it.
 const MAX_TEXT: u64 = 1024;
 
-/// A key must have at least this many different bytes, and at least this many different distances
-/// between neighbouring bytes. A random key fails this check less than once in 10¹⁵ times.
+/// Minimum number of distinct bytes in a key. Also applies to the differences between adjacent
+/// bytes, which rejects keys like 1, 2, 3, …. A random key fails less than once in 10¹⁵ times.
 const DIFFERENT: usize = 16;
 
 /// The secret that the nests of a flock share: 32 random bytes.

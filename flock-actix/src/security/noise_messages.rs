@@ -1,5 +1,5 @@
-//! The frames of the key exchange, which precede the hello if a nest uses a key. They also include
-//! the refusal for a peer whose key or certificate doesn't match.
+//! The frames of the key exchange, and the refusal of a peer whose key or certificate doesn't
+//! match. If the flock has a key, the exchange comes before the `Hello` frame.
 //!
 //! The dialling nest sends `First`, the first message of the Noise handshake (see `noise`). The
 //! other nest answers with `Second`, and everything after that is encrypted. If it refuses the

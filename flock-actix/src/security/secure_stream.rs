@@ -75,8 +75,8 @@ impl Session {
 }
 
 impl Sealer {
-    /// Encrypts the first bytes as one record, and writes the record. Once the whole record is
-    /// sent, returns how many bytes it contained.
+    /// Encrypts a prefix of `bytes` as one record, and writes the record. Once the whole record is
+    /// sent, returns the length of that prefix.
     ///
     /// After an error such as `WouldBlock`, a part of the record may have been sent. So the caller
     /// must pass the same bytes again, and may append more.

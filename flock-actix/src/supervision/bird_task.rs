@@ -34,8 +34,8 @@ pub(super) fn run<B: Bird>(order: InstanceOrder) {
 
 /// The task of a bird, which exists as long as the bird is on this nest.
 ///
-/// It is a single allocation, because each call needs its memory. An `async` block would take a
-/// fifth more memory for each bird.
+/// A hand-written future in a single allocation, because every call to the bird accesses this
+/// memory. An `async` block would take a fifth more memory per bird.
 #[expect(clippy::large_enum_variant, reason = "a running bird is the usual state")]
 enum BirdTask<B: Bird> {
     New(Restarter),
@@ -179,14 +179,14 @@ impl Restarter {
         &self.entry().name
     }
 
-    /// Whether this is the first hatch after a program has started the bird. If this hatch fails,
-    /// the start fails, and the bird isn't hatched again.
+    /// Whether this is the first hatch of a newly started bird. If it fails, the start request
+    /// fails, and the hatch isn't retried.
     pub(super) fn is_first_hatch(&self) -> bool {
         !self.is_reported && self.why == Why::Start
     }
 
-    /// Hatches the bird for the first time. Nearly all hatches finish at once, and then need no
-    /// allocation for a future that waits for them.
+    /// Hatches the bird for the first time. Polls the hatch before boxing a future to wait for it,
+    /// because nearly all hatches finish in one poll.
     fn first_hatch<B: Bird>(mut self, cx: &mut Context<'_>) -> BirdTask<B> {
         if let Poll::Ready(end) = self.poll_commands(cx) {
             return BirdTask::Waiting(Box::pin(self.next_instance(Err(end))));
@@ -321,9 +321,8 @@ impl Restarter {
                 Input::Hatched { name: self.name().clone(), fence: self.commands.fence() };
             hatch_reports::add(self.plane(), hatched);
             if ended || self.checkpoints.is_some() || !self.entry().is_idle() {
-                // This report isn't gathered with those of other birds. The bird's end or a
-                // checkpoint may have to be reported soon, and the waiting messages may block this
-                // thread.
+                // Sends the hatch report now instead of batching it. A report of the bird's end or
+                // of a checkpoint may follow soon, or a queued message may block this thread.
                 hatch_reports::flush();
             }
         }
@@ -349,8 +348,8 @@ impl Restarter {
         })
     }
 
-    /// Waits for a command from the nest's core that ends the bird. The other commands contain
-    /// states to merge, which are stored for `merge_into`.
+    /// Waits for a command that ends the bird. Meanwhile, stores the state from each `Merge`
+    /// command for `merge_into`.
     fn poll_commands(&mut self, cx: &Context<'_>) -> Poll<InstanceEnd> {
         loop {
             return Poll::Ready(match ready!(self.commands.poll(cx)) {
@@ -367,8 +366,8 @@ impl Restarter {
         }
     }
 
-    /// Makes this instance merge the states of other instances that have arrived since the last
-    /// call.
+    /// Passes the states from pending `Merge` commands to `instance`, which merges them into its
+    /// own.
     #[inline]
     fn merge_into<B: Bird>(&mut self, instance: &Instance<B>) {
         if let Some(rare) = &mut self.rare {

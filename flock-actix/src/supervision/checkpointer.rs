@@ -23,7 +23,7 @@ pub(crate) struct Checkpointer {
     fence: Arc<AtomicU64>,
     /// When the last checkpoint was taken.
     last: Option<Instant>,
-    /// Runs until the next periodic checkpoint may be taken.
+    /// A timer that fires when the next periodic checkpoint may be taken.
     pause: Option<Pin<Box<Sleep>>>,
     /// Whether the last checkpoint could not be taken. Only the first failure in a row is reported.
     failed: bool,
@@ -52,8 +52,8 @@ impl Checkpointer {
         let number = self.checkpoints.begin();
         in_flight.touched.set(false);
         (self.last, self.pause) = (Some(Instant::now()), None);
-        // Registers this task again. If another request has arrived since `begin`, wakes it at
-        // once.
+        // `is_wanted` registers the waker again. If a request has arrived since `begin`, the task
+        // must be polled again at once.
         if self.checkpoints.is_wanted(task.waker()) {
             task.waker().wake_by_ref();
         }

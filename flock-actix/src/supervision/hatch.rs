@@ -16,9 +16,9 @@ use crate::supervision::watchdog::RunningBird;
 
 type HatchFuture<B> = Pin<Box<dyn Future<Output = Result<B, InstanceEnd>>>>;
 
-/// A future for the new bird. It runs the application's `hatch`, unless the bird was already
-/// restored from a snapshot, or an error is known. A panic in the application's code becomes an
-/// error, and a panic in the future's `Drop` is ignored.
+/// A future that yields the new actor, usually by running the application's `hatch`. It is ready at
+/// once if the bird was restored from a snapshot, or the setup failed. A panic in the application's
+/// code becomes an error; a panic in the future's `Drop` is ignored.
 pub(super) struct Hatch<B> {
     future: Option<HatchFuture<B>>,
     /// Tells the watchdog which bird's code runs on this thread.
@@ -49,9 +49,9 @@ impl<B: Bird> Hatch<B> {
                 Ok(args) => Box::pin(async move {
                     B::hatch(args, &hatching).await.map_err(|error| failed(&error, is_first))
                 }),
-                // Undecodable arguments don't count as a crash, so they don't ground an existing
-                // bird. Its hatch is repeated later. After a move or an upgrade, another build may
-                // be able to decode the arguments.
+                // Undecodable arguments don't count against the restart limit. An existing bird
+                // retries its hatch, because another build may be able to decode them after a move
+                // or an upgrade.
                 Err(error) => {
                     let reason = format!("its arguments are {error}");
                     Box::pin(ready(Err(InstanceEnd::NotHatched(reason))))

@@ -34,8 +34,8 @@ pub(super) fn add(plane: &Arc<DataPlane>, hatched: Input) {
         inputs.len()
     });
     match count {
-        // New tasks run in the order in which they were spawned, so this task runs after the tasks
-        // of the birds that start together.
+        // The first report schedules the flush. Tasks run in spawn order, so all bird tasks that
+        // are already spawned run before the flush.
         1 => drop(actix_rt::spawn(async { flush() })),
         MAX_REPORTS => flush(),
         _ => {}

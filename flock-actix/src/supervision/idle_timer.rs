@@ -14,8 +14,8 @@ use crate::bird::Bird;
 use crate::delivery::bird_entry::Entry;
 use crate::delivery::unanswered_calls::LazyInFlight;
 
-/// The timer ticks this often per idle time, so that a message needn't read the clock. A bird ends up
-/// to one tick late.
+/// Timer ticks per idle timeout. Counting ticks saves reading the clock for each message. An idle
+/// bird ends up to one tick late.
 const TICKS: u32 = 4;
 
 pub(super) struct IdleTimer {
@@ -51,12 +51,14 @@ impl IdleTimer {
         task: &mut TaskContext<'_>,
     ) -> bool {
         self.quiet_ticks += u32::from(self.sleep.is_some());
-        // Without `unconstrained`, a task that has used up its budget wouldn't start the timer.
+        // `unconstrained` makes the poll register the timer even if the task has used up its tokio
+        // coop budget.
         let mut next = tokio::task::unconstrained(self.sleep.insert(Box::pin(sleep(self.tick))));
         if Pin::new(&mut next).poll(task).is_ready() {
             task.waker().wake_by_ref();
         }
-        // While an old nest is a member, no call could start the bird again.
+        // Without `has_profiles`, a member may run version 0.1.0, and calls can't restart an idle
+        // bird. So the bird counts as busy.
         let is_busy =
             !entry.may_sleep() || has_work(in_flight) || !entry.home.view().has_profiles();
         let is_idle = !is_busy && self.quiet_ticks > TICKS;
@@ -79,13 +81,14 @@ pub(super) fn end_idle<B: Bird>(
     in_flight: Rc<LazyInFlight>,
 ) {
     let (save, limit) = (bird.before_idle_end(), entry.home.settings.drain_timeout);
-    // A move or a stop waits for the save, as for a call.
+    // Counts the save as a call in progress, so that moving or stopping the bird waits for it.
     let saving = in_flight.get_or_init(Rc::default).begin();
     ctx.wait(fut::wrap_future(async move {
         let saved = timeout(limit, save).await;
         drop(saving);
         match saved.unwrap_or_else(|_| Err(anyhow::anyhow!("it took longer than {limit:?}"))) {
-            // A state to merge has arrived, which isn't saved yet.
+            // Another instance's state arrived during the save. Keep running, because that state
+            // isn't merged and saved yet.
             Ok(()) if has_work(&in_flight) => {}
             Ok(()) => entry.end_idle(),
             Err(error) => entry

@@ -76,8 +76,8 @@ impl<B: Bird> Instance<B> {
                 Ok(Poll::Ready(())) => Ok(()),
                 Err(panic) => Err(panic),
             };
-            // Once `stopping()` has allowed the end, the end is final: a panic in `stopped()` must
-            // not restart the bird.
+            // The actor has already stopped, so a panic in `stopped()` doesn't count as a crash and
+            // must not restart the bird.
             if context.ctx().state() == ActorState::Stopped {
                 ended = Ok(());
             }
@@ -110,8 +110,8 @@ impl<B: Bird> Instance<B> {
     /// in progress, and interrupts those that take longer. If the instance stops itself meanwhile,
     /// or panics, returns how it ended.
     ///
-    /// `continues` is `true` if another instance will continue the bird. Then this also takes a
-    /// snapshot before it stops the actor, if the species migrates.
+    /// `continues` means that another instance will take over. If the species supports migration, a
+    /// snapshot is then taken before the actor stops.
     ///
     /// The entry's phase must be `Ending`, so that the bird handles no further message.
     pub(super) async fn wind_down(
@@ -222,9 +222,8 @@ impl<B: Bird> ActorFuture<B> for Pump {
             end_idle(bird, ctx, this.entry.clone(), this.in_flight.clone());
         }
         if let Some(checkpointer) = &mut this.checkpointer {
-            // This must also run if a handler has just made the context wait for a future. That
-            // handler may have requested a checkpoint, and the context doesn't poll the pump again
-            // before the wait ends.
+            // Runs even if a handler has just called `ctx.wait`. The handler may have requested a
+            // checkpoint, and actix doesn't poll this future again until the wait ends.
             checkpointer.poll(bird, &this.entry, this.in_flight.get_or_init(Rc::default), task);
         }
         Poll::Pending
@@ -252,9 +251,8 @@ impl Pump {
             }
             let (envelope, more) = self.entry.pop(task.waker());
             let Some(envelope) = envelope else {
-                // If `more` is set here, the inbox has messages, but the bird isn't marked as
-                // running yet. The messages may have to wait long, so their deadlines must be
-                // checked then.
+                // `more` without a message means that messages are queued, but the phase isn't
+                // `Running` yet. They may wait long, so the next poll must check their deadlines.
                 self.may_have_waited = more;
                 return;
             };

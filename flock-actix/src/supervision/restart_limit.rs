@@ -18,8 +18,8 @@ pub(super) struct CrashLog {
 }
 
 impl CrashLog {
-    /// Allows `limit` restarts within `window`: one more crash is too many. `ages` lists how long
-    /// ago each crash on the bird's previous nests was.
+    /// Allows at most `limit` restarts within `window`. `ages` says how long ago the bird crashed
+    /// on its previous nests, one item per crash.
     pub(super) fn new(
         limit: u32,
         window: Duration,

@@ -110,9 +110,9 @@ impl Links {
         if hello.link == LinkKind::Control {
             return self.open_control(&link, None, connection);
         }
-        // The peer names the thread that is to read the link: the worker whose birds it calls, or
-        // the data thread. Calls aren't read on the control thread, because that would delay
-        // membership traffic.
+        // Moves the connection to the thread that `hello.worker` asks for: the worker of the called
+        // birds, or the data thread. Reading calls on the control thread would delay membership
+        // traffic.
         let NewConnection { incoming, outgoing, frames } = connection;
         let attach = secure_stream::detach(incoming, outgoing);
         self.executors.clone().at(hello.worker).spawn(async move {

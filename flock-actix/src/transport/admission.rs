@@ -9,14 +9,14 @@ use crate::transport::frame::WIRE;
 use crate::transport::hello::{Hello, LinkKind, Reason, Refusal};
 use crate::transport::links::{Links, OpenLinks};
 
-/// The wall clocks that this nest may use in a handshake. Each is given by how many microseconds it
-/// is ahead of the nest's monotonic [`Time`](flock_proto::Time).
+/// The wall clocks that this nest may use in a handshake, as offsets in microseconds from its
+/// monotonic [`Time`](flock_proto::Time).
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct ClockOffsets {
     /// The wall clock that this nest uses for its timestamps.
     pub(super) ahead: i64,
-    /// The operating system's clock. Set only if this clock was changed by a large step since the
-    /// nest started. Then either of the two clocks may be right.
+    /// The operating system's clock, if it has jumped since the nest started. After a jump, either
+    /// `system` or `ahead` may be the correct time.
     pub(super) system: Option<i64>,
 }
 
@@ -84,9 +84,9 @@ impl Links {
         taken(hello, state, Some(Duration::ZERO))
     }
 
-    /// Returns a refusal if another running nest already has the peer's name. If that nest has a
-    /// link to this nest, it counts as running unless the link is silent. Without a link, it counts
-    /// as running if other nests still reach it.
+    /// Returns a refusal if another running nest holds the peer's name. A directly linked holder
+    /// counts as running until its heartbeats time out. Any other holder counts as running while it
+    /// is reachable through a relay.
     fn name_holder(&self, hello: &Hello, open: &OpenLinks) -> Option<Refusal> {
         let view = self.view.load();
         let member = view.members().iter().find(|it| it.name == hello.nest && it.id != hello.id);
@@ -108,8 +108,7 @@ impl Links {
         *lock(&self.clock) = ClockOffsets { ahead, system };
     }
 
-    /// A timestamp for the present moment, on a clock that is `ahead` microseconds ahead of the
-    /// nest's own time.
+    /// Returns the nest's current time plus `ahead` microseconds, as a timestamp.
     pub(super) fn stamp(&self, ahead: i64) -> Hlc {
         Hlc::at(self.now().shifted(ahead))
     }
@@ -140,8 +139,8 @@ impl Links {
     }
 }
 
-/// Returns the refusal for a peer whose name another nest already has. It says whether the name may
-/// soon be free, because the other nest is leaving or may fail to join.
+/// Builds a `NAME_TAKEN` refusal. Sets `soon_free` if the name's holder is leaving, or is still
+/// joining and may fail to join.
 fn taken(hello: &Hello, state: Option<NestState>, silent_for: Option<Duration>) -> Refusal {
     let (soon_free, does) = match state {
         Some(NestState::Leaving) => (true, "is leaving"),

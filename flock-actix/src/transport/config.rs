@@ -27,9 +27,9 @@ pub(crate) struct LinkConfig {
     pub(crate) control_limit: usize,
     /// Maximum number of bytes buffered on a data link. If a frame doesn't fit, it is rejected.
     pub(crate) data_limit: usize,
-    /// A data link is closed if sent data stays unacknowledged for this long. That also happens on
-    /// a healthy connection, if a bird blocks the thread that reads the link and the socket buffers
-    /// fill up. So the limit is as long as the default call timeout.
+    /// A data link is closed if sent data stays unacknowledged for this long. The value is as long
+    /// as the default call timeout, because healthy links can stall too: a bird may block the
+    /// reading thread until the socket buffers are full.
     pub(crate) acks_within: Duration,
     /// How often a keep-alive frame is sent over an idle data link, in whole seconds. This must be
     /// shorter than the few minutes after which firewalls forget idle connections, but long enough
@@ -42,9 +42,9 @@ pub(crate) struct LinkConfig {
     /// Maximum number of links with all peers together, not counting the data links that this nest
     /// dialled. Further connections are refused.
     pub(crate) most_links: usize,
-    /// Maximum number of data links that one peer may have dialled. A peer needs at most 81 of them,
-    /// because up to 9 threads of each nest use data links. If there are more, the oldest link is
-    /// closed, because its connection has probably broken unnoticed.
+    /// Maximum number of incoming data links per peer. A peer needs at most 81: one per pair of
+    /// threads, with up to 9 threads on each side. Above the limit, the oldest link is closed,
+    /// because it has probably broken unnoticed.
     pub(crate) data_links_each: usize,
     pub(crate) clock: Clock,
     /// A peer whose clock differs by more than this is refused. Timestamps must be comparable,

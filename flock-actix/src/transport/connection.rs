@@ -37,7 +37,7 @@ pub(crate) struct Connection {
     received_at: AtomicU64,
     /// Whether the last read returned exactly one frame.
     pub(super) alone: AtomicBool,
-    /// A moving average of how many frames arrive before the reader has to wait.
+    /// A moving average of the number of frames read in a row, until the socket has no more data.
     pub(super) frames_per_read: AtomicUsize,
     clock: Clock,
     pub(super) buffer: SendBuffer,

@@ -41,8 +41,8 @@ impl Links {
             let me = links.id();
             let dialled = links.dial_all(&address).await;
             if links.id() != me {
-                // This nest got a new incarnation while it was dialling. The protocol core has
-                // already dialled again.
+                // The result is stale: this nest's id changed during the dial. The protocol core
+                // has already dialled again under the new id.
                 return;
             }
             lock(&links.open).dialling.remove(&address);
@@ -90,9 +90,8 @@ impl Links {
         Ok(())
     }
 
-    /// Returns the nest that answers at this address, if a control link to it is open. This
-    /// performs the handshake of a data link, because a second control link would replace the open
-    /// one.
+    /// Returns the name of the nest at this address, if a control link to it is already open.
+    /// Probes with a data link handshake, because a second control link would replace the first.
     pub(super) async fn linked_at(&self, at: SocketAddr) -> Result<Option<NestName>, DialFailed> {
         let (by, _) = self.handshake_with(at, LinkKind::Data, None).await?;
         Ok(lock(&self.open).control.get(&by.id).map(|link| link.peer.name.clone()))
@@ -253,8 +252,7 @@ impl Links {
         }
     }
 
-    /// Connects and performs the handshake. The hello's timestamp is `ahead` microseconds ahead of
-    /// the nest's own time.
+    /// Connects and performs the handshake. Adds `ahead` microseconds to the hello's timestamp.
     async fn connect(
         &self,
         at: SocketAddr,

@@ -192,8 +192,8 @@ fn hello(body: &[u8]) -> Result<Hello, HandshakeError> {
     if hello.magic != MAGIC {
         return Err(HandshakeError::Foreign);
     }
-    // The address will be dialled and logged, so it must not contain control characters, for
-    // example. The rules for nest names ensure that.
+    // Validates the address like a nest name, which rejects control characters, for example. The
+    // address will be dialled and logged.
     NestName::new(&hello.address).map_err(|e| HandshakeError::Malformed(e.to_string()))?;
     Ok(hello)
 }

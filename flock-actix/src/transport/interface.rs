@@ -104,9 +104,9 @@ pub(crate) trait Links: Send + Sync {
 
 /// How the links report to the data plane.
 pub(crate) trait DataSink: Send + Sync {
-    /// Returns a strong reference to the data plane. The caller keeps it for a batch of frames, so
-    /// that it needn't upgrade a weak reference for each frame. `None` if the data plane no longer
-    /// exists, or needs no such reference.
+    /// Upgrades this sink's weak reference to the data plane. Callers do this once per batch of
+    /// frames instead of once per frame. `None` if the data plane is gone, or if this sink needs no
+    /// upgrade.
     fn hold(&self) -> Option<Arc<dyn DataSink>> {
         None
     }

@@ -51,8 +51,8 @@ impl LinkTable {
         bird: Option<u64>,
     ) -> Option<&Arc<Connection>> {
         let links = self.0.get(&to)?;
-        // Takes the peer's number of workers from the latest link. Earlier links may have 0,
-        // because the number is unknown until the control link is open.
+        // Reads the peer's worker count from the newest link. A link dialled before the control
+        // link opened has `workers == 0`, because the count was still unknown.
         let wanted = threads(links.last()?.1.workers, here, bird);
         links.iter().find(|(at, _)| *at == wanted).map(|(_, link)| link)
     }
@@ -62,8 +62,8 @@ impl LinkTable {
         self.0.get(&to)?.last().map(|(_, link)| link)
     }
 
-    /// If the maximum number of links is reached, returns an existing link to the peer, which
-    /// another pair of threads must then share.
+    /// Once `MAX_LINKS` is reached, returns an existing link to the peer, to be shared instead of
+    /// dialling another.
     pub(super) fn shared(&self, to: NestId) -> Option<&Arc<Connection>> {
         let all: usize = self.0.values().map(Vec::len).sum();
         self.latest(to).filter(|_| all >= MAX_LINKS)

@@ -23,8 +23,8 @@ use crate::transport::log_limiter::LogLimiter;
 use crate::transport::partition::Partition;
 use crate::transport::send_buffer::{SendBuffer, WriteCounts};
 
-/// A leaving nest shuts down once it has had no incoming links and no unfinished work for this many
-/// milliseconds. The wait is needed because a peer may still be opening a link.
+/// How long a leaving nest must be quiet before it shuts down: no incoming links and no unfinished
+/// work. It waits because a peer may still be opening a link.
 const QUIET_MS: u32 = 20;
 
 /// Maximum number of nest names whose latest incarnation is remembered.
@@ -159,11 +159,11 @@ impl Links {
         self.close_all(true);
     }
 
-    /// Waits until a leaving nest may shut down: all buffered frames are written, no peer has a
-    /// link for calls to this nest, and `busy` returns false. Gives up after `within`.
+    /// Waits at most `within` until a leaving nest may shut down. That requires empty send buffers,
+    /// no control links, no incoming data links, and `busy` returning `false`.
     ///
-    /// Because of this wait, the nest's goodbye is the last frame that it sends, and calls that
-    /// were on their way to the nest are still forwarded.
+    /// The wait ensures that the nest's goodbye is its last frame, and that calls in transit to the
+    /// nest are still forwarded.
     pub(crate) async fn wait_to_leave(&self, within: Duration, busy: impl Fn() -> bool) {
         let end = self.now() + within;
         let mut quiet = 0;
@@ -175,7 +175,7 @@ impl Links {
 
     fn may_leave(&self) -> bool {
         let open = lock(&self.open);
-        // Peers close the links for their calls when they receive this nest's goodbye.
+        // Peers close the data links that they dialled once they learn that this nest has left.
         if !open.control.is_empty() || open.others.iter().any(|link| link.serves_calls()) {
             return false;
         }

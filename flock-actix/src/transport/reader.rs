@@ -111,8 +111,8 @@ impl Links {
         }
     }
 
-    /// Passes on all complete frames, and returns their number. `context` keeps a trace context
-    /// until the frame after it has arrived.
+    /// Dispatches all complete frames, and returns their number. A trace context applies to the
+    /// next frame, so `context` stores it until that frame arrives.
     fn dispatch(
         &self,
         link: &Arc<Connection>,

@@ -25,12 +25,11 @@ use crate::transport::connection::Connection;
 use crate::transport::frame::{MAX_FRAME, PREFIX, boundary};
 use crate::transport::interface::{DataLink, LinkError, LinkId};
 
-/// Once this many bytes are buffered, the thread that appends a frame always writes the buffer to
-/// the socket.
+/// Once this many bytes are buffered, `append` flushes without waiting for the writer task.
 const MAX_BATCH: usize = 12 * 1024;
 
-/// If further frames are expected, the thread that appends a frame doesn't write fewer bytes than
-/// this, because a write costs as much as appending a dozen frames.
+/// While more frames are expected, `append` flushes only once this many bytes are buffered. A
+/// socket write costs as much as appending a dozen frames.
 const MIN_BATCH: usize = 1400;
 
 impl DataLink for Connection {
@@ -50,8 +49,8 @@ impl DataLink for Connection {
         let size_of = |frames: usize| frames.saturating_mul(PREFIX + length);
         let flush_at = match among {
             _ if self.partition.is_cut(self.peer.name.as_str()) => usize::MAX,
-            // If recent reads brought 30 calls each, for example, replies are flushed in batches of
-            // about 20. This lets the peer make its next calls while the remaining replies are
+            // Flushes replies in batches of two thirds of the calls per read: 20 replies if reads
+            // bring 30 calls. The peer can then send new calls while the other replies are
             // computed.
             0 if self.serves_calls() => {
                 let calls = self.frames_per_read.load(Ordering::Relaxed);
@@ -129,8 +128,8 @@ struct State {
     buffer: BytesMut,
     torn: usize,
     phase: Phase,
-    /// Set when the link opens. Dropped once a finished link has sent all frames, which tells the
-    /// peer that no more will come.
+    /// Set when the link opens. Dropped after `finish`, once all frames are sent, so that the peer
+    /// sees the end of the stream.
     stream: Option<Arc<Outgoing>>,
 }
 
@@ -283,8 +282,8 @@ impl SendBuffer {
                 Ok(None) => {}
                 Ok(Some(Phase::Open)) => {
                     self.wake.notified().await;
-                    // Lets other tasks add their frames to the same write. In the queue of a
-                    // worker's actors, this isn't needed: the actors that were woken by the same
+                    // Yields so that other tasks can add frames to this write. `TaskQueue::Actors`
+                    // needs no yield: it runs tasks in wake order, so the actors woken by the last
                     // read have already run.
                     if queue == TaskQueue::Others {
                         tokio::task::yield_now().await;

@@ -8,7 +8,7 @@ use crate::codec::write::{Output, Writer};
 /// Lists of at least this many `u8` are written as bytes. Shorter lists would gain nothing.
 const MANY: usize = 16;
 
-/// The markers of bytes whose length takes one, two or four bytes.
+/// MessagePack's markers `bin 8`, `bin 16` and `bin 32`.
 pub(super) const BIN: [u8; 3] = [0xc4, 0xc5, 0xc6];
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -60,8 +60,8 @@ pub(super) fn write_number(out: &mut Vec<u8>, number: u64) -> Result<(), Error> 
     Ok(())
 }
 
-/// Writes the marker for the size of a length, and then the length in one, two or four bytes. `one`
-/// is 0 if there is no marker for a length of one byte.
+/// Writes a marker, and then `len` in one, two or four bytes. `one`, `two` and `four` are the
+/// markers for these sizes. `one` is 0 if the type has no one-byte form.
 #[inline]
 pub(super) fn write_len(
     out: &mut Vec<u8>,
@@ -91,8 +91,7 @@ pub(in crate::codec) struct Parts<'w> {
     /// Where in the output the marker and the length start, and where the contents start.
     start: usize,
     body: usize,
-    /// The number of elements or entries that was written as the length, and how many have been
-    /// added so far.
+    /// `said` is the length in the header. `count` is the number of elements or entries so far.
     said: usize,
     count: usize,
 }

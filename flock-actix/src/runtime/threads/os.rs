@@ -109,7 +109,7 @@ impl BirdThreads {
         for thread in workers.iter().chain([&data]) {
             let end = TellsEnd(tell.clone());
             thread.spawn(async move {
-                // This task is dropped when its thread ends. Dropping `end` then reports that.
+                // When the thread ends, it drops this task and `end`, which sets `worker_ended`.
                 let _end = end;
                 // The first worker's thread outlives its arbiter, because it also runs the `System`.
                 while Arbiter::current().spawn_fn(|| {}) {

@@ -119,7 +119,7 @@ async fn replies_are_flushed_in_batches_of_two_thirds_of_the_calls() {
     (0..3).for_each(|_| back.append(&hundred(), &[]).unwrap());
     assert_eq!(b.links.written.read()[0], before + 1);
     until(|| lock(&a.heard.frames).len() == 22).await;
-    // On the side that makes the calls, the number of frames per read has no effect on the batches.
+    // The caller's side ignores `frames_per_read` when it batches frames.
     let before = a.links.written.read()[0];
     (0..100).for_each(|_| link.append(&hundred(), &[]).unwrap());
     assert_eq!(a.links.written.read()[0], before);

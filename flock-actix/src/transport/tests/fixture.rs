@@ -240,7 +240,7 @@ pub(super) async fn answered(a: Body, answer: &[u8]) -> String {
     a.failed().unwrap_or_default()
 }
 
-/// What other programs answer to a nest's first bytes, each with a part of the error.
+/// Replies of servers that aren't nests, each with a substring of the expected error.
 pub(super) const FOREIGN: [(&[u8], &str); 5] = [
     (b"HTTP/1.1 400 Bad Request\r\nConnection: close\r\n\r\n", "this port speaks HTTP"),
     (b"<html><head><title>400 Bad Request</title></head></html>", "this port speaks HTTP"),
@@ -249,8 +249,8 @@ pub(super) const FOREIGN: [(&[u8], &str); 5] = [
     (b"-ERR unknown command\r\n", "doesn't speak Flock's protocol"),
 ];
 
-/// Sends frames from `a` to `b` until the network accepts no more, and closes the link. The frames
-/// that `a` gets back will be sent again, so none of them may have reached `b`.
+/// Sends frames from `a` to `b` until the buffers are full, and closes the link. Checks that no
+/// frame returned as unsent has reached `b`, because a retry would deliver it twice.
 pub(super) async fn no_frame_is_both_delivered_and_returned(a: Body, b: Body) {
     a.knows(&[&a, &b]);
     let link = a.links.data(b.id, None).unwrap();

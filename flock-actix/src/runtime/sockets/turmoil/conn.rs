@@ -76,8 +76,8 @@ struct Sent {
     unacked_since: Option<Instant>,
     /// The connection fails if nothing is acknowledged for this long.
     patience: Duration,
-    /// The position up to which data had been sent at the last timeout. All segments before it may
-    /// be lost, so each of them is sent again when the previous one is acknowledged.
+    /// The value of `next` at the last retransmission timeout. All earlier segments may be lost, so
+    /// each ack below this position triggers a retransmission of the next segment.
     doubtful: u64,
 }
 

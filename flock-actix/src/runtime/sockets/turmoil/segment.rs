@@ -29,8 +29,7 @@ impl Key {
 pub(super) struct Segment {
     /// The end that receives this segment.
     pub(super) to: Key,
-    /// Acknowledges all bytes that the receiver of this segment has sent before this stream
-    /// position.
+    /// A cumulative ack: all bytes before this stream position have been received.
     pub(super) acked: u64,
     pub(super) word: Word,
 }
