@@ -26,8 +26,8 @@ use crate::registry::Vector;
 use crate::wire::{Ended, Listed};
 use crate::{BirdName, NestId};
 
-/// Tracks which members have confirmed this nest's view, and which birds they still run although
-/// this nest owns the names.
+/// Tracks which members have confirmed this nest's view. Also tracks birds that this nest owns but
+/// other members still run.
 #[derive(Debug, Default)]
 pub(crate) struct Agreement {
     seals: NestMap<Sealed>,
@@ -40,26 +40,27 @@ pub(crate) struct Agreement {
     knowledge: NestMap<u64>,
     /// New members that haven't confirmed the view yet.
     newcomers: BTreeSet<NestId>,
-    /// Nests that come from the other side of a partition: they already belonged to a flock when
-    /// this nest first saw them. Each is removed when it enters the ring, because the partition has
-    /// then ended.
+    /// Nests from the other side of a partition: they already belonged to a flock when this nest
+    /// first saw them. When such a nest enters the hash ring, the partition has healed and the
+    /// entry is removed.
     strangers: BTreeSet<NestId>,
-    /// This nest may hatch or stop these birds only after all other members have confirmed the view.
+    /// Newly owned names. This nest may hatch or stop their birds only after all other members have
+    /// confirmed the view.
     gained: gained::Gained,
-    /// The nests that need a new `Seal` message, because their list of birds has changed.
+    /// Peers that need a new `Seal` message from this nest. The last message is stale, for example
+    /// because it lists the wrong birds to hand over.
     outdated: BTreeSet<NestId>,
-    /// Ranges of hashes that this nest has gained, and whose names it hasn't checked yet. Birds of
-    /// these names may have to hatch here.
+    /// Newly owned hash ranges that must still be scanned for birds to hatch.
     unchecked: VecDeque<(u64, u64)>,
-    /// The value of `seal_seq` when this nest entered the current view. `Ready` messages that
-    /// answer a `Seal` message up to this sequence number are stale.
+    /// The value of `seal_seq` when this nest entered the current view. Used to ignore stale
+    /// `Ready` replies, which carry this sequence number or a lower one.
     entered: u64,
     /// The nests that have sent a `Ready` message in this view, and so can take over birds.
     ready: BTreeSet<NestId>,
     /// Birds that other nests still run although this nest owns the names, grouped by name.
     listed: NameMap<NestMap<Listed>>,
-    /// Reports of ended instances, each with its sender. They arrived before the registry
-    /// operations on which they depend.
+    /// Buffered `Ended` messages with their senders. Each message waits for registry operations
+    /// that haven't arrived yet.
     early_ends: Vec<(NestId, Ended)>,
     quorum: Quorum,
     late_ops: late_ops::LateOps,
@@ -68,8 +69,7 @@ pub(crate) struct Agreement {
 }
 
 impl Agreement {
-    /// The instances of this name that other nests have reported and may still run. Each comes with
-    /// the ID of its nest.
+    /// The instances of this bird that peers have reported as running, each with the peer's ID.
     pub(crate) fn listed(&self, name: &BirdName) -> impl Iterator<Item = (NestId, &Listed)> {
         self.listed.get(name).into_iter().flatten().map(|(id, listed)| (*id, listed))
     }
@@ -89,8 +89,8 @@ impl Agreement {
         self.ready.contains(&owner)
     }
 
-    /// The version vectors from peers' `Seal` messages. A vector is kept only if it covered
-    /// operations that this nest lacked when the message arrived.
+    /// The version vectors from peers' `Seal` messages. Omits a vector if this nest already had all
+    /// its operations when the message arrived.
     pub(crate) fn sealed_vectors(&self) -> impl Iterator<Item = (NestId, &Vector)> {
         self.seals.iter().filter_map(|(id, seal)| Some((*id, seal.vector.as_ref()?)))
     }

@@ -5,9 +5,9 @@
 //! *disputed*: the nest keeps its old time until a peer's clock agrees with the new time and no
 //! member's clock supports the old one.
 //!
-//! Nests on the same machine share the system clock, so they all keep the old time. Such a nest
-//! reports that its system clock shows the new time too. It then doesn't count as support for the
-//! old time.
+//! Nests on one machine share the system clock, and could keep confirming each other's old time. So
+//! each nest also reports its disputed system clock. A member doesn't count as support for the old
+//! time if its system clock shows the new time.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -27,11 +27,11 @@ const HEARD_FOR: Duration = Duration::from_secs(3);
 #[derive(Debug, Default)]
 pub(super) struct Dispute {
     since: Time,
-    /// For each peer: whether its clock agrees with this nest's time or with the disputed system
-    /// clock, and when its last frame arrived.
+    /// For each peer: whether its clock matches the local time from before or after the system
+    /// clock jumped, and when its last frame arrived.
     sides: NestMap<(Side, Time)>,
-    /// Peers whose system clocks agree with this machine's system clock, and when each of them last
-    /// reported that.
+    /// Peers whose system clocks jumped to the same time as the local system clock, each with the
+    /// time of its last report.
     doubters: NestMap<Time>,
     /// True if [`Event::ClockSkew`] has been reported for this machine's clock.
     reported: bool,
@@ -164,14 +164,14 @@ impl Nest {
         sides.iter().any(|(id, (side, at))| *side == Side::Ours && lately(*at) && !doubts(id))
     }
 
-    /// True if the system clock seems to be wrong: peers have had enough time to confirm it, but a
-    /// member's clock still supports the time that this nest uses.
+    /// Whether a jump of the system clock seems to be a mistake: `HEARD_FOR` has passed, and a
+    /// member's clock still shows the old time.
     fn is_system_clock_wrong(&self) -> bool {
         self.now >= self.clocks.dispute.since + HEARD_FOR && self.is_time_backed()
     }
 
-    /// Whether a peer's clock may be right although it differs a lot from this nest's time. That is
-    /// possible if it agrees with the time to which this machine's system clock was set.
+    /// Whether a peer's seemingly skewed `clock` may be right. True if the local system clock has
+    /// jumped to the same time, and peers haven't disproved that time.
     pub(super) fn may_be_right(&self, clock: Time) -> bool {
         self.clocks.wall.is_system(self.now, clock) && !self.is_system_clock_wrong()
     }

@@ -30,15 +30,15 @@ pub(crate) struct Connections {
     /// The nest that answered at each seed's address. It may advertise itself under another
     /// address.
     found_at: BTreeMap<String, NestName>,
-    /// The earliest time of the next [`Event::Alone`](crate::Event::Alone), and the pause after it.
+    /// When [`Event::Alone`](crate::Event::Alone) may next be reported, and the backoff before the
+    /// following report.
     reminder: Option<(Time, Duration)>,
     /// True if [`Effect::NotJoined`](crate::Effect::NotJoined) has been sent, which happens only
     /// once.
     gave_up: bool,
     /// Nests whose links broke and whose processes may be dead, with the results of dialling them.
     broken: NestMap<Death>,
-    /// For each nest that may be dead, the peers that asked this nest to dial it and that wait for
-    /// the result.
+    /// Pending probes: maps a possibly dead nest to the peers that asked this nest to dial it.
     probing: NestMap<BTreeSet<NestId>>,
 }
 

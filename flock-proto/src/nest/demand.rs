@@ -18,14 +18,16 @@ use crate::{BirdName, FirstCall, Hlc, Nest, Time};
 /// The state for birds on demand, sleeping birds and reminders.
 #[derive(Debug, Default)]
 pub(crate) struct Demand {
-    /// The calls that may start a bird, each with the time at which it expires.
+    /// Pending calls that may start a bird on demand, each with its expiry time.
     first_calls: NameMap<(FirstCall, Time)>,
     /// Recently stopped names: the timestamp of the stop, and when the entry expires.
     stopped: NameMap<(Hlc, Time)>,
     asleep: NameMap<sleep::Sleeper>,
-    /// Whether idle birds have kept their records because a nest was missing.
+    /// True if removing idle birds from the registry was postponed, for example because a nest is
+    /// unreachable.
     removals_wait: bool,
-    /// The states that recently idle birds had merged, and when each entry expires.
+    /// For each bird that recently ended as idle: the IDs of the snapshots that it had merged, and
+    /// the entry's expiry time. Prevents merging a snapshot twice.
     merged: NameMap<(Vec<crate::wire::Moment>, Time)>,
     map: reminder_map::ReminderMap,
     sync: reminder_sync::ReminderSync,
@@ -33,7 +35,8 @@ pub(crate) struct Demand {
 }
 
 impl Demand {
-    /// Whether a change of this name's record matters here.
+    /// Whether this bird is asleep here, or a pending call may start it. If so, this nest must
+    /// react when the bird's record changes.
     pub(crate) fn concerns(&self, name: &BirdName) -> bool {
         self.asleep.contains_key(name) || self.first_calls.contains_key(name)
     }

@@ -46,9 +46,9 @@ impl Nest {
         }
     }
 
-    /// Chooses the neighbour that relays frames to nest `to`, to which this nest has no link. Takes
-    /// the first neighbour that hasn't reported a missing link to nest `to`. The choice is the same
-    /// for each frame, so the frames stay in order.
+    /// Chooses a relay for frames to nest `to`, for use when there is no direct link. Picks the
+    /// first linked peer whose metadata doesn't list `to` as `unlinked`. The choice is stable, so
+    /// frames stay in order.
     pub(super) fn relay_to(&self, to: NestId) -> Option<NestId> {
         if !self.swim.alive().contains(&to) {
             return None;

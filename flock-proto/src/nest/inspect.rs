@@ -32,8 +32,8 @@ pub struct Counters {
     pub moves: u64,
     /// IDs of dead nests that this nest has pruned from its version vector.
     pub retired: u64,
-    /// How often the registry was repaired, because it differed from another nest's registry
-    /// although both knew the same operations.
+    /// How often the registry was repaired. A repair is needed when two nests have the same
+    /// operations but different records.
     pub repairs: u64,
     /// Completed comparisons of the whole registry with that of another nest.
     pub full_syncs: u64,
@@ -95,11 +95,11 @@ pub struct BirdInfo {
     pub birth: Dot,
     /// The reason, if the bird was stopped after too many crashes.
     pub grounded: Option<String>,
-    /// The nest that owns the bird. `None` if no nest has a share of the ring.
+    /// The nest that owns the bird. `None` if the hash ring is empty.
     pub owner: Option<NestId>,
-    /// Whether no nest is eligible for the bird.
+    /// True if no nest has the species and labels that the bird needs.
     pub unplaced: bool,
-    /// The labels that the bird's start asked for.
+    /// The labels that a nest needs to run this bird, as given in the start request.
     pub labels: Vec<String>,
 }
 
@@ -194,7 +194,8 @@ impl Nest {
         self.registry.log_length()
     }
 
-    /// Whether this nest takes birds although it can't run every species that the flock has.
+    /// Whether this nest may be assigned birds of a species that it doesn't know. This happens
+    /// while placement ignores species, for compatibility with version 0.1.0.
     pub fn lacks_species(&self) -> bool {
         !self.view.has_profiles()
             && self.view.member(self.id).is_some_and(|me| me.weight > 0)
@@ -223,9 +224,8 @@ impl Nest {
         shares
     }
 
-    /// Whether this nest has just started a bird although the name may be taken. That is the case
-    /// if another nest has reported a running bird of this name, and this nest hasn't received the
-    /// start of that bird yet.
+    /// Whether this nest has just started a bird although the name may be taken. The name may be
+    /// taken if a peer reports a running bird whose start operation hasn't arrived here.
     #[cfg(feature = "sim")]
     pub(crate) fn has_denied(&self, name: &BirdName) -> bool {
         let just_now = |record: crate::registry::Record| record.dot == self.registry.last_dot();
@@ -262,8 +262,7 @@ impl Nest {
         self.roster.digest()
     }
 
-    /// The number of open requests: first those of this nest's own users, then those that this nest
-    /// must execute because it owns the names.
+    /// Counts pending requests: `(made by local users, executed here as the name's owner)`.
     pub fn open_questions(&self) -> (usize, usize) {
         self.requests.open()
     }

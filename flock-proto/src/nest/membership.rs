@@ -41,15 +41,14 @@ pub(crate) struct Membership {
     card_version: u64,
     /// Members without a link to this nest at the last check, sorted.
     unlinked: Vec<NestId>,
-    /// When the rate limit `Config::cards_per_second` next allows sending the metadata of all nests
-    /// to a peer.
+    /// The earliest time of the next full metadata exchange, under the rate limit
+    /// `Config::cards_per_second`.
     cards_free_at: Time,
-    /// The protocol features of other nests: of those that have a link to this nest, and of all
-    /// members of the view.
+    /// The protocol features of each linked peer and each other member of the view.
     features: NestMap<Features>,
-    /// This nest's own profile.
+    /// This nest's species, labels and zone.
     profile: Option<Arc<Profile>>,
-    /// The profiles of the nests in `features`.
+    /// The species, labels and zone of each nest in `features`.
     profiles: NestMap<Arc<Profile>>,
     leave: Option<Box<Leave>>,
     /// Former members for which neither `NestLeft` nor `NestDown` has been reported yet.
@@ -85,12 +84,13 @@ pub(crate) struct Joining {
     first_contact: Option<Time>,
     /// When this nest last checked whether it may become `Up`.
     checked_at: Time,
-    /// The `Held` message of each nest that has added this joining nest to its view.
+    /// The acks of this nest's join. A peer sends `Held` once it has added this nest to its view.
     held: NestMap<Held>,
-    /// Whether this joining nest could have formed a flock with others at the last check.
+    /// The previous result of `may_form`: whether this nest may form a new flock with other joining
+    /// nests.
     may_form_before: bool,
     name_wait: Option<Box<NameWait>>,
-    /// Since when peers have been rejecting this joining nest because they lack a quorum.
+    /// When a peer first rejected this nest's join because the peer had no quorum.
     kept_out_since: Option<Time>,
     /// True if this nest was up before and had to rejoin under a new ID, because the others wrongly
     /// removed it as dead. Such a nest already runs birds.

@@ -51,12 +51,11 @@ pub(crate) struct Ownership {
     pub(super) unplaced: NameSet,
     /// Whether anybody listens to start and hatch events. If not, these events aren't created.
     pub(super) audience: bool,
-    /// Names for which calls have arrived although the bird doesn't run here. If this nest owns the
-    /// name and another nest still runs the bird, the value is that nest, and the calls are sent
-    /// there.
+    /// Names that have received calls although the bird doesn't run here. `Some(peer)` means that
+    /// the calls are forwarded: this nest owns the name, but `peer` still runs the bird.
     callers: NameMap<Option<NestId>>,
-    /// Birds on this nest, running or in transit, whose names other nests own. They are grouped by
-    /// owner when this nest enters a view.
+    /// Local birds, running or suspended, that must move to other nests. Grouped by new owner, and
+    /// rebuilt when this nest enters a view.
     away: NestMap<NameSet>,
     /// Birds that will move once the limits on moves allow it, grouped by new owner.
     queue: NestMap<NameSet>,
@@ -71,9 +70,9 @@ pub(crate) struct Ownership {
     /// The greatest known fencing token of each bird, if it is ahead of this nest's clock. Tokens
     /// are timestamps, and the bird's next instance must get a greater one.
     fences: NameMap<Fence>,
-    /// Until this time, all birds here get greater fencing tokens whenever new nests appear. Set
-    /// when a bird here wins a conflict about its name, because the losing instance may have had a
-    /// greater token.
+    /// Until this time, each new member causes this nest to raise the fencing tokens of all local
+    /// birds. Set when a local bird wins a name conflict, because the loser may have had a greater
+    /// token.
     contested_until: Time,
 }
 
@@ -133,13 +132,13 @@ impl Ownership {
         self.offers.iter().flat_map(|(name, by)| by.values().map(move |offer| (name, offer)))
     }
 
-    /// The birds on this nest whose names nest `owner` owns.
+    /// The local birds that must move to nest `owner`.
     pub(crate) fn away(&self, owner: NestId) -> impl Iterator<Item = &BirdName> {
         self.away.get(&owner).into_iter().flat_map(NameSet::iter)
     }
 
-    /// Removes a name from the lists for all nests except `owner`. Returns the nests whose lists
-    /// changed.
+    /// Removes `name` from `away` for every destination except `owner`. Returns the destinations
+    /// that had the name.
     pub(crate) fn unlist_except(&mut self, name: &BirdName, owner: Option<NestId>) -> Vec<NestId> {
         let others = self.away.iter_mut().filter(|(id, _)| Some(**id) != owner);
         others.filter_map(|(id, names)| names.remove(name).then_some(*id)).collect()

@@ -43,20 +43,22 @@ pub(crate) struct Requests {
     served: NameMap<LiteMap<Key, Box<Served>>>,
     /// The number of requests in `served`.
     serving: usize,
-    /// The bird's name for each request that waits for a `Claimed` message. With that message the
-    /// requesting nest permits only this nest to execute the request, so that duplicates on other
-    /// nests aren't executed too.
+    /// Requests that wait for the requester's permission to execute (`Claimed`), each with its
+    /// bird's name. Only one nest holds the permission, so duplicates on other nests aren't
+    /// executed.
     claimed: BTreeMap<Key, BirdName>,
     claims_sent: u64,
-    /// The operations of stops that wait for all members, in ascending order.
+    /// Registry operations that all members must acknowledge before a stop can continue. Sorted by
+    /// sequence number.
     barriers: std::collections::VecDeque<two_step_stop::Barrier>,
     askers: NestMap<Asker>,
     responses: NestMap<Vec<Response>>,
-    /// Answers for local users that wait until a second nest has stored the registry operation. The
-    /// key starts with the operation's sequence number.
+    /// Answers to local users, delayed until a second nest has stored the request's registry
+    /// operation. The key starts with the operation's sequence number.
     held: BTreeMap<(u64, ReqId), Response>,
     ack_turn: usize,
-    /// Answers that wait for a registry operation of a third nest, each with its sender.
+    /// Buffered answers with their senders. Each answer depends on a registry operation from a
+    /// third nest, and that operation hasn't arrived yet.
     early: Vec<(NestId, Response)>,
 }
 
@@ -75,8 +77,7 @@ impl Requests {
         self.served.contains_key(name)
     }
 
-    /// The number of open requests of this nest's users, and the number of requests that this nest
-    /// must execute because it owns the names.
+    /// Counts pending requests: `(made by local users, executed here as the name's owner)`.
     pub(crate) fn open(&self) -> (usize, usize) {
         (self.asks.len(), self.serving)
     }

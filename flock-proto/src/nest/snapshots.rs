@@ -15,8 +15,7 @@ use crate::nest::snapshots::checkpoint_sender::Standby;
 use crate::nest::snapshots::checkpoint_store::Copies;
 use crate::nest::snapshots::merge::Leftover;
 
-/// The states of birds that this nest stores, and what it knows about the copies of its own birds
-/// on other nests.
+/// The bird snapshots stored on this nest, and the replication status of local birds' checkpoints.
 #[derive(Debug, Default)]
 pub(crate) struct Snapshots {
     /// States of instances that ended, for the next instance of each name.
@@ -26,7 +25,8 @@ pub(crate) struct Snapshots {
 }
 
 impl Snapshots {
-    /// Whether a checkpoint or the state of an ended instance waits for this bird.
+    /// Whether this nest stores a snapshot for this bird: a checkpoint, or the final state of an
+    /// ended instance.
     pub(crate) fn has_state_of(&self, name: &crate::BirdName) -> bool {
         self.leftovers.contains_key(name) || self.copies.contains(name)
     }

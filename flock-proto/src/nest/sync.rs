@@ -16,15 +16,14 @@ use crate::registry::Vector;
 /// Which registry operations other nests have.
 #[derive(Debug, Default)]
 pub(crate) struct Sync {
-    /// The sequence number of this nest's last operation that was pushed to all members.
+    /// This nest has pushed its operations to all members up to this sequence number.
     pushed: u64,
-    /// For each other nest, the sequence number of this nest's last operation that the other nest
-    /// is known to have.
+    /// For each peer, the sequence number up to which it has acknowledged this nest's operations.
     acked: NestMap<u64>,
     /// The version vector that each other nest last reported.
     known: NestMap<Vector>,
-    /// For each other nest, the sequence number of this nest's last operation that was sent to the
-    /// other nest since the link opened.
+    /// For each peer, the highest sequence number of this nest's operations sent over the current
+    /// link.
     sent: NestMap<u64>,
     catch_up: CatchUp,
     retirement: Retirement,
@@ -35,7 +34,7 @@ impl Sync {
         self.pushed
     }
 
-    /// The sequence number of this nest's last operation that nest `id` is known to have.
+    /// The sequence number up to which nest `id` has acknowledged this nest's operations.
     pub(crate) fn acked_by(&self, id: NestId) -> u64 {
         self.acked.get(&id).copied().unwrap_or(0)
     }
@@ -50,8 +49,8 @@ impl Sync {
         *acked = seq.max(*acked);
     }
 
-    /// The sequence number of this nest's last operation that nest `id` has, or will receive over
-    /// the open link.
+    /// The sequence number up to which this nest's operations were sent to nest `id`. Counts only
+    /// operations that are acknowledged, or in flight on the open link.
     pub(crate) fn sent_to(&self, id: NestId) -> u64 {
         self.acked_by(id).max(self.sent.get(&id).copied().unwrap_or(0))
     }

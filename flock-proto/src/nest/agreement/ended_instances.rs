@@ -7,13 +7,13 @@ use crate::wire::{Ended, Frame, Life, Listed, Snapshot};
 use crate::{BirdName, Dot, NestId};
 
 impl Nest {
-    /// Reports to the owner of a name that the instance on this nest has ended. The owner may be
-    /// waiting for this before it hatches the bird. `left` contains states that must be merged into
-    /// another instance of the bird.
+    /// Reports the end of a local instance to the name's owner, which may be waiting to hatch the
+    /// bird. `left` contains snapshots that another instance of the bird must merge.
     pub(crate) fn report_ended(&mut self, life: Life, left: Vec<Snapshot>) {
         let Life { name, birth, fence } = life;
         let owner = self.owner_of(&name).filter(|&owner| owner != self.id);
-        // The end may have changed the owner, while the former owner still waits for the instance.
+        // Notify former owners too. Removing the bird's record can change the name's owner, and the
+        // former owner still waits for this report.
         let mut waiting = self.ownership.unlist_except(&name, owner);
         waiting.retain(|_| !planted(Bug::UntoldFormerOwners));
         if (owner.is_none() && waiting.is_empty()) || planted(Bug::UntoldEnds) {
@@ -62,7 +62,8 @@ impl Nest {
         }
         self.ensure_fence_above(&name, fence);
         if let Some(left) = left
-            // If nests differ, the record that makes this nest the owner may arrive later.
+            // If nests have different species or labels, the owner depends on the bird's record. A
+            // record still in transit may make this nest the owner.
 && (self.owns_name(&name) || !self.view.is_uniform()) && self.registry.winner_birth(&name).is_some()
         {
             self.merge(&name, left);

@@ -1,4 +1,5 @@
-//! The names that this nest has gained since all members last confirmed its view.
+//! Tracks newly owned ("gained") bird names. This nest may hatch or stop their birds only after all
+//! members have confirmed its view.
 
 use std::sync::Arc;
 
@@ -8,15 +9,17 @@ use crate::nest::ownership::owners::owner_in;
 use crate::placement::ring;
 use crate::{BirdName, Registry};
 
-/// After this many unconfirmed views, all names count as gained. This limits memory.
+/// Maximum number of old views to store, to limit memory. Beyond the limit, this nest treats all
+/// its names as newly owned.
 const MAX_VIEWS: usize = 8;
 
 #[derive(Debug, Default)]
 pub(crate) struct Gained {
     all: bool,
-    /// Whether nests differ, so that gained names may lie outside this nest's arcs.
+    /// True if newly owned names may lie outside this nest's ranges of the hash ring. That happens
+    /// when nests have different species or labels.
     anywhere: bool,
-    /// Earlier views. A name is gained if this nest didn't own it in one of them.
+    /// Earlier views. A name counts as newly owned unless this nest owned it in all these views.
     since: Vec<Arc<View>>,
 }
 
@@ -41,16 +44,18 @@ impl Gained {
         !self.all && self.since.is_empty()
     }
 
-    /// Whether a name that this nest owns is among the gained ones.
+    /// Whether this nest became the owner of `name` after all members last confirmed its view.
+    /// Assumes that this nest owns `name` now.
     pub(super) fn contains(&self, registry: &Registry, name: &BirdName, hash: u64) -> bool {
         self.all
             || self.since.iter().any(|view| owner_in(view, registry, name, hash) != Some(view.me()))
     }
 
-    /// Arcs that cover all gained names. `records` is the size of the registry.
+    /// The hash ranges to scan for newly owned names. `records` is the size of the registry.
     pub(super) fn arcs(&self, view: &View, records: usize) -> Vec<ring::Arc> {
         match self.since.as_slice() {
-            // A nest has thousands of arcs, so a small registry is faster to scan as a whole.
+            // A nest owns thousands of hash ranges, so a small registry is faster to scan as a
+            // whole.
             _ if self.all || self.anywhere || records < 1024 => vec![ring::Arc::whole()],
             [before] => view.ring().gained(before.ring(), view.me()),
             _ => view.ring().arcs(view.me()).collect(),

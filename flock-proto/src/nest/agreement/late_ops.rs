@@ -1,17 +1,21 @@
-//! Registry operations that arrive after a partition, under a quorum policy.
+//! Handles registry operations that arrive late because of a partition. Applies only under a quorum
+//! policy.
 //!
-//! If nests differ, a start or a removal passes a name to another owner. A nest that was cut off
-//! may have issued such an operation while the majority runs the bird. So after receiving such
-//! operations, a nest hatches nothing until all members have them too, and have listed their birds
-//! again.
+//! If nests have different species or labels, starting or removing a bird can change the owner of
+//! its name. So a late operation from the minority side can reassign a bird that runs on the
+//! majority side. The new owner must not hatch a second instance.
+//!
+//! After receiving late operations, a nest therefore stops hatching. It resumes when all members
+//! have received these operations and have reported their running birds again.
 
 use crate::{Nest, NestId, NestState, Policy, Vector};
 
 #[derive(Debug, Default)]
 pub(crate) struct LateOps {
-    /// The number of operations of non-members at the last check. `None` forces new confirmations.
+    /// How many registry operations from non-members this nest had at the last check. If the count
+    /// changes or is `None`, all members must confirm the view again.
     pub(super) seen: Option<u64>,
-    /// The operations that the sender of a `Seal` message must have.
+    /// A peer must reach this version vector before its confirmation of the view (`Seal`) counts.
     pub(super) required: Option<Vector>,
 }
 
@@ -28,12 +32,14 @@ impl Nest {
             self.agreement.late_ops.required = Some(self.registry.vector().clone());
             self.agreement.gained.add_all();
             self.agreement.seals.iter_mut().for_each(|(_, seal)| seal.is_informed = false);
-            // Sent at the end of the round, when the lists of birds reflect these operations.
+            // Schedule the `Seal` messages for the end of `round`. They list the birds to hand
+            // over, and the late operations may still change these lists.
             self.agreement.outdated.extend(self.agreement.seals.keys());
         }
     }
 
-    /// Whether a member sent its last `Seal` message before it had the required operations.
+    /// Whether `member` must confirm the view again, because its last `Seal` message shows that it
+    /// lacked operations in `late_ops.required`.
     pub(super) fn is_uninformed(&self, member: NestId) -> bool {
         self.agreement.late_ops.required.is_some()
             && self.agreement.seals.get(&member).is_none_or(|seal| !seal.is_informed)

@@ -17,8 +17,8 @@ use crate::nest::Nest;
 use crate::wire::KeptOut;
 use crate::{Answer, Effect, Event, NestId, NestName, NestState, Policy, ReqId, Time};
 
-/// Added to the version of a nest's metadata when a user declares the nest dead. The declaration
-/// then wins over newer versions that the nest may have written behind a partition.
+/// Added to the version of a nest's metadata when a user declares the nest dead. The nest may still
+/// be updating its metadata behind a partition, and the declaration must win over these updates.
 const VERSION_LEAP: u64 = 1 << 32;
 
 /// Tracks whether this nest has the quorum that it needs to keep its birds running.

@@ -1,15 +1,16 @@
 //! Seals: how nests confirm a view and report which birds they run.
 //!
-//! A *seal* is the message that a nest sends to every other member when it enters a view. It
-//! contains the sender's version vector, or a digest of it. It also lists the birds that the sender
-//! still runs although the receiver owns their names. A nest is *settled* when it has the seals of
-//! all other members for its view, and all registry operations that their vectors cover. It then
-//! knows every instance of the birds that it owns.
+//! A *seal* is the message that a nest sends to every other member when it enters a view. The seal
+//! contains the sender's version vector, or its digest. It also lists the birds that the sender
+//! must hand over to the receiver.
 //!
-//! When the view changes, a nest may gain names: whole *arcs* of the ring. It can't hatch or stop
-//! their birds until it has the seals of all members. A frozen member delays this for about 6
-//! seconds, until it is declared dead. A nest that has just come up has gained all its names, so it
-//! can't hatch or stop any bird before it has these seals.
+//! A nest is *settled* when it has every other member's seal for its view, and has caught up with
+//! their version vectors. It then knows every instance of the birds that it owns.
+//!
+//! When the view changes, a nest may gain ranges (*arcs*) of the hash ring. It can't hatch or stop
+//! birds in these ranges until it has the seals of all members. A frozen member delays this for
+//! about 6 seconds, until it is declared dead. For a nest that has just come up, the wait applies
+//! to all its birds.
 //!
 //! It isn't enough to ask the previous owner of an arc. If two nests join at the same time, each
 //! may believe that it owns the arc. If each asked only the previous owner, both could hatch the
@@ -39,7 +40,7 @@ pub(crate) struct Parts {
     listing: Vec<Listed>,
 }
 
-/// What this nest keeps of the last `Seal` message, by which a peer confirmed a view.
+/// The stored part of a peer's last `Seal` message, which confirms a view.
 #[derive(Debug)]
 pub(crate) struct Sealed {
     /// True if the other nest has confirmed the current view since this nest entered it. An earlier
@@ -47,13 +48,14 @@ pub(crate) struct Sealed {
     /// different birds now.
     pub(crate) is_current: bool,
     seq: u64,
-    /// The peer's version vector. The `Seal` message counts only once this nest's vector covers it.
-    /// `None` if it was already covered when the message arrived.
+    /// The peer's version vector. This nest must catch up with the vector before the peer's `Seal`
+    /// message counts. `None` if no operations were missing when the message arrived.
     pub(crate) vector: Option<Vector>,
     /// True if the other nest runs birds that it must hand over to this nest, and waits for a
     /// `Ready` message before it does so.
     awaits_ready: bool,
-    /// Whether the peer had the operations that `late_ops.rs` requires.
+    /// Whether the peer had all registry operations in `LateOps::required` when it sent the
+    /// message.
     pub(super) is_informed: bool,
 }
 
@@ -143,7 +145,8 @@ impl Nest {
         self.send(to, &Frame::Seal(seal));
     }
 
-    /// The birds that nest `to` owns, but that this nest still runs or hasn't handed over yet.
+    /// The birds that this nest must still hand over to their owner `to`, whether running or
+    /// suspended.
     fn listing_for(&self, to: NestId) -> Vec<Listed> {
         let mut listing = Vec::new();
         for name in self.ownership.away(to) {
@@ -252,14 +255,15 @@ impl Nest {
         }
     }
 
-    /// Replaces the list of birds that nest `from` runs. Birds that aren't in the new list have
-    /// ended. Their ends are handled once the sender's registry operations up to sequence number
-    /// `after` have arrived, because these operations show why the birds ended.
+    /// Replaces the list of birds that nest `from` runs. Birds missing from the new list have
+    /// ended, and the sender's registry operations show why. So these birds are handled only after
+    /// the operations up to sequence number `after` have arrived.
     fn apply_listing(&mut self, from: NestId, mut listing: Vec<Listed>, after: u64) {
         // The new list replaces earlier reports of ended birds from the same nest. Reports that
         // contain a bird's state are kept, because each state is sent only once.
         self.agreement.early_ends.retain(|(by, ended)| *by != from || ended.left.is_some());
-        // If nests differ, this nest may own a bird whose record hasn't arrived yet.
+        // If nests have different species or labels, keep entries for other owners too. A registry
+        // record still in transit may make this nest the owner.
         let may_own = !self.view.is_uniform() && !planted(Bug::FilteredListings);
         listing.retain(|entry| {
             (may_own || self.owns_name(&entry.name))
@@ -302,19 +306,19 @@ impl Nest {
         self.send_ready();
     }
 
-    /// Whether this nest still lacks the `Seal` message of nest `id`, or registry operations that
-    /// the message covers. Birds of newly owned names can't be hatched or stopped until then.
+    /// Whether this nest still waits for nest `id` to confirm the view, or for registry operations
+    /// that `id` had at that time. Meanwhile, newly owned birds can't be hatched or stopped.
     fn is_waited_for(&self, id: NestId) -> bool {
         self.agreement.seals.get(&id).is_none_or(|seal| {
             (!seal.is_current && !planted(Bug::ForeignSeals))
                 || (!self.knows_all(seal) && !planted(Bug::BlindSettling))
-                // Nest `id` must still prune dead nests from its version vector, as this nest has
-                // done, and rewrite their registry records.
+                // This nest has pruned dead nests from its version vector. Wait until nest `id` has
+                // pruned them too, and has rewritten their registry records.
                 || self.is_behind(id)
         })
     }
 
-    /// Whether this nest's version vector covers the one in a peer's `Seal` message.
+    /// Whether this nest has all registry operations that the peer had when it sent `seal`.
     fn knows_all(&self, seal: &Sealed) -> bool {
         seal.vector.as_ref().is_none_or(|vector| self.registry.vector().covers_all(vector))
     }
@@ -369,11 +373,10 @@ impl Nest {
         self.agreement.unchecked.extend(ring::Arc::whole().ranges());
     }
 
-    /// Sends `Ready` to the nests that run birds whose names this nest owns. They can then hand
-    /// over these birds.
+    /// Sends `Ready` to the peers that are waiting to hand birds over to this nest.
     fn send_ready(&mut self) {
-        // Wait for all registry operations that the peer's `Seal` message covers. Otherwise this
-        // nest may not know a bird's start yet, and would reject the bird as stopped.
+        // First catch up with the version vector in the peer's `Seal` message. Otherwise this nest
+        // may lack a bird's record, and would reject the bird as stopped.
         let is_due = |seal: &Sealed| seal.is_current && seal.awaits_ready && self.knows_all(seal);
         let due = self.agreement.seals.iter().filter(|(_, seal)| is_due(seal));
         for (id, seq) in due.map(|(id, seal)| (*id, seal.seq)).collect::<Vec<_>>() {
@@ -398,7 +401,7 @@ impl Nest {
             && !self.may_run_on_missing_nest(name)
     }
 
-    /// Sends a new `Seal` message to each nest whose list of birds has changed.
+    /// Sends the scheduled `Seal` messages, which update each peer's list of birds to take over.
     pub(crate) fn send_outdated_seals(&mut self) {
         while let Some(to) = self.agreement.outdated.pop_first() {
             self.send_seal(to);

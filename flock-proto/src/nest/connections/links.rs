@@ -32,7 +32,8 @@ pub(crate) struct Death {
     next: Time,
     /// How often the nest's address refused a connection.
     refusals: u32,
-    /// The members that were asked to dial the nest too, and haven't reported a refused connection.
+    /// Members that were asked to dial the suspect too. A member is removed when it reports
+    /// "connection refused".
     witnesses: BTreeSet<NestId>,
 }
 
@@ -318,9 +319,9 @@ impl Nest {
         self.timers.heartbeat = next.map_or(latest, |next| next.min(latest));
     }
 
-    /// How long a link may be idle before it needs a heartbeat, and how long it may be silent
-    /// before it is closed. Both ends of a link must use similar times. So the times depend on the
-    /// number of members, which is about the same at both ends, unlike the number of links.
+    /// Returns a link's heartbeat interval and its silence timeout. Both ends of a link must use
+    /// similar values. So the values depend on the number of members, which is about the same at
+    /// both ends, unlike the number of links.
     fn heartbeat_times(&self) -> (Duration, Duration) {
         let nests = self.connections.links.len().max(self.swim.alive().len()) as u32;
         let nests = if planted(Bug::BusyHeartbeats) { nests.min(1) } else { nests };

@@ -14,9 +14,8 @@ const FIRST_PAUSE: Duration = Duration::from_millis(50);
 /// balancer, the next dial may reach another nest.
 const SELF_PAUSE: Duration = Duration::from_millis(100);
 
-/// Pause before this nest dials an address again that led to another flock, or back to this nest.
-/// The pause doubles with each dial, up to [`LAST_PAUSE`]. Shorter pauses apply while this nest is
-/// joining.
+/// Initial backoff for an address that led to another flock, or back to this nest. Doubles with
+/// each dial, up to [`LAST_PAUSE`]. A joining nest retries sooner.
 const BARRED_PAUSE: Duration = Duration::from_secs(1);
 const LAST_PAUSE: Duration = Duration::from_secs(60);
 
@@ -24,9 +23,8 @@ const LAST_PAUSE: Duration = Duration::from_secs(60);
 const FIRST_REMINDER: Duration = Duration::from_secs(5);
 const LAST_REMINDER: Duration = Duration::from_secs(3600);
 
-/// [`Event::Alone`] isn't sent before the nest has run for this long, or for
-/// [`Config::form_after`](crate::Config::form_after) if that is shorter: nests that boot together
-/// need a moment to find each other.
+/// How long after startup [`Event::Alone`] is suppressed, because nests that boot together need a
+/// moment to find each other. Capped by [`Config::form_after`](crate::Config::form_after).
 const GRACE: Duration = Duration::from_secs(5);
 
 /// The last failed dial of an address.

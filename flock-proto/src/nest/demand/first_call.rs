@@ -1,8 +1,10 @@
-//! Birds on demand: a call to a free name starts a bird.
+//! Birds on demand: the first call to an unused name starts a bird.
 //!
-//! Only the ring owner writes the record, so concurrent first calls start one bird. A call that was
-//! made before a stop must not start the bird again. So a stop has a timestamp that separates the
-//! calls of all nests: see `requests/two_step_stop.rs`.
+//! The hash ring assigns the name to one nest, and only that nest writes the bird's record. So
+//! concurrent first calls start only one bird.
+//!
+//! A call that was made before a stop must not restart the bird. So calls and stops carry
+//! timestamps: see `requests/two_step_stop.rs`.
 
 use std::time::Duration;
 
@@ -10,23 +12,25 @@ use crate::bugs::{Bug, planted};
 use crate::wire::Frame;
 use crate::{BirdName, FirstCall, Hlc, Needs, Nest, Record, Route};
 
-/// The idempotency key of all starts by calls. Two such starts of one name aren't a conflict.
+/// The idempotency key for every bird that a call starts on demand. Because the key is shared, two
+/// on-demand starts of one name don't count as a conflict.
 pub(crate) const ON_DEMAND: u64 = u64::from_le_bytes(*b"ondemand");
 
-/// How long a first call is kept. The driver repeats it every second while calls wait.
+/// How long a request to start a bird on demand is kept. The driver resends the request every
+/// second while calls wait for the bird.
 const KEPT_FOR: Duration = Duration::from_secs(3);
 
 impl Nest {
-    /// Handles a first call that waits on this nest.
+    /// Handles the local driver's request to start a bird on demand for a waiting call.
     pub(crate) fn on_first_call(&mut self, call: FirstCall) {
-        // Beyond the limit, the call waits until the driver asks again.
+        // Drop the request if too many are pending. The call keeps waiting, and the driver retries.
         if self.demand.first_calls.len() < self.config.wanted_cap {
             self.on_wanted(call.name.clone());
             self.note_first_call(call);
         }
     }
 
-    /// Handles a first call that waits on any nest.
+    /// Queues a request to start a bird on demand, from this nest or from a peer.
     pub(crate) fn note_first_call(&mut self, call: FirstCall) {
         let calls = &mut self.demand.first_calls;
         if calls.len() < self.config.wanted_cap && self.view.has_profiles() {
@@ -40,16 +44,19 @@ impl Nest {
         self.demand.stopped.insert(name.clone(), (at, self.now + self.config.aftermath));
     }
 
-    /// Calls up to this timestamp must not start the bird.
+    /// The timestamp of this bird's recent stop, if any. Only calls with a later timestamp may
+    /// restart the bird.
     fn stopped_at(&self, name: &BirdName) -> Option<Hlc> {
-        // If nests differ, the ring owner may already have answered a retry of the stop.
+        // Reject all calls until the stop is answered. Skip this if nests have different species or
+        // labels. The name may then have a new owner, which may already have answered a retry of
+        // the stop.
         if self.is_stop_unanswered(name) && self.view.is_uniform() {
             return Some(Hlc(u64::MAX));
         }
         self.demand.stopped.get(name).filter(|_| !planted(Bug::ForgottenStops)).map(|(at, _)| *at)
     }
 
-    /// Why this call can't start its bird, if it can't.
+    /// The error for a call that can't start its bird on demand. `None` if the call may proceed.
     fn refusal_of(&self, call: &FirstCall) -> Option<Route> {
         let needs = Needs::new(call.species, &call.args);
         match self.stopped_at(&call.name) {
@@ -64,7 +71,8 @@ impl Nest {
         }
     }
 
-    /// Starts the bird that a call asks for, or asks the ring owner to do so.
+    /// Starts a bird on demand if a call waits for it. If another nest owns the name, leaves the
+    /// start to that nest.
     pub(crate) fn serve_first_call(&mut self, name: &BirdName, hash: u64) {
         let Some((call, _)) = self.demand.first_calls.get(name) else { return };
         let is_free = self.registry.winner_birth(name).is_none();
@@ -72,14 +80,15 @@ impl Nest {
         let (call, is_mine) = (call.clone(), owner == self.id);
         let has_callers = self.ownership.has_callers(name);
         if !is_mine && (!is_free || !has_callers || self.view.is_uniform()) {
-            // The calls go to the owner.
+            // Nothing to start here: any waiting calls are forwarded to the name's owner.
             self.demand.first_calls.remove(name);
         } else if !is_free {
             if !has_callers || self.ownership.bird(name).is_some() || self.runs_on(name).is_some() {
                 self.demand.first_calls.remove(name);
             }
         } else if !is_mine {
-            // The calls wait here, because the ring owner may not know the species.
+            // Ask the name's owner to start the bird, but keep the calls here: the owner may not
+            // know the bird's species.
             match self.refusal_of(&call) {
                 Some(route) => self.refuse_first_call(name, route),
                 None => {
@@ -103,12 +112,13 @@ impl Nest {
         self.answer_callers(name, route);
     }
 
-    /// Whether calls to a free name wait for a bird that is about to be started.
+    /// Whether a call has asked to start this bird on demand, and the bird isn't in the registry
+    /// yet.
     pub(crate) fn awaits_first_hatch(&self, name: &BirdName) -> bool {
         self.demand.first_calls.contains_key(name) && self.registry.winner_birth(name).is_none()
     }
 
-    /// Whether the name's ring owner has just started this bird for a call that waits here.
+    /// Whether this bird was just started on demand, for a call that is pending on this nest.
     pub(crate) fn is_demanded(&self, record: &Record) -> bool {
         record.token == ON_DEMAND
             && self.demand.first_calls.contains_key(&record.name)
@@ -118,7 +128,7 @@ impl Nest {
             && self.wall_time().since(record.hlc.before_yielding().time()) < KEPT_FOR
     }
 
-    /// Records that a bird hatches here, so that it is neither asleep nor awaited.
+    /// Clears a bird's sleep entry and pending on-demand start, because the bird is hatching here.
     pub(crate) fn note_awake(&mut self, name: &BirdName) {
         self.demand.first_calls.remove(name);
         self.demand.asleep.remove(name);

@@ -1,4 +1,4 @@
-//! The reminders of all birds: a last-writer-wins map with tombstones. Each nest has a full replica.
+//! The reminders of all birds: a last-writer-wins map with tombstones, replicated to every nest.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -7,30 +7,33 @@ use xxhash_rust::xxh3::xxh3_64;
 use crate::wire::ReminderEntry;
 use crate::{BirdName, Time};
 
-/// Replicas are compared in this many buckets, by the hash of the bird's name.
+/// The number of buckets for anti-entropy, each with its own digest. The hash of the bird's name
+/// selects a reminder's bucket.
 pub(super) const BUCKETS: u16 = 4096;
 
-/// An entry with the state that isn't replicated.
+/// A replicated reminder and its local timer.
 #[derive(Debug)]
 pub(super) struct Stored {
     pub(super) entry: ReminderEntry,
-    /// When this nest fires the reminder if it runs the bird. [`Time::NEVER`] during the handler.
+    /// When to fire the reminder, if the bird runs here. [`Time::NEVER`] while the reminder's
+    /// handler is running.
     pub(super) fire_at: Time,
 }
 
 #[derive(Debug, Default)]
 pub(super) struct ReminderMap {
-    /// The key is the hash of the bird's name, and the hash of the bird's name and the key together.
+    /// Keyed by `(hash(bird name), hash(bird name + reminder key))`.
     entries: BTreeMap<(u64, u64), Stored>,
-    /// The digests cover no tombstones, because each nest drops those at its own time. Empty until
-    /// the first entry arrives.
+    /// One digest per bucket; empty until the first entry arrives. Tombstones are excluded, because
+    /// nests drop them at different times.
     digests: Vec<u64>,
     pub(super) digest: u64,
     /// The keys of the entries that aren't tombstones.
     live: BTreeSet<(u64, u64)>,
-    /// When each tombstone arrived, with its key and its timestamp.
+    /// For each tombstone: its arrival time, its key in `entries`, and the timestamp of its
+    /// version.
     tombstones: VecDeque<(Time, (u64, u64), crate::Hlc)>,
-    /// The live entries by `fire_at`, until that time has come.
+    /// Pending timers as `(fire_at, key in entries)`. A timer is removed when it expires.
     timers: BTreeSet<(Time, (u64, u64))>,
 }
 
@@ -127,7 +130,7 @@ impl ReminderMap {
         self.timers.first().map_or(Time::NEVER, |(at, _)| *at)
     }
 
-    /// Returns a bird whose reminder has become due since the last call.
+    /// Removes the earliest expired timer, and returns the name of its bird.
     pub(super) fn pop_due(&mut self, now: Time) -> Option<BirdName> {
         let (_, id) = (self.next_timer() <= now).then(|| self.timers.pop_first())??;
         let stored = self.entries.get_mut(&id)?;
@@ -136,7 +139,7 @@ impl ReminderMap {
         Some(stored.entry.bird.clone())
     }
 
-    /// Drops the tombstones for whose time of arrival `is_old` returns true.
+    /// Drops expired tombstones. `is_old` receives each tombstone's arrival time.
     pub(super) fn drop_tombstones(&mut self, is_old: impl Fn(Time) -> bool) {
         while let Some((_, id, set)) = self.tombstones.pop_front_if(|(at, ..)| is_old(*at)) {
             if self.entries.get(&id).is_some_and(|it| it.entry.set == set && !it.entry.is_live()) {

@@ -1,6 +1,6 @@
 //! Replicates reminders. A nest pushes its changes to all members. Anti-entropy repairs lost
-//! pushes: a nest whose digest differs from a peer's pulls the buckets that differ, from one peer
-//! at a time.
+//! pushes: nests compare digests, and pull the buckets that differ. A nest pulls from one peer at a
+//! time.
 
 use std::collections::BTreeSet;
 
@@ -19,9 +19,11 @@ pub(super) struct ReminderSync {
     outbox: Vec<ReminderEntry>,
     /// The peers whose reminders differ from this nest's.
     pulls: NestMap<Pull>,
-    /// The peer whose answer is awaited, and when the next peer is asked instead.
+    /// The peer that received the last pull request, and the request's deadline. After the
+    /// deadline, the next peer is asked.
     asked: (NestId, Time),
-    /// While this nest leaves: the members that have pulled all its reminders.
+    /// The members that have pulled all reminders from this nest. Used only while this nest is
+    /// leaving.
     handed_to: BTreeSet<NestId>,
 }
 
@@ -37,7 +39,8 @@ impl Nest {
         self.view.members().iter().filter(|it| it.id != self.id && it.profile.is_some())
     }
 
-    /// Whether this nest has caught up with all members since the last change of owners.
+    /// Whether this nest's replica of the reminders is up to date: no urgent pull from a member is
+    /// pending. Pulls are urgent when birds have changed owners, for example.
     pub(super) fn knows_all_reminders(&self) -> bool {
         !self
             .demand
@@ -57,7 +60,7 @@ impl Nest {
         if self.demand.sync.outbox.is_empty() {
             return;
         }
-        // A reminder is useless without its bird's record.
+        // Push registry operations first: peers reject a reminder if they lack its bird's record.
         self.flush();
         let peers: Vec<NestId> = self.reminder_peers().map(|it| it.id).collect();
         for entries in std::mem::take(&mut self.demand.sync.outbox).chunks(PAGE) {
@@ -107,8 +110,9 @@ impl Nest {
         }
     }
 
-    /// Makes all peers pull the reminders of a bird whose record this nest has restored. Must precede
-    /// the push of the record, so that the bird's owner doesn't remove it again.
+    /// Makes all peers pull a bird's reminders, after this nest has restored the bird's record.
+    /// Call this before pushing the record. Otherwise the owner could see an idle bird without
+    /// reminders, and remove the record again.
     pub(crate) fn announce_reminders(&mut self, name: &crate::BirdName) {
         if self.has_reminders(name) {
             for peer in self.connections.linked().collect::<Vec<_>>() {
@@ -117,14 +121,16 @@ impl Nest {
         }
     }
 
-    /// Merges a peer's entry. A bird that is gone must not delete the reminder of a later bird.
+    /// Merges a reminder or tombstone from a peer. If a name was reused, the old bird's tombstone
+    /// must not delete the new bird's reminder.
     fn merge_reminder(&mut self, entry: ReminderEntry) -> bool {
         let is_alive = |it: &ReminderEntry| self.registry.is_alive(&it.bird, it.birth);
         let other =
             self.demand.map.get(&entry.bird, &entry.key).filter(|it| it.birth != entry.birth);
         match (is_alive(&entry), other.map(is_alive)) {
             (false, Some(true)) => return false,
-            // This includes an entry that overtook its bird's record. Anti-entropy brings it again.
+            // Reject a reminder whose bird isn't in the registry. If the bird's record is only
+            // late, anti-entropy delivers the reminder again.
             (false, _) if entry.is_live() => return false,
             (true, Some(false)) => self.demand.map.remove(&entry),
             _ => {}
@@ -137,17 +143,19 @@ impl Nest {
         let pulls = &mut self.demand.sync.pulls;
         let differs = theirs.digest != self.demand.map.digest;
         if differs && theirs.urgent {
-            // A running pull starts again, because it may have passed the bucket that differs.
+            // Restart any pull in progress: it may already be past the bucket that differs.
             pulls.insert(from, Pull { next_bucket: 0, urgent: true });
         } else if differs || card.state == NestState::Leaving {
-            // A leaving nest waits for a pull, which shows that its reminders are safe.
+            // Pull from a leaving nest even if the digests match. That nest waits for the pull as
+            // an ack that its reminders are replicated.
             pulls.entry(from).or_default();
         } else {
             pulls.remove(&from);
         }
     }
 
-    /// Requests the next page from the next peer, unless an answer is awaited.
+    /// Pulls the next page of reminders from a peer, round-robin. Does nothing while a pull request
+    /// is in flight.
     pub(super) fn pull_reminders(&mut self) {
         let sync = &mut self.demand.sync;
         let (last, until) = sync.asked;

@@ -23,13 +23,13 @@ const RETRY_AFTER: Duration = Duration::from_secs(1);
 
 #[derive(Debug, Default)]
 pub(super) struct OpenRequests {
-    /// Requests that wait until this nest knows all reminders.
+    /// Requests that wait until the local replica of the reminders is up to date.
     waiting: Vec<ReminderRequest>,
-    /// Birds whose due reminders wait for the same reason.
+    /// Birds with overdue reminders, which can't fire until the local replica is up to date.
     delayed: NameSet,
-    /// Changes that no other nest has been asked to confirm.
+    /// Reminder changes that must still be sent to a peer for an ack.
     unsent: Vec<Unconfirmed>,
-    /// Changes that wait for a confirmation, with the number of their frame and its timeout.
+    /// Batches of reminder changes that wait for an ack: `(frame number, retry time, changes)`.
     sent: Vec<(u64, Time, Vec<Unconfirmed>)>,
     frames: u64,
 }
@@ -84,7 +84,8 @@ impl Nest {
         }
     }
 
-    /// The entry that a request writes, or the answer if it writes none.
+    /// Builds the reminder or tombstone to store for a request. If there is nothing to store, `Err`
+    /// contains the reply: an error, or the requested list.
     fn entry_for(&mut self, request: ReminderRequest) -> Result<ReminderEntry, Answer> {
         let ReminderRequest { name, fence, wish, .. } = request;
         let bird = self.ownership.bird(&name).filter(|bird| fence >= bird.first_fence());
@@ -103,13 +104,13 @@ impl Nest {
                 (key, due.min(ReminderEntry::DELETED - 1), every)
             }
         };
-        // The previous version may come from a clock that is ahead.
+        // The new timestamp must exceed the old entry's, even if the old writer's clock was ahead.
         let after = self.demand.map.get(&name, &key).map_or(0, |old| old.set.0.saturating_add(1));
         let set = self.stamp().max(Hlc(after));
         Ok(ReminderEntry { bird: name, key, birth, species, set, due, every })
     }
 
-    /// Asks one member to confirm the new changes, a different member each time.
+    /// Sends each batch of new reminder changes to a random member, and requests an ack.
     fn request_confirmations(&mut self) {
         while !self.demand.requests.unsent.is_empty() {
             let holders = self.reminder_peers().filter(|it| it.state != NestState::Leaving);
@@ -143,7 +144,7 @@ impl Nest {
         self.dirty.extend(std::iter::from_fn(|| self.demand.map.pop_due(now)).take(PAGE));
     }
 
-    /// Sends the frames about reminders that this round has made necessary.
+    /// Pushes changed reminders, retries unacknowledged changes, and pulls missing reminders.
     pub(crate) fn replicate_reminders(&mut self) {
         self.push_reminders();
         let (open, now) = (&mut self.demand.requests, self.now);
@@ -160,7 +161,7 @@ impl Nest {
 
     pub(crate) fn reminder_deadline(&self) -> Time {
         let retry = self.demand.requests.sent.first().map_or(Time::NEVER, |it| it.1);
-        // Limited, because a reminder may be due too far in the future for an addition.
+        // Cap the wait, so that `now + wait` can't overflow for a reminder in the far future.
         let wait = self.demand.map.next_timer().since(self.wall_time()).min(self.config.aftermath);
         retry.min(self.now + wait)
     }
@@ -190,7 +191,8 @@ impl Nest {
         }
     }
 
-    /// Deletes a reminder whose handler has returned, or schedules its next time.
+    /// Handles the result of a fired reminder. Retries if `handled` is false. Otherwise deletes a
+    /// one-shot reminder, or reschedules a periodic reminder.
     pub(crate) fn on_reminded(&mut self, fired: ReminderEntry, handled: bool) {
         self.counters.reminders += u64::from(handled);
         if self.demand.map.get(&fired.bird, &fired.key) != Some(&fired) {
@@ -212,8 +214,11 @@ impl Nest {
         self.write_reminder(ReminderEntry { due, ..fired });
     }
 
-    /// Deletes the reminders of this name whose bird is gone. `ended` is the bird that was stopped or
-    /// ended itself. The reminders of any other bird pass to the bird that has the name now.
+    /// Cleans up the reminders of former birds of this name.
+    ///
+    /// `ended` identifies a bird that was stopped or ended itself. Its reminders are deleted. Other
+    /// former birds, such as the loser of a name conflict, pass their reminders to the current bird
+    /// if the species matches.
     pub(crate) fn prune_reminders(&mut self, name: &BirdName, ended: Option<Dot>) {
         if self.demand.map.count() == 0 {
             return;
@@ -237,7 +242,7 @@ impl Nest {
         let now = self.now;
         let late = self.demand.requests.waiting.extract_if(.., |it| it.deadline <= now);
         self.out.extend(late.map(|it| Effect::Answer { req: it.req, answer: Answer::TimedOut }));
-        // A missing nest may come back with the reminders that the tombstones replace.
+        // Keep tombstones longer while a nest is missing: it could bring deleted reminders back.
         let kept =
             if self.may_any_come_back() { self.config.retire_after } else { self.config.aftermath };
         self.demand.map.drop_tombstones(|arrived| arrived + kept <= now);

@@ -1,8 +1,9 @@
-//! Idle birds. A bird is *asleep* if it has a record but no instance, and nothing needs it.
+//! Idle birds. A bird is *asleep* if it has a registry record but no instance, and nothing needs
+//! it.
 //!
-//! The registry doesn't say which birds are asleep. The owner of a bird whose species may sleep
-//! hatches it only for a call, a request, a reminder or a state that must continue. The record of
-//! a sleeping bird is removed if a call started the bird and it has no reminders.
+//! The registry doesn't say which birds are asleep. If a species may sleep, the owner hatches its
+//! birds only when needed: for a call, a request, a reminder, or a snapshot to restore. A sleeping
+//! bird is removed from the registry if it was started on demand and has no reminders.
 
 use crate::bugs::{Bug, planted};
 use crate::nest::demand::first_call::ON_DEMAND;
@@ -11,7 +12,8 @@ use crate::{BirdName, Cause, Fence, Nest, Record, Time, Why};
 
 #[derive(Debug)]
 pub(super) struct Sleeper {
-    /// Needed if the other side of a partition removes the record although the bird has reminders.
+    /// A backup of the bird's registry record. The other side of a partition may not know the
+    /// bird's reminders, and may remove the record as idle.
     record: Record,
     /// When the entry expires. [`Time::NEVER`] while this nest owns the bird.
     until: Time,
@@ -36,7 +38,8 @@ impl Nest {
         self.forget_instance(bird.life(&name), Vec::new());
     }
 
-    /// Whether an instance merged this state before it became idle. Other nests repeat such states.
+    /// Whether the bird had already merged this snapshot before it went to sleep. Peers may resend
+    /// a snapshot, and it must not be merged twice.
     pub(crate) fn was_merged_before_idle(&self, name: &BirdName, state: &Snapshot) -> bool {
         self.demand
             .merged
@@ -44,8 +47,8 @@ impl Nest {
             .is_some_and(|(past, _)| past.iter().any(|it| it.covers(&state.moment())))
     }
 
-    /// Decides about an owned bird that has no instance, and that no nest hands over. Returns why
-    /// the bird must hatch, or `None` if it sleeps.
+    /// Decides whether to hatch a bird that this nest owns. The bird must be neither running nor
+    /// moving. Returns the reason to hatch, or `None` to let the bird sleep.
     pub(crate) fn wake_or_sleep(&mut self, record: &Record) -> Option<Why> {
         let name = &record.name;
         if !self.me.hosting.rules(record.species).sleeps || self.snapshots.has_state_of(name) {
@@ -73,8 +76,8 @@ impl Nest {
         None
     }
 
-    /// False if a bird may have reminders that this nest doesn't know, for example on the other side
-    /// of a partition.
+    /// Whether idle birds may be removed from the registry. False while this nest may be missing
+    /// some of their reminders, for example during a partition.
     fn may_remove_sleepers(&self) -> bool {
         let is_cut = self.may_any_come_back() && self.lost_nests().iter().any(|it| !it.has_ended);
         self.view.has_profiles() && self.knows_all_reminders() && !is_cut
@@ -104,8 +107,8 @@ impl Nest {
         }
     }
 
-    /// Restores a sleeping bird with reminders, which another nest has removed as idle. Returns
-    /// whether it did.
+    /// Restores a sleeping bird's record after another nest removed it as idle, but only if the
+    /// bird has reminders. Returns whether the record was restored.
     pub(crate) fn restore_sleeper(&mut self, name: &BirdName) -> bool {
         let sleeper = self.demand.asleep.get(name).filter(|_| self.has_reminders(name));
         let Some(record) = sleeper.map(|it| it.record.clone()) else { return false };

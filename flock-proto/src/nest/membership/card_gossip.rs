@@ -75,9 +75,9 @@ impl Nest {
                 if card.id > self.id && self.is_rival(&card) {
                     self.give_way_to_rival(&card);
                 } else if card.id > self.id || is_forgotten {
-                    // This nest needs a new ID. Either a user declared it dead, or an earlier run
-                    // has a greater ID, because IDs contain a timestamp and that run's clock was
-                    // ahead.
+                    // This nest needs a new ID: a user declared it dead, or an earlier run had a
+                    // greater ID. IDs contain a timestamp, and the earlier run's clock may have
+                    // been ahead.
                     self.on_outdated(card.id);
                 }
                 continue;
@@ -100,8 +100,8 @@ impl Nest {
         }
     }
 
-    /// Drops the metadata of dead nests that were pruned from the version vector, except for the
-    /// latest `lost_nests` nests. All nests use this rule, so they drop the same entries.
+    /// Drops the metadata of dead nests once they are pruned from the version vector. Keeps the
+    /// newest `Config::lost_nests` entries. All nests use this rule, so they drop the same entries.
     pub(crate) fn forget_lost_cards(&mut self) {
         let (vector, alive, links) = (self.registry.vector(), self.swim.alive(), &self.connections);
         // A live nest may have been pruned by mistake. Keep its metadata until it notices and

@@ -25,8 +25,8 @@ impl Nest {
         }
     }
 
-    /// Forgets the features of a nest that has no link to this one and isn't in the view. The
-    /// features of all others must be kept, because a nest may not send them again.
+    /// Forgets a nest's features, unless the nest is linked or in the view. Linked nests and
+    /// members might never resend their features.
     pub(crate) fn forget_features(&mut self, of: NestId) {
         if !self.connections.is_linked(of) && self.view.member(of).is_none() {
             self.membership.features.remove(&of);

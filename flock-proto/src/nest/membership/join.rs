@@ -34,11 +34,11 @@ impl Nest {
         self.membership.changed = true;
     }
 
-    /// Publishes in this nest's metadata which members it has no link to, so that no peer uses it
-    /// as a relay to these members.
+    /// Publishes which members this nest has no link to, so that peers don't relay frames to these
+    /// members through this nest.
     ///
-    /// A member is listed only if it had no link at the previous check either, which leaves time to
-    /// dial it. Otherwise, while many nests join, each nest would list nearly all others at first.
+    /// A link must be missing at two checks in a row, which leaves time to dial. Otherwise, while
+    /// many nests join, each nest would list nearly all others at first.
     pub(crate) fn note_unlinked(&mut self) {
         let alive = self.swim.alive().iter().copied();
         let known = |id: &NestId| self.roster.card(*id).is_some();
@@ -157,15 +157,15 @@ impl Nest {
         }
     }
 
-    /// Whether nest `id` has confirmed that this joining nest is in its view, and this nest has
-    /// caught up with the version vector in that confirmation.
+    /// Whether nest `id` has acknowledged this nest's join, and this nest has caught up with the
+    /// version vector in that ack.
     fn is_held_by(&self, id: NestId) -> bool {
         let held = self.joining.held.get(&id);
         held.is_some_and(|held| self.registry.vector().covers_all(&held.vector))
     }
 
-    /// Whether nest `id` has confirmed that this joining nest is in its view, and was up itself at
-    /// that time. A nest that was still joining may not have known all nests that are up.
+    /// Whether nest `id` was `Up` when it acknowledged this nest's join. An ack from a joining nest
+    /// may list only some of the `Up` nests.
     fn is_held_by_up_nest(&self, id: NestId) -> bool {
         self.joining.held.get(&id).is_some_and(|held| held.up.contains(&id)) && self.is_held_by(id)
     }

@@ -24,9 +24,9 @@ pub(crate) struct Leave {
     done: bool,
     /// Birds that were ended here because they couldn't be handed over in time.
     cut_short: Option<BTreeSet<BirdName>>,
-    /// The version vector that all peers must reach before this nest leaves. It is copied after
-    /// this nest's last own operation, because the live vector keeps growing with the operations of
-    /// other nests.
+    /// The version vector that all peers must reach before this nest leaves. This is a copy, taken
+    /// after this nest's last operation. The live vector would be a moving target, because other
+    /// nests keep writing.
     required: Option<Vector>,
 }
 
@@ -113,15 +113,15 @@ impl Nest {
 
     /// Updates a leave in progress, after a bird has stopped for its hand-over.
     pub(crate) fn note_departed(&mut self, name: &BirdName) {
-        // This nest may have decided to end the bird just after the bird had stopped. Such a bird
-        // can still be handed over.
+        // The leave may have timed out just after the bird stopped. The bird can still be handed
+        // over, so remove it from `cut_short`.
         let leave = self.membership.leave.as_mut();
         if let Some(names) = leave.and_then(|leave| leave.cut_short.as_mut()) {
             names.remove(name);
         }
         if self.leaves_nobody() {
-            // Fail the calls to this bird at once instead of at their deadlines. Other birds may
-            // wait for these calls, and can then finish.
+            // Fail the calls to this bird now instead of letting them time out. The callers may be
+            // other birds, which can't finish until they get a reply.
             self.out.push(Effect::Route { name: name.clone(), route: Route::Leaving });
         }
     }

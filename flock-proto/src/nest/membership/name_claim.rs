@@ -17,8 +17,8 @@ use crate::{Effect, NestState, Time};
 pub(crate) struct NameWait {
     /// When a nest first rejected this one because its name is taken.
     since: Time,
-    /// When a rejection last reported that the name's holder is leaving, or how long the holder has
-    /// been silent. Initially the time of the first rejection.
+    /// The start of the `UNCLEAR_FOR` timeout. Set at the first "name taken" rejection, and reset
+    /// by each rejection that reports the status of the name's holder.
     unclear_since: Time,
     /// When to dial the seeds again.
     pub(crate) retry_at: Time,
@@ -97,10 +97,10 @@ impl Nest {
         wait.map(|wait| wait.until).unwrap_or_default()
     }
 
-    /// Whether `card`, which has this nest's name, describes another nest that is also joining.
+    /// Whether `card` describes another nest that is trying to join under this nest's name.
     ///
-    /// The nest with the greatest ID gets the name. The losers must generate greater IDs, and wait
-    /// before they dial again, so that all nests know the winner by then.
+    /// The nest with the greatest ID gets the name. Each loser generates a greater ID for its
+    /// retry. It waits before retrying, so that all nests learn of the winner first.
     pub(crate) fn is_rival(&self, card: &Card) -> bool {
         self.state == NestState::Joining
             && !self.joining.renewed

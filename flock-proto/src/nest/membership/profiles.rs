@@ -1,8 +1,9 @@
-//! Exchanges profiles, which say what each nest can run, and decides when this nest agrees to the
-//! balanced ring.
+//! Exchanges profiles (a nest's species, labels and zone), and decides when to switch the hash
+//! ring's placement rule.
 //!
-//! A change of the placement rule moves most birds. So a nest with passive rebalancing or a
-//! cool-down keeps the plain ring after the last old nest has left, until its setting allows moves.
+//! Version 0.1.0 supports only `Rule::Plain`. Once all 0.1.0 nests have left, the flock can switch
+//! to `Rule::Balanced`. The switch moves most birds. So a nest with passive rebalancing or a
+//! cool-down delays the switch until that setting allows moves.
 
 use std::sync::Arc;
 
@@ -10,7 +11,8 @@ use crate::bugs::{Bug, planted};
 use crate::wire::Frame;
 use crate::{Config, Event, Features, Me, Nest, NestId, Profile};
 
-/// The profile of a new nest. `None` if the nest imitates a version without profiles.
+/// Builds this nest's profile: its species, labels and zone. `None` if `Features::PROFILES` is off,
+/// to imitate an old release.
 pub(crate) fn own_profile(me: &Me, config: &Config) -> Option<Arc<Profile>> {
     let (labels, zone) = (me.hosting.labels.clone(), me.hosting.zone.clone());
     let mut species = me.species.clone();
@@ -41,13 +43,14 @@ impl Nest {
             self.membership.profiles.insert(from, Arc::new(profile));
             self.membership.note_change();
             if !is_linked {
-                // The peer has dropped this nest's profile if it didn't know this nest yet.
+                // Resend this nest's profile. The peer drops profiles from unknown nests, so it may
+                // have dropped the earlier message.
                 self.send_profile(from);
             }
         }
     }
 
-    /// Handles a member whose `Seal` message shows that its version has no profiles.
+    /// Handles a member that runs an old Flock release, without `Features::PROFILES`.
     pub(crate) fn on_old_nest(&mut self, nest: NestId, is_first: bool) {
         self.keep_plain_ring(self.delays_rebalancing());
         if is_first
@@ -58,8 +61,8 @@ impl Nest {
         }
     }
 
-    /// Makes a joining nest keep the plain ring if a member does, so that a rolling restart doesn't
-    /// change the rule.
+    /// Makes this joining nest delay the switch to `Rule::Balanced` if a member delays it.
+    /// Otherwise a rolling restart would trigger the switch, which moves most birds.
     pub(crate) fn inherit_rule(&mut self) {
         if self.membership.profiles.values().any(|it| it.keeps_plain_ring) {
             self.keep_plain_ring(self.delays_rebalancing());
@@ -70,7 +73,7 @@ impl Nest {
         self.membership.profile.as_ref().is_some_and(|it| it.keeps_plain_ring)
     }
 
-    /// Agrees to the balanced ring, unless a member doesn't support it.
+    /// Stops delaying the hash ring's switch to `Rule::Balanced`, if all members support that rule.
     pub(crate) fn allow_balanced_ring(&mut self) {
         if self.view.members().iter().all(|it| it.profile.is_some()) {
             self.keep_plain_ring(false);

@@ -9,15 +9,16 @@ use crate::placement::view::fingerprint;
 use crate::wire::Card;
 use crate::{Effect, Event, Member, NestId, NestState, Time, Via, View};
 
-/// Whether a member's pending weight became its actual weight between two views.
+/// Whether a member stopped waiting for a rebalancing between two views, and now has its configured
+/// weight.
 const fn took_share(before: &Member, now: &Member) -> bool {
     before.due > 0 && now.due == 0 && now.weight > 0
 }
 
 impl Nest {
-    /// Updates the view from the member list. Nests that become `Up` or activate their pending
-    /// weight enter the hash ring only after `coalesce_joins`, so that many of them cause one ring
-    /// change. A death or a leave takes effect at once.
+    /// Updates the view from the member list. A death or a leave takes effect at once. Additions to
+    /// the hash ring wait for `coalesce_joins`, so that many additions cause one ring change. A
+    /// nest is added when it becomes `Up`, or when its wait for a rebalancing ends.
     pub(crate) fn refresh_view(&mut self) {
         if !self.membership.changed && self.now < self.membership.ring_change_at {
             return;
@@ -89,8 +90,8 @@ impl Nest {
         members
     }
 
-    /// Whether the hash ring changes only because other nests became `Up` or activated their
-    /// pending weight.
+    /// Whether the only change is that other nests enter the hash ring: they became `Up`, or
+    /// stopped waiting for a rebalancing.
     fn are_joins_of_others(&self, next: &[Member]) -> bool {
         let is_joining = |old: &Member| old.state == NestState::Joining && old.id != self.id;
         let is_kept = |old: &Member| {
@@ -103,8 +104,8 @@ impl Nest {
             && self.view.members().iter().all(|old| is_joining(old) || is_kept(old))
     }
 
-    /// Delays additions to the hash ring: in `members`, resets nests that just became `Up` to
-    /// `Joining`, and newly activated weights to pending.
+    /// Delays additions to the hash ring by reverting them in `members`. New `Up` nests go back to
+    /// `Joining`. Nests that stopped waiting for a rebalancing get their previous weight back.
     fn hold_back(&self, members: &mut [Member]) {
         for member in members {
             match self.view.member(member.id) {
@@ -179,10 +180,10 @@ impl Nest {
         self.report_gone();
     }
 
-    /// Reports former members as left or down.
+    /// Emits `NestLeft` or `NestDown` for each former member.
     ///
-    /// Gossip about a leaving nest's end can overtake the nest's own goodbye. So the report waits
-    /// while the link to such a nest is still open.
+    /// Gossip may declare a leaving nest dead before its `Goodbye` message arrives. To avoid a
+    /// false `NestDown`, the event waits while the link to that nest is open.
     pub(crate) fn report_gone(&mut self) {
         for gone in std::mem::take(&mut self.membership.unreported) {
             let is_back = self.view.member(gone.id).is_some();

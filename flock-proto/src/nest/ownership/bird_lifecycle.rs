@@ -18,9 +18,9 @@ use crate::{
     BirdName, Cause, Dot, Effect, EndWhy, Event, Fence, Hlc, NestId, NestName, SpeciesId, Why,
 };
 
-/// Prefix of the reason with which nests of the first release stop restarting a bird whose
-/// arguments they can't decode. Later releases clear `grounded` in such a record, and try to hatch
-/// the bird again.
+/// Version 0.1.0 stops restarting a bird if it can't decode the bird's arguments. It then stores a
+/// reason with this prefix in the record's `grounded` field. Later versions clear the field and
+/// retry the hatch.
 const UNDECODABLE: &str = "its arguments are not decodable";
 
 /// An instance of a bird on this nest.
@@ -110,8 +110,8 @@ impl Nest {
             None => self.consider_absent(name, hash),
             Some((Phase::Ending, _)) => {}
             Some((phase, birth)) => {
-                // Nearly always, the registry has exactly one record of this name, which belongs to
-                // this instance and isn't grounded. Then there is no conflict to check for.
+                // The common case needs no conflict check: the name's only registry record belongs
+                // to this instance, and doesn't have `grounded` set.
                 let sound = self.registry.is_sound(hash, name, birth);
                 if !sound && self.registry.winner_birth(name) == Some((birth, true)) {
                     if self.registry.is_stopping(hash, name) {
@@ -305,8 +305,8 @@ impl Nest {
         if let Some(bird) = self.ownership.birds.get_mut(&name)
             && fence >= bird.first_fence()
         {
-            // Set this even if the bird is already moving to another nest. Then the state of this
-            // instance moves, and not the older state from which it hatched.
+            // Set `born` even if the bird has already begun to move. The move must carry the
+            // instance's current state, not the snapshot that it hatched from.
             bird.born = true;
             bird.lineage.forget_unborn();
             if bird.phase == Phase::Hatching {
@@ -338,8 +338,8 @@ impl Nest {
     fn drop_unhatched(&mut self, name: &BirdName, birth: Dot, reason: &str) {
         let mut op = None;
         if self.is_winner(name, birth) {
-            // Remove only this bird's record. If another bird lost a conflict about the name to
-            // this one, it gets the name now.
+            // Remove only this bird's record. If the name has a conflicting record, that record now
+            // wins.
             let change = self.registry.remove_birth(name, birth, Cause::HatchFailed);
             self.on_own_change(change);
             op = Some(self.registry.last_dot());
@@ -380,8 +380,8 @@ impl Nest {
     ) {
         let Some(bird) = self.take_bird(&name, fence) else { return };
         if self.is_start_open(&name, bird.birth) {
-            // The bird moved here before its first hatch, and a start request still waits for it.
-            // Fail that request instead of grounding the bird.
+            // The bird moved here before its first hatch, and its start request is still pending.
+            // Fail the request and free the name, instead of marking the bird as crashed.
             self.drop_unhatched(&name, bird.birth, &reason);
         } else if self.is_winner(&name, bird.birth)
             && !self.registry.is_stopping(name.hash64(), &name)

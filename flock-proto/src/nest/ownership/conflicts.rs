@@ -43,7 +43,8 @@ impl Nest {
             return self.end(name, EndWhy::LostConflict);
         }
         if self.ownership.bird(name).is_some_and(|bird| !self.can_run(bird.needs())) {
-            // The bird hatched while an old nest made the flock ignore eligibility.
+            // This nest lacks the bird's species or labels. The bird hatched here while the flock
+            // ignored these constraints, because a member ran version 0.1.0.
             return self.suspend(name);
         }
         self.merge_offers(name, birth);

@@ -225,9 +225,9 @@ impl Nest {
         if self.was_accepted(&life.name, from, life.fence) {
             self.send(from, &Frame::Hatched(depart.life));
         } else if !self.is_known(&life.name, life.birth, from) && self.registry.covers(life.birth) {
-            // The nest that started this bird was pruned from the local version vector, so this
-            // nest can't tell whether the bird was stopped. The `Seal` message makes the sender
-            // prune that nest too, and then repeat its offer.
+            // This nest can't tell whether the bird was stopped: the nest that started it was
+            // pruned from the local version vector. Reply with `Seal`, which makes the sender prune
+            // that nest too and retry the hand-over.
             self.send_seal(from);
         } else if self.registry.vector().covers(life.birth) && !is_alive {
             self.unlist(&depart.life.name, from);
@@ -266,10 +266,12 @@ impl Nest {
         nests.find(|by| offers.is_none_or(|offers| !offers.contains_key(by)))
     }
 
-    /// Answers all hand-over offers for this name. `winner` is the creation ID of the bird that
-    /// keeps the name. Returns the hand-over data of that bird's latest instance, and the senders
-    /// that keep a backup until the next checkpoint is replicated. The states of all other
-    /// instances are merged into the winner, even if their records lost a conflict.
+    /// Answers all hand-over offers for this name. `winner` identifies the bird that keeps the
+    /// name. The snapshots of all other instances are merged into the winner, even if their records
+    /// lost a conflict.
+    ///
+    /// Returns the hand-over data of the winner's latest instance, and a set of senders. These
+    /// senders keep a backup until the next checkpoint is replicated.
     pub(crate) fn take_offers(
         &mut self,
         name: &BirdName,
@@ -363,8 +365,8 @@ impl Nest {
     pub(crate) fn on_new_owners(&mut self) {
         // Some names may have waited for a nest that is gone, and others may have a new owner.
         self.check_local_names();
-        // Refuse offers before `away` is computed. If an offer's sender is gone, the bird's state
-        // stays here, and must be reported to the new owner too.
+        // Refuse hand-over offers before computing `away`. If an offer's sender is gone, this nest
+        // keeps the bird's state, so `away` must include that bird.
         self.refuse_offers_of(|nest, name| !nest.owns_name(name));
         self.ensure_copies();
         let here = self.ownership.birds.keys().chain(self.ownership.snaps.keys());

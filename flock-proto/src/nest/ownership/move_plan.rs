@@ -13,16 +13,16 @@ use crate::{MAX_WEIGHT, Member, NestId, NestName, NestState, Via, View};
 /// A change of the flock whose effect can be predicted.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum WhatIf {
-    /// A nest with this name and weight joins and takes its share of the birds. It has the species and
-    /// labels of the nest that makes the prediction.
+    /// A nest with this name and weight joins and enters the hash ring. The prediction assumes that
+    /// the new nest has the local nest's species and labels.
     Join {
         /// The name of the new nest.
         name: NestName,
         /// The weight of the new nest.
         weight: u32,
     },
-    /// The named nest leaves or dies. If it had a share of the birds, the nests that are waiting
-    /// for a rebalancing get their shares at the same time.
+    /// The named nest leaves or dies. If it was in the hash ring, all nests that are waiting for a
+    /// rebalancing enter the ring at the same time.
     Leave(NestName),
     /// The named nest gets another weight.
     Weigh {

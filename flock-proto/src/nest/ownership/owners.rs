@@ -1,9 +1,11 @@
 //! Finds the owner of a name: the one nest that may hatch its bird and execute requests for it.
 //!
-//! A free name belongs to its ring owner. An existing bird belongs to the first eligible nest. If
-//! these nests differ, the start's registry operation passes the name to the runner, and the
-//! removal passes it back. Only the current owner issues these operations, so a nest with an
-//! outdated registry forwards a request instead of answering it wrongly.
+//! An unused name belongs to its *ring owner*: the nest that the name hashes to. An existing bird
+//! belongs to its *runner*: the first nest on the ring with the required species and labels.
+//!
+//! These can be two different nests. Adding the bird's record then transfers the name to the
+//! runner, and removing the record transfers it back. Only the current owner issues these
+//! operations. So a nest with a stale registry forwards a request instead of answering it wrongly.
 
 use crate::bugs::{Bug, planted};
 use crate::nest::ownership::in_transit::Snap;
@@ -62,7 +64,8 @@ impl Nest {
             snap.get_or_insert_with(empty).carried.others.push(state);
         }
         if let Some(mut snap) = snap.filter(|_| !planted(Bug::DroppedUnplaced)) {
-            // With the old fencing token, a later offer could be taken for a duplicate.
+            // Issue a new fencing token. With the old token, the next owner could mistake the
+            // hand-over for a duplicate.
             snap.fence = self.next_fence(name, snap.fence);
             self.cap(name, &mut snap.carried);
             self.ownership.snaps.insert(name.clone(), snap);
@@ -77,8 +80,8 @@ impl Nest {
         }
     }
 
-    /// Handles a name whose owner may have changed within a view. This happens to a running bird if
-    /// it conflicts with a bird that needs other nests.
+    /// Handles a name whose owner may have changed although the view hasn't. For example, a running
+    /// bird may lose a name conflict to a bird with another species or other labels.
     pub(super) fn follow_owner(&mut self, name: &BirdName, hash: u64) {
         let owner = self.owner_at(name, hash).filter(|&owner| owner != self.id);
         if owner.is_some() {

@@ -16,7 +16,7 @@ use crate::{
     Answer, Config, Effect, Event, Member, NestId, NestState, Rebalancing, ReqId, Time, View,
 };
 
-/// This nest's share of the ring, and the state of the rate limit for moves.
+/// This nest's weight in the hash ring, and the state of the rate limit for moves.
 #[derive(Debug)]
 pub(crate) struct Balance {
     /// This nest's configured weight. While `waits` is true, the nest publishes 0 instead.
@@ -39,8 +39,8 @@ pub(crate) struct Balance {
     turn: NestId,
 }
 
-/// The longest timer delay that the rate limit makes up for, by starting the overdue moves in a
-/// burst.
+/// The burst allowance of the rate limit on moves. After a timer delay up to this long, all overdue
+/// moves start at once.
 const LATE: Duration = Duration::from_millis(10);
 
 impl Balance {
@@ -57,8 +57,8 @@ impl Balance {
         }
     }
 
-    /// The values for this nest's published metadata: its current weight, its pending weight or 0,
-    /// and the number of rebalancings that its users have requested.
+    /// The values for this nest's gossiped metadata:
+    /// `(current weight, weight after the next rebalancing or 0, number of rebalancing requests)`.
     pub(crate) const fn on_card(&self) -> (u32, u32, u64) {
         if self.waits { (0, self.weight, self.calls) } else { (self.weight, 0, self.calls) }
     }
@@ -70,9 +70,9 @@ const fn waits(config: &Config) -> bool {
 }
 
 impl Nest {
-    /// Enters the hash ring by publishing this nest's configured weight instead of 0, once the wait
-    /// for a rebalancing is over. Also ends the wait for the balanced ring. Returns true if the
-    /// view must be updated.
+    /// Applies the changes that waited for a rebalancing, once that wait is over. This nest then
+    /// publishes its configured weight instead of 0, and allows the switch to `Rule::Balanced`.
+    /// Returns true if the view must be updated.
     pub(crate) fn take_share(&mut self) -> bool {
         let kept = self.keeps_plain_ring();
         if kept && (self.registry.is_empty() || self.has_cooled_down()) {
@@ -220,8 +220,8 @@ impl Nest {
         self.balance.reunited = true;
     }
 
-    /// Restores the rate limit on moves, which is lifted after a partition, if no local bird has to
-    /// move in the new view.
+    /// Turns the rate limit on moves back on if no local bird has to move. The limit is lifted when
+    /// a partition heals.
     pub(crate) fn note_away(&mut self) {
         self.balance.reunited &= !self.ownership.away.is_empty();
     }

@@ -31,7 +31,8 @@ impl Nest {
     pub(crate) fn on_change(&mut self, change: Change, own: bool) {
         let Change { name, hash, before, after, cause, fence, conflict } = change;
         let is_idle = cause == Some(Cause::Idle);
-        // Without a cause or a conflict, a missing record counts as stopped.
+        // The bird that has ended permanently, if any. A record that disappeared without a known
+        // cause counts as stopped, unless there was a name conflict.
         let ended = before.filter(|_| !is_idle && (cause.is_some() || conflict.is_none()));
         if cause == Some(Cause::Stopped) && fence > Fence(0) {
             self.note_stopped(&name, crate::Hlc(fence.0));
@@ -110,7 +111,7 @@ impl Nest {
         }
     }
 
-    /// Makes the driver forget where it sends the calls for a name, because the owner may have changed.
+    /// Invalidates the driver's cached route for a name, because the owner may have changed.
     fn forget_route(&mut self, name: &BirdName) {
         let ownership = &self.ownership;
         // Names in `callers` get a new route anyway.
@@ -136,9 +137,9 @@ impl Nest {
             || self.ownership.lost.contains_key(name)
     }
 
-    /// Restores a bird's record and returns true, if the bird ended by itself on another nest but
-    /// an instance still runs here. That can happen after a partition, if the bird was idle on one
-    /// side and busy on the other.
+    /// Restores the record of a bird that ended itself on another nest but still runs here. The
+    /// bird may have been idle on one side of a partition and busy on the other. Returns whether
+    /// the record was restored.
     fn restore_if_running(&mut self, name: &BirdName, cause: &Cause, fence: Fence) -> bool {
         let bird = self.ownership.bird(name).filter(|bird| bird.is_alive());
         let bird = bird.filter(|_| matches!(cause, Cause::Ended | Cause::Idle));

@@ -54,9 +54,8 @@ impl Nest {
     pub(crate) fn on_claims(&mut self, from: NestId, claims: Claims) {
         let (mut granted, mut closed, mut made) = (Vec::new(), Vec::new(), Vec::new());
         for id in claims.ids {
-            // Don't let a former owner of the name take the permission to execute the request away
-            // from another nest. The former owner may have dropped the request, and the new owner's
-            // answer would then be ignored.
+            // Ignore a late claim from a former owner of the name, which may have dropped the
+            // request since. Granting the claim would make this nest ignore the new owner's answer.
             let is_late = self.requests.asks.get(id).is_some_and(|ask| {
                 if !self.view.is_uniform() {
                     return self.owner_of(&ask.name) != Some(from);
@@ -116,12 +115,12 @@ impl Nest {
         Some(ask.made)
     }
 
-    /// Whether the current bird of this name was started after the request was made. A repeated
-    /// stop must not end such a bird. The first copy of the stop may already have ended an earlier
-    /// bird of this name, and the registry doesn't show that.
+    /// Whether the current bird of this name was started after the request time `made`. A retried
+    /// stop must not end such a bird. The first attempt may already have stopped the intended bird,
+    /// and the registry doesn't show that.
     pub(crate) fn is_younger(&self, name: &BirdName, made: Hlc) -> bool {
-        // The record shows the time of the start only if it was never overwritten. A time that is
-        // too far ahead of this nest's clock can't be compared, so it is ignored.
+        // `record.hlc` is the bird's start time only if the record was never overwritten. Ignore a
+        // start time that is more than `max_clock_skew` ahead of this nest's clock.
         let latest = Hlc::at(self.wall_time() + self.config.max_clock_skew);
         self.registry.winner(name).is_some_and(|record| {
             let started = record.hlc.before_yielding();

@@ -1,8 +1,9 @@
-//! Starts of birds that don't run on their ring owner.
+//! Delegates a start when the name's owner lacks the bird's species or labels.
 //!
-//! The ring owner writes the record, and passes the request to the runner, which answers after the
-//! hatch. If that message is lost, the requester's retry reaches the runner, which finds the
-//! request's idempotency key in the record.
+//! The owner writes the bird's record, and forwards the request to the *runner*: the nest that will
+//! run the bird. The runner answers after the hatch. If the forwarded request is lost, the
+//! requester's retry reaches the runner. The runner recognizes the retry by the idempotency key in
+//! the record.
 
 use bytes::Bytes;
 
@@ -11,7 +12,8 @@ use crate::wire::{Delegated, Frame, Outcome, Wish};
 use crate::{BirdName, Dot, Needs, Nest, NestId};
 
 impl Nest {
-    /// The nest that would run a bird whose name this nest owns, or why none can.
+    /// Chooses the nest that will run a new bird, preferring this nest. If no nest can run the
+    /// bird, `Err` contains the answer to the start request.
     pub(crate) fn find_runner(&self, hash: u64, needs: Needs<'_>) -> Result<NestId, Outcome> {
         if needs.has_labels() && !self.view.has_profiles() {
             return Err(Outcome::OldNests);
@@ -24,8 +26,9 @@ impl Nest {
         runner.ok_or(if is_unknown { Outcome::UnknownSpecies } else { Outcome::NoEligibleNest })
     }
 
-    /// Passes an executed start to the bird's runner. Must precede the push of the record, so that
-    /// the runner knows that the hatch is the first one.
+    /// Forwards a start request to `runner`, the nest that will hatch the bird. Call this after
+    /// writing the bird's record but before replicating it. Otherwise `runner` wouldn't know that
+    /// this is the bird's first hatch.
     pub(super) fn delegate(&mut self, name: &BirdName, key: Key, runner: NestId, birth: Dot) {
         let Some(served) = self.requests.remove(name, key) else { return };
         let (mut request, claimed) = (served.request, served.needs_claim || key.0 == self.id);
@@ -46,7 +49,8 @@ impl Nest {
         }
     }
 
-    /// Handles the answers of runners that arrived before the ring owner's registry operation.
+    /// Retries the buffered answers to start requests. These answers arrived before the new bird's
+    /// registry record, which comes from a different nest.
     pub(crate) fn retry_early_responses(&mut self) {
         for (from, response) in std::mem::take(&mut self.requests.early) {
             self.on_response(from, response);

@@ -45,9 +45,11 @@ pub(crate) struct Served {
     /// may have a duplicate.
     pub(crate) needs_claim: bool,
     pub(super) stage: Stage,
-    /// Whether the ring owner has claimed and executed the request, and this nest answers for it.
+    /// True if another nest executed this start with the requester's permission, and then forwarded
+    /// it here. This nest hatches the bird and answers.
     pub(super) delegated: bool,
-    /// Grants for `Claims` messages with lower numbers concern earlier copies of the request.
+    /// The lowest sequence number that a `Claims` message for this request can have. Replies with a
+    /// lower number are stale: they belong to an earlier attempt.
     pub(super) first_claim: u64,
 }
 
@@ -65,22 +67,24 @@ pub(super) enum Stage {
     /// The request waits for an instance to end. Contains the operation that removed the bird's
     /// record, or a later one.
     Ending(Option<Dot>),
-    /// The record is marked as being stopped. Contains the operation that started the bird.
+    /// The stop waits to remove the bird's record, which is marked as stopping. Contains the
+    /// operation that started the bird.
     Stopping(Dot),
-    /// The bird has ended, and this operation has removed its marked record.
+    /// The bird has ended, but the stop isn't answered yet. Contains the operation that removed the
+    /// bird's record.
     Stopped(Dot),
 }
 
 /// The state for deduplicating the requests from one nest.
 #[derive(Debug, Default)]
 pub(crate) struct Asker {
-    /// The ID of that nest's oldest open request. All requests with lower IDs were answered or have
-    /// timed out.
+    /// The ID of the requester's oldest pending request. All requests with lower IDs were answered
+    /// or have timed out.
     oldest: u64,
-    /// The starts that this nest has delegated: until when copies may arrive, and the started bird.
+    /// Start requests that this nest executed and then forwarded for hatching, kept to detect
+    /// duplicates. Maps the request ID to `(expiry time, operation that started the bird)`.
     pub(super) delegated: BTreeMap<u64, (Time, Dot)>,
-    /// Recent answers, each with the time until which it is kept, because copies of the request may
-    /// still arrive.
+    /// Recent answers with their expiry times, kept to answer duplicate requests.
     pub(crate) answered: BTreeMap<u64, (Time, Response)>,
 }
 
@@ -123,9 +127,9 @@ impl Nest {
         {
             if let Some((_, response)) = asker.answered.get(&request.id) {
                 self.requests.responses.entry(origin).or_default().push(response.clone());
-                // The requesting nest accepts answers only from the nest that it permitted to
-                // execute the request. That may be a former owner of the name, so ask for the
-                // permission too.
+                // Also ask for permission to execute the request, so that the resent answer is
+                // accepted. The requester accepts answers only from the permission's holder, which
+                // may be a former owner of the name.
                 return self.claim(key);
             }
             if request.id < asker.oldest {
@@ -173,8 +177,8 @@ impl Nest {
         if hops <= MAX_HOPS && (origin != owner || !self.view.is_uniform()) {
             self.flush_owner_changes();
             let oldest = self.requests.askers.get(&origin).map_or(0, |asker| asker.oldest);
-            // `known` is 0, because this nest can't know which of the owner's registry operations
-            // nest `origin` has.
+            // `known` acknowledges the owner's registry operations. Send 0, because this nest can't
+            // acknowledge them on behalf of `origin`.
             let requests = Requests { origin, hops, known: 0, oldest, requests: vec![request] };
             self.send(owner, &Frame::Requests(requests));
         }
@@ -219,7 +223,7 @@ impl Nest {
             Stage::Reviving(op, birth) if runs(birth) => {
                 self.answer(name, key, Outcome::Revived, Some(op));
             }
-            // The start was delegated, and the bird's record hasn't arrived yet.
+            // Another nest executed the start and forwarded it here. Wait for the bird's record.
             Stage::Hatching(_, birth)
                 if !self.registry.covers(birth) && self.view.member(birth.origin).is_some() => {}
             Stage::Stopped(op) if self.awaits_members(op) => {}
@@ -242,12 +246,13 @@ impl Nest {
     pub(crate) fn may_decide(&self, name: &BirdName, hash: u64) -> bool {
         planted(Bug::UnsettledAnswers)
             || (self.is_settled(name, hash) && self.knows_listed(name) && !self.registry.is_stopping(hash, name)
-// The runner of a new bird wouldn't know that an old instance is still ending.
+// Wait until stopped instances have ended. A new bird may hatch on another nest, which wouldn't
+// know that an old instance still runs.
 && (!self.view.has_profiles() || self.is_over(name) || planted(Bug::EarlyRestarts)))
     }
 
-    /// Whether no instance of a stopped bird of this name is left. A bird that was started later
-    /// may still run.
+    /// Whether all instances of stopped birds with this name have ended. A newer bird with the same
+    /// name may still run.
     fn is_over(&self, name: &BirdName) -> bool {
         let bird = self.ownership.bird(name).map(|bird| bird.birth);
         let snap = self.ownership.snap(name).map(|snap| snap.birth);
@@ -256,8 +261,8 @@ impl Nest {
         births.all(|birth| self.registry.is_alive(name, birth))
     }
 
-    /// Whether this nest has received the start operation of every bird of this name that peers
-    /// report as running. Otherwise it would execute requests as if such a bird didn't exist.
+    /// Whether the local registry has caught up with all instances of this name that peers have
+    /// reported. Otherwise requests would be executed as if these instances didn't exist.
     fn knows_listed(&self, name: &BirdName) -> bool {
         let known = |(by, listed): (NestId, &Listed)| {
             self.is_known(name, listed.birth, by) || planted(Bug::DeniedBirths)
@@ -294,7 +299,8 @@ impl Nest {
             self.registry.last_dot()
         });
         if op.is_some() || again {
-            // Without an operation of its own, a retry may rely on an earlier removal by this nest.
+            // An earlier attempt may have removed the record, and that removal must be replicated
+            // before the answer. So fall back to this nest's latest operation.
             let last = Some(self.registry.last_dot()).filter(|last| last.seq > 0);
             self.wait(name, key, Stage::Ending(op.or(last)));
         } else {
@@ -372,7 +378,8 @@ impl Nest {
         }
         let delegated = self.requests.askers.get(&key.0).and_then(|it| it.delegated.get(&key.1));
         if let Some(&(_, birth)) = delegated {
-            // An earlier copy has started the bird, which is gone again.
+            // This is a duplicate request. The original started the bird, which has since been
+            // removed. Don't start the bird again.
             return self.wait(name, key, Stage::Hatching(birth, birth));
         }
         let runner = match self.find_runner(name.hash64(), crate::Needs::new(species, &args)) {
@@ -400,7 +407,8 @@ impl Nest {
             && self.is_winner(name, birth)
             && self.may_decide(name, hash)
         {
-            // The last eligible nest has gone since the start. The bird exists, and hatches later.
+            // No remaining nest can run the bird. The start still succeeds: the bird is in the
+            // registry, and hatches once a suitable nest joins.
             let token = self.registry.winner(name).map(|record| record.token);
             return self.finish_start(name, key, birth, token);
         }
@@ -425,8 +433,8 @@ impl Nest {
         self.answer(name, key, Outcome::Started { fresh }, Some(op));
     }
 
-    /// Answers all start requests that wait for this bird with success. The bird has hatched, but
-    /// may already have ended.
+    /// Reports success to all start requests that wait for this bird. The bird has hatched, but may
+    /// already have ended.
     pub(crate) fn finish_starts(&mut self, name: &BirdName, birth: Dot, token: Option<u64>) {
         for (key, op) in self.open_starts(name, birth).collect::<Vec<_>>() {
             self.finish_start(name, key, op, token);

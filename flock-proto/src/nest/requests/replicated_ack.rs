@@ -63,8 +63,8 @@ impl Nest {
         others.filter(|m| m.state != NestState::Leaving).map(|m| m.id)
     }
 
-    /// Chooses the member that must acknowledge the next operations that this nest sends, a
-    /// different member each time. Returns `None` if no request of this nest's users is open.
+    /// Chooses a member, round-robin, to acknowledge the next batch of registry operations. Returns
+    /// `None` if local users have no pending request.
     pub(crate) fn next_holder(&mut self) -> Option<NestId> {
         if self.requests.asks.is_empty() {
             return None;

@@ -21,12 +21,14 @@ pub(crate) struct Ask {
     due: Time,
     /// The nest to which the request is sent; `None` while no nest owns the name.
     pub(crate) to: Option<NestId>,
-    /// Whether the request's bytes count towards the limit of unanswered bytes for the nest `to`:
-    /// see [`Lane`](super::batching::Lane).
+    /// Whether this request is counted in the unanswered bytes of its destination's
+    /// [`Lane`](super::batching::Lane).
     pub(crate) has_room: bool,
     again: bool,
-    /// Whether only the timer may repeat the request. The first copy needs no claim until then, and if
-    /// nests differ, a second owner could execute a repetition before the first copy arrives.
+    /// True if a retry must wait for the retry timer, even if the name's owner changes. Set if
+    /// nests have different species or labels. Until the timer fires, the old owner may execute the
+    /// first attempt without asking this nest. An earlier retry could thus execute the request
+    /// twice.
     waits_for_timer: bool,
     /// The only nest that is permitted to execute the request. Other nests may have duplicates, but
     /// their answers are ignored.
@@ -116,7 +118,8 @@ impl Nest {
         let again = std::mem::replace(&mut ask.again, true);
         if !again && !self.view.is_uniform() {
             ask.waits_for_timer = true;
-            // The request may have waited for an owner or for room.
+            // Restart the retry timer: the request may have been queued for a while before this
+            // send.
             let due = ask.deadline.min(self.now + self.config.retry_every);
             if due > ask.due {
                 self.requests.ask_times.remove(std::mem::replace(&mut ask.due, due));
@@ -197,7 +200,8 @@ impl Nest {
     /// arrived yet. Such an answer may be ignored, and comes again when the request is repeated.
     pub(crate) fn on_response(&mut self, from: NestId, response: Response) -> bool {
         let Some(ask) = self.requests.asks.get(response.id) else { return true };
-        // A runner answers for the ring owner, unless the request was claimed again since.
+        // Accept answers only from `decider`, the nest with permission to execute the request.
+        // Exception: `decider` delegated the start to `from`, and permission was granted only once.
         if ask.decider.is_some_and(|it| it != from) && !(response.delegated && ask.grants == 1) {
             return true;
         }

@@ -1,14 +1,16 @@
-//! Stops in two steps: the owner marks the bird's record, and removes it once no instance is left.
+//! Stops a bird in two steps. The owner first marks the bird's record as stopping, and removes the
+//! record once all instances have ended.
 //!
-//! A removal passes the name back to its ring owner, which may not know where the bird ran. After
-//! an immediate removal, the ring owner could start the name again while the old instance still
-//! runs. The mark is replicated, so a new owner completes the stop if this nest dies.
+//! Removing the record can give the name a new owner, which may not know where the bird ran. After
+//! a one-step stop, that owner could start a new bird while the old instance still runs. The mark
+//! is replicated, so another nest completes the stop if this nest dies.
 //!
-//! The stop of a bird on demand also separates the calls that must fail from those that start a new
-//! bird. Each call carries the timestamp of its nest's hybrid logical clock. All members acknowledge
-//! the mark, so the removal's timestamp is greater than that of every earlier call. They also
-//! acknowledge the removal, so every call after the answer has a greater timestamp. The stop waits
-//! only for a second each time, so that a frozen member can't block it.
+//! For a bird that starts on demand, calls made before the stop must fail, and later calls must
+//! start a new bird. So each call carries a timestamp from its nest's hybrid logical clock. All
+//! members acknowledge the mark, so the removal's timestamp is greater than that of every earlier
+//! call. They also acknowledge the removal, so calls made after the stop returns have greater
+//! timestamps. Each wait for acks times out after a second, so that a frozen member can't block the
+//! stop.
 
 use crate::bugs::{Bug, planted};
 use crate::nest::requests::owner::{Key, Stage};
@@ -26,7 +28,8 @@ pub(super) struct Barrier {
 }
 
 impl Nest {
-    /// Makes the stop of a bird on demand wait until all members have this nest's last operation.
+    /// Pauses a stop until all members have acknowledged this nest's last registry operation.
+    /// Applies only to birds that start on demand.
     fn add_barrier(&mut self, record: &Record) {
         if self.is_on_demand(record)
             && self.view.others().next().is_some()
@@ -53,12 +56,13 @@ impl Nest {
         }
     }
 
-    /// Whether this nest has removed the name's record for a stop, and hasn't answered yet.
+    /// Whether a stop request has removed this bird's record, but hasn't been answered yet.
     pub(crate) fn is_stop_unanswered(&self, name: &BirdName) -> bool {
         self.stages(name).any(|(_, stage)| matches!(stage, Stage::Stopped(_)))
     }
 
-    /// Marks a bird as being stopped, if one step isn't enough. Returns whether it did.
+    /// Begins a two-step stop by marking the bird's record as stopping. Returns `false` if the
+    /// caller should remove the record directly instead.
     pub(super) fn begin_stop(&mut self, name: &BirdName, key: Key) -> bool {
         let Some(record) = self.registry.winner(name) else { return false };
         let is_simple = self.view.owner(name.hash64()) == Some(self.id)
@@ -75,14 +79,15 @@ impl Nest {
         true
     }
 
-    /// Checks a stop whose mark a concurrent operation may have replaced.
+    /// Executes a pending stop again if the record's "stopping" mark is gone. A concurrent registry
+    /// operation may have overwritten the mark.
     pub(super) fn check_stop(&mut self, name: &BirdName, hash: u64, key: Key, birth: Dot) {
         if self.may_decide(name, hash) {
             self.decide_stop(name, key, self.is_winner(name, birth), true);
         }
     }
 
-    /// Removes the marked record of a bird that has no instance any more.
+    /// Completes a two-step stop: removes the bird's record after its last instance has ended.
     pub(crate) fn finish_stop(&mut self, record: &Record) {
         let (name, birth) = (&record.name, record.birth);
         if self.awaits_members(record.dot) {
@@ -90,7 +95,8 @@ impl Nest {
         }
         let at = if self.is_on_demand(record) { self.stamp() } else { Hlc(0) };
         let change = self.registry.stop_at(name, birth, at);
-        // Later calls of this nest need a greater timestamp, even if it sends no frame.
+        // Advance the clock, so that later local calls get a greater timestamp than the stop.
+        // Sending a frame would advance the clock too, but this nest may send none.
         self.stamp();
         self.add_barrier(record);
         let op = self.registry.last_dot();

@@ -54,14 +54,13 @@ struct Kept {
     life: Life,
     /// The last checkpoint. Kept until another nest has acknowledged it.
     latest: Option<Checkpoint>,
-    /// The last nest that acknowledged a checkpoint of this instance while it was the bird's
-    /// standby nest.
+    /// The last standby nest that acknowledged a checkpoint of this instance.
     holder: Option<NestId>,
     /// All nests that may hold a state of the bird. They are told to drop the states that aren't
     /// needed any more.
     holders: BTreeSet<NestId>,
-    /// The last nest that refused the checkpoint, because it had no room for it. This nest itself,
-    /// if no nest was in another zone.
+    /// The last nest that refused the checkpoint for lack of space. Set to this nest's own ID if
+    /// the checkpoint must go to another zone, but no other zone has a nest.
     refused_by: Option<NestId>,
     /// True if a new checkpoint is needed, because the bird has merged a state that earlier
     /// checkpoints lack.
@@ -119,8 +118,8 @@ impl Lane {
 
 impl Nest {
     /// The bird's standby nest, which would own the name if this nest were gone. For a species with
-    /// `spread`, only nests in other zones count. An ineligible nest is the last resort: it can't run
-    /// the bird, but keeps the state until a nest can.
+    /// `spread`, only nests in other zones count. As a last resort, picks a nest that can't run the
+    /// bird but can store its state.
     fn next_after_me(&self, name: &BirdName) -> Option<NestId> {
         let (needs, ring, hash) =
             (self.ownership.bird(name)?.needs(), self.view.ring(), name.hash64());

@@ -41,8 +41,8 @@ pub(crate) struct Copies {
     /// Usually one copy of each bird. After a partition there may be two, one from each instance.
     held: NameMap<Vec<Held>>,
     bytes: usize,
-    /// Birds that this nest handed over to other nests. Until the given time, this nest keeps a
-    /// copy of each bird's last state.
+    /// When each hand-over backup expires. After handing a bird over, this nest keeps the bird's
+    /// last state as a backup.
     given: NameMap<Time>,
 }
 
@@ -83,9 +83,8 @@ impl Nest {
         let Checkpoint { life: Life { name, birth, fence }, number, snapshot } = checkpoint;
         let stopped = self.registry.covers(birth) && !self.registry.is_alive(&name, birth);
         if self.view.member(from).is_none() || stopped {
-            // Ignore the copy: this nest's view doesn't contain the sender, or the bird was
-            // stopped. The sender repeats the checkpoint until this nest answers or the sender
-            // learns of the stop too.
+            // Ignore a checkpoint from a non-member or for a stopped bird. The sender retries until
+            // it gets an ack or learns of the stop.
             return;
         }
         let held = Held { birth, fence, number, runner: from, snapshot };

@@ -50,8 +50,8 @@ impl Lineage {
         self.more.take_if(|more| more.past.is_empty());
     }
 
-    /// Whether this instance's state already includes `snapshot`, or a later snapshot of the same
-    /// origin.
+    /// Whether this instance's state already includes `snapshot`, or a later snapshot from the same
+    /// source instance.
     pub(crate) fn has(&self, snapshot: &Snapshot) -> bool {
         let moment = snapshot.moment();
         let covers = |known: &Moment| {
@@ -63,8 +63,8 @@ impl Lineage {
     /// Records that this instance has restored or merged `snapshot`.
     pub(crate) fn take_in(&mut self, snapshot: &Snapshot) {
         let all = &mut self.more.get_or_insert_default().past;
-        // Keep only the last state of each other instance, in the order in which these states were
-        // last added.
+        // Keep one entry per source instance, for its newest snapshot. Move that entry to the end,
+        // because entries are evicted from the front.
         for moment in snapshot.past.iter().copied().chain([snapshot.moment()]) {
             let at = all.iter().position(|known| known.0 == moment.0);
             let known = at.map(|at| all.remove(at)).filter(|known| known.covers(&moment));

@@ -57,11 +57,11 @@ impl Nest {
         carried
     }
 
-    /// If an ended instance lost a name conflict, returns its states, which the winner must merge.
+    /// If an ended instance lost a name conflict, returns its snapshots for the winner to merge.
     ///
-    /// If this nest owns the name, it also keeps the states for the next instance here. The caller
-    /// sends them to later owners of the name in any case, because the winning bird may run on a
-    /// nest that this nest hasn't met yet.
+    /// If this nest owns the name, it also keeps the snapshots for the next local instance. The
+    /// caller still sends them to later owners, because the winner may run on a nest that isn't
+    /// known here yet.
     pub(crate) fn left_by(
         &mut self,
         name: &BirdName,
@@ -161,8 +161,8 @@ impl Nest {
         leftovers.into_iter().map(|leftover| leftover.snapshot)
     }
 
-    /// Drops the snapshots of ended instances that have waited `Config::aftermath` for a new local
-    /// instance to merge them.
+    /// Drops the snapshots of ended instances if no local instance has merged them within
+    /// `Config::aftermath`.
     pub(crate) fn forget_leftovers(&mut self) {
         let now = self.now;
         for leftovers in self.snapshots.leftovers.values_mut() {

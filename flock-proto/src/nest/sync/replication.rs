@@ -24,9 +24,9 @@ pub(crate) struct CatchUp {
     requested_at: Option<Time>,
     /// When the running comparison of registries last made progress.
     last_progress: Time,
-    /// Peers that had the same version vector as this nest at the last check, but different
-    /// records. The value is `true` once an event has reported the divergence, which takes two such
-    /// checks in a row: reordered operations can cause a brief difference.
+    /// Peers whose version vector matched this nest's at the last check, but whose records
+    /// differed. The value is `true` once the divergence was reported. Reporting takes two such
+    /// checks in a row, because reordered operations can cause a brief difference.
     diverged: NestMap<bool>,
 }
 
@@ -46,7 +46,8 @@ impl Nest {
         }
     }
 
-    /// Pushes this nest's new operations at once if they may have passed names to other owners.
+    /// Pushes new registry operations at once if nests have different species or labels. In such a
+    /// flock, a start or stop can change a name's owner.
     pub(crate) fn flush_owner_changes(&mut self) {
         if !self.view.is_uniform() {
             self.flush();
@@ -163,10 +164,9 @@ impl Nest {
         self.maintain_demand();
     }
 
-    /// Chooses the next member to compare digests with. Usually that is the linked member to which
-    /// this nest hasn't sent anything for the longest time, because the comparison replaces a
-    /// heartbeat. Every fourth time it is a random member, so that members without a link are
-    /// checked too.
+    /// Chooses the next member for anti-entropy. Usually picks the link with the oldest
+    /// `last_sent`, because the digest also serves as a heartbeat. One time in four, picks a random
+    /// member, so that members without a link are checked too.
     fn next_to_look_at(&mut self) -> Option<NestId> {
         if self.rng.one_in(4) {
             return self.rng.pick(&self.view.others().collect::<Vec<_>>()).copied();
@@ -280,8 +280,7 @@ impl Nest {
 
     fn remove_outdone(&mut self) {
         for change in self.registry.remove_outdone() {
-            // `false`: another nest caused the removal, so it is handled like an operation of that
-            // nest.
+            // Pass `own = false`, because another nest caused the removal.
             self.on_change(change, false);
         }
     }

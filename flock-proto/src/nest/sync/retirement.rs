@@ -26,7 +26,7 @@ use crate::{BirdName, Dot, Effect, Event, NestId, NestName, NestState, Time, Vie
 pub(crate) struct Retirement {
     /// Nests that are gone, but haven't been pruned from the version vector yet.
     gone: NestMap<Gone>,
-    /// A peer that has pruned IDs from its version vector that this nest hasn't pruned yet.
+    /// A peer that is ahead of this nest in pruning dead nests from its version vector.
     ahead: Option<NestId>,
     /// The hash at which the search for records of dead incarnations continues.
     next: u64,
@@ -39,8 +39,8 @@ struct Gone {
 }
 
 impl Nest {
-    /// Records a peer's version vector, and whether the peer has pruned more dead nests from it
-    /// than this nest has. `None` means that the vector equals this nest's.
+    /// Records a peer's version vector, and whether the peer is ahead in pruning dead nests.
+    /// `vector` is `None` if it equals the local vector.
     pub(crate) fn note_known(&mut self, nest: NestId, vector: Option<&Vector>) {
         let mine = self.registry.vector();
         let theirs = vector.unwrap_or(mine).clone();
@@ -58,16 +58,17 @@ impl Nest {
         theirs.is_some_and(|theirs| self.registry.vector().retires_of(theirs))
     }
 
-    /// Whether this member has pruned dead nests that are still in this nest's version vector. A
-    /// bird that such a nest started can't be handed over to the member until the bird's record has
-    /// been rewritten.
+    /// Whether `member` has pruned dead nests that are still in the local version vector. If a
+    /// pruned nest started a bird, the bird's record must be rewritten before the bird can move to
+    /// `member`.
     pub(crate) fn is_ahead(&self, member: NestId) -> bool {
         let theirs = self.sync.known.get(&member);
         theirs.is_some_and(|theirs| theirs.retires_of(self.registry.vector()))
     }
 
-    /// Prunes the dead nests from the version vector that a peer has pruned, once this nest has all
-    /// of the peer's operations. If the peer has pruned this nest itself, rejoins under a new ID.
+    /// Catches up with a peer that has pruned dead nests from its version vector. This nest prunes
+    /// the same IDs once it has all of the peer's operations. If the peer has pruned this nest's
+    /// own ID, this nest rejoins under a new ID.
     pub(crate) fn follow_horizon(&mut self) {
         let Some(theirs) = self.vector_ahead() else { return };
         let (horizon, mine) = (theirs.horizon(), self.registry.vector());
@@ -80,8 +81,8 @@ impl Nest {
         }
     }
 
-    /// Prunes the dead nests from the version vector that a peer has pruned, if there are any.
-    /// Returns `false` if that isn't possible yet, for example because operations are missing here.
+    /// If a peer has pruned dead nests from its version vector, prunes the same IDs here. Returns
+    /// `false` if that isn't possible yet, for example because operations are missing here.
     ///
     /// A joining nest does this only when it becomes `Up`. At that moment it also rewrites the
     /// records of its birds under its new incarnation.
@@ -130,8 +131,8 @@ impl Nest {
         self.forget_lost_cards();
         let retirement = &mut self.sync.retirement;
         retirement.gone.retain(|id, _| !gone.contains(id));
-        // Retry the hand-overs to peers that pruned these IDs first. Until now, this nest held such
-        // offers back, or the peers ignored them.
+        // Retry pending hand-overs. A hand-over stalls while the receiver has pruned more dead
+        // nests than the sender, and this nest may now have caught up.
         self.dirty.extend(self.ownership.names().cloned());
         for to in self.offered_to() {
             self.send_seal(to);
@@ -139,12 +140,12 @@ impl Nest {
         }
     }
 
-    /// Whether this nest can tell if a bird that nest `from` has reported is alive. `birth` is the
-    /// registry operation that started the bird.
+    /// Whether this nest can tell if a bird reported by nest `from` is alive or stopped. `birth` is
+    /// the registry operation that started the bird.
     ///
-    /// A bird whose start was received, but that has no record here, is dead. If the nest that
-    /// started it was pruned from the version vector, this is certain only once nest `from` has
-    /// pruned that nest too.
+    /// If this nest has received `birth` but has no record, the bird was stopped. But once the
+    /// author of `birth` is pruned from the version vector, all its operations look received. The
+    /// conclusion then holds only if `from` has pruned the author too.
     pub(crate) fn is_known(&self, name: &BirdName, birth: Dot, from: NestId) -> bool {
         self.registry.remembers(birth)
             || self.registry.is_alive(name, birth)
@@ -170,8 +171,8 @@ impl Nest {
         let vector = self.registry.vector();
         let members = || self.view.ids().chain(self.swim.alive().iter().copied());
         // Pruning an ID implicitly prunes every smaller ID that has no entry in the version vector.
-        // Live members that haven't issued an operation have no entry, so prune only IDs below all
-        // of theirs.
+        // A live member has no entry until its first operation. To protect these members, prune
+        // only IDs below the smallest of their IDs.
         let unheard = members().filter(|&id| vector.seq(id) == 0).min();
         let agree = |id: NestId| {
             let knows = |theirs: &Vector| theirs.seq(id) == vector.seq(id) || theirs.is_retired(id);
