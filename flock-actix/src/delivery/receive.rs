@@ -75,12 +75,15 @@ impl DataSink for Arc<DataPlane> {
             _ => None,
         };
         let kept: Vec<(NestId, CallId)> = again.iter().filter_map(call).collect();
-        if !lock(&self.parted).iter().any(|(parted, _)| *parted == link.id()) {
+        if lock(&self.parted).iter().any(|(parted, _)| *parted == link.id()) {
+            // The peer has left the flock. It has answered or forwarded every call that it received.
+            lock(&self.forwarded).remove(&link.id());
+        } else {
             self.pending.fail_sent_over(link.id(), |id| {
                 kept.iter().any(|&(origin, kept)| kept == id && self.is_me(origin))
             });
+            self.report_lost_calls(link.id(), &kept);
         }
-        self.report_lost_calls(link.id(), &kept);
         for frame in &again {
             match frame {
                 DataFrame::Call(head, body) if !matches!(head.kind, CallKind::Retry { .. }) => {

@@ -119,9 +119,10 @@ impl interface::Links for Links {
         if let Some(link) = self.outgoing.load().pick(to, here, bird) {
             return Some(link.clone());
         }
-        let view = self.view.load();
-        let member = view.member(to).filter(|_| to != view.me())?;
         let (mut open, now) = (lock(&self.open), self.now());
+        // Loaded under the lock, so that the view is consistent with `open.departed`.
+        let view = self.view.load();
+        let member = view.member(to).filter(|_| to != view.me() && !open.departed.contains(&to))?;
         // Another thread may have dialled in the meantime.
         let outgoing = self.outgoing.load();
         if let Some(link) = outgoing.pick(to, here, bird) {

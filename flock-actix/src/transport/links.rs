@@ -64,6 +64,9 @@ pub(super) struct OpenLinks {
     /// The latest known incarnation of each nest name.
     pub(super) known: BTreeMap<NestName, NestId>,
     pub(super) failed: BTreeMap<NestId, Time>,
+    /// Peers that have left but are still in the published view. They aren't dialled: a new link
+    /// would close when the peer exits, which would fail the calls that the peer has forwarded.
+    pub(super) departed: BTreeSet<NestId>,
     /// Addresses at which this nest was refused because of its clock. Each address is reported
     /// once.
     pub(super) refused_for_clock: BTreeSet<String>,
@@ -135,15 +138,17 @@ impl Links {
     /// or forward calls that it received earlier.
     pub(crate) fn release(&self, peer: NestId) {
         let mut open = lock(&self.open);
+        open.departed.insert(peer);
         let mut released: Vec<_> = open.control.remove(&peer).into_iter().collect();
         released.extend(self.remove_outgoing(|link| link.peer.id == peer));
         open.others.extend(released.iter().cloned());
         drop(open);
         for link in released {
-            self.drain(link.clone());
+            // Reported before draining, because a draining link may close at once on another thread.
             if link.kind == LinkKind::Data {
-                self.data.on_parted(&(link as Arc<dyn DataLink>));
+                self.data.on_parted(&(link.clone() as Arc<dyn DataLink>));
             }
+            self.drain(link);
         }
     }
 
@@ -185,6 +190,8 @@ impl Links {
 
     /// Stores the membership view, from which data links learn the addresses of peers.
     pub(crate) fn publish(&self, view: Arc<View>) {
+        let mut open = lock(&self.open);
+        open.departed.retain(|peer| view.member(*peer).is_some());
         self.view.store(view);
     }
 
@@ -286,6 +293,7 @@ impl Links {
         let is_former =
             |id: &NestId, old: &mut Arc<Connection>| old.peer.name == peer.name && *id != peer.id;
         let former: Vec<_> = open.control.extract_if(.., is_former).collect();
+        open.departed.remove(&peer.id);
         let replaced = open.control.insert(peer.id, link.clone());
         open.others.extend(replaced.clone());
         drop(open);

@@ -168,6 +168,8 @@ pub struct Config {
     /// How long a nest remembers a duplicate instance of a bird after ending it, when a partition
     /// heals. The surviving instance may have to merge the duplicate's state, and must exceed its
     /// fencing token.
+    ///
+    /// Other temporary data expires after the same time, such as tombstones of reminders.
     pub aftermath: Duration,
     /// If the system clock jumps by more than this, the nest ignores the jump until a peer confirms
     /// the new time. It also ignores peers' timestamps that are ahead by more than this.

@@ -32,6 +32,18 @@ async fn frames_keep_their_order_even_before_the_link_is_open() {
 }
 
 #[tokio::test]
+async fn a_peer_that_has_left_is_not_dialled_while_it_is_still_in_the_view() {
+    let (a, b) = (body("a", 1).await, body("b", 2).await);
+    a.knows(&[&a, &b]);
+    assert!(a.links.data(b.id, None).is_some());
+    a.links.release(b.id);
+    a.knows(&[&a, &b]);
+    assert!(a.links.data(b.id, None).is_none());
+    a.knows(&[&a]);
+    assert!(lock(&a.links.open).departed.is_empty());
+}
+
+#[tokio::test]
 async fn replies_return_over_the_link_of_the_call() {
     let (a, b) = (body("a", 1).await, body("b", 2).await);
     a.knows(&[&a, &b]);

@@ -320,8 +320,8 @@ impl Nest {
     }
 
     /// Returns a link's heartbeat interval and its silence timeout. Both ends of a link must use
-    /// similar values. So the values depend on the number of members, which is about the same at
-    /// both ends, unlike the number of links.
+    /// similar values. So the values depend mainly on the number of members, which is about the
+    /// same at both ends, unlike the number of links.
     fn heartbeat_times(&self) -> (Duration, Duration) {
         let nests = self.connections.links.len().max(self.swim.alive().len()) as u32;
         let nests = if planted(Bug::BusyHeartbeats) { nests.min(1) } else { nests };
