@@ -219,6 +219,7 @@ impl World {
         let still_here = self.hosts[host].body.table.values().any(|entry| entry.state.lives());
         let others = self.running().len() > 1;
         self.check_left(host);
+        self.checks.remembered.on_holder_left(host);
         self.close_links_of(host, Duration::from_millis(10));
         if still_here && others {
             // The nest left before all its birds had moved. Other nests may hatch these birds while

@@ -72,6 +72,11 @@ impl Remembered {
         self.held.retain(|of, held| *of != birth || held.runner != host);
     }
 
+    /// Records that a host has left the flock. The checkpoints that it stored are gone.
+    pub(in crate::sim) fn on_holder_left(&mut self, host: usize) {
+        self.held.retain(|_, held| held.holder != host);
+    }
+
     /// Whether both states descend from the same instance in `forked`, and so may overlap. This can
     /// happen long after a partition, because nests keep both checkpoints until the bird saves a
     /// merged state.
