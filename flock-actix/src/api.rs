@@ -1,4 +1,4 @@
-//! What a program calls on a nest.
+//! The methods that an application calls on a nest.
 //!
 //! - `builder`: configures and starts a nest.
 //! - `flock`: starts, stops and finds birds.

@@ -1,7 +1,7 @@
-//! What the author of a bird writes: [`Bird`] for the actor, [`Wire`] for its messages, and the
+//! The API for defining a bird: [`Bird`] for the actor, [`Wire`] for its messages, and the
 //! [`bird!`](crate::bird!) macro, which lists the messages that a species accepts.
 //!
-//! Uses `delivery`, which brings the messages to the birds.
+//! Uses `delivery`, which routes messages to birds.
 //!
 //! - `hatching`: what `hatch` can read about the bird: its name, nest and fencing token, and why it
 //!   hatches.
@@ -39,8 +39,8 @@ pub use crate::bird::wire_name::{all_distinct, last_segment};
 
 /// An actor with a name. It runs on the nest that owns the name, and is restarted after a crash.
 ///
-/// Implement `Bird` beside [`Actor`] and one [`Handler`] for each message. Then list the messages
-/// with [`bird!`](crate::bird!), which also sets the wire name of the species:
+/// Implement `Bird` alongside [`Actor`] and one [`Handler`] for each message. Then list the
+/// messages with [`bird!`](crate::bird!), which also sets the wire name of the species:
 ///
 /// ```
 /// use actix::prelude::*;
@@ -163,10 +163,9 @@ pub trait Bird: Actor<Context = Context<Self>> + SpeciesInfo {
     /// It runs on the bird's own thread, so the future need not be `Send`. If the bird is stopped
     /// during the hatch, the future is dropped.
     ///
-    /// At most 256 hatches of one species begin at the same time on a nest, so that a restart
-    /// doesn't overload a database that `hatch` reads. After 250 ms a hatch stops counting towards
-    /// this limit. The limit doesn't apply to a species whose `hatch` always finishes without
-    /// waiting.
+    /// A nest runs at most 256 concurrent hatches per species, so that a mass restart doesn't
+    /// overload your database. After 250 ms a hatch stops counting towards this limit. The limit
+    /// doesn't apply to a species whose `hatch` always finishes without waiting.
     ///
     /// # Errors
     /// If the first hatch of a new bird returns an error, panics or takes longer than 30 s, the
@@ -239,8 +238,8 @@ pub trait Hears<M: Wire>: Bird + Handler<M> {
 #[rtype(result = "()")]
 pub struct Chirp;
 
-/// A message type that has no values, so nobody can send it. Every species accepts it, which
-/// improves compiler errors.
+/// An uninhabited message type that every species accepts. It exists only to improve compiler
+/// errors.
 ///
 /// Without `Never`, a species with an empty list would accept only [`Chirp`]. The compiler would
 /// then expect a `Chirp` in each call, and report a type mismatch instead of the message that is
@@ -341,8 +340,8 @@ macro_rules! bird {
             $($crate::bird!(@habit $habit);)*
             const IMPLEMENTS_MIGRATE: bool = {
                 use $crate::__private::{MigrateProbe, NotMigrating};
-                // The second operand is always false. It only prevents a warning that the import of
-                // `NotMigrating` is unused.
+                // The second operand is always false. It only prevents an unused-import warning for
+                // `NotMigrating`.
                 <MigrateProbe<$b>>::FOUND || <MigrateProbe<()> as NotMigrating>::FOUND
             };
             const DEMAND: ::core::option::Option<$crate::__private::Demand> = {

@@ -1,4 +1,4 @@
-//! Calls as a program makes them.
+//! The API for calling birds.
 //!
 //! Uses `bird` (which messages a species accepts) and `delivery` (which carries the messages).
 //!

@@ -1,11 +1,11 @@
 //! Encodes and decodes messages, answers, arguments and states of birds.
 //!
-//! A value arrives as it was sent, or the sender gets an error:
+//! Either a value arrives unchanged, or the sender gets an error:
 //!
-//! - serde can't decode `u128` and `i128` in all types. So a message or an answer that contains
-//!   such a number is decoded as a check before it is sent. Other messages aren't checked, because
-//!   that would double the cost of a call. `TestFlock` checks all messages to birds on the caller's
-//!   own nest.
+//! - Inside some types, serde can't decode `u128` and `i128`. The sender therefore test-decodes any
+//!   message or answer that contains such a number. Other messages aren't checked, because that
+//!   would double the cost of a call. `TestFlock` checks all messages to birds on the caller's own
+//!   nest.
 //! - Values that nests store, such as arguments and states, are always checked in this way.
 //!
 //! The parts:

@@ -1,7 +1,7 @@
 //! The data plane of a nest: delivers calls and casts to the inboxes of its birds, or sends them to
 //! other nests.
 //!
-//! Uses `transport::interface`, `codec`, `runtime` and `error`. The folders above call it through
+//! Uses `transport::interface`, `codec`, `runtime` and `error`. Higher layers call it through
 //! [`DataPlane`]: `calls` sends messages, `supervision` runs the birds, and `control` carries out
 //! what the core (the nest's state machine) decides.
 //!
@@ -28,7 +28,7 @@
 //! - `first_calls`: which calls start a bird on demand.
 //! - `reminders`: delivers reminders.
 //! - `species`: the species that this nest can run, and the limit on their hatches.
-//! - `checkpoint_requests`: who waits for checkpoints of a bird.
+//! - `checkpoint_requests`: a bird's pending checkpoint requests.
 //!
 //! `stats` holds the counters for metrics.
 
@@ -94,7 +94,7 @@ pub(crate) struct Settings {
     pub(crate) drain_timeout: Duration,
     /// Maximum size of a bird's state that is sent to another nest, in bytes.
     pub(crate) snapshot_bytes: usize,
-    /// How long this nest forwards calls to a bird that has moved to another nest.
+    /// How long this nest keeps forwarding a bird's calls after the bird has moved away.
     pub(crate) forward_for: Duration,
     /// Default deadline of calls. Also the longest time that a cast may take to reach its bird.
     pub(crate) call_deadline: Duration,
@@ -147,19 +147,17 @@ pub(crate) struct DataPlane {
     all_read_extended: AtomicBool,
     me: AtomicU64,
     hlc: AtomicU64,
-    /// The greatest timestamp of the data frames that arrived since the last report to the nest's
-    /// core.
+    /// The highest timestamp seen in incoming data frames since the last report to the nest's core.
     heard: AtomicU64,
     wall: Clock,
     pub(crate) table: BirdTable,
-    /// Set later than the other fields, because the links need the data plane first: they pass
-    /// received frames to it.
+    /// Set after construction, because creating the links requires the data plane.
     pub(crate) links: OnceLock<Arc<dyn Links>>,
     /// The supervisors of birds, one on each worker thread. Must be set before the first hatch.
     pub(crate) workers: OnceLock<Vec<Recipient<StartInstances>>>,
     pending: PendingCalls,
     parked: Mutex<VecDeque<Parked>>,
-    /// The total size of the large messages from other nests that are queued on this nest.
+    /// The total size of queued messages from other nests. Only large messages are counted.
     waiting_bytes: WaitingBytes,
     /// Entries without a running instance. They are checked periodically.
     ageing: Mutex<Vec<Arc<Entry>>>,
@@ -168,15 +166,14 @@ pub(crate) struct DataPlane {
     /// Former ids of this nest. Calls made under these ids still get their answers.
     former: Mutex<Vec<NestId>>,
     forwarded: Mutex<Forwarded>,
-    /// Links to peers that have left the flock, each with a deadline. A leaving peer may forward
-    /// our calls, and then reports their new destination. So these calls don't fail when the link
-    /// closes. They fail if no report arrives by the deadline.
+    /// Links to peers that have left the flock, each with a deadline. Calls sent over these links
+    /// don't fail when the link closes, because the peer may have forwarded them. They fail at the
+    /// deadline unless the peer has reported their new destination.
     parted: Mutex<Vec<(LinkId, Time)>>,
     /// Runs user code outside of birds, such as the `drop` of messages, so that this code can't
     /// block the control thread. Not set in simulations, which use the calling thread instead.
     pub(crate) side_thread: OnceLock<Executor>,
-    /// Each unfinished job of the side thread holds a clone, so the reference count shows whether
-    /// any job is left.
+    /// Counts the side thread's unfinished jobs: each job holds a clone of this `Arc`.
     side_jobs: Arc<()>,
     closed: AtomicBool,
     /// Set to `true` if this nest takes too long to leave the flock. Its birds then end without
@@ -192,7 +189,7 @@ pub(crate) struct DataPlane {
 
 impl DataPlane {
     /// Creates a data plane without links and workers, which are set afterwards. `wall` must be the
-    /// clock that the nest's core uses, too.
+    /// same clock that the nest's core uses.
     pub(crate) fn new(
         name: NestName,
         view: Arc<View>,
@@ -323,8 +320,8 @@ impl DataPlane {
         self.lost_casts.fetch_add(1, Ordering::Relaxed);
     }
 
-    /// Drops a message for which there is no room. The caller of a call gets `Overloaded`; a cast
-    /// is only counted.
+    /// Drops a message because a queue is full. A call fails with `Overloaded`; a cast is counted
+    /// as lost.
     pub(crate) fn lose(&self, envelope: Envelope) {
         self.stats.overloaded.fetch_add(1, Ordering::Relaxed);
         if !envelope.info().is_call {
@@ -344,7 +341,8 @@ impl DataPlane {
         }
     }
 
-    /// Whether any call or cast waits on this nest, in an inbox or for a route to its bird.
+    /// Whether any call or cast is still queued on this nest, either in an inbox or awaiting a
+    /// route.
     pub(crate) fn has_waiting_messages(&self) -> bool {
         let waits = |entry: &Arc<Entry>| entry.with(|state| !state.inbox.is_empty());
         Arc::strong_count(&self.side_jobs) > 1
@@ -366,8 +364,8 @@ impl DataPlane {
     /// Records the timestamp of a received frame. The greatest timestamp is reported to the nest's
     /// core periodically.
     fn hear(&self, stamp: Hlc) {
-        // Usually only reads the value, because nearly every frame carries an old timestamp.
-        // Writing it each time would slow down the other threads.
+        // Check before writing: few frames carry a newer timestamp, and writing every time would
+        // cause contention between threads.
         if stamp.0 > self.heard.load(Ordering::Relaxed) {
             self.heard.fetch_max(stamp.0, Ordering::Relaxed);
         }

@@ -1,4 +1,4 @@
-//! The errors of starting a nest, of requests to a flock, of calls and of checkpoints.
+//! Error types for nest startup, flock requests, calls and checkpoints.
 //!
 //! An error that has a source doesn't repeat the source's text. Print errors with their sources, as
 //! anyhow does with `{error:#}`.
@@ -9,7 +9,7 @@ use std::net::SocketAddr;
 
 use flock_proto::{NameError, NestName, Shown, Unheld};
 
-/// Why a nest didn't start. No thread or open socket of the nest is left.
+/// Why a nest didn't start. A failed start leaves no threads or open sockets behind.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum StartError {
@@ -27,8 +27,8 @@ pub enum StartError {
         /// The error from the operating system.
         source: io::Error,
     },
-    /// Other machines can reach this address, and the nest has neither a key nor certificates. So
-    /// anyone could join.
+    /// Anyone could join the flock: other machines can reach this address, and the nest has neither
+    /// a key nor certificates.
     #[error(
         "{address} can be reached from other machines, and anyone there may join: set a key with \
          `.key(ClusterKey::from_env(\"FLOCK_KEY\")?)`, or call `.insecure()` if the network is closed"
@@ -78,7 +78,7 @@ pub enum StartError {
     #[error("another nest of the flock is named {}; give each nest a name of its own", Shown(.0.as_str()))]
     NameTaken(NestName),
     /// Too few nests are up, so the flock's [policy](crate::Builder::policy) doesn't let this nest
-    /// join. The nest waited for some seconds before it gave up.
+    /// join. The nest waited a few seconds before giving up.
     #[error("can't join, because {}", flock_proto::TooFew { up: *up, missing })]
     TooFewNests {
         /// How many nests are up.
@@ -194,17 +194,17 @@ pub enum RequestError {
     /// The deadline passed. The request may still take effect.
     #[error("the deadline passed; the request may still take effect")]
     TimedOut,
-    /// The bird doesn't run, because another bird in the same `start_many` couldn't be started. The
-    /// start of this bird was [undone](crate::StartMany::or_roll_back) or never begun.
+    /// The bird isn't running, because another bird in the same `start_many` failed to start. This
+    /// bird's start was [undone](crate::StartMany::or_roll_back) or never attempted.
     #[error("rolled back, because another start failed")]
     RolledBack,
     /// The deadline passed, and the start was [rolled back](crate::StartMany::or_roll_back). The
-    /// bird doesn't run, and won't start later.
+    /// bird isn't running and won't start later.
     #[error("the deadline passed, and the start was rolled back")]
     Withdrawn,
     /// Another bird in the same `start_many` couldn't be started, and
     /// [undoing](crate::StartMany::or_roll_back) the start of this bird failed. The bird may still
-    /// run.
+    /// be running.
     #[error("the bird was started and couldn't be rolled back; it may still run")]
     NotRolledBack(#[source] Box<Self>),
     /// This nest is leaving and accepts no requests. Nothing changed.
@@ -213,14 +213,14 @@ pub enum RequestError {
     /// The bird isn't grounded. Nothing changed.
     #[error("the bird isn't grounded")]
     NotGrounded,
-    /// The nest that owns the name sees too few other nests for the flock's
+    /// The nest that owns the name lacks the quorum required by the flock's
     /// [policy](crate::Policy). Nothing changed.
     #[error("too few nests are up for the flock's policy; start the missing ones")]
     NoQuorum,
     /// No nest of this name is known. Nothing changed.
     #[error("no nest of this name is known")]
     NoSuchNest,
-    /// The nest to forget is still in contact with this nest. Nothing changed.
+    /// The nest can't be forgotten, because it is still in contact with this nest. Nothing changed.
     #[error("the nest is alive, and only a dead nest can be forgotten")]
     NestAlive,
     /// The operating system doesn't let the process listen for signals. Nothing changed.
@@ -240,14 +240,15 @@ pub enum RequestError {
     Closed,
 }
 
-/// Why a call has no answer. Each variant says whether the bird may have handled the call.
+/// Why a call failed. Each variant says whether the bird may have handled the call.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, thiserror::Error)]
 #[non_exhaustive]
 pub enum CallError {
     /// No bird of this name exists. Nothing was handled.
     #[error("no bird of this name exists")]
     NoSuchBird,
-    /// The bird of this name is of another species than the [`BirdRef`](crate::BirdRef). Nothing was handled.
+    /// The bird's species doesn't match the type of the [`BirdRef`](crate::BirdRef). Nothing was
+    /// handled.
     #[error("the bird is of another species than the `BirdRef`{}", .actual.as_ref().map(|s| format!(": {}", Shown(s))).unwrap_or_default())]
     WrongSpecies {
         /// The wire name of the bird's species; `None` if the bird's nest didn't send it.
@@ -259,7 +260,7 @@ pub enum CallError {
         "the nest that runs the bird has a build in which the bird doesn't accept this message"
     )]
     NotHeard,
-    /// The bird crashed while it handled the call. What the handler did before the crash isn't
+    /// The bird crashed while handling the call. What the handler did before the crash isn't
     /// undone. The restarted bird handles the other calls in its inbox.
     #[error("the bird crashed while it handled the call; its nest has logged the panic")]
     Crashed,
@@ -273,8 +274,8 @@ pub enum CallError {
         /// The text of the last crash.
         reason: String,
     },
-    /// The bird was stopped or moved to another nest before its answer was ready. What the handler
-    /// did until then isn't undone.
+    /// The bird was stopped or moved to another nest before its answer was ready. Any work that the
+    /// handler has already done isn't undone.
     #[error(
         "the bird was stopped or moved before its answer was ready; it may have done part of the work"
     )]
@@ -283,17 +284,17 @@ pub enum CallError {
     #[error("the deadline passed; the bird may have handled the call")]
     TimedOut,
     /// The bird couldn't hatch before the deadline passed, for example because its database was
-    /// down. The bird hasn't handled the call, and its nest keeps trying to hatch it. If this was the
-    /// first hatch of a bird [on demand](crate::OnDemand), the next call tries again. (Callers with
-    /// an earlier version of flock get [`TimedOut`](Self::TimedOut).)
+    /// down. The bird hasn't handled the call, and its nest keeps trying to hatch it. If this was
+    /// the first hatch of an [on-demand](crate::OnDemand) bird, the next call tries again. (Callers
+    /// with an earlier version of flock get [`TimedOut`](Self::TimedOut).)
     #[error("the bird could not hatch; try again later: {}", Shown(reason))]
     NotHatched {
         /// Why the last hatch failed.
         reason: String,
     },
-    /// The link over which the call was sent broke before the answer came. The bird may have
-    /// handled the call. If a third nest relayed the call, and its link to the bird's nest broke,
-    /// the call may end as [`TimedOut`](Self::TimedOut) instead.
+    /// The link that carried the call broke before the answer arrived. The bird may have handled
+    /// the call. If a third nest relayed the call, and its link to the bird's nest broke, the call
+    /// may end as [`TimedOut`](Self::TimedOut) instead.
     #[error("the link broke before the answer came; the bird may have handled the call")]
     OutcomeUnknown,
     /// The bird's inbox or a buffer on the way to it was full, so the bird hasn't handled the call.
@@ -316,8 +317,8 @@ pub enum CallError {
     /// second case, the bird has handled the call.
     #[error("the message or its answer can't be encoded: {}", Shown(.0))]
     NotEncodable(String),
-    /// The [`BirdRef`](crate::BirdRef) isn't bound to a flock, because the program deserialized it itself. Nothing
-    /// was sent.
+    /// The [`BirdRef`](crate::BirdRef) isn't bound to a flock, because it was deserialized outside
+    /// Flock. Nothing was sent.
     #[error("the `BirdRef` isn't bound to a flock; get one from `Flock::bird`")]
     Unbound,
     /// The bird doesn't exist, and can't be started [on demand](crate::OnDemand) while a nest runs
@@ -337,7 +338,7 @@ pub enum CallError {
         "the nest that owns the name doesn't know the bird's species; register it with `.species::<B>()` on every nest"
     )]
     UnknownSpecies,
-    /// The nest that owns the name sees too few other nests for the flock's
+    /// The nest that owns the name lacks the quorum required by the flock's
     /// [policy](crate::Policy). Nothing was handled.
     #[error("too few nests are up for the flock's policy; start the missing ones")]
     NoQuorum,
@@ -377,8 +378,8 @@ impl CallError {
             Self::Crashed => 4,
             Self::Grounded { .. } => 5,
             Self::Interrupted => 6,
-            // Earlier versions don't know `NotHatched`, so it has the code of `TimedOut`. They
-            // ignore the text.
+            // `NotHatched` shares its code with `TimedOut` and differs only in its text. Older
+            // versions ignore the text and see a timeout.
             Self::TimedOut | Self::NotHatched { .. } => 7,
             Self::OutcomeUnknown => 8,
             Self::Overloaded => 9,
@@ -429,7 +430,7 @@ impl CallError {
 }
 
 /// Why a checkpoint failed. No other nest has confirmed that it holds a copy of the bird's new
-/// state. One may still hold an older copy.
+/// state. An older checkpoint may still exist.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum CheckpointError {
@@ -484,7 +485,7 @@ impl From<Unheld> for CheckpointError {
     }
 }
 
-/// Returns advice on an error from the operating system, to append to an error message.
+/// Returns a troubleshooting hint for an OS error, to append to the error message.
 pub(crate) fn advice(error: &io::Error) -> &'static str {
     match error.kind() {
         io::ErrorKind::AddrInUse => {

@@ -31,7 +31,7 @@ pub(crate) struct Site {
     pub(crate) address: Option<SocketAddr>,
     /// The nest's settings, without secrets.
     pub(crate) config: Value,
-    /// The last text of `/metrics`, and when its scrape began. Locked during a scrape.
+    /// The most recent `/metrics` response, and when its scrape began. Locked during a scrape.
     pub(crate) scrape: tokio::sync::Mutex<Option<(std::time::Instant, String)>>,
     /// Each open event stream holds a clone, so the reference count is the number of streams.
     pub(crate) streams: Arc<()>,

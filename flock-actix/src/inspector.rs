@@ -31,7 +31,7 @@ const DEADLINE: Duration = Duration::from_millis(500);
 /// How many searches may run at the same time.
 const MAX_SCANS: usize = 2;
 
-/// How many queries of other nests may be in progress. Further ones are dropped.
+/// The maximum number of queries from other nests in progress at once. Further queries are dropped.
 const MAX_QUERIES: usize = 256;
 
 /// The maximum size of a query or answer in bytes.
@@ -99,7 +99,7 @@ impl State {
 }
 
 impl Inspector {
-    /// Receives the queries and answers of other nests on the data thread, until the thread ends.
+    /// Receives queries and answers from other nests on the data thread, until the thread ends.
     pub(crate) fn listen(self) {
         let (posts, mut received) = mpsc::channel(4096);
         let Some(thread) = self.flock.plane().side_thread.get().cloned() else { return };

@@ -3,7 +3,7 @@
 //!
 //! A *bird* is an actor with a name. A *nest* is one member of the cluster, usually a process, and
 //! runs birds. A *flock* is all nests that share a flock name and have found each other. A
-//! consistent hash ring decides from the name which nest *hatches* (starts) a bird. If the bird
+//! consistent hash ring maps each bird's name to the nest that *hatches* (starts) it. If the bird
 //! crashes, its nest restarts it. If its nest dies, another nest starts it.
 //!
 //! ```

@@ -12,8 +12,8 @@ pub(crate) mod threads;
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-/// Locks a mutex, even if a thread panicked while it held the lock. That is safe, because the data
-/// under these locks is valid after every step.
+/// Locks a mutex, ignoring poisoning. This is safe because the protected data is valid after every
+/// individual update.
 #[inline]
 pub(crate) fn lock<T: ?Sized>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)

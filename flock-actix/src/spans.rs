@@ -1,7 +1,7 @@
 //! The `tracing` spans of Flock, and how a trace continues on another nest.
 //!
 //! All spans have the level `DEBUG` and this module as their target. At `INFO`, every program with
-//! an ordinary log would pay for two spans per call.
+//! default log settings would pay for two spans per call.
 
 use flock_proto::wire::TraceContext;
 use flock_proto::{BirdName, NestName};
@@ -129,7 +129,8 @@ mod otel {
         let (trace, id) = (TraceId::from_bytes(parent.trace), SpanId::from_bytes(parent.span));
         let state = parent.state.parse().unwrap_or_default();
         let parent = SpanContext::new(trace, id, TraceFlags::new(parent.flags), true, state);
-        // Fails if the subscriber has no OpenTelemetry layer. The span then needs no parent.
+        // Ignore the error: it means that the subscriber has no OpenTelemetry layer, so the parent
+        // doesn't matter.
         let _ = span.set_parent(opentelemetry::Context::new().with_remote_span_context(parent));
     }
 }

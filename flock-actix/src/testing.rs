@@ -1,5 +1,5 @@
-//! Helpers for tests: several nests in one process, with network partitions. If something goes
-//! wrong, they panic, so that the test fails.
+//! Helpers for tests: several nests in one process, with network partitions. The helpers panic on
+//! failure.
 
 #[cfg(all(feature = "testing", feature = "noise"))]
 pub(crate) mod link_decoders;
@@ -115,8 +115,8 @@ type Describe = Box<dyn Fn(Builder) -> Builder + Send + Sync>;
 
 /// Several nests in one process, named `nest-0`, `nest-1`, …
 ///
-/// Messages and replies are encoded even between birds of the same nest. So a test with a type that
-/// can't be encoded always fails, even if the birds happen to be on the same nest.
+/// Messages and replies are encoded even between birds of the same nest. A type that can't be
+/// encoded therefore fails the test wherever the birds happen to run.
 pub struct TestFlock {
     flock: String,
     nests: Vec<Option<Flock>>,
@@ -210,7 +210,7 @@ impl TestFlock {
         }
     }
 
-    /// Waits until each nest sees all nests that weren't killed as up, and sees no other nests.
+    /// Waits until the surviving nests all see each other as up, and see no other nests.
     ///
     /// # Panics
     /// If that takes too long.
@@ -228,7 +228,7 @@ impl TestFlock {
         self.eventually(PATIENCE, agreed).await;
     }
 
-    /// Waits until this many birds run, each as a single instance.
+    /// Waits until this many birds are running, with exactly one instance each.
     ///
     /// # Panics
     /// If that takes longer than `deadline`.

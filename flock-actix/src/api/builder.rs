@@ -48,12 +48,12 @@ use crate::supervision::bird_supervisor::{species, start_supervisors};
 use crate::supervision::watchdog::Watchdog;
 use crate::transport::{Identity, LinkConfig, Links};
 
-/// The upper limit of [`Builder::snapshot_bytes`]. A move must fit into one frame, which carries
-/// the bird's snapshot and any unmerged snapshots from a healed partition.
+/// The upper limit of [`Builder::snapshot_bytes`]. A moving bird's state must fit in one frame,
+/// along with any snapshots still to be merged after a partition.
 const MAX_SNAPSHOT_BYTES: usize = 4 << 20;
 
-/// How long a nest without seeds waits before it founds a flock. If the nest was restarted, its old
-/// flock finds it within this time, because the other nests dial its address once a second.
+/// How long a nest without seeds waits before it founds a flock. This gives a restarted nest time
+/// to be found by its old peers, which dial it once a second.
 const LISTEN_TIME: Duration = Duration::from_millis(1500);
 
 /// The upper limit of [`Builder::drain_timeout`].
@@ -173,9 +173,8 @@ impl Builder {
 
     /// Adds a species that this nest can run.
     pub fn species<B: Bird>(mut self) -> Self {
-        // Two species with the same wire name are an error. Adding one species twice would be
-        // harmless, but is an error, too. The two cases can't be told apart, because function
-        // pointers have no reliable identity.
+        // Two species must not share a wire name. Adding the same species twice is harmless, but is
+        // also rejected: function pointers can't be compared reliably, so both cases look alike.
         let before = self.species.insert(SpeciesId::of(B::SPECIES), species::<B>());
         if B::IMPLEMENTS_MIGRATE && B::MIGRATION.is_none() {
             tracing::warn!(
@@ -215,8 +214,9 @@ impl Builder {
     /// Sets a delay before this nest takes over its share of the birds. The delay restarts whenever
     /// the share of another nest changes. Default: 0.
     ///
-    /// So nests that join one after the other take their shares together, and birds move fewer
-    /// times. The nest doesn't wait when another nest leaves or dies, or when there are no birds.
+    /// The delay lets nests that join in quick succession take their shares together, so birds move
+    /// less often. The nest doesn't wait when another nest leaves or dies, or when there are no
+    /// birds.
     pub const fn cool_down(mut self, span: Duration) -> Self {
         self.config.cool_down = span;
         self
@@ -225,9 +225,9 @@ impl Builder {
     /// Limits how many birds move from this nest to others at the same time. The minimum is 1.
     /// Default: 256 to each other nest, which is also the upper limit.
     ///
-    /// The limit applies to moves that happen because another nest took its share or a weight
-    /// changed. There is no limit when this nest leaves, or when a partition has healed. A bird
-    /// that waits for its move keeps running and answers calls.
+    /// The limit applies to rebalancing: moves caused by a nest taking its share or changing its
+    /// weight. There is no limit when this nest leaves, or when a partition has healed. A bird
+    /// keeps running and answering calls while it waits to move.
     pub const fn moves_at_once(mut self, most: usize) -> Self {
         self.config.moves_at_once = most;
         self
@@ -257,10 +257,10 @@ impl Builder {
     }
 
     /// Sets how long [`join`](Self::join) waits for this nest's [name](Self::name) to become free.
-    /// It waits if another nest of that name is still leaving, or has disappeared but isn't known
-    /// to be dead yet. Default: 60 s.
+    /// The name may still belong to a nest that is leaving, or to an unreachable nest that hasn't
+    /// been declared dead yet. Default: 60 s.
     ///
-    /// If the other nest is alive and stays, `join` doesn't wait, but fails with
+    /// If the other nest is alive and isn't leaving, `join` doesn't wait and fails with
     /// [`StartError::NameTaken`].
     pub const fn wait_for_name(mut self, wait: Duration) -> Self {
         self.config.wait_for_name = wait;
@@ -284,19 +284,19 @@ impl Builder {
         self
     }
 
-    /// Limits the memory for messages from other nests that wait in one bird's inbox. Further
-    /// messages fail as [`CallError::Overloaded`](crate::CallError::Overloaded), but an empty inbox
-    /// accepts a message of any size. All inboxes together may hold 16 times as much. Default: 64
-    /// MiB.
+    /// Limits the total size of messages from other nests in one bird's inbox. Further messages
+    /// fail with [`CallError::Overloaded`](crate::CallError::Overloaded), but an empty inbox
+    /// accepts a message of any size. All inboxes together may hold 16 times as much. Default:
+    /// 64 MiB.
     ///
-    /// Messages from this nest don't count, because they wait unencoded and their size isn't known.
+    /// Messages from this nest don't count, because they aren't encoded and so have no known size.
     pub const fn inbox_bytes(mut self, most: usize) -> Self {
         self.settings.inbox.bytes = most;
         self
     }
 
     /// Limits the memory for checkpoints that this nest holds for birds on other nests (see
-    /// [`Standby`](crate::Standby)). Beyond the limit, new checkpoints fail as
+    /// [`Standby`](crate::Standby)). Beyond the limit, new checkpoints fail with
     /// [`CheckpointError::Full`](crate::CheckpointError::Full). Default: 256 MiB.
     pub const fn standby_bytes(mut self, most: usize) -> Self {
         self.config.standby_bytes = most;
@@ -310,9 +310,9 @@ impl Builder {
         self
     }
 
-    /// Sets how long a bird that stops or moves may take to finish the calls that it has begun.
-    /// Calls that take longer fail as [`CallError::Interrupted`](crate::CallError::Interrupted).
-    /// Default: 5 s.
+    /// Sets how long a bird has to finish its in-flight calls before it stops or moves. Calls that
+    /// take longer fail with [`CallError::Interrupted`](crate::CallError::Interrupted). Default:
+    /// 5 s.
     pub const fn drain_timeout(mut self, wait: Duration) -> Self {
         // Capped, so that the current time plus this time can't overflow.
         self.settings.drain_timeout =
@@ -323,9 +323,9 @@ impl Builder {
     /// Sets which sides of a network partition may run birds. Give all nests the same policy.
     /// Default: [`Policy::Available`], which lets each side run them.
     ///
-    /// On a side that may not run birds, starts and stops fail as
+    /// On a side that isn't allowed to run birds, starts and stops fail with
     /// [`RequestError::NoQuorum`](crate::RequestError::NoQuorum). After
-    /// [`stable_after`](Self::stable_after) the birds there stop, and calls fail as
+    /// [`stable_after`](Self::stable_after) the birds there stop, and calls fail with
     /// [`CallError::NoQuorum`](crate::CallError::NoQuorum). Eight seconds later the other side
     /// hatches these birds.
     ///
@@ -347,8 +347,8 @@ impl Builder {
         self
     }
 
-    /// Sets how long this nest may see too few other nests for the [policy](Self::policy) before
-    /// its birds stop. Default: 2 s.
+    /// Sets how long this nest keeps running its birds after it loses the quorum required by the
+    /// [policy](Self::policy). Default: 2 s.
     pub const fn stable_after(mut self, wait: Duration) -> Self {
         self.config.stable_after = wait;
         // One side may notice a partition up to 8 s before the other. The birds must have stopped
@@ -357,7 +357,7 @@ impl Builder {
         self
     }
 
-    /// Sets by how much the clocks of two nests may differ. After a nest has died, its birds of
+    /// Sets the maximum expected clock skew between nests. After a nest has died, its birds of
     /// [fenced](crate::bird!) species wait this long before they hatch elsewhere. This ensures that
     /// their new [fencing tokens](crate::Hatching::fence) are greater than the old ones. Default:
     /// 500 ms.
@@ -366,15 +366,15 @@ impl Builder {
         self
     }
 
-    /// Sets whether this nest reports [ready](crate::Health::ready) when it is alone: its seeds
-    /// list other nests, but it is the flock's only member. Default: true.
+    /// Sets whether this nest reports [ready](crate::Health::ready) when it is the flock's only
+    /// member, even though its seeds list other nests. Default: true.
     pub const fn ready_when_alone(mut self, ready: bool) -> Self {
         self.settings.ready_when_alone = ready;
         self
     }
 
-    /// Returns a receiver for all events of this nest, including those that occur while the nest
-    /// joins, such as seeds that don't answer and peers that refuse this nest.
+    /// Returns a receiver for all of this nest's events. This includes events from the join itself,
+    /// such as unreachable seeds and refused connections.
     pub fn events(&self) -> Events {
         self.events.listen()
     }
@@ -395,19 +395,19 @@ impl Builder {
     /// each other later, they merge.
     ///
     /// A nest without seeds founds a flock immediately. But if it has a fixed port, it first
-    /// listens for 1.5 s. If it was restarted, the other nests of its flock dial it in this time.
+    /// listens for 1.5 s. This gives the former peers of a restarted nest time to dial it.
     ///
     /// Dropping the future shuts the nest down. So does dropping the last [`Flock`] handle later.
     ///
     /// # Errors
-    /// - [`NotJoined`](StartError::NotJoined): a seed answered and refused this nest, because of
-    ///   its key, certificate, flock name, version or clock, and no other seed accepted it.
+    /// - [`NotJoined`](StartError::NotJoined): no seed accepted this nest, and at least one refused
+    ///   its key, certificate, flock name, version or clock.
     /// - [`NameTaken`](StartError::NameTaken): another nest of the flock has this nest's name.
     /// - [`TooFewNests`](StartError::TooFewNests): the flock's [policy](Self::policy) doesn't allow
     ///   a new nest at the moment.
     ///
-    /// The other errors name a wrong setting or a failure of the operating system: see
-    /// [`StartError`]. After an error no thread and no socket of the nest is left.
+    /// The other errors indicate an invalid setting or an operating system failure: see
+    /// [`StartError`]. A failed join leaves no threads or sockets behind.
     pub async fn join(self) -> Result<Flock, StartError> {
         let span = spans::join(&self.flock, self.name.as_deref());
         let joined = self.start(true).instrument(span.clone()).await;
@@ -506,7 +506,7 @@ impl Builder {
         Ok(Flock::new(plane, core))
     }
 
-    /// Makes the parts of a nest and connects them. Runs on the control thread.
+    /// Creates the nest's components and wires them together. Runs on the control thread.
     fn assemble(
         self,
         executors: Executors,

@@ -67,8 +67,8 @@ impl<T> List<T> {
     }
 }
 
-/// Maps the results of the requests (`ends`) back to the names. After a success, `found` builds the
-/// value for a name's first occurrence, and `repeated` builds the error for its duplicates.
+/// Maps the results of the requests (`ends`) back to the names. If a request succeeded, its name
+/// gets the result of `found`. Any duplicates of that name get the error from `repeated`.
 fn outcomes<T>(
     names: Vec<(String, Result<usize, RequestError>)>,
     ends: &[End],
@@ -126,7 +126,7 @@ impl<B: Bird> StartMany<B> {
     }
 
     /// If any start fails, stops the birds that this call has started, and doesn't start the
-    /// remaining ones. The rollback gets a fresh timeout, as long as the timeout for the starts.
+    /// remaining ones. The rollback gets its own timeout, equal to the timeout for the starts.
     ///
     /// The outcome of each bird says what happened to it:
     ///
@@ -135,7 +135,7 @@ impl<B: Bird> StartMany<B> {
     ///   doesn't run.
     /// - [`NotRolledBack`](RequestError::NotRolledBack): the bird was started and couldn't be
     ///   stopped. It may still run.
-    /// - Any other error is a cause of the rollback.
+    /// - Any other error: this start failed and triggered the rollback.
     ///
     /// A bird that existed before is never stopped. Neither is a bird that another caller has
     /// started under the same name in the meantime.
@@ -150,8 +150,8 @@ impl<B: Bird> StartMany<B> {
 
     async fn run(self) -> Outcomes<BirdRef<B>> {
         let Self { flock, birds: List { names, requests }, within, roll_back, labels, .. } = self;
-        // There are fewer requests than names if a name is invalid or repeated, or if its arguments
-        // can't be encoded. That is an error, so no bird is started.
+        // A name has no request if it is invalid, is a duplicate, or has arguments that can't be
+        // encoded. With `roll_back`, any such name fails the whole batch, so no bird is started.
         let ends = if let Err(error) = labelled(Bytes::new(), &labels) {
             vec![End::unanswered(error); requests.len()]
         } else if roll_back && requests.len() < names.len() {
@@ -205,8 +205,8 @@ async fn undo(
             Ok(()) | Err(RequestError::NoSuchBird) if ran => RequestError::RolledBack,
             Ok(()) | Err(RequestError::NoSuchBird) => RequestError::Withdrawn,
             Err(error) if ran => RequestError::NotRolledBack(Box::new(error)),
-            // The start timed out, and undoing it failed. So the bird may still start, as
-            // `TimedOut` says.
+            // The start timed out and couldn't be undone. `TimedOut` tells the caller that the bird
+            // may still start.
             Err(_) => RequestError::TimedOut,
         });
     }
@@ -250,8 +250,8 @@ impl Flock {
     /// ```
     ///
     /// The deadline, 10 s unless set, applies to all birds together. Set a longer one for hundreds
-    /// of thousands of names, or for slow hatches. Dropping the future stops no bird that was
-    /// started, and starts in progress may still succeed.
+    /// of thousands of names, or for slow hatches. Dropping the future doesn't stop birds that have
+    /// already started, and starts in progress may still succeed.
     ///
     /// # Errors
     /// Each bird has an outcome of its own, with the errors of [`start`](Self::start). An

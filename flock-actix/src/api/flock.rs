@@ -70,8 +70,8 @@ impl Flock {
     /// Returns the threads that run the birds of this nest (see [`Builder::workers`]). Empty once
     /// the nest is shut down.
     ///
-    /// Code that makes many calls runs faster on these threads, because an answer arrives on the
-    /// thread that waits for it. Don't block them: the birds share them.
+    /// Calls are faster from these threads, because each answer arrives directly on the calling
+    /// thread. Don't block them: the birds share them.
     pub fn arbiters(&self) -> Vec<ArbiterHandle> {
         let parts = self.core().and_then(|core| core.parts());
         parts.map(|parts| parts.threads.arbiters()).unwrap_or_default()
@@ -135,7 +135,7 @@ impl Flock {
 
     /// Returns a reference to the bird of this name. This method sends nothing and doesn't check
     /// whether the bird exists. A call to a missing bird starts it if the species implements
-    /// [`OnDemand`](crate::OnDemand), and otherwise fails as
+    /// [`OnDemand`](crate::OnDemand), and otherwise fails with
     /// [`CallError::NoSuchBird`](crate::CallError::NoSuchBird).
     ///
     /// # Errors
@@ -148,8 +148,8 @@ impl Flock {
     ///
     /// Await the returned request. It resolves when the bird has ended and its name is free.
     ///
-    /// Calls in the bird's inbox fail as [`CallError::NoSuchBird`](crate::CallError::NoSuchBird).
-    /// Calls in progress have 5 s ([`Builder::drain_timeout`]) to finish, then they fail as
+    /// Calls in the bird's inbox fail with [`CallError::NoSuchBird`](crate::CallError::NoSuchBird).
+    /// Calls in progress have 5 s ([`Builder::drain_timeout`]) to finish, then they fail with
     /// [`CallError::Interrupted`](crate::CallError::Interrupted).
     ///
     /// # Errors
@@ -163,7 +163,8 @@ impl Flock {
     /// Restarts a grounded bird.
     ///
     /// Await the returned request. It resolves when the bird has hatched and can be called. (If the
-    /// nest that owns the name still runs flock 0.1.0, the request resolves before that.)
+    /// nest that owns the name still runs flock 0.1.0, the request resolves without waiting for the
+    /// hatch.)
     ///
     /// # Errors
     /// - [`NotGrounded`](RequestError::NotGrounded): the bird isn't grounded.
@@ -209,7 +210,7 @@ impl Flock {
     /// `Addr` allocates twice. Once the nest is shut down, the address is closed.
     pub fn router(&self) -> Addr<Router> {
         let router = self.core().and_then(|core| core.parts()).map(|parts| parts.router.clone());
-        // A nest that is shut down has no router. This address has a closed mailbox.
+        // There is no router after shutdown, so return an address whose mailbox is closed.
         router.unwrap_or_else(|| Context::<Router>::new().address())
     }
 

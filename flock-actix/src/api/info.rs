@@ -34,8 +34,8 @@ pub struct Whereabouts {
     pub birth: flock_proto::Dot,
     /// The last crash, if the bird is grounded (not restarted after too many crashes).
     pub grounded: Option<String>,
-    /// Why the last hatch failed, if the bird's nest keeps trying to hatch it. Only that nest knows
-    /// the reason. On all others this is `None`.
+    /// Why the last hatch failed, if it is being retried. Only the bird's own nest knows the
+    /// reason; other nests report `None`.
     pub retrying: Option<String>,
     /// The nest labels that were required when the bird was started.
     pub labels: Vec<String>,
@@ -51,8 +51,8 @@ pub struct NestInfo {
     pub address: String,
     /// Whether the nest is joining, up or leaving, as the nest itself reports.
     pub state: NestState,
-    /// Whether the failure detector suspects that the nest is dead, because the nest hasn't
-    /// answered. If the nest doesn't answer within some seconds, it counts as down.
+    /// Whether the failure detector suspects that the nest is dead. A suspected nest is declared
+    /// down unless it answers within a few seconds.
     pub suspected: bool,
     /// The nest's [weight](crate::Builder::weight), which determines its share of the birds. 0
     /// until the nest takes its share.
@@ -73,7 +73,7 @@ pub struct NestInfo {
 }
 
 /// Counters of a nest. Returned by [`Flock::counters`]. `pending_calls`, `copies` and `copy_bytes`
-/// are current values. All others count from the nest's start.
+/// are current values. The rest are totals since the nest started.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Counters {
@@ -92,7 +92,7 @@ pub struct Counters {
     /// The callers get [`CallError::Overloaded`](crate::CallError::Overloaded) or
     /// [`CallError::OutcomeUnknown`](crate::CallError::OutcomeUnknown) instead.
     pub lost_answers: u64,
-    /// Calls made on this nest that wait for their answer at the moment.
+    /// Calls made on this nest that are still waiting for an answer.
     pub pending_calls: u64,
     /// Birds that hatched on this nest. Restarts after a crash don't count.
     pub hatches: u64,
@@ -108,8 +108,8 @@ pub struct Counters {
     pub copies: u64,
     /// The total size in bytes of the checkpoints that this nest holds for birds on other nests.
     pub copy_bytes: u64,
-    /// How many writes were made to links that carry calls, casts and answers. Under load, one
-    /// write carries many messages.
+    /// The number of socket writes on the links that carry calls, casts and answers. Under load,
+    /// one write carries many messages.
     pub call_writes: u64,
     /// How many bytes were written to links that carry calls, casts and answers.
     pub call_bytes: u64,
@@ -181,7 +181,7 @@ impl Flock {
     /// Returns the nests that this nest considers alive, including this nest, sorted by name. The
     /// list is empty once this nest is shut down.
     ///
-    /// This call counts the birds of each nest, so it takes longer the more birds there are.
+    /// This call counts the birds of each nest, so its cost grows with the number of birds.
     pub async fn nests(&self) -> Vec<NestInfo> {
         self.inspect(nests).await.unwrap_or_default()
     }

@@ -15,15 +15,15 @@ use crate::runtime::signals::Signals;
 pub enum Ended {
     /// A signal came, and the nest has left the flock.
     Left(Departure),
-    /// A second signal came during the leave, and the nest was shut down immediately. The birds
-    /// that it still had hatch on other nests, as if this nest had died.
+    /// A second signal interrupted the graceful leave, and the nest shut down immediately. Its
+    /// remaining birds hatch on other nests, as if it had died.
     CutShort,
 }
 
 impl Flock {
     /// Leaves the flock: hands all birds over to other nests, then shuts this nest down. Birds that
-    /// implement [`Migrate`](crate::Migrate) keep their state. Other handles to this nest are
-    /// useless afterwards.
+    /// implement [`Migrate`](crate::Migrate) keep their state. Other handles to this nest stop
+    /// working afterwards.
     ///
     /// Birds can be called while the nest is leaving. A bird finishes the calls that it has begun,
     /// and the waiting calls follow it to its new nest. Each bird moves as soon as it can, so a
@@ -31,16 +31,16 @@ impl Flock {
     ///
     /// The last nest of a flock, and a [local](crate::Builder::local) nest, can't hand their birds
     /// over. The birds finish the calls that they have begun, within the [drain
-    /// timeout](crate::Builder::drain_timeout), and end. Other calls fail as
+    /// timeout](crate::Builder::drain_timeout), and end. Other calls fail with
     /// [`Leaving`](crate::CallError::Leaving).
     ///
     /// A bird that can't be handed over within [30 s](crate::Builder::leave_timeout) ends here, and
     /// hatches on another nest as if this nest had died. [`Departure::left_behind`] lists these
-    /// birds. The calls that they were handling fail as
+    /// birds. The calls that they were handling fail with
     /// [`Interrupted`](crate::CallError::Interrupted). A bird that blocks its thread can't be
-    /// ended: calls to the birds of that thread fail as
+    /// ended: calls to the birds of that thread fail with
     /// [`OutcomeUnknown`](crate::CallError::OutcomeUnknown), and the thread runs until the process
-    /// ends. So end the process after this call.
+    /// ends. You should therefore exit the process after this call.
     ///
     /// Once begun, the leave continues even if this future is dropped, as long as a handle to the
     /// nest exists. Further calls, even after the leave, return the same outcome. On one of the
@@ -91,7 +91,7 @@ impl Flock {
     ///
     /// On SIGTERM the server accepts no more connections, and finishes the requests in progress,
     /// which may call birds. If connections stay open, it waits until its shutdown timeout has
-    /// passed. So set a short one.
+    /// passed. Keep that timeout short.
     ///
     /// # Errors
     /// - [`RequestError::NoSignals`]: the operating system doesn't let the process listen for

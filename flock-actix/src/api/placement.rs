@@ -14,7 +14,7 @@ pub(super) fn labelled(args: Bytes, labels: &[String]) -> Result<Bytes, RequestE
 }
 
 impl<B> Start<B> {
-    /// Runs this bird only on nests with this [label](crate::Builder::label), also after moves.
+    /// Runs this bird only on nests with this [label](crate::Builder::label), even when it moves.
     /// Call this repeatedly to require several labels.
     pub fn on(mut self, label: impl Into<String>) -> Self {
         self.labels.push(label.into());

@@ -10,7 +10,7 @@ use crate::flock::Flock;
 
 impl Flock {
     /// Waits until at least `nests` nests are up, as far as this nest knows, and the flock's
-    /// [policy](crate::Builder::policy) allows birds to run here. This nest counts, too.
+    /// [policy](crate::Builder::policy) allows birds to run here. The count includes this nest.
     ///
     /// # Errors
     /// - [`RequestError::TimedOut`]: after the time `within`, too few nests were up, or the policy

@@ -13,7 +13,7 @@ use crate::flock::Flock;
 /// wait only a few milliseconds.
 const NAMES_PER_STEP: usize = 4096;
 
-/// A possible change of the flock, to find out which birds would move. See [`Flock::plan`].
+/// A hypothetical change to the flock. Pass it to [`Flock::plan`] to see which birds would move.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Change {
@@ -36,7 +36,7 @@ pub enum Change {
         /// The new weight.
         weight: u32,
     },
-    /// All nests that are waiting for their share of the birds take it, as after
+    /// Every nest still waiting for its share of the birds receives it, as with
     /// [`Flock::rebalance`].
     Rebalance,
 }
@@ -84,8 +84,8 @@ impl Change {
 }
 
 impl Flock {
-    /// Makes all nests that wait for their share of the birds take it. Returns the names of these
-    /// nests, as far as this nest knows them, without waiting for the birds to move. See
+    /// Starts moving birds to the nests that are still waiting for their share. Returns the names
+    /// of those nests, as far as this nest knows them. Doesn't wait for the moves to finish. See
     /// [`Rebalancing`](crate::Rebalancing).
     ///
     /// The request reaches every nest that is up and in contact, directly or through other nests,
@@ -124,9 +124,9 @@ impl Flock {
     ///
     /// The result is based on the names and the hash ring that this nest knows. If nothing else
     /// changes in the meantime, exactly these birds move when the change happens. Each bird counts
-    /// for the nest that owns it, even if the bird still has to move there or is grounded.
+    /// towards the nest that owns it, even if the bird still has to move there or is grounded.
     ///
-    /// The nest counts some thousand names at a time, and does its other work in between. If the
+    /// The nest counts a few thousand names at a time, and does its other work in between. If the
     /// ring changes before all names are counted, the count starts again.
     ///
     /// # Errors

@@ -10,7 +10,7 @@ use crate::{FenceHandle, Flock, Hatching, Reminder, RequestError};
 /// The shortest period of a reminder. Each firing sends a message to every nest.
 const MIN_PERIOD: Duration = Duration::from_millis(100);
 
-/// A handle with which a bird sets, cancels and lists its reminders. Get it from
+/// A handle that lets a bird set, cancel and list its reminders. Get it from
 /// [`Hatching::reminders`], and store it in the bird.
 ///
 /// A due reminder arrives as the message [`Reminder`], at least once, on whichever nest runs the

@@ -40,7 +40,7 @@ pub type StopMany = Request<Outcomes<()>>;
 pub type ReviveAll = Request<Outcomes<()>>;
 
 impl<T> Request<T> {
-    /// `run` sends the request. Its argument is the time within which the request must be answered.
+    /// `run` sends the request, and takes the request's timeout as its argument.
     pub(crate) fn new<F: Future<Output = T> + Send + 'static>(
         run: impl FnOnce(Duration) -> F + Send + Sync + 'static,
     ) -> Self {
@@ -55,7 +55,7 @@ impl<T> Request<T> {
         Self { within: DEADLINE, labels: Vec::new(), run }
     }
 
-    /// Sets how long to wait for the outcome. A bulk request has this time for all birds together.
+    /// Sets how long to wait for the outcome. For a bulk request, one deadline covers all birds.
     /// Default: 10 s.
     pub const fn deadline(mut self, within: Duration) -> Self {
         self.within = within;

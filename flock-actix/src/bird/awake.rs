@@ -2,7 +2,7 @@
 
 use std::sync::{Arc, Weak};
 
-/// A handle with which a bird keeps itself awake. Get it from
+/// A handle that lets a bird suspend its idle timeout. Get it from
 /// [`Hatching::awake`](crate::Hatching::awake), and store it in the bird.
 #[derive(Clone, Debug)]
 pub struct Awake(pub(super) Weak<()>);

@@ -11,7 +11,7 @@ use crate::delivery::checkpoint_requests::CheckpointRequests;
 use crate::error::CheckpointError;
 
 /// Determines when another nest receives a copy of a bird's state (a checkpoint). If the process
-/// that runs the bird dies, the bird goes on from the last checkpoint. Set it with
+/// that runs the bird dies, the bird resumes from the last checkpoint. Set it with
 /// [`Migrate::STANDBY`](crate::Migrate::STANDBY).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Standby {
@@ -35,16 +35,15 @@ impl Standby {
 
     /// Checkpoints at most once per `period`, and whenever the bird requests one.
     ///
-    /// A periodic checkpoint is taken only if the bird has begun to handle a message or has
-    /// answered one since the last checkpoint. So the effect of a call is in a checkpoint after one
-    /// `period` at the latest. Other changes, for example in `run_interval`, don't trigger a
-    /// checkpoint. Request one after such a change.
+    /// A periodic checkpoint is skipped unless the bird has received or answered a message since
+    /// the previous one. The effects of a call are checkpointed within one `period`. Other changes,
+    /// for example in `run_interval`, don't trigger a checkpoint. Request one after such a change.
     pub const fn every(period: Duration) -> Self {
         Self { when: When::Every(period), spread: false }
     }
 
     /// Stores checkpoints only outside the bird's own [zone](crate::Builder::zone). If no other
-    /// zone has a nest, checkpoints fail as [`CheckpointError::NoOtherZone`].
+    /// zone has a nest, checkpoints fail with [`CheckpointError::NoOtherZone`].
     #[must_use]
     pub const fn spread(self) -> Self {
         Self { spread: true, ..self }
@@ -62,7 +61,7 @@ impl Standby {
     }
 }
 
-/// A handle with which a bird requests checkpoints of its own state. Get the handle from
+/// A handle that lets a bird request checkpoints of its own state. Get the handle from
 /// [`Hatching::checkpoints`](crate::Hatching::checkpoints) and store it in the bird.
 #[derive(Clone)]
 pub struct Checkpoints {
@@ -75,8 +74,8 @@ impl Checkpoints {
     /// that holds it.
     ///
     /// The request is made at once, even if the future is dropped. The copy is taken soon after the
-    /// current handler returns, so it contains all that the handler did. All requests made before
-    /// the copy is taken share it.
+    /// current handler returns, so it contains all that the handler did. One copy serves all
+    /// requests made up to that point.
     ///
     /// If the bird waits for this future before it answers a call, the effects of that call survive
     /// the death of this process.
@@ -88,7 +87,8 @@ impl Checkpoints {
     ///
     /// # Errors
     /// Each [`CheckpointError`] means that no other nest is known to hold this state.
-    /// [`TimedOut`](CheckpointError::TimedOut) comes after 5 s, the default deadline of calls.
+    /// [`TimedOut`](CheckpointError::TimedOut) is returned after 5 s, the default deadline of
+    /// calls.
     pub fn checkpoint(
         &self,
     ) -> impl Future<Output = Result<NestName, CheckpointError>> + Send + 'static + use<> {

@@ -1,4 +1,4 @@
-//! What `Bird::hatch` can read about the bird, and the error [`Gone`] that it may return.
+//! The context passed to `Bird::hatch`, and the [`Gone`] error that `hatch` can return.
 
 use std::fmt;
 use std::sync::Arc;
@@ -130,8 +130,8 @@ impl Hatching {
         super::Awake(self.entry.awake())
     }
 
-    /// Returns a handle with which the bird can request checkpoints: copies of its state on another
-    /// nest. If this process dies, the bird goes on from the last checkpoint. The bird may keep the
+    /// Returns a handle that lets the bird request checkpoints: copies of its state on another
+    /// nest. If this process dies, the bird resumes from the last checkpoint. The bird may keep the
     /// handle. See [`Migrate::STANDBY`](crate::Migrate::STANDBY).
     pub fn checkpoints(&self) -> Checkpoints {
         let patience = self.entry.home.settings.call_deadline;

@@ -140,8 +140,8 @@ fn handle<B: Hears<M>, M: Wire>(
     }
     let span = spans::are_on().then(|| traced_response::instrument::<B, M::Result>(&mut response));
     let Some(response) = response else { return answer_to.finish(Err(CallError::Interrupted)) };
-    // The channel is needed even if nobody wants the answer: it shows when the bird has finished
-    // handling the message. A bird must finish its messages before it moves to another nest.
+    // Even a cast needs this channel, which signals that the handler has finished. A bird waits for
+    // its handlers to finish before it moves to another nest.
     let (to, mut from) = oneshot::channel();
     response.handle(ctx, Some(to));
     match from.try_recv() {
@@ -153,8 +153,7 @@ fn handle<B: Hears<M>, M: Wire>(
     }
 }
 
-/// Extracts the answer from a response that already contains it. This saves a channel, which costs
-/// an allocation.
+/// Takes the answer directly from a synchronous response, to avoid allocating a channel.
 fn ready_answer<M: Wire, R: 'static>(response: &mut Option<R>) -> Option<M::Result> {
     let response: &mut dyn Any = response;
     if let Some(result) = response.downcast_mut::<Option<MessageResult<M>>>() {

@@ -20,12 +20,12 @@ use crate::runtime::panics::caught;
 /// `Migrate` and isn't declared with `migrates`, [`Builder::species`](crate::Builder::species) logs
 /// a warning.
 ///
-/// The snapshot is taken when the calls in progress are finished and before any later call begins,
-/// so it includes the effects of all answered calls. The state is lost if the bird crashes, and if
-/// its nest dies without a [checkpoint](Self::STANDBY). It is also lost if the snapshot can't be
-/// taken in time, is larger than [`snapshot_bytes`](crate::Builder::snapshot_bytes), or can't be
-/// decoded. Then `hatch` builds the bird, and [`Event::StateLost`](crate::Event::StateLost) gives
-/// the reason.
+/// The snapshot is taken after in-flight calls finish and before any later call begins, so it
+/// includes the effects of all answered calls. The state is lost if the bird crashes, and if its
+/// nest dies without a [checkpoint](Self::STANDBY). It is also lost if the snapshot can't be taken
+/// in time, is larger than [`snapshot_bytes`](crate::Builder::snapshot_bytes), or can't be decoded.
+/// Then `hatch` builds the bird, and [`Event::StateLost`](crate::Event::StateLost) gives the
+/// reason.
 ///
 /// ```
 /// # use actix::prelude::*;
@@ -65,14 +65,14 @@ use crate::runtime::panics::caught;
     note = "`migrates` in `bird!` requires `impl Migrate for {Self}`"
 )]
 pub trait Migrate: Bird {
-    /// The state in the form in which it is sent. While old and new builds share a flock, add only
+    /// The serializable form of the bird's state. While old and new builds share a flock, add only
     /// fields with `#[serde(default)]`.
     type Snapshot: Serialize + DeserializeOwned;
 
     /// Sets when another nest receives a copy of the state (a checkpoint). By default there are no
     /// checkpoints.
     ///
-    /// If the process that runs the bird dies, the bird goes on from the last checkpoint. Later
+    /// If the process that runs the bird dies, the bird resumes from the last checkpoint. Later
     /// changes are lost, even if callers were already answered. To prevent that, the bird can wait
     /// for a checkpoint before it answers:
     /// [`Checkpoints::checkpoint`](crate::Checkpoints::checkpoint).
@@ -209,8 +209,7 @@ fn restore<B: Migrate>(
     let args =
         plane.decode::<B::Args>(args).map_err(|error| format!("its arguments are {error}"))?;
     let snapshot = read::<B>(plane, state);
-    // The error's `Display` is code of the bird's author and may panic, so it runs within `caught`,
-    // too.
+    // The error's `Display` is user code and may panic, so it runs within `caught`, too.
     let restored = || B::restore(args, snapshot, hatching).map_err(|error| format!("{error:#}"));
     caught(restored).unwrap_or_else(|panic| Err(format!("restoring it {panic}")))
 }

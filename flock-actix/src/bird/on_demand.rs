@@ -5,8 +5,8 @@ use std::marker::PhantomData;
 use crate::delivery::species::ArgsOfName;
 use crate::{Bird, codec};
 
-/// Makes the first call or cast to a name start the bird, so that nobody has to
-/// [start](crate::Flock::start) it.
+/// Starts a bird automatically on the first call or cast to its name, without an explicit
+/// [start](crate::Flock::start).
 ///
 /// ```
 /// # use actix::prelude::*;
@@ -26,9 +26,9 @@ use crate::{Bird, codec};
 /// # fn main() {}
 /// ```
 ///
-/// If [`hatch`](Bird::hatch) returns [`Gone`](crate::Gone), the calls fail as
+/// If [`hatch`](Bird::hatch) returns [`Gone`](crate::Gone), the calls fail with
 /// [`NoSuchBird`](crate::CallError::NoSuchBird). After any other error of the first hatch they fail
-/// as [`NotHatched`](crate::CallError::NotHatched). In both cases the name is free again.
+/// with [`NotHatched`](crate::CallError::NotHatched). In both cases the name is free again.
 ///
 /// To end birds that nobody calls, use [`Builder::idle_after`](crate::Builder::idle_after).
 pub trait OnDemand: Bird {

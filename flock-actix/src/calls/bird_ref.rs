@@ -18,7 +18,8 @@ use crate::delivery::{DataPlane, decode};
 /// Get one from [`Flock::start`](crate::Flock::start) or [`Flock::bird`](crate::Flock::bird). It
 /// can be part of a message, an answer, or a bird's arguments, and is serialized as the name alone.
 /// The receiver's copy is bound to the receiver's flock. If you deserialize a `BirdRef` yourself,
-/// it isn't bound to a flock, and its calls fail as [`CallError::Unbound`](crate::CallError::Unbound).
+/// it isn't bound to a flock, and its calls fail with
+/// [`CallError::Unbound`](crate::CallError::Unbound).
 pub struct BirdRef<B> {
     pub(super) to: Target,
     bird: PhantomData<fn() -> B>,
@@ -27,7 +28,7 @@ pub struct BirdRef<B> {
 impl<B> BirdRef<B> {
     /// Makes a reference to the bird of this name.
     pub(crate) fn find(name: &str, home: &Arc<DataPlane>) -> Result<Self, NameError> {
-        // A name that is in the table is valid, and needs no check.
+        // Names in the bird table have already been validated.
         Ok(match home.table.find(name, hash64(name)) {
             Some(entry) => Self { to: Target::Here(entry), bird: PhantomData },
             None => Self::new(BirdName::new(name)?, Some(home.clone())),
@@ -43,14 +44,13 @@ impl<B> BirdRef<B> {
         self.to.name()
     }
 
-    /// Whether the reference is bound to a flock. Calls through an unbound reference fail as
+    /// Whether the reference is bound to a flock. Calls through an unbound reference fail with
     /// [`CallError::Unbound`](crate::CallError::Unbound).
     pub fn is_bound(&self) -> bool {
         self.to.home().is_some()
     }
 
-    /// Returns a reference that can send only the message `M`, and whose type doesn't name the
-    /// species.
+    /// Returns a reference that can send only the message `M`, with the species type erased.
     pub fn recipient<M: Wire>(&self) -> BirdRecipient<M>
     where
         B: Hears<M>,

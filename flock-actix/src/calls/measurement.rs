@@ -13,7 +13,7 @@ use crate::spans;
 /// A call that is timed, traced, or both.
 pub(super) struct Measurement {
     begun: Time,
-    /// The sampling weight: this call counts as this many calls in the latency histogram.
+    /// The sampling weight: how many calls this sample represents in the latency histogram.
     weight: u8,
     pub(super) span: Option<Span>,
 }

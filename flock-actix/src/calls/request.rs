@@ -148,10 +148,10 @@ pub(super) struct Unsent<B, M> {
 
 impl<B, M: Wire> Outgoing<B, M> {
     /// Sets how long to wait for the answer after the message was sent. The default is 5 s. After
-    /// that time, or up to 40 ms later, the call fails as [`CallError::TimedOut`].
+    /// that time, or up to 40 ms later, the call fails with [`CallError::TimedOut`].
     ///
-    /// Deadlines of more than 71 minutes don't fit into a message header. So a bird on another nest
-    /// doesn't begin the call later than 71 minutes after it was sent, even with a longer deadline.
+    /// A message header can hold a deadline of at most 71 minutes. A remote call that hasn't
+    /// started by then is never handled, even if you set a longer deadline.
     pub fn deadline(mut self, within: Duration) -> Self {
         if let Deferred::Unsent(Some(call)) = &mut self.0 {
             call.deadline = Some(within);
@@ -159,9 +159,8 @@ impl<B, M: Wire> Outgoing<B, M> {
         self
     }
 
-    /// Waits while the bird's inbox or a buffer on the way to it is full, instead of failing as
-    /// [`CallError::Overloaded`]. If the bird is on another nest and its inbox there is full, the
-    /// call still fails.
+    /// Waits for space if the bird's inbox or a send buffer is full, instead of failing with
+    /// [`CallError::Overloaded`]. A full inbox on another nest still fails the call.
     pub fn wait_when_full(mut self) -> Self {
         if let Deferred::Unsent(Some(call)) = &mut self.0 {
             call.wait = true;
@@ -171,8 +170,8 @@ impl<B, M: Wire> Outgoing<B, M> {
 }
 
 impl<B: Hears<M>, M: Wire> Outgoing<B, M> {
-    /// Sends the message now, and returns a future for the answer. So several calls can be in
-    /// progress at the same time; the messages keep the order in which they were sent.
+    /// Sends the message now, and returns a future for the answer. Use this to have several calls
+    /// in flight at once. The messages stay in the order in which they were sent.
     pub fn at_once(self) -> Reply<M::Result> {
         self.0.at_once(|call| call.send(None))
     }
@@ -212,8 +211,7 @@ impl<T, R> Deferred<T, R> {
         }
     }
 
-    /// Polls the reply. The first poll calls `send`, and passes it the waker of the task that waits
-    /// for the answer.
+    /// Polls the reply. The first poll calls `send`, and passes it the polling task's waker.
     #[inline]
     pub(super) fn poll(
         &mut self,
@@ -244,8 +242,8 @@ impl<B, M> Unsent<B, M> {
 }
 
 impl<B: Hears<M>, M: Wire> Unsent<B, M> {
-    /// Adds the call to the pending calls, and sends it. `waker` wakes the task that waits for the
-    /// answer. It is `None` if no task waits yet.
+    /// Registers the call as pending and sends it. `waker` belongs to the task awaiting the answer,
+    /// if there is one yet.
     #[inline]
     pub(super) fn send(self, waker: Option<&Waker>) -> Reply<M::Result> {
         if spans::are_on() { self.send_as::<true>(waker) } else { self.send_as::<false>(waker) }
@@ -338,8 +336,8 @@ fn envelope<B: Hears<M>, M: Wire>(
     })
 }
 
-/// Encodes and decodes a message or an answer within this nest, as if it went to another nest.
-/// `TestFlock` turns this on, so that a test with a single nest finds values that can't be sent.
+/// Round-trips a local message or answer through the codec. `TestFlock` enables this so that even
+/// single-nest tests catch values that can't be sent to another nest.
 #[cfg(feature = "testing")]
 fn as_sent<B: crate::Bird, T: serde::Serialize + serde::de::DeserializeOwned>(
     plane: &Arc<DataPlane>,
@@ -354,7 +352,7 @@ fn as_sent<B: crate::Bird, T: serde::Serialize + serde::de::DeserializeOwned>(
 /// A future for the answer to a call that has been sent. Dropping it cancels the call.
 #[must_use = "dropping it cancels the call"]
 pub struct Reply<R> {
-    /// `None` once the outcome was returned. Until then, dropping the reply cancels the call.
+    /// `None` once the outcome has been returned. Until then, dropping the reply cancels the call.
     to: Option<Target>,
     completion: Arc<Completion<R>>,
     callee: &'static CalledSpecies,
@@ -464,11 +462,10 @@ impl<R> fmt::Debug for Reply<R> {
     }
 }
 
-/// Sends a message for which there was no room. Tries again until the message is sent or its call
-/// has ended.
+/// Retries a message that a full queue rejected, until it is sent or its call ends.
 async fn wait_for_room(plane: Arc<DataPlane>, name: BirdName, mut no_room: NoRoom) {
-    // The longest pause between two attempts. Without this limit the task could wait forever,
-    // because a notification is lost if no task waits for it at that moment.
+    // The longest pause between two attempts. The task can miss the notification that a queue has
+    // room, so without this limit it could wait forever.
     const LOOK_AGAIN: Duration = Duration::from_millis(20);
     let hash = name.hash64();
     loop {

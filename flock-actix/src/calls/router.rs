@@ -22,7 +22,8 @@ use crate::spans;
 /// [`Flock::router`](crate::Flock::router).
 ///
 /// A call through the router has the limits of [`BirdRef::send`](crate::BirdRef::send). It also
-/// fails as [`CallError::Overloaded`] while a million messages for routers wait in this process.
+/// fails with [`CallError::Overloaded`] if the routers in this process already have a million
+/// messages queued.
 #[derive(Debug, Default)]
 pub struct Router(());
 
@@ -124,11 +125,11 @@ impl<B: Hears<M>, M: Wire> Message for Cast<B, M> {
     type Result = ();
 }
 
-/// How many messages for routers may wait in this process. A message beyond this limit is dropped
-/// as soon as it is created, and its call fails as `Overloaded`.
+/// The maximum number of messages queued for all routers in this process. A message beyond this
+/// limit is dropped as soon as it is created, and its call fails with `Overloaded`.
 const MOST: usize = 1 << 20;
 
-/// Counts the messages that wait for routers: each of them holds a clone of this `Arc`.
+/// Counts the messages queued for routers: each message holds a clone of this `Arc`.
 static QUEUED: LazyLock<Arc<()>> = LazyLock::new(Arc::default);
 
 /// A message for a router, with its clone of [`QUEUED`]. `None` if too many messages were waiting

@@ -1,5 +1,5 @@
-//! Bytes, limits and errors that encoding and decoding share. The format is described in
-//! docs/internals/wire.md.
+//! Marker bytes, limits and errors shared by the encoder and the decoder. The format is described
+//! in docs/internals/wire.md.
 
 use std::fmt::{self, Display, Write};
 
@@ -18,7 +18,7 @@ pub(super) const U128: u8 = 5;
 pub(super) const I128: u8 = 6;
 
 pub(super) const NIL: u8 = 0xc0;
-/// A map with one entry. It stands for an enum variant with values.
+/// The marker for a one-entry map, which is how an enum variant with data is encoded.
 pub(super) const VARIANT: u8 = 0x81;
 
 /// rmp-serde and rmpv represent MessagePack's `ext` type as a newtype struct with this name.
@@ -35,7 +35,7 @@ pub(crate) enum Format {
     Extended,
 }
 
-/// Whether a nest that reads only `format` and earlier formats can decode this payload.
+/// Whether this payload can be decoded by a nest whose newest supported format is `format`.
 pub(crate) fn is_readable(format: Format, payload: &[u8]) -> bool {
     format == Format::Extended || !payload.starts_with(&[ESCAPE, EXTENDED])
 }
@@ -55,7 +55,7 @@ impl Depth {
     const MAX_LEVELS: u8 = 128;
     const MAX_SOMES: u16 = 256;
 
-    /// Returns the depth of the values in a list or map, if `self` is the depth of the list or map.
+    /// Returns the nesting depth after entering a list or map.
     #[inline]
     pub(super) fn in_list(self) -> Result<Self, Error> {
         match self.levels {
@@ -64,7 +64,7 @@ impl Depth {
         }
     }
 
-    /// Returns the depth of the value in a `Some`, if `self` is the depth of the `Some`.
+    /// Returns the nesting depth after entering a `Some`.
     #[inline]
     pub(super) fn in_some(self) -> Result<Self, Error> {
         match self.somes {
@@ -90,13 +90,13 @@ impl Error {
     }
 }
 
-/// Adds the name of the value's type to the reason why the value can't be encoded or decoded.
+/// Adds the name of type `T` to an encoding or decoding error message.
 pub(super) fn of_type<T>(why: &str) -> String {
     format!("`{}`: {why}", std::any::type_name::<T>())
 }
 
-/// Text that is cut off at a limit. serde's error for a value of the wrong type may contain the
-/// whole value.
+/// An error message truncated to a maximum length, because serde's type errors can quote the entire
+/// value.
 struct Short(String);
 
 impl fmt::Write for Short {

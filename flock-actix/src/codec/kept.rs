@@ -1,9 +1,8 @@
-//! Encodes values that nests store: a bird's arguments, for as long as the bird exists, and its
-//! state.
+//! Encodes the values that nests store: a bird's arguments (kept for its whole life) and its state.
 //!
 //! The plain format is used wherever it can represent the value, even if all nests read the
-//! extended one. So the values stay readable after a rollback to version 0.1.0. Programs can also
-//! read the bytes of a [`SnapshotError`](crate::SnapshotError).
+//! extended one. This keeps the values readable after a rollback to version 0.1.0. Programs can
+//! also read the bytes of a [`SnapshotError`](crate::SnapshotError).
 
 use bytes::Bytes;
 use serde::Serialize;
@@ -31,8 +30,8 @@ pub(crate) fn keep<T: Serialize + DeserializeOwned>(
     let plain = carried_by_plain(&notes, scratch)
         .and_then(|()| read_back::<T>(scratch, &notes))
         .and_then(|back| {
-            // serde may decode a type that checks `is_human_readable` as a different value. For
-            // example, an `IpAddr` in an untagged enum may become a list.
+            // A type that checks `is_human_readable` may not survive a round trip. For example, an
+            // `IpAddr` in an untagged enum may become a list.
             if !notes.asked_for_humans.get() || are_alike(value, &back)? {
                 return Ok(());
             }

@@ -1,8 +1,7 @@
 //! Decodes serde values.
 //!
-//! A list or map is rejected if its length is larger than the number of bytes that are left. So a
-//! small payload with a wrong length can't make a type reserve a lot of memory, however deep its
-//! lists are nested.
+//! A list or map is rejected if its declared length exceeds the remaining bytes. This stops a small
+//! payload from causing a huge allocation, even with deeply nested lists.
 //!
 //! - This file decodes all values except enum variants.
 //! - `variant`: decodes enum variants.
@@ -41,7 +40,7 @@ pub(super) fn read<'de, T: Deserialize<'de>>(bytes: &'de [u8]) -> Result<T, Erro
         _ => (Format::Plain, bytes),
     };
     let mut input = Input { rest, format };
-    // The result is returned without unwrapping it, because moving a large value takes time.
+    // Keep the value inside its `Result`: unwrapping would move it, which is slow for large values.
     let value = T::deserialize(Reader { input: &mut input, depth: Depth::default(), owed: 0 });
     if value.is_ok() && !input.rest.is_empty() {
         return Err(Error::new("there are extra bytes after the value"));
@@ -55,7 +54,7 @@ struct Input<'de> {
     format: Format,
 }
 
-/// The start of a value. Contains the whole value, unless other values are nested in it.
+/// The first token of a value. For a scalar or a string, this is the entire value.
 enum Head<'de> {
     Nil,
     Bool(bool),
@@ -131,7 +130,7 @@ impl<'de> Input<'de> {
                     0xc7..=0xc9 => self.number(1 << (mark - 0xc7))? as usize,
                     _ => 1 << (mark - 0xd4),
                 };
-                // One byte more, because the type of the `ext` comes before its data.
+                // The extra byte is the `ext` type tag, which precedes the data.
                 self.take(len + 1)?;
                 Head::Ext(start.get(..start.len() - self.rest.len()).unwrap_or_default())
             }

@@ -272,7 +272,7 @@ fn values_nested_128_deep_arrive_and_deeper_ones_are_refused() {
         fails(write::write(&mut Vec::new(), Extended, &nodes(129)));
         fails(write::write(&mut Vec::new(), Extended, &chain(257)));
         fails(write::write(&mut Vec::new(), Extended, &value(129)));
-        // Payloads of a peer that are nested too deeply cause an error, not a stack overflow.
+        // A payload that is nested too deeply must cause an error, not a stack overflow.
         for deep in [
             &[0x91; 1000][..],
             &[0x81; 1000],

@@ -114,7 +114,7 @@ pub(super) fn carried_by_plain(notes: &Notes, bytes: &[u8]) -> Result<(), String
     })
 }
 
-/// Decodes a value that was just encoded, to check that the receiver can do so.
+/// Decodes a value that was just encoded, to check that the receiver will be able to decode it.
 pub(super) fn read_back<T: DeserializeOwned>(bytes: &[u8], written: &Notes) -> Result<T, String> {
     decode(bytes).map_err(|error| {
         let remedy = if written.wide_number {
@@ -127,7 +127,7 @@ pub(super) fn read_back<T: DeserializeOwned>(bytes: &[u8], written: &Notes) -> R
     })
 }
 
-/// Facts about a value, collected during encoding, that show whether decoding it may go wrong.
+/// Observations made while encoding a value that indicate it might not decode correctly.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Notes {
     /// A `Some` will be decoded as `None`, because the plain format can't represent it.
@@ -216,8 +216,8 @@ impl<'w> Serializer for Writer<'w> {
     type SerializeStructVariant = Parts<'w>;
 
     /// `true` in the extended format. serde buffers untagged, internally tagged and flattened
-    /// types, and its buffer always claims to be human-readable. Without the same claim here, an
-    /// `IpAddr` in such a type couldn't be decoded.
+    /// types, and always decodes them as human-readable. The encoder must match, or an `IpAddr` in
+    /// such a type would fail to decode.
     fn is_human_readable(&self) -> bool {
         self.output.notes.asked_for_humans.set(true);
         self.output.format == Format::Extended

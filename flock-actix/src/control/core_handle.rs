@@ -36,7 +36,7 @@ const OVERHEAD: usize = 128;
 /// until other tasks on the control thread have run.
 const BYTES_PER_STEP: usize = 256 << 10;
 
-/// A handle to the core, and to the other parts of the nest that must be closed with it.
+/// A handle to the core (the nest's state machine) and the components that shut down with it.
 pub(crate) struct Core {
     actor: Addr<NestActor>,
     clock: Clock,
@@ -60,8 +60,8 @@ pub(crate) struct Core {
 
 /// Inputs and requests that the core hasn't processed yet.
 ///
-/// They don't use the actor's mailbox, because actix would deliver them one by one. It costs less
-/// if the core processes many inputs in one step.
+/// They don't use the actor's mailbox, because actix would deliver them one by one. Processing them
+/// in batches is cheaper.
 #[derive(Default)]
 struct Inbox {
     /// The messages, each with the time at which it was sent.
@@ -221,9 +221,9 @@ impl Core {
         self.events.close();
     }
 
-    /// Shuts the nest down if one of its worker threads ends before the nest does. This happens if
-    /// a bird or a service stops its actix `System` or `Arbiter`. Otherwise the core would believe
-    /// that the birds of that thread still run.
+    /// Shuts the nest down if a worker thread exits early, so that the core doesn't treat that
+    /// thread's birds as still running. A worker exits early if a bird or service stops its actix
+    /// `System` or `Arbiter`.
     pub(crate) fn end_with_its_threads(self: &Arc<Self>) {
         let Some(parts) = self.parts() else { return };
         let Some(mut ended) = parts.threads.worker_ended.clone() else { return };
@@ -264,14 +264,14 @@ impl Core {
             inbox.messages.push_back((now, message));
         }
         if first {
-            // Only the first message in an empty queue needs a `Wake`, because the actor continues
-            // until the queue is empty again.
+            // A `Wake` is needed only if the queue was empty. Once woken, the actor drains the
+            // whole queue.
             self.actor.do_send(Wake);
         }
     }
 
-    /// Removes the next part of the queue and returns it. The `bool` is true if the queue isn't
-    /// empty yet: let other tasks on the thread run, then call this again.
+    /// Takes the next batch of messages from the queue. The `bool` is true if more remain; the
+    /// caller should then yield to other tasks and call this again.
     pub(crate) fn take_messages(&self) -> (Vec<CoreMessage>, bool) {
         let mut inbox = lock(&self.inbox);
         let (mut messages, mut taken) = (Vec::new(), 0);

@@ -30,7 +30,7 @@ const MAX_REPORTED: usize = 1024;
 /// Distributes events to readers and to the log. After `close`, readers receive the remaining
 /// events and then `None`.
 ///
-/// tokio's broadcast channel isn't used, because it takes events one by one. A nest that learns a
+/// tokio's broadcast channel isn't used, because it can't send in batches. A nest that learns a
 /// million names produces a million events at once.
 #[derive(Debug, Default)]
 pub(crate) struct Hub {
@@ -42,8 +42,8 @@ pub(crate) struct Hub {
     pub(crate) journal: journal::Journal,
 }
 
-/// Rate limits for events that peers can cause as often as they like. Suppressed events are still
-/// counted in [`Counters`](crate::Counters).
+/// Rate limits for events that peers can trigger at will. Suppressed events are still counted in
+/// [`Counters`](crate::Counters).
 #[derive(Debug, Default)]
 struct RateLimits {
     bad_frames: LogLimiter,
@@ -146,7 +146,7 @@ impl Hub {
         Events { hub: Arc::clone(self), next: recent.count, lost: 0 }
     }
 
-    /// Logs how many events occurred without a log line of their own. Call this every second.
+    /// Logs how many events the log's rate limits suppressed. Call this every second.
     pub(crate) fn log_counts(&self, now: Time) {
         self.log.write_counts(now);
         #[cfg(feature = "http")]

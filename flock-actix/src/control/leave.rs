@@ -1,7 +1,7 @@
 //! How a nest leaves its flock.
 //!
-//! The first caller starts the leave as a task of the nest's control thread. So the leave continues
-//! if that caller gives up, and all callers get the same outcome.
+//! The first call spawns a task on the nest's control thread. The task keeps running even if its
+//! caller gives up, and all callers get the same outcome.
 
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
@@ -12,13 +12,13 @@ use tokio::sync::watch;
 use crate::control::core_handle::{Core, NestParts};
 use crate::error::RequestError;
 
-/// The deadline of the request to leave. It is so long that it has no effect:
-/// `Builder::leave_timeout` ends the leave much earlier.
+/// The deadline for the leave request. Effectively infinite: `Builder::leave_timeout` expires much
+/// earlier.
 const ANSWER_DEADLINE: Duration = Duration::from_secs(24 * 60 * 60);
 
-/// The timeout for each of two waits after a nest has left. First the nest flushes its last frames
-/// and waits for incoming calls in flight. Then it waits until all callers of `leave` have the
-/// outcome.
+/// The timeout for each of the two shutdown steps after a nest has left. First the nest flushes its
+/// last frames and waits for incoming calls in flight. Then it waits until all callers of `leave`
+/// have the outcome.
 const CLOSING_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The outcome of [`Flock::leave`](crate::Flock::leave).
@@ -48,7 +48,7 @@ impl Leave {
     }
 
     /// Returns a receiver for the outcome. The first call begins the leave. Drop the receiver as
-    /// soon as it has the outcome, because the nest's threads end only after that.
+    /// soon as it has the outcome, because the nest waits for that before it stops its threads.
     pub(crate) fn outcome(
         &self,
         core: &Arc<Core>,

@@ -116,8 +116,7 @@ impl NestActor {
                     let first = self.requests.add(batch.count, batch.answers, batch.first_index);
                     (batch.make)(first, &mut inputs);
                 }
-                // `run` must see the effects of all inputs that were sent before it, and of none
-                // that were sent later.
+                // `run` must see the state produced by exactly the inputs queued ahead of it.
                 CoreMessage::Run(run) => {
                     self.on_inputs(std::mem::take(&mut inputs), ctx);
                     run(self);
@@ -174,8 +173,8 @@ impl NestActor {
         self.effects = effects;
         self.plane.start_instances(self.starting.drain(..));
         self.requests.send_answers();
-        // The events are sent together, because a nest that joins a flock with a million birds has
-        // a million events.
+        // Report the events as one batch: joining a flock with a million birds produces a million
+        // events.
         self.core.events.report_all(self.plane.now(), events);
         self.set_timer(ctx);
     }
@@ -234,7 +233,8 @@ impl NestActor {
             Effect::Route { name, route } => self.plane.route(&name, route),
             Effect::Answer { req, answer } => self.requests.answer(req, answer),
             Effect::Posted { from, body } => {
-                // If the queue is full, the query times out, and the page shows a nest as stale.
+                // If the queue is full, the message is dropped. The live page's query then times
+                // out, and the page marks the queried nest as stale.
                 let _ = self.core.posts.get().map(|posts| posts.try_send((from, body)));
             }
             Effect::Remind(fired) => self.plane.remind(fired),
@@ -305,8 +305,8 @@ impl NestActor {
         }
     }
 
-    // Doesn't use actix's `run_interval`: after the process was suspended, that would make up for
-    // all missed ticks at once.
+    // Avoids actix's `run_interval`, which fires all missed ticks at once when a suspended process
+    // resumes.
     fn every_second(&mut self, ctx: &mut Context<Self>) {
         self.check_system_clock(ctx);
         self.core.events.log_counts(self.plane.now());

@@ -7,12 +7,12 @@ use tokio::sync::mpsc;
 
 use crate::control::core_handle::Answered;
 
-/// Requests that wait for an answer of the nest's core. Requests that were sent together share one
-/// entry, and get their answers in batches. That costs less when a program starts a hundred
+/// Requests awaiting an answer from the nest's core. Requests that were sent together share one
+/// entry, and get their answers in batches. Batching pays off when a program starts a hundred
 /// thousand birds with one call.
 ///
-/// The entries need no timeout, because the core answers each request exactly once, at its deadline
-/// at the latest.
+/// The entries need no timeout, because the core answers each request exactly once, no later than
+/// its deadline.
 #[derive(Debug, Default)]
 pub(crate) struct PendingRequests {
     last: u64,
@@ -32,8 +32,7 @@ struct Batch {
 }
 
 impl PendingRequests {
-    /// Adds `count` requests, and returns the id of the first. The other requests have the next
-    /// ids.
+    /// Adds `count` requests, and returns the id of the first. The ids are consecutive.
     pub(crate) fn add(
         &mut self,
         count: usize,

@@ -15,10 +15,10 @@ pub(crate) struct Status {
     pub(crate) lacks_species: bool,
     /// How many of this nest's birds can't run, because no nest has their species and labels.
     pub(crate) unplaced: usize,
-    /// The seeds with the results of their dials. Empty unless this nest is the only member.
+    /// Each seed and the result of dialling it. Empty unless this nest is the only member.
     pub(crate) unreached_seeds: Vec<(String, String)>,
     pub(crate) lost: Vec<LostNest>,
-    /// The state of each known nest, and since when this nest has seen that state.
+    /// The state of each known nest, and when this nest saw it enter that state.
     pub(crate) states: BTreeMap<NestName, (&'static str, Time)>,
 }
 

@@ -1,5 +1,5 @@
 //! The state of one bird name on this nest, and the bird's inbox (mailbox). The limits of the inbox
-//! give callers backpressure: if it is full, calls fail as `Overloaded` or wait.
+//! give callers backpressure: if it is full, calls fail with `Overloaded` or wait.
 
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -21,7 +21,7 @@ use crate::runtime::lock;
 /// What this nest knows about the bird with a certain name.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) enum Phase {
-    /// The nest's core was asked at this time where the bird is, and hasn't answered yet.
+    /// Waiting for the nest's core to locate the bird. Holds the time of the request.
     Waiting(Time),
     /// The bird is hatching, for the first time or after a crash.
     Hatching,
@@ -32,8 +32,8 @@ pub(crate) enum Phase {
     /// The instance has ended because the bird is moving or was idle. Calls wait until the nest's
     /// core says where the bird runs next.
     Departed,
-    /// The bird has moved to the nest with this id. Until this time, calls that still arrive here
-    /// are forwarded to that nest. Boxed, like `Grounded`, to keep `Phase` small.
+    /// The bird has moved to the nest with this id. Until the stored time, calls that still arrive
+    /// here are forwarded to that nest. Boxed, like `Grounded`, to keep `Phase` small.
     Moved(Box<(NestId, Time)>),
     /// The bird crashed too often and isn't restarted. Calls fail with the stored reason. The entry
     /// expires at the stored time, and the next call then looks the bird up again.
@@ -100,12 +100,12 @@ struct Rare {
     commands: VecDeque<Command>,
     /// A hatch that must wait until the current instance has ended.
     next: Option<HatchOrder>,
-    /// Notifies senders that wait because the inbox is full. They are woken when there is room
-    /// again, or when the phase changes.
+    /// Wakes senders blocked on a full inbox when it has room again or the phase changes.
     room: Option<Arc<Notify>>,
-    /// How often the bird was restarted on this nest, and the reason for the last restart.
+    /// How many times the bird was restarted on this nest, and the reason for the last restart.
     restarts: (u32, String),
-    /// Each guard from `Awake::keep` holds a clone. While one exists, the bird isn't ended as idle.
+    /// Each guard from `Awake::keep` holds a clone. The idle timeout can't end the bird while a
+    /// guard exists.
     awake: Arc<()>,
 }
 
@@ -154,12 +154,12 @@ impl State {
         })
     }
 
-    /// The order to hatch the bird again once the current instance has ended.
+    /// The pending request to hatch the bird again once the current instance has ended.
     pub(crate) fn next(&mut self) -> &mut Option<HatchOrder> {
         &mut self.rare().next
     }
 
-    /// How often the bird was restarted on this nest, and the reason for the last restart.
+    /// How many times the bird was restarted on this nest, and the reason for the last restart.
     #[cfg(feature = "http")]
     pub(crate) fn restarts(&self) -> (u32, String) {
         self.rare.as_ref().map(|rare| rare.restarts.clone()).unwrap_or_default()
@@ -179,7 +179,7 @@ impl State {
         }
     }
 
-    /// Registers the task that the next message or command must wake. Clones the waker only if the
+    /// Registers the task to wake when a message or command arrives. Clones the waker only if the
     /// task isn't registered already.
     #[inline]
     fn wake_next(&mut self, waker: &Waker) {
@@ -209,7 +209,7 @@ impl Entry {
     }
 
     /// Runs `change` under the entry's lock, then wakes the instance's task if the phase changed or
-    /// commands wait. `change` must not run users' code, so it must not drop messages either.
+    /// commands are queued. `change` must not run user code, which includes dropping a message.
     pub(crate) fn with<R>(&self, change: impl FnOnce(&mut State) -> R) -> R {
         let (result, waker) = {
             let mut state = lock(&self.state);
@@ -251,8 +251,7 @@ impl Entry {
         self.home.all_species().nth(lock(&self.state).species.into())
     }
 
-    /// Returns a weak handle. Upgrading it gives a guard that keeps the bird from being ended as
-    /// idle.
+    /// Returns a weak handle. Upgrading it gives a guard that suspends the bird's idle timeout.
     pub(crate) fn awake(&self) -> std::sync::Weak<()> {
         Arc::downgrade(&lock(&self.state).rare().awake)
     }
@@ -264,8 +263,8 @@ impl Entry {
         state.phase == Phase::Running && state.inbox.is_empty() && !is_kept
     }
 
-    /// Tells a running instance to end as idle, without handling further messages. Does nothing if
-    /// another command is queued.
+    /// Tells a running instance to end because of its idle timeout, without handling further
+    /// messages. Does nothing if another command is queued.
     pub(crate) fn end_idle(&self) {
         self.with(|state| {
             if state.phase == Phase::Running && !state.has_news() {
@@ -307,8 +306,8 @@ impl Entry {
         state.inbox.push(envelope);
         if self.is_asleep() {
             self.asleep.store(false, Ordering::Relaxed);
-            // Waking the task under the lock is safe, because the waker of a task runs no users'
-            // code. The waker stays registered.
+            // Waking the task under the lock is safe, because a task's waker runs no user code. The
+            // waker stays registered.
             state.waker.iter().for_each(Waker::wake_by_ref);
         }
         Ok(())
@@ -320,8 +319,8 @@ impl Entry {
         self.asleep.load(Ordering::Relaxed)
     }
 
-    /// Removes and returns the next message for a running instance, and whether more messages wait.
-    /// If none do, the next message wakes the instance.
+    /// Pops the next message for a running instance, and returns whether more are queued. Once the
+    /// inbox is empty, the next message to arrive wakes the instance.
     #[inline(always)]
     pub(crate) fn pop(&self, waker: &Waker) -> (Option<Envelope>, bool) {
         let mut state = lock(&self.state);
@@ -379,8 +378,8 @@ impl Commands {
         Arc::ptr_eq(&instance.fence, &self.fence)
     }
 
-    /// The next command, or `None` once no more can come. If there is no command yet, the next one
-    /// wakes the task.
+    /// Polls for the next command. Returns `None` once the queue is closed. If the queue is empty,
+    /// the task is woken when a command arrives.
     // Only the bird's own task polls this, so the waker in the entry stays valid.
     pub(crate) fn poll(&mut self, cx: &Context<'_>) -> Poll<Option<Command>> {
         if !self.entry.news.load(Ordering::Acquire) {
@@ -399,8 +398,7 @@ impl Commands {
         Poll::Pending
     }
 
-    /// Returns the reason of an `End` command that hasn't been handled, if there is one. Drops all
-    /// other commands.
+    /// Drains the command queue. If it held an `End` command, returns that command's reason.
     pub(crate) fn pending_end(&self) -> Option<EndWhy> {
         let mut state = lock(&self.entry.state);
         // If a newer instance has taken over the entry, leave the commands for that instance.
@@ -451,8 +449,8 @@ struct Rest {
 impl Rest {
     fn pop(&mut self) -> Option<Envelope> {
         let envelope = self.envelopes.pop_front();
-        // `bytes` is usually 0, because short messages count as 0 bytes. The check then saves the
-        // memory access in `Envelope::bytes`.
+        // Skips the memory access in `Envelope::bytes` in the common case: short messages aren't
+        // counted, so `self.bytes` is usually 0.
         if self.bytes > 0 {
             self.bytes -= envelope.as_ref().map_or(0, Envelope::bytes);
         }
@@ -522,7 +520,7 @@ impl Inbox {
         self.first.take().into_iter().chain(rest).collect()
     }
 
-    /// Removes and returns the messages for which `goes` returns `true`, which usually are none.
+    /// Removes and returns the messages for which `goes` returns `true`. Usually there are none.
     pub(crate) fn take_if(&mut self, goes: impl Fn(&Envelope) -> bool) -> Vec<Envelope> {
         let mut all = self.first.iter().chain(self.rest.iter().flat_map(|rest| &rest.envelopes));
         if !all.any(&goes) {

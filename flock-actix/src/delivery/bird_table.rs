@@ -14,8 +14,8 @@ use crate::runtime::lock;
 
 const SHARDS: usize = 64;
 
-/// All entries, in shards, so that threads rarely contend for a lock. `HashMap`s would need more
-/// memory, because each entry already contains its key and the hash.
+/// All entries, sharded to reduce lock contention. Each entry already holds its key and hash, so a
+/// `HashTable` uses less memory than a `HashMap`.
 pub(crate) struct BirdTable(Vec<Mutex<HashTable<Arc<Entry>>>>);
 
 impl BirdTable {

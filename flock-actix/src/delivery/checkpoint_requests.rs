@@ -1,4 +1,4 @@
-//! The requests for checkpoints of one bird, and the tasks that wait for the results.
+//! Tracks one bird's checkpoint requests and the tasks awaiting their results.
 
 use std::sync::Mutex;
 use std::task::Waker;

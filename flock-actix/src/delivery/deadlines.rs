@@ -18,7 +18,7 @@ use crate::runtime::lock;
 /// so the call may time out up to two intervals late.
 const EVERY: Duration = Duration::from_millis(20);
 
-/// How often the nest's core is asked again where a bird is, while calls wait for the answer.
+/// How often to retry a bird lookup while calls are waiting for its result.
 const ASK_EVERY: Duration = Duration::from_secs(1);
 
 /// While a bird can't hatch, calls from other nests fail this long before their deadline. The hatch
@@ -26,8 +26,8 @@ const ASK_EVERY: Duration = Duration::from_secs(1);
 const WAY_BACK: Duration = Duration::from_millis(100);
 
 impl DataPlane {
-    /// Does the periodic work until the data plane is closed or dropped. The work may run users'
-    /// code. This can't delay heartbeats, because another thread sends them.
+    /// Does the periodic work until the data plane is closed or dropped. The work may run user
+    /// code, but can't delay heartbeats, which another thread sends.
     pub(crate) fn sweep_forever(self: &Arc<Self>) -> impl Future<Output = ()> + Send + 'static {
         let weak = Arc::downgrade(self);
         async move {
@@ -139,7 +139,7 @@ impl DataPlane {
     }
 
     /// Records that the last hatch of this bird failed and that another attempt follows. Calls to
-    /// the bird wait for the next attempt, and fail with the reason at their deadlines.
+    /// the bird wait for the next attempt, and fail with `reason` if their deadline passes.
     pub(crate) fn cannot_hatch(&self, entry: &Arc<Entry>, reason: Arc<String>) {
         entry.with(|state| state.enter(Phase::Retrying(reason)));
         self.watch_age(entry);

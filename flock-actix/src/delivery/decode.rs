@@ -16,8 +16,8 @@ thread_local! {
 
 /// While `on` is set, each `BirdRef` decoded on this thread is bound to the nest `to`.
 ///
-/// `to` stays set after a payload, because the next payload is nearly always for the same nest.
-/// Setting `to` for each payload would make all threads write to the same reference count.
+/// `to` is kept between payloads, because it rarely changes. Setting it each time would make all
+/// threads contend for one reference count.
 struct Binding {
     to: Weak<DataPlane>,
     on: bool,

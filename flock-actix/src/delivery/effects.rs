@@ -1,4 +1,4 @@
-//! Starts and ends birds as the nest's core decides, and reports the ends of birds to the core.
+//! Starts and ends birds on behalf of the nest's core, and notifies the core when a bird has ended.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -19,8 +19,8 @@ use crate::delivery::{DataPlane, reads_extended};
 use crate::error::{CallError, CheckpointError};
 use crate::runtime::lock;
 
-/// How long calls to a grounded bird are rejected before the nest checks again whether the bird is
-/// grounded.
+/// How long to cache that a bird is grounded (not restarted after too many crashes). Calls to the
+/// bird are rejected during this time.
 const GROUNDED_FOR: Duration = Duration::from_secs(1);
 
 /// The parts of [`flock_proto::Effect::Hatch`] that a hatch needs.
@@ -171,8 +171,8 @@ impl DataPlane {
     }
 
     /// Sends a command to the instance with this fencing token. Returns `false` if there is no such
-    /// instance. Then the nest's core knows already that the instance has ended, or will soon be
-    /// told.
+    /// instance. In that case the instance has ended, which is reported to the nest's core
+    /// separately.
     pub(crate) fn send_command(&self, name: &BirdName, fence: Fence, command: Command) -> bool {
         let entry = self.table.find(name.as_str(), name.hash64());
         entry.is_some_and(|entry| entry.with(|state| state.send_command(fence, command)))
@@ -260,9 +260,9 @@ impl DataPlane {
         if before.fingerprint() == view.fingerprint() {
             return;
         }
-        // A `Moved` entry forwards calls from the name's owner, this nest, to the bird's new nest.
-        // Remove the entry if the owner may have changed or the new nest is no longer a member.
-        // Calls are then routed by the view.
+        // This nest uses a `Moved` entry to forward calls when it owns a name but the bird runs
+        // elsewhere. Remove the entry if the owner may have changed or the new nest is no longer a
+        // member. Calls are then routed by the view.
         let ageing = lock(&self.ageing).clone();
         for entry in ageing {
             let Phase::Moved(moved) = entry.phase() else { continue };
@@ -299,8 +299,8 @@ impl DataPlane {
         waiting.extend(parked.into_iter().map(|parked| parked.envelope));
         // Each entry keeps the data plane alive, so the list must be emptied.
         lock(&self.ageing).clear();
-        // Callers get the error first. After that, their messages are dropped on another thread,
-        // because dropping them runs users' code.
+        // Fail the calls first. Their messages are then dropped on another thread, because dropping
+        // a message runs user code.
         self.pending.fail_all(&CallError::Leaving);
         self.aside(waiting, |_, waiting| fail_all(waiting, &CallError::Leaving));
     }
@@ -353,9 +353,8 @@ impl DataPlane {
         } else {
             self.release(entry, waiting, error);
         }
-        // The nest's core had ordered the instance to end, but the instance ended for another
-        // reason first, for example because of a crash. The core still expects an answer to its
-        // order.
+        // The instance ended (for example, by crashing) before it could handle the core's `End`
+        // command. The core still expects a reply to that command.
         if let Some(why) = pending_end.filter(|_| !is_end) {
             self.end_departed(entry, fence, why);
         }
@@ -391,9 +390,8 @@ impl DataPlane {
     ) -> (Vec<Envelope>, Option<EndWhy>) {
         let mut pending_end = None;
         let waiting = self.table.enter(entry, phase, |state| {
-            // Informs the core under the locks, so that other threads see the report and the phase
-            // change as one step. After seeing the new phase, a thread can safely query the core.
-            // After learning of the end from the core, a thread sees the new phase.
+            // Informs the core while holding the locks, so that the report and the phase change
+            // appear atomic. A thread that observes either one can rely on the other.
             self.nest.tell(input);
             pending_end = state.let_go();
             state.next().is_none()
@@ -402,8 +400,8 @@ impl DataPlane {
         (waiting, pending_end)
     }
 
-    /// Runs `job` with these messages on the side thread, because it runs users' code. Jobs run in
-    /// the order in which they were submitted.
+    /// Runs `job` with these messages on the side thread, because the job may run user code. Jobs
+    /// run in the order in which they were submitted.
     fn aside(
         self: &Arc<Self>,
         envelopes: Vec<Envelope>,

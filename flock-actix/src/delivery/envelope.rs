@@ -1,8 +1,8 @@
-//! A call or cast on its way to a bird: a typed message that was made in this process, or encoded
+//! A call or cast on its way to a bird. It is either a typed message from this process or encoded
 //! bytes.
 //!
-//! Both forms can be handled by a bird, sent to another nest, or failed. Each message completes its
-//! call exactly once, at the latest when the message is dropped.
+//! Either form can be delivered to a bird, sent to another nest, or rejected with an error. Each
+//! message completes its call exactly once, at the latest when the message is dropped.
 
 use std::any::Any;
 use std::sync::Arc;
@@ -30,8 +30,7 @@ pub(crate) enum Envelope {
 /// The metadata of a call or cast.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct CallInfo {
-    /// Identifies the call in the table of pending calls of the nest that made it. A cast has the
-    /// default id.
+    /// The call's key in the calling nest's table of pending calls. A cast has the default id.
     pub(crate) id: CallId,
     /// `Time::NEVER` for a local call that hasn't crossed a link. The table of pending calls
     /// enforces the real deadline, which saves reading the clock for each call.
@@ -76,13 +75,14 @@ impl CallInfo {
 pub(crate) type Append<'a> = &'a mut dyn FnMut(&[u8]) -> Appended;
 type Appended = Result<(), LinkError>;
 
-/// A message for a bird, with the type of the message and the species erased.
+/// A type-erased message for a bird of any species.
 pub(crate) trait TypedMessage: Send {
     fn info(&self) -> &CallInfo;
     /// Whether the caller has gone or already has an outcome.
     fn is_cancelled(&self) -> bool;
-    /// Makes the bird handle the message, if the bird is of the right species and the caller still
-    /// waits. Otherwise the call fails. `species` is the name of the bird's species, for the error.
+    /// Makes the bird handle the message, if the bird is of the right species and the caller is
+    /// still waiting. Otherwise the call fails. `species` is the name of the bird's species, for
+    /// the error.
     fn run(
         self: Box<Self>,
         bird: &mut dyn Any,
@@ -188,14 +188,14 @@ impl Envelope {
         }
     }
 
-    /// Whether the bird must not start on this message, because the deadline has passed or the
-    /// caller no longer waits.
+    /// Whether to skip this message because its deadline has passed or its caller has stopped
+    /// waiting.
     pub(crate) fn is_over(&self, now: Time) -> bool {
         self.info().deadline <= now || self.is_cancelled()
     }
 
-    /// Whether a local caller has stopped waiting: it was dropped, or already has an outcome. That
-    /// includes expired calls, which fail soon after their deadline.
+    /// Whether a local call was dropped by its caller or already has an outcome. This covers
+    /// timeouts too, because a call fails soon after its deadline.
     #[inline]
     pub(crate) fn is_cancelled(&self) -> bool {
         match self {
@@ -204,7 +204,7 @@ impl Envelope {
         }
     }
 
-    /// Ends the call with an error, and drops the user's message. Catches a panic of the message's
+    /// Ends the call with an error, and drops the user's message. Catches a panic in the message's
     /// `drop`.
     pub(crate) fn fail(self, error: CallError) {
         let _ = caught(|| match self {
@@ -221,9 +221,9 @@ impl Envelope {
     ) -> Result<Appended, CallError> {
         match self {
             Self::Typed(message) => message.with_body(format, append),
-            // The call arrived in the extended format. After that, a nest of version 0.1.0 joined,
-            // which can't read this format. `Overloaded` tells the caller that the call wasn't
-            // handled and can be repeated.
+            // The call is in the extended format, but a 0.1.0 nest that can't read it has since
+            // joined. `Overloaded` tells the caller that the call wasn't handled and is safe to
+            // retry.
             Self::Encoded(call) if !codec::is_readable(format, &call.body) => {
                 Err(CallError::Overloaded)
             }
@@ -249,22 +249,21 @@ impl Envelope {
     }
 }
 
-/// The bytes of an encoded message. Short messages are stored within the call, without an
-/// allocation of their own.
+/// The bytes of an encoded message. Short messages are stored inline, without an allocation.
 pub(crate) type Payload = SmallVec<[u8; 96]>;
 
 /// Messages of at least this size count towards `WaitingBytes`. Counting smaller ones would make
 /// threads contend for the counter, and the message limit per inbox already bounds their memory.
 const COUNTED: usize = 4096;
 
-/// The total size of the large messages from other nests that are queued on this nest. They wait in
-/// inboxes, or for a route to their bird.
+/// The total size of messages from other nests that are in an inbox or awaiting a route. Only large
+/// messages are counted.
 #[derive(Debug, Default)]
 pub(crate) struct WaitingBytes(Arc<AtomicUsize>);
 
 impl WaitingBytes {
-    /// Whether one more message of this length fits into the limit. If no other long message waits,
-    /// a message of any length fits.
+    /// Whether another message of this length fits within the limit. Always true if no other large
+    /// message is queued.
     #[inline]
     pub(crate) fn has_room(&self, length: usize, limit: usize) -> bool {
         if length < COUNTED {

@@ -27,8 +27,8 @@ impl DataPlane {
         Ok(FirstCall { name: name.clone(), species, args, made })
     }
 
-    /// Asks the nest's core to locate the called bird, and to start it on demand if the call may do
-    /// so.
+    /// Asks the nest's core to locate the bird and, if this call allows it, to start the bird on
+    /// demand.
     pub(super) fn want(&self, name: BirdName, info: &CallInfo) {
         self.nest
             .tell(self.first_call(&name, info).map_or(Input::Wanted { name }, Input::FirstCall));

@@ -1,5 +1,5 @@
-//! The calls made on this nest that wait for their outcome. The outcome of a call is set at most
-//! once, and wakes the caller.
+//! Tracks this nest's outgoing calls until they complete. Each call's outcome is set at most once,
+//! and setting it wakes the caller.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
@@ -21,12 +21,12 @@ use crate::transport::interface::LinkId;
 /// a lock.
 const TABLES: u32 = super::stats::SHARDS;
 
-/// Latency is measured for this many calls after each periodic deadline check. Later calls are only
-/// sampled. So a nest with little traffic measures every call.
+/// How many calls are timed after each periodic deadline check before sampling begins. This lets a
+/// lightly loaded nest measure the latency of every call.
 const TIMED_FIRST: u8 = 4;
 
-/// A busy nest times one call in this many, because reading the clock is expensive. The number is
-/// prime, so that a periodic pattern of calls doesn't distort the sample.
+/// A busy nest measures the latency of only one in this many calls, because reading the clock is
+/// expensive. The number is prime, so that a periodic pattern of calls doesn't distort the sample.
 const TIMED_ONE_IN: u8 = 251;
 
 /// Maximum number of pending calls in one table.
@@ -117,8 +117,7 @@ impl PendingCalls {
         self.with_table(id, |table, id| table.take(id)).flatten()
     }
 
-    /// Removes a call whose caller has its outcome or is gone. Returns whether the call had been
-    /// sent over a link.
+    /// Removes a completed or abandoned call. Returns whether the call had been sent over a link.
     pub(crate) fn remove(&self, id: CallId) -> bool {
         self.take(id).is_some_and(|call| call.link.is_some())
     }
@@ -202,17 +201,17 @@ impl PendingCalls {
 }
 
 impl DataPlane {
-    /// Ends a call made on this nest with the answer or error that was received for it.
+    /// Completes one of this nest's pending calls with the received answer or error.
     pub(super) fn settle(self: &Arc<Self>, id: CallId, outcome: Result<&[u8], CallError>) {
         if let Some(call) = self.pending.take(id) {
-            // If the caller has just gone, the answer is dropped here. Its `drop` is user code and
-            // may panic.
+            // If the caller has just stopped waiting, the answer is dropped here. Its `drop` is
+            // user code and may panic.
             let _ = caught(|| call.caller.end(outcome.map(|bytes| (self, bytes))));
         }
     }
 }
 
-/// A call that waits for its outcome, whatever the type of its result.
+/// A pending call with its result type erased.
 trait PendingCaller: Send + Sync {
     /// Ends the call with an encoded answer or an error, unless it has ended already. The call must
     /// have been removed from the table of pending calls.
@@ -221,8 +220,8 @@ trait PendingCaller: Send + Sync {
 
 /// The outcome of one call, shared by the caller and the code that ends the call.
 pub(crate) struct Completion<R> {
-    /// Whether the call has an outcome or the caller has gone. It is atomic, so that a bird can
-    /// read it before each message without the lock.
+    /// Whether the call has completed or been abandoned. Atomic so that a bird can check it before
+    /// each message without locking.
     is_over: AtomicBool,
     /// Whether the call was removed from the table of pending calls before it got its outcome.
     was_removed: AtomicBool,
@@ -237,8 +236,8 @@ struct State<R> {
 }
 
 impl<R> Completion<R> {
-    /// Creates a completion without an outcome. `waker` wakes the task that waits for the outcome.
-    /// It is `None` if no task waits yet.
+    /// Creates a completion with no outcome yet. `waker` belongs to the task awaiting the outcome,
+    /// if there is one.
     pub(crate) fn new(waker: Option<&Waker>) -> Arc<Self> {
         let state = Mutex::new(State { waker: waker.cloned(), outcome: None });
         let (is_over, was_removed) = (AtomicBool::new(false), AtomicBool::new(false));
@@ -252,7 +251,7 @@ impl<R> Completion<R> {
         failed
     }
 
-    /// Sets the outcome that the bird produced in this process, if the caller still waits.
+    /// Sets the outcome of a call to a local bird, if the caller is still waiting.
     #[inline]
     pub(crate) fn settle(&self, outcome: Result<R, CallError>) {
         self.put(outcome, false);
@@ -280,7 +279,7 @@ impl<R> Completion<R> {
     #[inline]
     pub(crate) fn poll(&self, cx: &Context<'_>) -> Poll<Result<R, CallError>> {
         if self.is_waiting() {
-            // Cloned and dropped outside the lock, because a waker may run users' code.
+            // Cloned and dropped outside the lock, because a waker may run user code.
             let mut waker = Some(cx.waker().clone());
             let mut state = lock(&self.state);
             if self.is_waiting() {
@@ -292,7 +291,8 @@ impl<R> Completion<R> {
         Poll::Ready(outcome.map_or(Err(CallError::Interrupted), |it| it.map_err(|error| *error)))
     }
 
-    /// Called when the caller has gone. If the bird hasn't started on the message, it never will.
+    /// Marks the call as abandoned by its caller. The bird skips the message unless it has already
+    /// started handling it.
     pub(crate) fn abandon(&self) {
         self.is_over.store(true, Ordering::Release);
         let outcome = lock(&self.state).outcome.take();
@@ -308,8 +308,8 @@ impl<R> Completion<R> {
 
 impl<R: DeserializeOwned + Send + 'static> PendingCaller for Completion<R> {
     fn end(&self, outcome: Result<(&Arc<DataPlane>, &[u8]), CallError>) {
-        // Decodes without checking that the caller still waits. It almost certainly does, because
-        // the call was pending a moment ago.
+        // Decodes without checking that the caller is still waiting. It almost certainly is,
+        // because the call was pending a moment ago.
         self.put(outcome.and_then(|(plane, bytes)| plane.decode(bytes)), true);
     }
 }

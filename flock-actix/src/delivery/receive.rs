@@ -181,9 +181,9 @@ impl DataPlane {
                 {
                     return call.disarm();
                 }
-                // The call isn't in the inbox. If the bird has moved, the frame follows it.
-                // Otherwise the bird is already handling the call, or the call hasn't arrived yet,
-                // and can't be cancelled.
+                // The call isn't in the inbox. If the bird has moved, forward the cancellation.
+                // Otherwise the call can't be cancelled: it is either already running or hasn't
+                // arrived yet.
                 let Phase::Moved(moved) = entry.phase() else { return };
                 local = Local::Moved(moved.0);
             }
@@ -242,7 +242,7 @@ impl DataPlane {
             self.lose(Envelope::Encoded(call));
             return None;
         }
-        // The body is copied in after boxing, because moving a call with its payload is slow.
+        // Box the call first and then copy the body in, to avoid moving the payload a second time.
         call.body.extend_from_slice(body);
         call.held = self.waiting_bytes.hold(body.len());
         Some(Envelope::Encoded(call))

@@ -1,6 +1,6 @@
-//! Forwards calls between other nests, and tracks them. If a call was forwarded over a link that
-//! breaks, this nest tells the caller's nest that the outcome is unknown. So the caller needn't
-//! wait for its deadline.
+//! Forwards calls between other nests, and tracks them. If the outgoing link breaks, this nest
+//! tells the caller's nest that the outcome is unknown. The call then fails promptly instead of
+//! timing out.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -21,8 +21,8 @@ const KEPT: usize = 16_384;
 /// one more second after leaving, and its reports may be relayed by other nests.
 pub(super) const REPORT_WITHIN: Duration = Duration::from_secs(5);
 
-/// Reported in place of a nest's id if a forwarded call may be lost because a link broke. The
-/// outcome of the call is then unknown.
+/// A placeholder destination in forwarding reports. It means that a link broke, so the outcome of
+/// the forwarded call is unknown.
 const NOBODY: NestId = NestId(0);
 
 /// The calls that this nest forwarded, by outgoing link. Each item holds the call's deadline, and
@@ -86,7 +86,8 @@ impl DataPlane {
     /// the new destination to the caller's nest.
     ///
     /// From then on, the caller's nest watches its link to that destination instead of its link to
-    /// this nest. The call fails if the watched link breaks, so it survives when this nest leaves.
+    /// this nest. This lets the call survive if this nest leaves. It fails if the watched link
+    /// breaks.
     pub(super) fn record_forward(
         &self,
         link: LinkId,
@@ -103,8 +104,8 @@ impl DataPlane {
         }
         calls.push_back((now + head.remaining, report));
         drop(links);
-        // Best effort: without this report, the call fails when the link between its caller's nest
-        // and this nest closes, or at its deadline.
+        // Best effort. If this report is lost, the caller's nest keeps watching its link to this
+        // nest. An unanswered call then fails when that link closes or the deadline passes.
         let _ = self.notify(back, &DataFrame::Passed(report, head.dest));
     }
 
@@ -117,7 +118,7 @@ impl DataPlane {
         } else if to == NOBODY {
             self.pending.lost(head.id, head.code);
         } else {
-            // Doesn't dial a new link, because a failed dial would fail a call that may still
+            // Doesn't dial a new link, because a dial error would abort a call that may still
             // succeed. For example, `to` may be reachable only through a relay.
             let link = self.links.get().and_then(|links| links.dialled_to(to));
             self.pending.forwarded(head.id, head.code, link.map(|link| link.id()));

@@ -1,8 +1,8 @@
 //! Sends answers to their callers.
 //!
-//! An answer to another nest is lost if a link on its way is full or there is no route. Then this
-//! nest sends the caller an error instead. If that can't be sent either, this nest tries again
-//! later. So most callers needn't wait for the deadline of their call.
+//! An answer to another nest is lost if a send buffer is full or there is no route. This nest then
+//! sends the caller an error, retrying if necessary, so that most such calls fail promptly instead
+//! of timing out.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -74,8 +74,8 @@ pub(crate) struct ReplyTo {
     pub(crate) origin: NestId,
     pub(crate) id: CallId,
     pub(crate) redirected: bool,
-    /// Set if no other frame arrived together with the call. Then no other answer is likely to
-    /// follow soon, so this one is flushed at once.
+    /// Set if the call was the only frame in its read. Its answer is then flushed immediately,
+    /// because there are probably no others to batch it with.
     pub(crate) alone: bool,
     /// Whether a reply must still be sent. Never set for a cast.
     pub(crate) armed: bool,
@@ -100,7 +100,7 @@ impl ReplyTo {
         if !self.armed {
             return;
         }
-        // The answer is dropped after it was sent, because its `drop` is user code and may panic.
+        // Send the answer before dropping it, because its `drop` is user code and may panic.
         let answer = match outcome {
             Ok(answer) => answer,
             Err(error) => return self.put(Err(error)),
@@ -153,7 +153,7 @@ impl DataPlane {
     }
 
     /// Sends a reply to another nest. If that fails, counts the answer as lost, and sends the
-    /// caller an error. If that fails, too, sends the error again later.
+    /// caller an error. An error that can't be sent is retried later.
     pub(super) fn send_reply(
         &self,
         back: Option<&Arc<dyn DataLink>>,
@@ -189,9 +189,9 @@ impl DataPlane {
         lock(&self.lost_replies).append(&mut lost);
     }
 
-    /// Sends a small status frame about a call to the caller's nest. That nest fails the call when
-    /// the call's link closes, so the frame must arrive first. It is therefore sent over every link
-    /// that the caller's nest dialled, or over another link if there is none.
+    /// Sends a small status frame about a call to the caller's nest. The frame must arrive before
+    /// the call's link closes, or the call fails. It is therefore sent over every link dialled by
+    /// that nest. If there are none, another link is used.
     pub(super) fn notify(
         &self,
         back: Option<&Arc<dyn DataLink>>,
@@ -206,8 +206,8 @@ impl DataPlane {
         }
     }
 
-    /// Sends a frame over `back`, the link that the call came over, if that link is open and leads
-    /// to the destination. Otherwise uses any link that leads there.
+    /// Sends a frame towards its destination. Prefers `back`, the link that the call arrived on, if
+    /// it is open and leads there.
     pub(super) fn append_toward(
         &self,
         back: Option<&Arc<dyn DataLink>>,
@@ -235,7 +235,7 @@ impl DataPlane {
     }
 }
 
-/// The nest to which a frame is addressed, and how often the frame was forwarded.
+/// Returns a frame's destination nest and hop count.
 const fn destination(frame: &DataFrame<'_>) -> (NestId, u8) {
     match frame {
         DataFrame::Call(head, _) | DataFrame::Cancelled(head) => (head.dest, head.hop),

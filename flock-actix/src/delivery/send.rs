@@ -27,7 +27,7 @@ use crate::transport::interface::{DataLink, LinkError};
 /// How long a message that can't be delivered waits before it is routed again.
 const PARK_FOR: Duration = Duration::from_millis(20);
 
-/// How many messages may be parked, that is, wait to be routed again.
+/// The maximum number of parked messages (messages waiting to be routed again).
 const MAX_PARKED: usize = 16_384;
 
 /// A message that can't be delivered yet, and when to try again.
@@ -68,8 +68,8 @@ pub(crate) enum Target {
     Named(Arc<NamedBird>),
 }
 
-/// The target of a `BirdRef` whose bird had no local entry when the reference was created. Shared
-/// by all clones of the `BirdRef`.
+/// The target of a `BirdRef` that was created while its bird had no entry on this nest. Shared by
+/// all clones of the `BirdRef`.
 pub(crate) struct NamedBird {
     name: BirdName,
     hash: u64,
@@ -182,8 +182,8 @@ impl DataPlane {
         (!link.is_over_high_water()).then_some(RemoteRoute { dest, link, fingerprint })
     }
 
-    /// Encodes a message of this nest, and appends it to the link of the route. Returns `false` if
-    /// there is no route, or if the link rejects the message.
+    /// Encodes a message that originates on this nest, and appends it to the route's link. Returns
+    /// `false` if there is no route, or if the link rejects the message.
     fn send_to<M: Serialize + DeserializeOwned>(
         &self,
         route: Option<RemoteRoute>,
@@ -227,15 +227,15 @@ impl DataPlane {
         }
     }
 
-    /// Routes a message, or fails it if there is no room for it.
+    /// Routes a message, or fails it if the target queue is full.
     pub(crate) fn dispatch_or_fail(self: &Arc<Self>, name: &str, envelope: Envelope) {
         if let Err(no_room) = self.dispatch(name, hash64(name), envelope) {
             self.lose(no_room.envelope);
         }
     }
 
-    /// Routes a message, or returns it if there is no room for it. The name may come from another
-    /// nest and be invalid.
+    /// Routes a message, or returns it if the target queue is full. `name` may be invalid, because
+    /// it can come from another nest.
     pub(crate) fn dispatch(
         self: &Arc<Self>,
         name: &str,
@@ -284,7 +284,7 @@ impl DataPlane {
                     _ => return Err(NoRoom { envelope, full: Full::Inbox(entry) }),
                 }
             }
-            // A name in the table is valid, so only other names need this check.
+            // Validate the name only now: names found in the bird table are known to be valid.
             let Ok(name) = BirdName::new(name) else {
                 self.count_bad_frame();
                 envelope.fail(CallError::NoSuchBird);
@@ -443,8 +443,8 @@ impl DataPlane {
         Ok(())
     }
 
-    /// Removes a pending call whose caller stopped waiting. If the call has left for another nest,
-    /// asks that nest not to handle it. Nests of older builds ignore this frame.
+    /// Removes a pending call whose caller stopped waiting. If the call was sent to another nest,
+    /// asks that nest not to handle it. Older versions ignore the cancellation.
     pub(crate) fn give_up(&self, id: CallId, name: &BirdName, hash: u64, species: SpeciesId) {
         if !self.pending.remove(id) {
             return;

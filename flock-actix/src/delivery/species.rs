@@ -11,8 +11,8 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use crate::delivery::effects::InstanceOrder;
 use crate::runtime::lock;
 
-/// After this long without a newly failing bird, the next bird that can't hatch starts a new
-/// outage. Otherwise one bird that can never hatch would hide all later outages of its species.
+/// If no bird has joined an outage for this long, the next bird that fails to hatch starts a new
+/// one. Otherwise one bird that can never hatch would hide all later outages of its species.
 const NEW_AFTER: Duration = Duration::from_secs(60);
 
 /// Derives the encoded arguments of an on-demand bird from its name. Returns `None` if the species
@@ -40,7 +40,7 @@ pub(crate) struct Species {
     pub(crate) run: fn(InstanceOrder),
     pub(crate) hatch_limit: HatchLimit,
     pub(crate) outage: Outage,
-    /// How often birds of this species were restarted on this nest, indexed by [`Restart`].
+    /// How many times birds of this species were restarted on this nest, indexed by [`Restart`].
     pub(crate) restarts: [AtomicU64; 4],
 }
 
@@ -86,8 +86,8 @@ impl Outage {
         is_new
     }
 
-    /// Removes a bird that has hatched or stopped waiting. Returns `true` if it was the last bird,
-    /// so that the outage is over.
+    /// Removes a bird that has hatched or is no longer retrying. Returns `true` if it was the last
+    /// one, which ends the outage.
     pub(crate) fn leave(&self) -> bool {
         let mut affected = lock(&self.0);
         affected.birds = affected.birds.saturating_sub(1);
@@ -98,8 +98,8 @@ impl Outage {
 /// How many hatches of one species may hold a permit at the same time.
 const PERMITS: usize = 256;
 
-/// A hatch returns its permit after this time even if it hasn't finished. So a hatch that hangs, or
-/// that calls a bird which must hatch first, can't block all others.
+/// A hatch returns its permit after this time even if it hasn't finished. This keeps a hatch from
+/// blocking all others when it hangs or waits for another bird to hatch.
 const HELD_FOR: Duration = Duration::from_millis(250);
 
 /// Limits how many birds of one species hatch at the same time on this nest. When a nest has died,

@@ -9,10 +9,10 @@ use flock_proto::{CallId, Histogram};
 
 use crate::runtime::lock;
 
-/// The number of separate sets of call counters. Threads use different sets, to avoid contention.
+/// The number of shards for call counters. Threads use different shards to avoid contention.
 pub(super) const SHARDS: u32 = 16;
 
-/// Whether the bird of a call is on the caller's nest. Used as an index into arrays of counters.
+/// Whether a call is local or remote. Used as an index into arrays of counters.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum CallRoute {
     Local,
@@ -24,7 +24,7 @@ pub(crate) struct Stats {
     pub(crate) calls: [CallStats; SHARDS as usize],
     /// Messages that were rejected because an inbox or a buffer was full.
     pub(crate) overloaded: AtomicU64,
-    /// How long tasks waited before they ran, by the kind of their thread.
+    /// How long tasks waited to be scheduled, for each kind of thread.
     pub(crate) thread_lag: Mutex<BTreeMap<&'static str, Histogram>>,
     /// For each blocked worker thread: what blocks it, and how long it has been blocked.
     pub(crate) blocked: Mutex<Vec<(String, Duration)>>,

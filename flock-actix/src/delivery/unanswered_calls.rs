@@ -29,8 +29,7 @@ pub(crate) struct InFlight {
     pub(crate) touched: Cell<bool>,
     /// Whether a snapshot of the bird's state is to be taken.
     pub(crate) wanted: Cell<bool>,
-    /// Notified when an answer is finished or the snapshot was taken. The code that ends the
-    /// instance waits for this.
+    /// Wakes the code that is ending the instance whenever an answer or the snapshot is ready.
     news: Notify,
     cut_short: Notify,
     /// The task to wake when an answer is finished.

@@ -85,7 +85,7 @@ fn refusal(context: &Context, request: &HttpRequest) -> Option<HttpResponse> {
     Some(response)
 }
 
-/// Whether a script of another site sent the request. Checked here, because the user's app may
+/// Whether a script on another site sent the request. Checked here, because the user's app may
 /// allow all origins through CORS.
 fn is_cross_origin(request: &HttpRequest) -> bool {
     let value = |name| request.headers().get(name).map(|it| it.to_str().unwrap_or_default());
@@ -112,7 +112,8 @@ pub(super) fn credentials(request: &HttpRequest) -> Option<(Option<String>, Stri
 }
 
 impl Access {
-    /// Protects against DNS rebinding, where a foreign site points its own name at this server.
+    /// Protects against DNS rebinding, where an attacker points their own domain name at this
+    /// server.
     fn accepts_host(&self, request: &HttpRequest) -> bool {
         let authority = match request.headers().get(header::HOST) {
             Some(host) => Authority::try_from(host.as_bytes()).ok(),

@@ -30,8 +30,8 @@ pub(super) async fn respond(
         let why = "the API is read-only; set a token with `Builder::http_token`";
         return error(StatusCode::FORBIDDEN, why);
     }
-    // Browsers don't let another site send JSON unless the server allows it, which prevents
-    // cross-site request forgery.
+    // Requiring JSON prevents cross-site request forgery: browsers don't send JSON across origins
+    // unless the server allows it.
     if !request.content_type().eq_ignore_ascii_case("application/json") {
         return error(StatusCode::UNSUPPORTED_MEDIA_TYPE, "send `Content-Type: application/json`");
     }

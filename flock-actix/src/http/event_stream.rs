@@ -1,7 +1,7 @@
-//! The events of all nests as server-sent events.
+//! Streams the events of all nests as server-sent events.
 //!
-//! An event id contains a position in the journal of each nest. So the server keeps no state for a
-//! client, and a client can resume on another nest.
+//! Each event id encodes the client's position in every nest's event journal. The server therefore
+//! needs no per-client state, and a client can resume on another nest.
 
 use std::collections::BTreeMap;
 use std::convert::Infallible;
@@ -26,8 +26,8 @@ const POLL_EVERY: Duration = Duration::from_millis(500);
 /// stream would block actix-web's graceful shutdown until its timeout.
 const MOUNTED_FOR: Duration = Duration::from_secs(2);
 
-/// The maximum number of departed nests whose journal positions stay in the SSE event id. These
-/// nests may return after a partition.
+/// The maximum number of departed nests to keep tracking in the SSE event id. These nests may
+/// return after a partition.
 const MAX_ABSENT: usize = 64;
 
 /// The maximum number of open event streams, so that connections remain free for health probes.
@@ -93,7 +93,7 @@ impl Cursor {
         self.0.extract_if(.., |id, _| view.member(*id).is_none()).take(excess).for_each(drop);
         events.sort_by_key(|event| event.line.time_ms);
         messages.extend(events.iter().map(|event| format!("data: {}\n", json!(event))));
-        // The id is sent even without events, which also keeps the connection alive.
+        // Send the id even if there are no events. It doubles as a keep-alive.
         let id: Vec<_> = self.0.iter().map(|(nest, last)| format!("{:x}-{last}", nest.0)).collect();
         format!("{}id: {}\n\n", messages.join("\n"), id.join("."))
     }

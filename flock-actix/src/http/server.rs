@@ -1,4 +1,5 @@
-//! The nest's own HTTP server. It has its own threads, so that it answers while birds block theirs.
+//! The nest's own HTTP server. It runs on separate threads, so it stays responsive when birds block
+//! the workers.
 
 use std::io;
 use std::net::TcpListener;
@@ -9,7 +10,8 @@ use actix_web::{App, HttpServer};
 
 use crate::flock::Flock;
 
-/// Limits the file descriptors that HTTP clients can take away from the nest's links.
+/// Limits HTTP connections, so that they can't use up the file descriptors needed for links between
+/// nests.
 const MAX_CONNECTIONS: usize = 256;
 
 /// Serves the scope until the nest is shut down.

@@ -1,5 +1,5 @@
-//! Searches birds, and describes one bird. Each nest searches the names that it owns, because only
-//! that nest knows the states of these birds.
+//! Searches for birds, and looks up the details of a single bird. Each nest searches its own birds,
+//! because only the owner knows a bird's state.
 
 use std::collections::BinaryHeap;
 
@@ -38,8 +38,8 @@ pub(crate) struct Search {
 pub(super) struct Found {
     /// The number of matches on all pages.
     total: usize,
-    /// The first matches after `Search::after`. Has one row more than the page size if there is a
-    /// next page.
+    /// The first matches after `Search::after`. An extra row beyond the page size indicates that
+    /// there is a next page.
     birds: Vec<Row>,
 }
 
@@ -159,7 +159,8 @@ pub(super) async fn describe(flock: &Flock, name: BirdName, for_peer: bool) -> O
     flock.inspect(read).await
 }
 
-/// What the bird waits for on this nest. `phase` is `None` if no instance is here.
+/// Describes what the bird is waiting for, such as its turn to move. `phase` is `None` if the bird
+/// has no instance on this nest.
 fn waits_for(
     nest: &Nest,
     name: &BirdName,

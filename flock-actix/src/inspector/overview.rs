@@ -15,7 +15,7 @@ use crate::runtime::lock;
 /// Requests that arrive within this time share one round of queries.
 const SHARED_FOR: Duration = Duration::from_millis(300);
 
-/// How often this nest counts the birds of a member that doesn't report.
+/// How often this nest recounts a peer's birds itself when the peer sends no report.
 const RECOUNT_EVERY: Duration = Duration::from_secs(10);
 
 /// The number of evenly spaced positions at which `ring` reports the owner.
@@ -35,8 +35,8 @@ struct Known {
     /// Set if the nest is a member but didn't report.
     absent: Option<Absent>,
     owned: usize,
-    /// If a peer doesn't report, we count its birds (`owned`) locally. This is the hash of the
-    /// member list at that count, and the time of the count.
+    /// The membership hash and the time when this nest last computed `owned` itself. It does so
+    /// only for peers that send no report.
     counted: Option<(Fingerprint, Instant)>,
 }
 

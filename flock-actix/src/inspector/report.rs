@@ -1,4 +1,4 @@
-//! The figures that a nest reports about itself. Rates are differences between two reports.
+//! The figures that a nest reports about itself. Rates are computed from consecutive reports.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::atomic::Ordering::Relaxed;
@@ -13,7 +13,7 @@ use crate::monitor::census::{Calls, Census};
 /// A report is reused for at least this long, however many pages ask for it.
 const REUSED_FOR: Duration = Duration::from_millis(800);
 
-/// A report is cached for its computation time multiplied by this factor, up to [`WINDOW`]. This
+/// A report is cached for this multiple of the time it took to compute, up to [`WINDOW`]. This
 /// limits the cost on nests with very many birds.
 const REUSED_FOR_TIMES: u32 = 100;
 

@@ -1,5 +1,5 @@
-//! Counts the birds and calls of this nest. Birds are counted anew each time, so the numbers can't
-//! drift. Counting birds blocks the calling thread.
+//! Counts the birds and calls of this nest. Birds are counted from scratch each time, so the
+//! numbers can't drift. Counting birds blocks the calling thread.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::Ordering;
@@ -12,7 +12,7 @@ use crate::delivery::stats::CallRoute;
 use crate::flock::Flock;
 use crate::runtime::lock;
 
-/// The core lists this many birds at a time, and does its other work between the steps.
+/// The core lists this many birds at a time, and does its other work between batches.
 const BIRDS_PER_STEP: usize = 1024;
 
 /// The birds of this nest.
@@ -57,7 +57,7 @@ impl Census {
     }
 }
 
-/// The state of a bird as metrics and the live page name it.
+/// Returns the label for a bird's state in metrics and on the live page.
 pub(crate) const fn label(phase: &Phase) -> &'static str {
     match phase {
         Phase::Hatching => "hatching",
@@ -69,7 +69,7 @@ pub(crate) const fn label(phase: &Phase) -> &'static str {
     }
 }
 
-/// Visits the birds whose names `owner` owns. Returns `None` if the core doesn't answer.
+/// Visits each bird that belongs to the nest `owner`. Returns `None` if the core doesn't answer.
 pub(crate) fn scan(
     flock: &Flock,
     view: &View,

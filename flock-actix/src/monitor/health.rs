@@ -1,4 +1,4 @@
-//! Liveness and readiness of a nest, and the problems that an operator should know.
+//! Liveness and readiness of a nest, and the problems that an operator should know about.
 
 use std::fmt;
 use std::time::Duration;
@@ -21,7 +21,7 @@ pub struct Health {
     /// Becomes true once all members have acknowledged this nest, and false when it begins to
     /// leave. See also [`Builder::ready_when_alone`](crate::Builder::ready_when_alone).
     pub ready: bool,
-    /// What is wrong at the moment. A nest can be ready although it has problems.
+    /// What is wrong at the moment. A nest can be ready even if it has problems.
     pub problems: Vec<Problem>,
 }
 
@@ -42,7 +42,8 @@ pub enum Problem {
         /// Each seed, with the result of its last dial.
         seeds: Vec<(String, String)>,
     },
-    /// These former members don't answer. They may still run behind a network partition.
+    /// These former members aren't responding. They may still be running behind a network
+    /// partition.
     CutOff(Vec<NestName>),
     /// Too few nests are up for the flock's [policy](crate::Policy).
     NoQuorum,

@@ -16,12 +16,12 @@ thread_local! {
 pub(crate) struct Activity {
     /// Incremented whenever a bird's code or a message handler starts to run.
     steps: AtomicU64,
-    /// The hash of the name of the bird whose code is running, or 0 if there is none.
+    /// The name hash of the bird that is currently running, or 0 if there is none.
     bird: AtomicU64,
     species: AtomicU64,
     /// The type of the message that the bird is handling, or 0 if there is none.
     message: AtomicU64,
-    /// The watchdog numbers its pings. This is the last one that the thread answered.
+    /// The sequence number of the last watchdog ping that this thread answered.
     pub(crate) answered: AtomicU64,
 }
 
@@ -41,8 +41,8 @@ impl Activity {
         ACTIVITY.with(|activity| _ = activity.set(self));
     }
 
-    /// Not atomic: the worker may write while the fields are read. Two equal snapshots in a row are
-    /// consistent.
+    /// Not atomic: the worker may write while the fields are read. A snapshot can be trusted if two
+    /// consecutive reads match.
     pub(crate) fn snapshot(&self) -> Snapshot {
         Snapshot {
             steps: self.steps.load(Relaxed),
@@ -73,7 +73,7 @@ impl RunningBird {
         Self { bird, species }
     }
 
-    /// Runs code of this bird, and records that in the thread's activity. The code must not panic.
+    /// Calls `run`, recording this bird as the thread's current activity. `run` must not panic.
     #[inline]
     pub(crate) fn run<R>(self, run: impl FnOnce() -> R) -> R {
         ACTIVITY.with(|activity| {

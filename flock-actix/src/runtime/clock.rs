@@ -9,8 +9,8 @@ use flock_proto::Time;
 
 use crate::runtime::host::Host;
 
-/// The nest's own clock. It starts with the system's time, but later changes of the system's clock
-/// don't affect it. It never runs backwards, and keeps running while the machine sleeps.
+/// The nest's own clock. It starts at the system time, but ignores later changes to the system
+/// clock. It never runs backwards, and keeps running while the machine sleeps.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Clock {
     epoch: Time,

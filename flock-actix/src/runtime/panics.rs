@@ -1,10 +1,9 @@
-//! Runs code of the application, such as handlers and `Serialize` implementations, and catches its
-//! panics.
+//! Runs user code, such as handlers and `Serialize` implementations, and catches its panics.
 
 use std::any::Any;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
-/// Runs code of the application. If the code panics, returns the text of the panic as the error.
+/// Runs user code. If it panics, returns the panic message as the error.
 #[inline]
 pub(crate) fn caught<R>(run: impl FnOnce() -> R) -> Result<R, String> {
     catch_unwind(AssertUnwindSafe(run)).map_err(text_of)

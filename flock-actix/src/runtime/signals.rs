@@ -1,5 +1,5 @@
-//! Receives SIGTERM and SIGINT while the program waits for them. `Flock::run_until_signal` in
-//! `api/leave.rs` then lets the nest leave the flock.
+//! Listens for SIGTERM and SIGINT, so that `Flock::run_until_signal` in `api/leave.rs` can leave
+//! the flock gracefully.
 //!
 //! tokio never removes a signal handler. So after the program has stopped waiting, the process
 //! would ignore SIGTERM and Ctrl-C. To prevent that, a second handler ends the process whenever the

@@ -1,4 +1,4 @@
-//! The network: all sockets of a nest are used through this module.
+//! The network layer. All of a nest's socket I/O goes through this module.
 //!
 //! - `dns`: resolves host names. `tcp`: opens TCP sockets of this machine.
 //! - `turmoil` (feature): sockets of a simulated host.
@@ -130,8 +130,8 @@ pub(crate) async fn dial(host: &Host, at: SocketAddr, patience: Duration) -> io:
     connected.unwrap_or_else(|_| Err(io::Error::other("connecting timed out")))
 }
 
-/// Detaches a connection from the current runtime. The returned function attaches it to the runtime
-/// of the thread that calls the function.
+/// Detaches a connection from the current runtime. Call the returned function on another thread to
+/// attach it to that thread's runtime.
 pub(crate) fn detach(stream: Stream) -> Box<dyn FnOnce() -> io::Result<Stream> + Send> {
     match stream {
         (ReadHalf::Tcp(read), WriteHalf::Tcp(write)) => {

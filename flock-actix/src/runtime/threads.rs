@@ -47,8 +47,8 @@ pub(crate) struct Executors {
 /// runs no birds.
 pub(crate) type WorkerIndex = Option<u8>;
 
-/// With more workers than this, one data link per pair of workers would be too many. The data
-/// thread then handles all data links.
+/// The most workers that can have their own data links. With more, a link per pair of workers would
+/// need too many connections, so the data thread handles all data links.
 const MAX_LINK_WORKERS: usize = 8;
 
 /// The capacity of an actor's mailbox, equal to actix's default.
@@ -82,7 +82,7 @@ pub(crate) enum Worker {
 }
 
 /// All threads of one nest. They end when this value is dropped, or after [`stop`](Self::stop). To
-/// wait for their end, use `ended`.
+/// wait for them to exit, use `ended`.
 #[derive(Debug)]
 pub(crate) struct Threads {
     /// For spawning tasks on these threads.
@@ -132,8 +132,8 @@ impl Executors {
         self.workers.len() as u8
     }
 
-    /// Returns which thread reads the replies to the current thread's calls. That is the current
-    /// thread if it is a worker with its own data links, otherwise the data thread (`None`).
+    /// Returns the thread that reads replies to calls made from this thread. A worker with its own
+    /// data links reads them itself. All other threads rely on the data thread (`None`).
     pub(crate) fn current_worker(&self) -> WorkerIndex {
         WORKER.get().filter(|(nest, _)| *nest == self.number).map(|(_, index)| index)
     }

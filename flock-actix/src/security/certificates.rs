@@ -38,8 +38,8 @@ const MAX_KEY: u64 = 64 * 1024;
 ///
 /// A flock needs an authority of its own. Each nest has a certificate that the authority signed.
 /// The certificate must contain the nest's name as a DNS name (a subject alternative name without
-/// wildcards); upper and lower case must match. Nests without such a certificate are refused, and
-/// so are nests that use a name that isn't in their certificate.
+/// wildcards); the match is case-sensitive. Nests without such a certificate are refused, and so
+/// are nests that use a name that isn't in their certificate.
 ///
 /// Clones share their state, so keep a clone for calling [`reload`](Self::reload) while the nest
 /// runs.
@@ -106,8 +106,8 @@ impl Tls {
         })
     }
 
-    /// Adds a certificate revocation list (CRL) of the authority, in PEM format. Nests with a
-    /// revoked certificate are refused.
+    /// Adds a certificate revocation list (CRL) issued by the authority, in PEM format. Nests with
+    /// a revoked certificate are refused.
     ///
     /// # Errors
     /// The file can't be read or isn't a revocation list, or this nest's own certificate is
@@ -121,8 +121,8 @@ impl Tls {
     ///
     /// # Errors
     /// Every error of [`from_pem_files`](Self::from_pem_files) is possible. [`TlsError::NameGone`]:
-    /// the new certificate lacks a name that the present certificate has, and other nests may know
-    /// this nest by that name. After an error, the present certificates stay in use.
+    /// the new certificate lacks a name that the current certificate has, and other nests may know
+    /// this nest by that name. After an error, the current certificates stay in use.
     pub fn reload(&self) -> Result<(), TlsError> {
         let fresh = Ready::read(&self.files)?;
         let missing =
@@ -198,7 +198,7 @@ impl Ready {
             .with_client_cert_verifier(trust.of_diallers.clone());
         let mut server = server.with_cert_resolver(own.clone());
         server.alpn_protocols = vec![ALPN.to_vec()];
-        // Sessions can't be resumed, so that each connection is checked against the current
+        // Disable session resumption, so that each connection is checked against the current
         // certificates and revocation list.
         server.send_tls13_tickets = 0;
         server.session_storage = Arc::new(rustls::server::NoServerSessionStorage {});
@@ -239,8 +239,8 @@ fn read<T: PemObject>(path: &Path, what: &'static str) -> Result<Vec<T>, TlsErro
 }
 
 fn parse<T: PemObject>(path: &Path, bytes: &[u8], what: &'static str) -> Result<Vec<T>, TlsError> {
-    // Detects the binary format DER, in which Windows exports certificates. Every certificate, key
-    // and revocation list in this format starts with a long ASN.1 sequence.
+    // Detects DER, the binary format that Windows exports. A DER certificate, key or revocation
+    // list always starts with an ASN.1 sequence with a long-form length.
     if matches!(bytes, [0x30, 0x81..=0x84, ..]) {
         let why = "it is in DER or PKCS#12 format; convert a certificate with `openssl x509 \
                    -inform der -in OLD -out NEW`, and a .pfx file with `openssl pkcs12`";
@@ -333,7 +333,7 @@ pub enum TlsError {
         /// The reason, as text.
         why: String,
     },
-    /// The new certificate lacks this name, which the present certificate has. The present
+    /// This name is in the current certificate but missing from the new one. The current
     /// certificate stays in use.
     #[error(
         "the new certificate isn't for {0}, but the present one is: issue a certificate with this \

@@ -19,8 +19,9 @@ const BYTES: usize = 32;
 /// Maximum length of a key's text in bytes, including whitespace around it.
 const MAX_TEXT: u64 = 1024;
 
-/// Minimum number of distinct bytes in a key. Also applies to the differences between adjacent
-/// bytes, which rejects keys like 1, 2, 3, …. A random key fails less than once in 10¹⁵ times.
+/// Minimum number of distinct bytes in a key. The differences between adjacent bytes must be
+/// equally varied, which rules out keys like 1, 2, 3, …. A random key fails this check less than
+/// once in 10¹⁵ tries.
 const DIFFERENT: usize = 16;
 
 /// The secret that the nests of a flock share: 32 random bytes.
@@ -184,7 +185,7 @@ pub enum KeyError {
     NoRandomness(String),
 }
 
-/// Strips what people and tools write around a key: comment lines, a variable name with `=`, and
+/// Strips the text that commonly surrounds a key: comment lines, a variable name with `=`, and
 /// quotes.
 fn bare(text: &[u8]) -> Result<&[u8], KeyError> {
     let lines = text.split(|byte| *byte == b'\n');

@@ -36,8 +36,8 @@ pub(crate) struct Initiator(HandshakeState);
 const OTHER_KEY: HandshakeError = HandshakeError::Mismatch(Mismatch::OTHER_KEY);
 
 impl Keyring {
-    /// Maximum number of keys. The message of an unauthenticated peer is tried with each key, so
-    /// this limits the work that a peer can cause.
+    /// Maximum number of keys. Each key is tried against an unauthenticated peer's message, so this
+    /// limits the work that a peer can cause.
     pub(crate) const MOST: usize = 8;
 
     /// Returns `None` if there are no keys, or more than [`Keyring::MOST`].
@@ -65,7 +65,7 @@ impl Keyring {
         for key in self.0.iter() {
             let mut state = builder(key, &prologue)?.build_responder()?;
             // This check comes before any Diffie-Hellman computation, so a peer without the key
-            // can't cause that cost.
+            // can't trigger that expensive step.
             if state.read_message(first, &mut []).is_ok() {
                 let second = write(&mut state)?;
                 return Ok((ciphers(state)?, second));

@@ -69,8 +69,8 @@ impl Cipher for Records {
             return Ok(None);
         };
         let (before, length) = (into.len(), record.len());
-        // The record is decrypted directly into this buffer. Meanwhile, the buffer also needs room
-        // for the tag.
+        // Decrypt directly into this buffer, which temporarily needs extra room for the
+        // authentication tag.
         into.resize(before + length, 0);
         let room = into.get_mut(before..).unwrap_or_default();
         let opened = self.ciphers.read_message(self.received, record, room);

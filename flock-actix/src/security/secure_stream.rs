@@ -14,7 +14,7 @@ use crate::security::handshake_error::HandshakeError;
 
 /// The encryption of a link, in both directions.
 pub(crate) trait Cipher: Send {
-    /// Encrypts bytes from the start of `plain`, and replaces the content of `sealed` by the
+    /// Encrypts bytes from the start of `plain`, and replaces the content of `sealed` with the
     /// result. Returns how many bytes were encrypted.
     fn encrypt(&mut self, plain: &[u8], sealed: &mut Vec<u8>) -> io::Result<usize>;
 
@@ -30,8 +30,8 @@ pub(crate) trait Cipher: Send {
     /// Allows longer records. Must only be called after the peer's hello has been accepted.
     fn trust(&mut self) {}
 
-    /// Checks that the peer's certificate allows this nest name. A peer that has a key instead may
-    /// use any name.
+    /// Checks that the peer's certificate allows this nest name. A peer authenticated by a shared
+    /// key may use any name.
     fn check_name(&self, _: &NestName) -> Result<(), String> {
         Ok(())
     }
@@ -136,7 +136,7 @@ pub(crate) struct Incoming {
 /// The sending direction of a connection. Dropping it tells the peer that no more data will come.
 pub(crate) struct Outgoing {
     stream: WriteHalf,
-    /// A mutex, because several threads write, and encrypting changes the state. It is never
+    /// The encryption state, in a mutex because several threads update it. The mutex is never
     /// contended, because each writer holds the lock of the link's send buffer.
     pub(crate) sealer: Option<Mutex<Sealer>>,
 }
@@ -146,8 +146,8 @@ pub(crate) fn plain((read, write): Stream) -> (Incoming, Outgoing) {
     (Incoming { stream: read, opener: None }, Outgoing { stream: write, sealer: None })
 }
 
-/// Detaches a connection from the current runtime. The returned function attaches it to the runtime
-/// of the thread that calls the function.
+/// Detaches a connection from the current runtime. Call the returned function on another thread to
+/// attach it to that thread's runtime.
 pub(crate) fn detach(
     incoming: Incoming,
     outgoing: Outgoing,
@@ -176,8 +176,9 @@ impl Incoming {
         }
     }
 
-    /// Waits for the next bytes of a handshake. `is_first` says that nothing has been received yet.
-    /// If the peer then closes the connection, the error is [`HandshakeError::Silent`].
+    /// Waits for the next bytes of a handshake. `is_first` means that nothing has been received
+    /// yet. If the peer closes the connection at that stage, the error is
+    /// [`HandshakeError::Silent`].
     pub(crate) async fn read(
         &mut self,
         into: &mut BytesMut,

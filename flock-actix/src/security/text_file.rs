@@ -9,7 +9,7 @@ use zeroize::Zeroizing;
 
 /// Reads a file that contains a secret. Returns at most `most + 1` bytes, so that the caller can
 /// detect a file that is too long. If users other than the file's owner can read or write it, the
-/// inner error holds its permissions, as `chmod` uses them.
+/// inner error holds its Unix mode bits.
 pub(super) fn read_secret(path: &Path, most: u64) -> io::Result<Result<Zeroizing<Vec<u8>>, u32>> {
     let file = File::open(path)?;
     // Checks the open file and not its path, because the path may lead to another file by now.
@@ -23,8 +23,8 @@ pub(super) fn read_secret(path: &Path, most: u64) -> io::Result<Result<Zeroizing
     Ok(Ok(text))
 }
 
-/// Returns the permissions of a file if they are too wide. If root owns the file, a group may read
-/// it, which is the usual way to give a secret to a service that runs as another user.
+/// Returns a file's mode if it is too permissive. A file owned by root may be group-readable,
+/// because that is the usual way to share a secret with a non-root service.
 #[cfg(unix)]
 fn open_to_others(file: &std::fs::Metadata) -> Option<u32> {
     use std::os::unix::fs::MetadataExt;
@@ -34,8 +34,8 @@ fn open_to_others(file: &std::fs::Metadata) -> Option<u32> {
     (file.is_file() && mode & !allowed != 0).then_some(mode)
 }
 
-/// Normalizes a text to UTF-8 without a byte-order mark, with `\n` after each line, and without
-/// empty lines or whitespace around the lines.
+/// Converts text to UTF-8 without a byte-order mark. Trims each line, drops empty lines, and ends
+/// each line with `\n`.
 pub(super) fn plain(text: &[u8]) -> Zeroizing<Vec<u8>> {
     let text = utf8(text);
     // Allocated at full size, because a buffer that grows leaves copies of a secret in memory.
@@ -54,8 +54,8 @@ fn utf8(text: &[u8]) -> Zeroizing<Vec<u8>> {
         [0xef, 0xbb, 0xbf, rest @ ..] => return Zeroizing::new(rest.to_vec()),
         [0xff, 0xfe, rest @ ..] => (rest, true),
         [0xfe, 0xff, rest @ ..] => (rest, false),
-        // UTF-16 without a byte-order mark. It can be recognized because the files that are read
-        // here start with ASCII characters.
+        // UTF-16 without a byte-order mark. Key and certificate files start with ASCII, so every
+        // other byte is zero.
         [1..=0x7f, 0, 1..=0x7f, 0, ..] => (text, true),
         [0, 1..=0x7f, 0, 1..=0x7f, ..] => (text, false),
         _ => return Zeroizing::new(text.to_vec()),

@@ -68,7 +68,7 @@ pub(crate) async fn handshake(
 /// to decide.
 ///
 /// # Errors
-/// The peer sent an unencrypted frame, because it has no certificate, or the peer is a web server.
+/// The peer isn't speaking TLS: it is either a nest without a certificate or a web server.
 fn is_tls(received: &[u8]) -> Result<bool, HandshakeError> {
     let (Some(prefix), Some(first)) = (received.first_chunk::<PREFIX>(), received.get(PREFIX))
     else {

@@ -1,10 +1,10 @@
 //! The `BirdSupervisor`: one actor on each worker thread, which starts the birds of that thread.
 //!
 //! All instances of a bird run in one task, which the supervisor spawns. That task also restarts
-//! the bird, so a bird that keeps crashing costs the supervisor nothing. A panic of the supervisor
-//! ends no bird, and the supervisor itself continues (see `runtime::persistent_actor`).
+//! the bird, so a bird that keeps crashing costs the supervisor nothing. If the supervisor panics,
+//! both it and its birds keep running (see `runtime::persistent_actor`).
 //!
-//! actix's own `Supervisor` isn't used, because it doesn't survive a panic of its actor and never
+//! actix's own `Supervisor` isn't used, because it doesn't survive a panic in its actor and never
 //! creates a new actor value.
 
 use std::sync::Arc;

@@ -1,5 +1,5 @@
-//! The task that runs all instances of a bird on this nest: hatches the bird, and restarts it after
-//! crashes, until the bird ends, moves away or is grounded.
+//! The task that supervises one bird on this nest. It hatches the bird and restarts it after
+//! crashes, until the bird ends, moves away or exceeds its restart limit.
 
 use std::future::{Future, poll_fn};
 use std::pin::Pin;
@@ -40,8 +40,8 @@ pub(super) fn run<B: Bird>(order: InstanceOrder) {
 enum BirdTask<B: Bird> {
     New(Restarter),
     Running(Running<B>),
-    /// Between two instances. The future ends the last instance and hatches the next one. Its result
-    /// is `None` if the bird won't hatch again on this nest.
+    /// Between two instances. The future ends the previous instance and hatches the next one. Its
+    /// result is `None` if the bird won't hatch again on this nest.
     Waiting(Pin<Box<dyn Future<Output = Option<Running<B>>>>>),
     Ended,
 }
@@ -77,8 +77,8 @@ impl<B: Bird> Future for BirdTask<B> {
                 }
                 Self::Ended => return Poll::Ready(()),
             }
-            // The instance has just been polled for the first time. It is polled again only if a
-            // message waits.
+            // The new instance has already been polled once. Don't poll it again if it has nothing
+            // to do.
             if let Self::Running(running) = task
                 && running.restarter.entry().is_idle()
             {
@@ -105,7 +105,7 @@ impl<B: Bird> Running<B> {
     }
 }
 
-/// Hatches a bird, and decides after each end of an instance whether the bird hatches again.
+/// Hatches a bird, and decides whether to restart it each time an instance ends.
 pub(super) struct Restarter {
     pub(super) args: Bytes,
     pub(super) checkpoints: Option<Arc<CheckpointRequests>>,
@@ -130,8 +130,8 @@ pub(super) struct Rare {
 }
 
 /// Consecutive failed hatches of a bird. While this value exists, the bird counts towards the
-/// [`Outage`](crate::delivery::species::Outage) of its species, which is logged as one warning for
-/// all birds.
+/// [`Outage`](crate::delivery::species::Outage) of its species. An outage logs a single warning for
+/// all affected birds.
 struct Failures {
     count: u32,
     plane: Arc<DataPlane>,
@@ -185,8 +185,8 @@ impl Restarter {
         !self.is_reported && self.why == Why::Start
     }
 
-    /// Hatches the bird for the first time. Polls the hatch before boxing a future to wait for it,
-    /// because nearly all hatches finish in one poll.
+    /// Hatches the bird for the first time. Nearly all hatches finish in one poll, so this polls
+    /// once and boxes a future only if it has to wait.
     fn first_hatch<B: Bird>(mut self, cx: &mut Context<'_>) -> BirdTask<B> {
         if let Poll::Ready(end) = self.poll_commands(cx) {
             return BirdTask::Waiting(Box::pin(self.next_instance(Err(end))));
@@ -213,8 +213,8 @@ impl Restarter {
         }
     }
 
-    /// Repeats the hatch until an instance runs. `last` is the result of the last hatch. Returns
-    /// `None` if the bird has ended.
+    /// Retries the hatch until an instance is running. `last` is the result of the previous
+    /// attempt. Returns `None` if the bird has ended.
     async fn next_instance<B: Bird>(
         mut self,
         mut last: Result<Instance<B>, InstanceEnd>,
@@ -236,7 +236,7 @@ impl Restarter {
         self.plane().species(const { SpeciesId::of(B::SPECIES) })
     }
 
-    /// Hatches the bird once, as soon as the limit on hatches of its species allows it.
+    /// Makes one attempt to hatch the bird, subject to its species' limit on concurrent hatches.
     async fn hatch<B: Bird>(&mut self) -> Result<Instance<B>, InstanceEnd> {
         let entry = self.entry().clone();
         let species = entry.home.species(const { SpeciesId::of(B::SPECIES) });
@@ -282,8 +282,8 @@ impl Restarter {
         .await
     }
 
-    /// Runs `work` to its end. If the nest's core ends the bird first, stops `work` and returns how
-    /// the bird ended.
+    /// Runs `work` to completion. If the nest's core ends the bird first, cancels `work` and
+    /// returns how the bird ended.
     async fn unless_ended<T>(&mut self, work: impl Future<Output = T>) -> Result<T, InstanceEnd> {
         tokio::select! {
             biased;
@@ -321,8 +321,8 @@ impl Restarter {
                 Input::Hatched { name: self.name().clone(), fence: self.commands.fence() };
             hatch_reports::add(self.plane(), hatched);
             if ended || self.checkpoints.is_some() || !self.entry().is_idle() {
-                // Sends the hatch report now instead of batching it. A report of the bird's end or
-                // of a checkpoint may follow soon, or a queued message may block this thread.
+                // Flush now, so that the core learns of the hatch before any checkpoint or exit.
+                // This also keeps a slow message handler from delaying the report.
                 hatch_reports::flush();
             }
         }
@@ -393,7 +393,7 @@ impl Restarter {
                 self.attempt += 1;
                 return false;
             }
-            // If the nest's core has ordered both an end and a move to another nest, the end wins.
+            // A pending `End` command takes precedence over a move to another nest.
             Err(InstanceEnd::Stopped(_, state) | InstanceEnd::Departed(state))
                 if let Some(why) = self.commands.pending_end() =>
             {
@@ -437,8 +437,8 @@ impl Restarter {
     /// Waits for the next attempt after a failed hatch. If the nest's core ends the bird during
     /// this time, returns how it ended.
     ///
-    /// A failed hatch doesn't count as a crash, because a database that is down for a while must
-    /// not ground any bird. The hatch is repeated for as long as the core wants the bird here.
+    /// A failed hatch doesn't count as a crash, so that a temporary database outage can't exhaust
+    /// the restart limit. The hatch is retried for as long as the core wants the bird here.
     async fn after_failed_hatch<B: Bird>(&mut self, mut reason: String) -> Result<(), InstanceEnd> {
         reason.truncate(reason.floor_char_boundary(MAX_REASON));
         let (plane, bird) = (self.plane().clone(), self.name().clone());
@@ -454,7 +454,7 @@ impl Restarter {
         self.unless_ended(sleep(backoff)).await
     }
 
-    /// Ends an instance because the nest's core has ordered it. Adds the bird's state to `end`.
+    /// Ends an instance at the request of the nest's core. Adds the bird's state to `end`.
     async fn wind_down<B: Bird>(
         &mut self,
         mut instance: Instance<B>,

@@ -1,5 +1,5 @@
-//! Takes checkpoints: copies of a bird's state that another nest holds. They are taken by the
-//! bird's pump, the future that handles the bird's inbox, because the pump has access to the actor.
+//! Takes checkpoints: copies of a bird's state that another nest holds. This code runs in the
+//! future that reads the bird's inbox (`Pump`), because that future has access to the actor.
 
 use std::future::Future;
 use std::pin::Pin;
@@ -25,7 +25,8 @@ pub(crate) struct Checkpointer {
     last: Option<Instant>,
     /// A timer that fires when the next periodic checkpoint may be taken.
     pause: Option<Pin<Box<Sleep>>>,
-    /// Whether the last checkpoint could not be taken. Only the first failure in a row is reported.
+    /// Whether the last attempt to take a checkpoint failed. Consecutive failures are reported only
+    /// once.
     failed: bool,
 }
 

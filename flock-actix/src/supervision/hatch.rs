@@ -27,8 +27,8 @@ pub(super) struct Hatch<B> {
 }
 
 impl<B: Bird> Hatch<B> {
-    /// Restores the bird from its snapshot. If there is none, or if that fails, prepares a call of
-    /// the application's `hatch`.
+    /// Restores the bird from its snapshot. If there is none, or if that fails, falls back to the
+    /// application's `hatch`.
     pub(super) fn new(bird: &mut Restarter) -> Self {
         let snapshot = bird.rare.as_mut().and_then(|rare| rare.snapshot.take());
         let (is_first, running) = (bird.is_first_hatch(), RunningBird::of::<B>(bird.entry()));

@@ -1,4 +1,4 @@
-//! Reports hatches to the nest's core, in groups.
+//! Reports hatches to the nest's core, in batches.
 //!
 //! Thousands of birds may start together, and each message to the core costs a lock, a clock
 //! reading and perhaps the wake-up of a thread.
@@ -10,8 +10,8 @@ use flock_proto::Input;
 
 use crate::delivery::DataPlane;
 
-/// Maximum number of hatches that are reported together. The number is small, because a bird that
-/// blocks the thread delays the reports of the birds that hatched before it.
+/// The maximum number of hatch reports per batch. Kept small, because one bird that blocks the
+/// thread delays the whole batch.
 const MAX_REPORTS: usize = 16;
 
 thread_local! {
@@ -20,11 +20,10 @@ thread_local! {
         const { RefCell::new((None, Vec::new())) };
 }
 
-/// Reports a hatch to the nest's core, together with the hatches of other birds that start at the
-/// same time.
+/// Adds a hatch report to this thread's next batch for the nest's core.
 pub(super) fn add(plane: &Arc<DataPlane>, hatched: Input) {
-    // In a simulation several nests may use the same thread. The gathered reports must go to their
-    // own nest.
+    // Simulated nests share a thread, so the current batch may belong to another nest. If so, flush
+    // it first.
     if HATCHED.with_borrow(|(of, _)| of.as_ref().is_some_and(|of| !Arc::ptr_eq(of, plane))) {
         flush();
     }

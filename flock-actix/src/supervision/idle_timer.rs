@@ -32,7 +32,7 @@ impl IdleTimer {
         Box::new(Self { tick, sleep: None, quiet_ticks: 0 })
     }
 
-    /// Returns true if the bird has become idle. The same task must call this each time.
+    /// Returns true if the bird has become idle. Must always be called from the same task.
     #[inline]
     pub(super) fn poll(
         &mut self,
@@ -57,8 +57,8 @@ impl IdleTimer {
         if Pin::new(&mut next).poll(task).is_ready() {
             task.waker().wake_by_ref();
         }
-        // Without `has_profiles`, a member may run version 0.1.0, and calls can't restart an idle
-        // bird. So the bird counts as busy.
+        // If `has_profiles` is false, a nest may be running version 0.1.0. Calls then can't restart
+        // an idle bird, so treat the bird as busy to keep it running.
         let is_busy =
             !entry.may_sleep() || has_work(in_flight) || !entry.home.view().has_profiles();
         let is_idle = !is_busy && self.quiet_ticks > TICKS;
@@ -73,7 +73,8 @@ fn has_work(in_flight: &LazyInFlight) -> bool {
     in_flight.get().is_some_and(|it| it.has_work())
 }
 
-/// Lets an idle bird save its state, and then ends the instance. Messages wait meanwhile.
+/// Lets an idle bird save its state, and then ends the instance. New messages stay queued in the
+/// meantime.
 pub(super) fn end_idle<B: Bird>(
     bird: &mut B,
     ctx: &mut Context<B>,

@@ -30,8 +30,8 @@ use crate::supervision::checkpointer::Checkpointer;
 use crate::supervision::idle_timer::{IdleTimer, end_idle};
 use crate::supervision::watchdog::RunningBird;
 
-/// How many messages the bird handles per poll, before its other futures and other tasks of the
-/// thread run.
+/// How many messages the bird handles per poll before yielding to its other futures and to other
+/// tasks.
 const MESSAGES_PER_POLL: usize = 64;
 
 /// How an instance ended by itself: it stopped, or its code panicked.
@@ -252,7 +252,8 @@ impl Pump {
             let (envelope, more) = self.entry.pop(task.waker());
             let Some(envelope) = envelope else {
                 // `more` without a message means that messages are queued, but the phase isn't
-                // `Running` yet. They may wait long, so the next poll must check their deadlines.
+                // `Running` yet. They may wait a long time, so the next poll must check their
+                // deadlines.
                 self.may_have_waited = more;
                 return;
             };
@@ -275,8 +276,8 @@ impl Pump {
                 }
             }
             if !more {
-                // More messages may have arrived while the bird handled this one, or may arrive
-                // while an `AtomicResponse` has exclusive access to the bird.
+                // The next message needs a deadline check if it is already queued, or if a pending
+                // `AtomicResponse` may delay it.
                 self.may_have_waited = ctx.waiting() || !self.entry.is_asleep();
                 return;
             }

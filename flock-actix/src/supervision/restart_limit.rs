@@ -18,8 +18,8 @@ pub(super) struct CrashLog {
 }
 
 impl CrashLog {
-    /// Allows at most `limit` restarts within `window`. `ages` says how long ago the bird crashed
-    /// on its previous nests, one item per crash.
+    /// Allows at most `limit` restarts within `window`. `ages` holds the time since each of the
+    /// bird's crashes on previous nests.
     pub(super) fn new(
         limit: u32,
         window: Duration,
@@ -39,7 +39,7 @@ impl CrashLog {
     /// has exceeded its restart limit. `first` is the wait after a single crash.
     pub(super) fn record(&mut self, now: Time, first: Duration) -> Option<Duration> {
         self.times.push_back(now);
-        // `limit + 1` crashes ground the bird, so no more than these need to be stored.
+        // Keep at most `limit + 1` crashes, which is enough to tell that the limit was exceeded.
         while self.times.len() > self.limit.saturating_add(1)
             || self.times.front().is_some_and(|&first| now.since(first) >= self.window)
         {

@@ -18,8 +18,7 @@ pub fn encoded<T: Serialize>(value: &T) -> Option<Vec<u8>> {
     codec::encode(Format::Extended, value).ok()
 }
 
-/// Encodes a message or a reply in the format that is used while a nest of flock 0.1.0 is in the
-/// flock.
+/// Encodes a message or a reply in the plain format, which is compatible with flock 0.1.0.
 pub fn encoded_plainly<T: Serialize>(value: &T) -> Option<Vec<u8>> {
     codec::encode(Format::Plain, value).ok()
 }

@@ -70,7 +70,7 @@ impl SealedLink {
         Some(Self { keys, caller: initiator.finish(&second).ok()?, answerer })
     }
 
-    /// Whether this first message of a handshake was made with the link's key.
+    /// Whether `first`, the opening message of a handshake, was created with this link's key.
     pub fn opens(&self, first: &[u8]) -> bool {
         self.keys.respond(FLOCK, first).is_ok()
     }

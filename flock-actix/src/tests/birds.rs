@@ -200,7 +200,8 @@ impl<A: Actor> actix::dev::MessageResponse<A, Echo> for BirdRef<Probe> {
     }
 }
 
-/// A flaw of a message or an answer: encoding, decoding or dropping it fails or panics.
+/// A fault injected into a message or an answer. It triggers when the value is encoded, decoded or
+/// dropped.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Flaw {
     None,
@@ -232,7 +233,7 @@ impl<'de> Deserialize<'de> for Flaw {
     }
 }
 
-/// A message with a flaw. The number selects the flaw of the answer.
+/// A message with an injected fault. The number selects which fault to inject into the answer.
 #[derive(Debug, Message, Serialize, Deserialize)]
 #[rtype(result = "Result<Flaw, ()>")]
 pub(super) struct Flawed(pub(super) Flaw, pub(super) u8);
@@ -366,8 +367,8 @@ impl Handler<Flawed> for Probe {
     }
 }
 
-/// The species of [`Probe`] as another build defines it: with one more message, and with another
-/// type for `Add`.
+/// [`Probe`] as a newer build might define it: with an extra message and a different type for
+/// `Add`.
 pub(super) struct Newer;
 
 impl Actor for Newer {
@@ -401,8 +402,8 @@ impl Handler<AddText> for Newer {
     fn handle(&mut self, _: AddText, _: &mut Context<Self>) {}
 }
 
-/// A bird whose `hatch` is ready at the first poll, as for most birds. The `hatch` of [`Probe`]
-/// needs a second poll.
+/// A bird whose `hatch` completes on the first poll, as most do. The `hatch` of [`Probe`] needs a
+/// second poll.
 pub(super) struct Prompt(Whim);
 
 /// What a [`Prompt`] does in `started()`.

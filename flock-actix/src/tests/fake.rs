@@ -416,7 +416,7 @@ impl MemLink {
         }
     }
 
-    /// The other end of this link. The nest there sends its answers through that end.
+    /// The other end of this link, which the peer uses to send its answers.
     pub(super) fn far_end(&self) -> Arc<Self> {
         self.other.get().and_then(Weak::upgrade).expect("the near end keeps it alive")
     }

@@ -65,8 +65,7 @@ async fn a_call_wakes_the_task_that_polled_it_last() {
     let mut call = Box::pin(far.send(Later("far-handed".into())));
     assert!(call.as_mut().poll(&mut Context::from_waker(Waker::noop())).is_pending());
     let awaits = actix::spawn(call);
-    // While this task waits for an answer, the spawned task polls `call`. So the answer to `call`
-    // must wake the spawned task.
+    // This round trip gives the spawned task time to poll `call` and register its own waker.
     assert!(far.send(Add(1)).await.is_ok());
     gate("far-handed").notify_one();
     assert!(awaits.await.is_ok_and(|outcome| outcome.is_ok()));
@@ -139,8 +138,8 @@ async fn a_full_inbox_on_another_nest_rejects_calls() {
     }
 }
 
-/// Sends two messages of these lengths and a short one to a busy bird, whose inbox has a limit of
-/// 10,000 bytes. Returns the results of the three calls.
+/// Sends three messages to a busy bird with a 10,000-byte inbox: two of the given lengths, and a
+/// short one. Returns the results of the three calls.
 async fn wait_together(stem: &str, lengths: [usize; 2]) -> [Result<u64, CallError>; 3] {
     let inbox = crate::delivery::bird_entry::InboxLimits { messages: 100, bytes: 10_000 };
     let nests = planes(2, crate::delivery::Settings { inbox, ..settings() });

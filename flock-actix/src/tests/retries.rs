@@ -11,13 +11,13 @@ use crate::error::CallError;
 use crate::tests::birds::*;
 use crate::tests::fake::*;
 
-/// A nest that waits this long after a bird's first failed hatch before it tries again.
+/// Creates a nest whose initial backoff after a failed hatch is `millis`.
 fn backing_off(millis: u64) -> Plane {
     with_settings(Settings { backoff: Duration::from_millis(millis), ..settings() })
 }
 
 /// Hatches a bird whose previous nest was lost. Unlike the first hatch after a start, this one is
-/// repeated if it fails.
+/// retried if it fails.
 fn hatch(nest: &Plane, name: &str, plan: &Plan) -> BirdRef<Probe> {
     let mut order = nest.order::<Probe>(name, plan, 1);
     order.why = Why::NestLost;

@@ -1,4 +1,4 @@
-//! Calls whose handlers call other birds on the same thread, start actors, crash, or take long.
+//! Calls whose handlers call other birds on the same thread, start actors, crash, or are slow.
 
 use std::cell::RefCell;
 use std::collections::VecDeque;
@@ -113,7 +113,8 @@ impl Handler<Pass> for Runner {
 /// Passes a message around a circle of birds until it has been passed on `times` times.
 async fn passed(birds: u64, times: u64) -> Result<u64, CallError> {
     let nest = alone();
-    // The birds start in reverse order, so that each bird's successor in the circle already runs.
+    // The birds start in reverse order, so that each bird's successor in the circle is already
+    // running.
     for number in (0..birds).rev() {
         let next = format!("near-runner-{}", (number + 1) % birds);
         drop(nest.start::<Runner>(&format!("near-runner-{number}"), next).await);

@@ -20,7 +20,7 @@ use crate::transport::hello::{HandshakeFrame, Hello, LinkKind, Reason, Refusal};
 use crate::transport::links::Links;
 use crate::transport::log_limiter::LogLimiter;
 
-/// Maximum time for a refused peer to read the reason. After that, the connection is closed.
+/// How long a refused peer has to read the reason before the connection is closed.
 const REFUSAL_TIMEOUT: Duration = Duration::from_millis(250);
 
 impl Links {
@@ -34,8 +34,8 @@ impl Links {
                 let (stream, from) = match listener.accept().await {
                     Ok(accepted) => accepted,
                     Err(e) => {
-                        // Most likely the process has too many open files. Accepting is retried,
-                        // because some files will be closed.
+                        // The process has probably run out of file descriptors. Keep retrying,
+                        // because some will be freed.
                         if let Some(why) = errors.report(links.now(), e.to_string()) {
                             tracing::warn!(
                                 "can't accept connections from other nests, retrying: {why}; if \
@@ -62,7 +62,7 @@ impl Links {
         let hello = match hello.unwrap_or(Err(HandshakeError::TimedOut)) {
             Ok(hello) => hello,
             Err(HandshakeError::Silent) => {
-                // The peer may be a health check, a port scanner or a nest that ended.
+                // The peer may be a health check, a port scanner or a nest that has just exited.
                 tracing::debug!(
                     "{from} connected and closed the connection without sending anything"
                 );
@@ -158,7 +158,8 @@ impl Links {
             }
             Reason::CLOCK => {
                 self.counts.count_refusal(refusal.code.label());
-                // While this nest is joining, its own clock may be the wrong one.
+                // A joining nest doesn't report the peer's clock skew, because its own clock may be
+                // at fault.
                 if !self.is_joining() {
                     let ahead_ms = self.skew(hello).unwrap_or_default();
                     self.control.on_event(Event::ClockSkew { nest: hello.nest.clone(), ahead_ms });

@@ -84,9 +84,9 @@ impl Links {
         taken(hello, state, Some(Duration::ZERO))
     }
 
-    /// Returns a refusal if another running nest holds the peer's name. A directly linked holder
-    /// counts as running until its heartbeats time out. Any other holder counts as running while it
-    /// is reachable through a relay.
+    /// Returns a refusal if another running nest holds the peer's name. A nest with a direct link
+    /// counts as running until its heartbeats time out. A nest without one counts as running while
+    /// a relay can reach it.
     fn name_holder(&self, hello: &Hello, open: &OpenLinks) -> Option<Refusal> {
         let view = self.view.load();
         let member = view.members().iter().find(|it| it.name == hello.nest && it.id != hello.id);
@@ -102,7 +102,7 @@ impl Links {
         let is_seen = member.is_some_and(|it| matches!(it.via, Via::Relay(_)));
         is_seen.then(|| taken(hello, state, None))
     }
-    /// Sets the clocks for later handshakes, as the protocol core requests with
+    /// Sets the clock offsets used in future handshakes. Applies
     /// [`Effect::WallClock`](flock_proto::Effect::WallClock).
     pub(crate) fn set_clock(&self, ahead: i64, system: Option<i64>) {
         *lock(&self.clock) = ClockOffsets { ahead, system };
@@ -113,8 +113,8 @@ impl Links {
         Hlc::at(self.now().shifted(ahead))
     }
 
-    /// By how many milliseconds the peer's clock is ahead of this nest's (negative: behind). `None`
-    /// if the difference is within the limit.
+    /// How far the peer's clock is ahead of this nest's, in milliseconds (negative if behind).
+    /// `None` if the difference is within the limit.
     pub(super) fn skew(&self, hello: &Hello) -> Option<i64> {
         let (theirs, clock) = (hello.clock.time().ahead_of(self.now()), *lock(&self.clock));
         let most = self.config.max_skew.as_micros();
@@ -127,8 +127,8 @@ impl Links {
         self.view.load().my_state() == Some(NestState::Joining)
     }
 
-    /// The reason that is sent to a nest whose clock is too far off. "Your clock" in this text is
-    /// the clock of that nest.
+    /// Builds the refusal text for a peer with too much clock skew. The text addresses the peer, so
+    /// "your clock" means the peer's clock.
     pub(super) fn describe_skew(&self, ahead_ms: i64) -> String {
         let (off, way) = match ahead_ms {
             0.. => (ahead_ms, "ahead of"),

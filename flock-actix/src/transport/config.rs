@@ -13,7 +13,7 @@ pub(crate) struct LinkConfig {
     /// Peers must have one of these keys. `None`: links aren't protected by a key.
     #[cfg(feature = "noise")]
     pub(crate) keys: Option<Keyring>,
-    /// Peers must have a certificate of this authority. `None`: links don't use TLS.
+    /// Peers must have a certificate from this authority. `None`: links don't use TLS.
     #[cfg(feature = "tls")]
     pub(crate) tls: Option<Tls>,
     /// Only dial addresses of this machine.
@@ -27,19 +27,19 @@ pub(crate) struct LinkConfig {
     pub(crate) control_limit: usize,
     /// Maximum number of bytes buffered on a data link. If a frame doesn't fit, it is rejected.
     pub(crate) data_limit: usize,
-    /// A data link is closed if sent data stays unacknowledged for this long. The value is as long
-    /// as the default call timeout, because healthy links can stall too: a bird may block the
-    /// reading thread until the socket buffers are full.
+    /// A data link is closed if sent data stays unacknowledged for this long. The value matches the
+    /// default call timeout, because healthy links can stall too: a bird may block the reading
+    /// thread until the socket buffers are full.
     pub(crate) acks_within: Duration,
-    /// How often a keep-alive frame is sent over an idle data link, in whole seconds. This must be
-    /// shorter than the few minutes after which firewalls forget idle connections, but long enough
-    /// that thousands of links cost little.
+    /// How often a keep-alive frame is sent over an idle data link, in whole seconds. Firewalls
+    /// drop idle connections after a few minutes, so the interval must be shorter than that. It
+    /// must also be long enough to keep thousands of links cheap.
     pub(crate) keep_alive: Duration,
     /// Maximum number of unauthenticated connections.
     pub(crate) half_open: usize,
     /// Maximum number of unauthenticated connections per remote IP address; loopback is exempt.
     pub(crate) half_open_each: usize,
-    /// Maximum number of links with all peers together, not counting the data links that this nest
+    /// Maximum number of links across all peers, not counting the data links that this nest
     /// dialled. Further connections are refused.
     pub(crate) most_links: usize,
     /// Maximum number of incoming data links per peer. A peer needs at most 81: one per pair of

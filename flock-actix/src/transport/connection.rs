@@ -37,7 +37,7 @@ pub(crate) struct Connection {
     received_at: AtomicU64,
     /// Whether the last read returned exactly one frame.
     pub(super) alone: AtomicBool,
-    /// A moving average of the number of frames read in a row, until the socket has no more data.
+    /// A moving average of how many frames are read before the socket runs out of data.
     pub(super) frames_per_read: AtomicUsize,
     clock: Clock,
     pub(super) buffer: SendBuffer,
@@ -104,8 +104,8 @@ impl Connection {
         tasks.push(task);
     }
 
-    /// Closes both directions at once. Returns the frames of which no byte was sent, each with its
-    /// length prefix, or `None` if the connection had already ended.
+    /// Closes both directions at once. Returns the completely unsent frames, each with its length
+    /// prefix, or `None` if the connection had already ended.
     pub(crate) fn end(&self) -> Option<BytesMut> {
         let unwritten = self.buffer.close();
         for task in lock(&self.tasks).take().into_iter().flatten() {

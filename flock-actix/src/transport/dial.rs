@@ -21,8 +21,8 @@ use crate::transport::link_choice::ThreadPair;
 use crate::transport::links::Links;
 
 /// The pause before the first check of the seeds. It doubles with each check, up to [`LAST_PAUSE`].
-/// The first checks come soon, because nests that start at the same time may form separate flocks,
-/// which should find each other quickly.
+/// It starts short so that flocks merge quickly if nests started together and founded separate
+/// ones.
 const FIRST_PAUSE: Duration = Duration::from_secs(2);
 const LAST_PAUSE: Duration = Duration::from_secs(60);
 
@@ -115,8 +115,8 @@ impl Links {
         });
     }
 
-    /// Opens a control link to the nest at one address of the seed, if there is none yet. Each call
-    /// tries the next address.
+    /// Opens a control link to one of the seed's addresses, unless that nest is already linked.
+    /// Successive calls rotate through the addresses.
     pub(super) async fn check_seed(&self, seed: &str, check: usize) {
         if lock(&self.open).control.is_empty() {
             // Without any link, the protocol core itself dials all seeds.
@@ -243,8 +243,8 @@ impl Links {
         let ClockOffsets { ahead, system } = *lock(&self.clock);
         let done = self.connect(at, hello.clone(), ahead).await;
         match (&done, system) {
-            // The peer refused this nest's clock. The system's clock has been changed since the
-            // nest started and may be the right one, so try again with that time.
+            // The peer refused this nest because of clock skew. The system clock has been adjusted
+            // since the nest started and may now be correct, so retry with the system time.
             (Err(DialFailed::Refused(Refusal { code: Reason::CLOCK, .. })), Some(system)) => {
                 self.connect(at, hello, system).await
             }
@@ -283,8 +283,8 @@ impl Links {
         connection.outgoing.write_all(&frame).await.map_err(HandshakeError::from)?;
         match connection.read_frame(HandshakeFrame::decode).await? {
             HandshakeFrame::Refusal(refusal) => Err(DialFailed::Refused(refusal)),
-            // The welcome repeats the nonce, which shows that it answers this hello. The nonce
-            // isn't a secret, so a counter is enough.
+            // The welcome echoes the nonce to show that it answers this hello. The nonce isn't a
+            // secret, so a counter is enough.
             HandshakeFrame::Welcome(mut by)
                 if by.nonce == hello.nonce && by.flock == hello.flock =>
             {

@@ -1,4 +1,4 @@
-//! Why dials fail: as a category for the protocol core, and as a text for operators.
+//! Describes dial failures: a category for the protocol core, and a message for operators.
 
 use std::io;
 
@@ -7,7 +7,7 @@ use flock_proto::DialFailure;
 use crate::security::handshake_error::HandshakeError;
 use crate::transport::hello::{Reason, Refusal};
 
-/// Why a dial failed. The texts say what an operator can do about it.
+/// Why a dial failed. Each message tells the operator what to do.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum DialFailed {
     /// No connection could be made.
@@ -50,7 +50,7 @@ impl DialFailed {
         }
     }
 
-    /// Combines the failures of all addresses of one host name into one result for the name.
+    /// Combines the dial failures for a host name's addresses into a single result.
     pub(super) fn combine(failures: &[(String, Self)]) -> (DialFailure, String) {
         let kinds = || failures.iter().map(|(_, failed)| failed.how());
         // Ignores addresses that lead to this nest itself, because only other nests can be seeds.

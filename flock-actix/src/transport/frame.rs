@@ -34,8 +34,8 @@ impl FrameDecoder {
         self.limit = limit;
     }
 
-    /// The buffer into which the next bytes are to be read. It grows with the bytes that really
-    /// arrive: a length prefix alone must not make this nest reserve 16 MiB.
+    /// Returns the buffer to read into. It grows only as data arrives, so that a length prefix
+    /// alone can't make this nest allocate 16 MiB.
     pub(crate) fn room(&mut self) -> &mut BytesMut {
         self.bytes.reserve(CHUNK.min(PREFIX + self.limit));
         &mut self.bytes

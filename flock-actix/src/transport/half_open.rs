@@ -8,7 +8,7 @@ use tokio::task::AbortHandle;
 
 /// The unauthenticated connections of this nest. If there are too many, the address with the most
 /// connections loses its oldest one. Nests complete their handshake quickly, so a connection that
-/// has waited for long is unlikely to come from a nest.
+/// has been pending for a long time is unlikely to come from a nest.
 #[derive(Debug)]
 pub(super) struct HalfOpen {
     most: usize,
@@ -49,8 +49,8 @@ impl HalfOpen {
     }
 }
 
-/// The address by which connections are counted. IPv6 addresses count by their /64 network, because
-/// a single host usually controls all of its addresses.
+/// Returns the key for the per-address connection limit. IPv6 addresses are grouped by /64 prefix,
+/// because a single host usually controls a whole /64.
 fn origin(from: IpAddr) -> IpAddr {
     match from.to_canonical() {
         IpAddr::V6(v6) if !v6.is_loopback() => {

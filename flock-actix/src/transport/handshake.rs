@@ -1,4 +1,4 @@
-//! A new connection, until its link opens. If this nest uses a key or a certificate, both ends
+//! The handshake phase of a new connection. If this nest uses a key or a certificate, both ends
 //! first authenticate and set up the encryption.
 
 #[cfg(any(feature = "noise", feature = "tls"))]
@@ -28,9 +28,9 @@ impl Links {
     /// Encrypts a new connection if this nest uses a key or a certificate. `dialled` says whether
     /// this nest opened the connection.
     ///
-    /// With a key, a peer that dialled isn't authenticated yet when this returns: its first message
-    /// may be a replay. Only the first record that can be decrypted proves that the peer has the
-    /// key.
+    /// With a key, the peer of an incoming connection isn't authenticated yet when this returns:
+    /// its first message may be a replay. Only the first record that can be decrypted proves that
+    /// the peer has the key.
     #[cfg_attr(
         not(any(feature = "noise", feature = "tls")),
         expect(unused_variables, clippy::unused_async, reason = "there is no encryption")
@@ -115,7 +115,8 @@ impl NewConnection {
         Ok(ciphers)
     }
 
-    /// Reads one frame. More data is an error, because an honest peer waits for the answer.
+    /// Reads one frame. Trailing data is an error, because a well-behaved peer waits for a reply
+    /// before sending more.
     #[cfg(feature = "noise")]
     async fn read_only_frame<T>(
         &mut self,

@@ -1,5 +1,5 @@
-//! The frames with which two nests introduce themselves, of at most 1 KiB each. The dialling nest
-//! sends a hello, and the other nest answers with a welcome or a refusal.
+//! The handshake frames that two nests exchange, each at most 1 KiB. The dialling nest sends a
+//! hello, and the other nest answers with a welcome or a refusal.
 //!
 //! If the flock has a key, these frames are encrypted. The frames of the key exchange, which comes
 //! first, are in `security::noise_messages`.
@@ -52,14 +52,15 @@ pub(crate) struct Hello {
     pub(crate) address: String,
     pub(crate) clock: Hlc,
     pub(crate) link: LinkKind,
-    /// A number that the welcome repeats, so that the dialler can match it to its hello.
+    /// A number that the peer echoes in its welcome, so that the dialler can match the reply to its
+    /// hello.
     pub(crate) nonce: u64,
     /// How many worker threads of the sender read data links. With `n` such workers, a bird runs on
     /// worker `hash(name) % n`, counted from 0.
     #[serde(default, rename = "seats")]
     pub(crate) workers: u8,
-    /// Which worker thread of the receiver is to read this link. `None`: the data thread, on which
-    /// no birds run.
+    /// Which of the receiver's worker threads should read this link. `None`: the data thread, on
+    /// which no birds run.
     #[serde(default, rename = "seat")]
     pub(crate) worker: WorkerIndex,
     /// Whether the sender can read frames with trace contexts.
@@ -82,7 +83,7 @@ impl Reason {
     pub(crate) const OUTDATED: Self = Self(4);
     /// The nest dialled itself.
     pub(crate) const MYSELF: Self = Self(5);
-    /// Another connection or nest has priority: both nests dialled at the same time, or both are
+    /// The refused nest lost a tie-break. Either both nests dialled at the same time, or both are
     /// joining under the same name.
     pub(crate) const BUSY: Self = Self(6);
     /// The hello can't be decoded.
@@ -192,8 +193,8 @@ fn hello(body: &[u8]) -> Result<Hello, HandshakeError> {
     if hello.magic != MAGIC {
         return Err(HandshakeError::Foreign);
     }
-    // Validates the address like a nest name, which rejects control characters, for example. The
-    // address will be dialled and logged.
+    // The address will be dialled and logged, so apply the rules for nest names, which reject
+    // control characters among other things.
     NestName::new(&hello.address).map_err(|e| HandshakeError::Malformed(e.to_string()))?;
     Ok(hello)
 }
@@ -211,7 +212,7 @@ fn read<T: for<'a> Deserialize<'a>>(body: &[u8]) -> Result<T, HandshakeError> {
     }
 }
 
-/// What this nest says about itself in its hellos. Changes when the nest gets a new incarnation.
+/// The identity that this nest sends in handshakes. Changes when the nest gets a new incarnation.
 #[derive(Clone, Debug)]
 pub(crate) struct Identity {
     pub(crate) flock: String,

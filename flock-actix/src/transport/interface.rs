@@ -60,8 +60,8 @@ pub(crate) trait DataLink: Debug + Send + Sync {
         self.append_one_of(among, head, body)
     }
 
-    /// Whether the current frame was received alone, and not together with others. Only valid while
-    /// a received frame is being handled, on the thread that reads the link.
+    /// Whether the current frame was the only one in its read. Only valid while a received frame is
+    /// being handled, on the thread that reads the link.
     fn came_alone(&self) -> bool {
         false
     }
@@ -95,8 +95,8 @@ pub(crate) trait Links: Send + Sync {
         self.data(to, None)
     }
 
-    /// Returns the links that the peer dialled for its own calls. A frame that is sent over such a
-    /// link reaches the peer before the peer sees the link close.
+    /// Returns the links that the peer dialled for its own calls. A frame sent over one of these
+    /// links arrives before the peer sees that link close.
     fn dialled_by(&self, _peer: NestId) -> Vec<Arc<dyn DataLink>> {
         Vec::new()
     }
@@ -120,9 +120,9 @@ pub(crate) trait DataSink: Send + Sync {
         self.on_frame(link, frame);
     }
 
-    /// Handles the end of a link. `unwritten` holds the frames of which no byte was sent, each with
-    /// its length prefix. These frames are routed again. All other unanswered calls over this link
-    /// end with `OutcomeUnknown`.
+    /// Handles the end of a link. `unwritten` holds the completely unsent frames, each with its
+    /// length prefix. These frames are routed again. All other unanswered calls over this link end
+    /// with `OutcomeUnknown`.
     fn on_closed(&self, link: &Arc<dyn DataLink>, unwritten: &[u8]);
 
     /// Called when the peer of this link has left the flock. The link accepts no more frames. The
@@ -151,7 +151,7 @@ pub(crate) trait NestHandle: Any + Send + Sync {
     /// Queues several inputs for the protocol core. No other input comes between them.
     fn tell_all(&self, inputs: Vec<Input>);
 
-    /// Reports an event that doesn't concern the protocol core, such as a bird's crash, to users
-    /// and to the log.
+    /// Reports an event to users and the log, bypassing the protocol core. Used for events such as
+    /// a bird's crash.
     fn event(&self, event: Event);
 }

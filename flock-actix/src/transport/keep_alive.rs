@@ -5,8 +5,8 @@
 //! unacknowledged, and the operating system reports that the connection failed (`TCP_USER_TIMEOUT`,
 //! set in `Links::run`).
 //!
-//! The peer process needn't answer the frames. A bird may block the thread that reads the link, and
-//! calls over this link will still be answered later.
+//! The peer process doesn't have to answer the frames. A bird may be blocking the thread that reads
+//! the link, but the link is still healthy and its calls will be answered later.
 //!
 //! Control links don't need keep-alive frames: the protocol core sends heartbeats over them, and
 //! closes a link if none arrive.
@@ -60,7 +60,7 @@ impl Links {
 fn probe(link: &Connection) {
     let (id, dest) = (CallId::default(), link.peer.id);
     let head = ReplyHead { redirected: false, hop: 0, code: 0, hlc: Hlc(0), id, dest };
-    // An error needs no handling: a full link already has data to send, and a closed link is about
-    // to be removed.
+    // Errors can be ignored: a full link already has data to send, and a closed link is about to be
+    // removed.
     let _ = DataFrame::Reply(head, &[]).write(|head, body| link.append_one_of(1, head, body));
 }

@@ -1,11 +1,10 @@
 //! Chooses the data link for a call.
 //!
 //! Each pair of worker threads has its own link, which is dialled at first use. It connects the
-//! thread that makes the call with the thread on which the called bird runs, so neither the call
-//! nor its reply has to be passed to another thread. A bird that blocks its worker only delays
-//! calls to and from that worker.
+//! caller's thread directly to the bird's thread, so neither the call nor its reply needs a handoff
+//! between threads. A bird that blocks its worker only delays calls to and from that worker.
 //!
-//! Replies to calls from other threads are read by the data thread. Messages that a nest only
+//! Replies to calls from non-worker threads are read by the data thread. Messages that a nest only
 //! relays go from data thread to data thread.
 
 use std::collections::BTreeMap;
@@ -21,12 +20,12 @@ use crate::transport::hello::LinkKind;
 use crate::transport::interface::{self, DataLink};
 use crate::transport::links::Links;
 
-/// How long to wait after a failed dial of a data link before the peer is dialled again.
+/// How long to wait before redialling a peer after a data link fails to connect.
 const REDIAL_DELAY: Duration = Duration::from_millis(50);
 
 /// Maximum number of data links that this nest dials. After that, each new peer gets a single link,
-/// which all threads share. Otherwise many workers on many nests would exceed the number of files
-/// that a process may open.
+/// which all threads share. Otherwise many workers on many nests would exceed the process's open
+/// file limit.
 const MAX_LINKS: usize = 256;
 
 /// The threads at the two ends of a data link. `None` stands for the data thread.
@@ -98,7 +97,7 @@ impl LinkTable {
 /// to relay.
 pub(super) fn threads(workers: u8, here: WorkerIndex, bird: Option<u64>) -> ThreadPair {
     let there = bird.and_then(|hash| hash.checked_rem(u64::from(workers))).map(|index| index as u8);
-    // A message to be relayed gets `None` at both ends: the data threads, which no bird can block.
+    // Relayed messages use the data thread (`None`) at both ends, because no bird can block it.
     ThreadPair { here: here.filter(|_| bird.is_some()), there }
 }
 

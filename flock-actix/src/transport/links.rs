@@ -58,14 +58,14 @@ pub(crate) struct Links {
 #[derive(Default)]
 pub(super) struct OpenLinks {
     pub(super) control: BTreeMap<NestId, Arc<Connection>>,
-    /// Data links that peers dialled, and links that close after sending their buffered frames.
+    /// Incoming data links, and links that are flushing their last frames before closing.
     pub(super) others: Vec<Arc<Connection>>,
     pub(super) dialling: BTreeSet<String>,
     /// The latest known incarnation of each nest name.
     pub(super) known: BTreeMap<NestName, NestId>,
     pub(super) failed: BTreeMap<NestId, Time>,
-    /// Peers that have left but are still in the published view. They aren't dialled: a new link
-    /// would close when the peer exits, which would fail the calls that the peer has forwarded.
+    /// Peers that have left but are still in the published view. They must not be dialled. A new
+    /// link would break when the peer exits, failing calls that the peer had already forwarded.
     pub(super) departed: BTreeSet<NestId>,
     /// Addresses at which this nest was refused because of its clock. Each address is reported
     /// once.
@@ -164,8 +164,9 @@ impl Links {
         self.close_all(true);
     }
 
-    /// Waits at most `within` until a leaving nest may shut down. That requires empty send buffers,
-    /// no control links, no incoming data links, and `busy` returning `false`.
+    /// Waits until a leaving nest can safely shut down, or until `within` has elapsed. That
+    /// requires empty send buffers, no control links, no incoming data links, and `busy` returning
+    /// `false`.
     ///
     /// The wait ensures that the nest's goodbye is its last frame, and that calls in transit to the
     /// nest are still forwarded.
@@ -200,7 +201,7 @@ impl Links {
     pub(crate) fn load(&self, kind: LinkKind) -> (usize, usize) {
         let (open, outgoing) = (lock(&self.open), self.outgoing.load());
         let all = open.control.values().chain(&open.others).chain(outgoing.all());
-        // A shared link appears several times, so the links are collected by id.
+        // A shared link appears several times, so the links are deduplicated by id.
         let levels: BTreeMap<_, _> =
             all.filter(|it| it.kind == kind).map(|it| (it.id, it.buffer.level())).collect();
         (levels.len(), levels.values().sum())
@@ -278,7 +279,7 @@ impl Links {
         let stays = open.control.get(&peer.id).is_some_and(|old| {
             // Both nests may have dialled at the same time, and may see the two links in different
             // orders. If each nest kept the later link, both links might be closed. So both nests
-            // keep the link that the nest with the lower id dialled.
+            // keep the link dialled by the nest with the lower id.
             old.dialled != link.dialled
                 && self.now().since(old.opened) < self.config.handshake
                 && old.dialled == (me < peer.id)

@@ -47,8 +47,8 @@ impl LogLimiter {
         Self { burst, every, state: Mutex::new(State { left: burst, since: now, suppressed: 0 }) }
     }
 
-    /// Returns the report if it may pass, with the number of reports that were suppressed since the
-    /// last one that passed.
+    /// Returns the report if the rate limit allows it, adding how many reports were suppressed
+    /// since the previous one.
     pub(crate) fn report(&self, now: Time, why: String) -> Option<String> {
         Some(match self.allow(now)? {
             0 => why,
@@ -56,8 +56,8 @@ impl LogLimiter {
         })
     }
 
-    /// Whether a report may pass now. `Some` holds the number of reports that were suppressed since
-    /// the last one that passed.
+    /// Returns `Some(n)` if the rate limit allows a report now, where `n` reports were suppressed
+    /// since the previous one.
     pub(crate) fn allow(&self, now: Time) -> Option<u64> {
         let mut state = lock(&self.state);
         let more = now.since(state.since).as_millis() / self.every.as_millis();

@@ -42,7 +42,8 @@ impl Partition {
             && self.cut.borrow().contains(nest)
     }
 
-    /// Waits until this nest isn't cut off from `nest`. Returns at once if there is no partition.
+    /// Waits for the partition between this nest and `nest` to heal. Returns at once if there is no
+    /// partition.
     pub(crate) async fn healed(&self, nest: &str) {
         if self.is_cut(nest) {
             let _ = self.cut.subscribe().wait_for(|cut| !cut.contains(nest)).await;

@@ -22,7 +22,7 @@ use crate::transport::links::Links;
 /// After this many reads without waiting, the reader yields to the other tasks of its thread.
 const READS_IN_A_ROW: u32 = 16;
 
-/// If a peer closes its sending direction, replies are still sent to it for at most this long.
+/// How long to keep sending replies after a peer half-closes the connection.
 const LAST_REPLIES: Duration = Duration::from_millis(500);
 
 impl Links {

@@ -1,9 +1,9 @@
 //! The send buffer of a link. Senders append frames to it, and one write to the socket sends all
 //! frames that are buffered.
 //!
-//! Normally the link's writer task writes, after the senders have run. But once enough bytes are
-//! buffered, the thread that appends a frame writes at once. So the peer can already handle the
-//! first frames while the next ones are made.
+//! Normally the link's writer task flushes the buffer after the senders have run. Once enough bytes
+//! are buffered, the appending thread flushes it instead. This lets the peer start on the first
+//! frames while more are being produced.
 //!
 //! The buffer is locked during a write, but a write never waits for the network. Most links are
 //! used by a single thread, so there is hardly any contention.
@@ -49,9 +49,9 @@ impl DataLink for Connection {
         let size_of = |frames: usize| frames.saturating_mul(PREFIX + length);
         let flush_at = match among {
             _ if self.partition.is_cut(self.peer.name.as_str()) => usize::MAX,
-            // Flushes replies in batches of two thirds of the calls per read: 20 replies if reads
-            // bring 30 calls. The peer can then send new calls while the other replies are
-            // computed.
+            // Flushes once two thirds of a typical read's calls have replies, for example after 20
+            // replies if reads average 30 calls. The peer can then send new calls while the
+            // remaining replies are computed.
             0 if self.serves_calls() => {
                 let calls = self.frames_per_read.load(Ordering::Relaxed);
                 (size_of(calls) / 3 * 2).clamp(MIN_BATCH, MAX_BATCH)
@@ -175,8 +175,8 @@ impl SendBuffer {
             return Err(LinkError::Closed);
         }
         let (waiting, len) = (state.buffer.len(), head.len() + body.len());
-        // The largest frame is longer than the limit of a data link, so an empty buffer accepts any
-        // frame.
+        // An empty buffer accepts a frame of any size. Otherwise the largest frames could never be
+        // sent, because they exceed a data link's buffer limit.
         if waiting > 0 && waiting + PREFIX + len > self.limit {
             return Err(LinkError::Full);
         }
@@ -188,7 +188,7 @@ impl SendBuffer {
         state.buffer.put_slice(head);
         state.buffer.put_slice(body);
         if state.buffer.len() >= flush_at {
-            // An error needs no handling here, because the writer task will get it, too.
+            // Errors can be ignored here, because the writer task will hit them too.
             let _ = state.write(&self.written);
         }
         let wake = waiting == 0 && !state.buffer.is_empty();
@@ -243,8 +243,8 @@ impl SendBuffer {
         self.drained.notify_waiters();
     }
 
-    /// Rejects new frames and stops writing. Returns the frames of which no byte was sent, with
-    /// their length prefixes, or `None` if the link was already closed.
+    /// Rejects new frames and stops writing. Returns the completely unsent frames, with their
+    /// length prefixes, or `None` if the link was already closed.
     pub(crate) fn close(&self) -> Option<BytesMut> {
         let mut state = lock(&self.state);
         if state.phase == Phase::Closed {
@@ -363,8 +363,8 @@ mod tests {
         assert_eq!(out.close(), None);
     }
 
-    /// If the buffer kept the stream, the peer would see the end of the connection only when the
-    /// link is closed.
+    /// The buffer must drop its stream after the last frame. Otherwise the peer wouldn't see EOF
+    /// until the link is closed.
     #[tokio::test]
     async fn a_finished_buffer_is_sent_and_keeps_no_stream() {
         let door = tokio::net::TcpListener::bind(("127.0.0.1", 0)).await.unwrap();

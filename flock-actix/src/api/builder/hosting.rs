@@ -24,10 +24,10 @@ impl Builder {
     /// Sets the idle timeout of this species. A bird ends after `time` without messages or pending
     /// replies. The timeout may fire up to 25% late. Default: never.
     ///
-    /// The next call or [reminder](crate::Reminders) hatches the bird again. Its state is lost, unless
-    /// [`Bird::before_idle_end`] saves it. Timers and spawned futures don't keep a bird awake, but
-    /// [`Awake`](crate::Awake) does. If a nest dies, its birds of this species hatch only when they are
-    /// needed or have a checkpoint.
+    /// The next call or [reminder](crate::Reminders) hatches the bird again. Its state is lost,
+    /// unless [`Bird::before_idle_end`] saves it. Timers and spawned futures don't keep a bird
+    /// awake, but [`Awake`](crate::Awake) does. When a nest dies, birds of this species restart
+    /// right away only if they have a checkpoint. The others hatch when they are next needed.
     pub fn idle_after<B: Bird>(mut self, time: Duration) -> Self {
         self.idle_times.push((B::SPECIES, time));
         self

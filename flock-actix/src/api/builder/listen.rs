@@ -1,5 +1,4 @@
-//! The settings for the address to listen on, and for the key or certificates that restrict who can
-//! connect.
+//! Settings for the listen address and for authentication (a key or certificates).
 
 use std::time::Duration;
 
@@ -43,12 +42,12 @@ impl Builder {
     }
 
     /// Sets certificates instead of a key. Links are encrypted with TLS 1.3, and only nests with a
-    /// certificate of the same authority can connect. A nest with a certificate and a nest without
-    /// one refuse each other.
+    /// certificate from the same authority can connect. A nest with a certificate and a nest
+    /// without one refuse each other.
     ///
-    /// The nest's [name](Self::name) must be in its certificate. A nest without a name takes the
-    /// name in the certificate, if there is only one. With both a key and certificates, the start
-    /// fails as `StartError::KeyAndCertificate`.
+    /// The nest's [name](Self::name) must be in its certificate. If no name is set and the
+    /// certificate has exactly one, the nest uses that name. With both a key and certificates, the
+    /// start fails with `StartError::KeyAndCertificate`.
     #[cfg(feature = "tls")]
     pub fn tls(mut self, certificates: Tls) -> Self {
         self.tls = Some(certificates);
@@ -75,7 +74,7 @@ impl Builder {
     }
 
     /// Checks that the nest's name is in its certificate, because other nests would refuse it
-    /// otherwise. A nest without a name takes the name in the certificate, if there is only one.
+    /// otherwise. If no name is set and the certificate has exactly one, uses that name.
     pub(super) fn check_certificate(&mut self) -> Result<(), StartError> {
         #[cfg(feature = "tls")]
         if let Some(tls) = &self.tls {

@@ -10,15 +10,15 @@ impl Builder {
     /// a deployment the same list: a nest skips its own address, and the first nest to start founds
     /// the flock.
     ///
-    /// Host names are resolved again for each dial. Empty strings are ignored, because an empty
-    /// setting that is split at commas yields one. Any other text that isn't `host:port` makes
-    /// [`join`](Self::join) fail as [`StartError::BadSeed`].
+    /// Host names are resolved again for each dial. Empty strings are ignored, because splitting an
+    /// empty comma-separated list yields `""`. Any other text that isn't `host:port` makes
+    /// [`join`](Self::join) fail with [`StartError::BadSeed`].
     pub fn seeds<S: Into<String>>(mut self, seeds: impl IntoIterator<Item = S>) -> Self {
         self.seeds.extend(seeds.into_iter().map(Into::into));
         self
     }
 
-    /// Makes [`join`](Self::join) fail as [`StartError::NotJoined`] if no seed accepts this nest
+    /// Makes [`join`](Self::join) fail with [`StartError::NotJoined`] if no seed accepts this nest
     /// within [`form_after`](Self::form_after). Without this setting the nest would found a flock
     /// alone.
     ///

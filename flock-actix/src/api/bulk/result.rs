@@ -80,7 +80,7 @@ impl<T> IntoIterator for Outcomes<T> {
 #[derive(Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct SomeFailed {
-    /// The names that failed, with the cause of each, in the order in which they were given.
+    /// The names that failed and their errors, in input order.
     pub failed: Vec<(String, RequestError)>,
     /// How many names were given.
     pub of: usize,
@@ -88,8 +88,8 @@ pub struct SomeFailed {
 
 impl std::error::Error for SomeFailed {}
 
-// `unwrap` and `main` print errors with `Debug`. So `Debug` prints the short text of `Display`, and
-// not a list of perhaps thousands of names.
+// Prints the same summary as `Display`. `unwrap` and `main` print errors with `Debug`, and a
+// derived impl could list thousands of names.
 impl fmt::Debug for SomeFailed {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         fmt::Display::fmt(self, f)

@@ -1,8 +1,7 @@
 //! Sends many requests to the nest's core, with a limit on how many the core handles at a time.
 //!
-//! Because of the limit, single requests from other callers don't wait behind a large bulk request.
-//! The limit also saves memory, because the core needs an entry, a timer and frames for each
-//! request that it handles.
+//! The limit keeps a large bulk request from delaying other callers. The limit also saves memory,
+//! because the core needs an entry, a timer and frames for each request that it handles.
 
 use std::time::Duration;
 
@@ -13,7 +12,7 @@ use crate::control::core_handle::RequestBatch;
 use crate::error::RequestError;
 use crate::flock::Flock;
 
-/// Each request counts towards [`MAX_LOAD`] with this many bytes, in addition to its data.
+/// The bytes charged against [`MAX_LOAD`] for each request, on top of its payload.
 const OVERHEAD: usize = 4096;
 
 /// Roughly how many bytes of requests the nest's core handles at the same time: 8 MiB, or 2048

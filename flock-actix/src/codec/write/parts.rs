@@ -88,7 +88,7 @@ pub(in crate::codec) struct Parts<'w> {
     /// The depth of the elements.
     depth: Depth,
     kind: Kind,
-    /// Where in the output the marker and the length start, and where the contents start.
+    /// Offsets in the output: the start of the header (marker and length), and of the contents.
     start: usize,
     body: usize,
     /// `said` is the length in the header. `count` is the number of elements or entries so far.
@@ -145,8 +145,8 @@ impl<'w> Parts<'w> {
         Ok(())
     }
 
-    /// Replaces the length that was written before the contents, because the type's `Serialize`
-    /// gave none or a wrong one.
+    /// Patches the length in the header. Needed when the `Serialize` impl declared no length or the
+    /// wrong length.
     #[cold]
     fn correct(&mut self) -> Result<(), Error> {
         let mut head = Vec::new();

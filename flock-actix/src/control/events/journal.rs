@@ -17,7 +17,7 @@ const KEPT: usize = 2048;
 /// The maximum number of entries that one read returns from each queue.
 const PER_READ: usize = 512;
 
-/// After a read, assume for this many seconds that a live page is still open and wants events.
+/// How many seconds to assume that the live page still wants events after it last read the journal.
 const WATCHED_FOR: u8 = 5;
 
 #[derive(Debug, Default)]
@@ -64,7 +64,7 @@ pub(crate) struct Line {
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct Excerpt {
     pub(crate) lines: Vec<Line>,
-    /// How many entries were evicted before this read, or didn't fit into it.
+    /// How many entries the reader missed because they were evicted or didn't fit in this excerpt.
     pub(crate) dropped: u64,
     /// The latest sequence number. Pass it as `after` to the next read.
     pub(crate) last: u64,

@@ -68,8 +68,8 @@ impl EventLog {
         false
     }
 
-    /// Logs the summaries of suppressed events that are due. Call this every second, and with
-    /// [`Time::NEVER`] at shutdown to flush the rest.
+    /// Logs a summary of suppressed events for each kind whose delay has elapsed. Call this every
+    /// second, and with [`Time::NEVER`] at shutdown to flush the rest.
     pub(super) fn write_counts(&self, now: Time) {
         for (event, count) in self.due(now) {
             match count - 1 {

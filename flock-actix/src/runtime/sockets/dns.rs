@@ -1,7 +1,7 @@
 //! Resolves host names.
 //!
-//! The operating system's resolver may block its thread for many seconds. A tokio runtime that
-//! shuts down waits for its blocking tasks, so each lookup runs on a separate thread instead.
+//! The operating system's resolver may block its thread for many seconds. Each lookup gets its own
+//! thread, because a `spawn_blocking` task would delay the tokio runtime's shutdown.
 
 use std::collections::BTreeMap;
 use std::fmt;

@@ -40,8 +40,8 @@ impl Listener {
         }
         match failure {
             Some((_, e)) if listeners.is_empty() => return Err(e),
-            // There is no warning for `AddrNotAvailable`: a name may include addresses of other
-            // machines, or of a protocol that is disabled here.
+            // Don't warn about `AddrNotAvailable`: a host name may also resolve to other machines,
+            // or to an IP version that is disabled here.
             Some((at, e)) if e.kind() != io::ErrorKind::AddrNotAvailable => {
                 tracing::warn!(
                     "can't listen on {at}, but on other addresses of the same name: {e}"

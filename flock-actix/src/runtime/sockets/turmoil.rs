@@ -43,7 +43,7 @@ const PORT: u16 = 6;
 /// How often connections are checked for segments that must be retransmitted.
 const CHECK_INTERVAL: Duration = Duration::from_millis(50);
 
-/// The lowest port that is assigned to listeners that bind to port 0.
+/// The first port to assign when a listener binds to port 0.
 const FIRST_FREE_PORT: u16 = 49_152;
 
 /// A simulated host: its network, and the source of randomness for the nests on it.
@@ -89,8 +89,8 @@ pub struct Traffic {
     pub sent: u64,
     /// How many of the datagrams were retransmissions.
     pub again: u64,
-    /// A hash of all datagrams, with their times and receivers. Two runs of a simulation with the
-    /// same hash are equal.
+    /// A hash of all datagrams, with their times and receivers. Matching hashes show that two
+    /// simulation runs were identical.
     pub digest: u64,
 }
 
@@ -140,8 +140,8 @@ impl Host {
         chosen.is_some_and(|key| state.forgotten.insert(key))
     }
 
-    /// Adds a deliberate bug that simulations should find: connections that this host opens from
-    /// now on stay open for minutes after they have died.
+    /// Adds a deliberate bug that simulations should find: this host's new connections take minutes
+    /// to detect that they are dead.
     pub fn trust_dead_connections(&self) {
         lock(&self.0.state).is_stubborn = true;
     }
@@ -159,9 +159,9 @@ impl Host {
         }
     }
 
-    /// Sends the queued segments. No other task sends any, and turmoil drops this task when it
-    /// crashes the host. So a crashed host can't even tell its peers that its connections are
-    /// closed.
+    /// Sends the queued segments. This is the only task that sends, and turmoil drops this task
+    /// when it crashes the host. So a crashed host can't even tell its peers that its connections
+    /// are closed.
     async fn send_segments(self, socket: Arc<UdpSocket>) {
         loop {
             tokio::select! {

@@ -2,7 +2,7 @@
 //!
 //! The control thread has a `System` of its own, in which no user code runs. All other threads
 //! belong to the birds' `System`, and so does every `Arbiter` that a bird starts. The first worker
-//! is the first arbiter of this `System`, on which actix runs each `SystemService`.
+//! is that `System`'s main arbiter, so actix runs every `SystemService` there.
 
 use std::io;
 use std::sync::Arc;
@@ -109,9 +109,11 @@ impl BirdThreads {
         for thread in workers.iter().chain([&data]) {
             let end = TellsEnd(tell.clone());
             thread.spawn(async move {
-                // When the thread ends, it drops this task and `end`, which sets `worker_ended`.
+                // When the thread exits, this task is dropped. Dropping `end` then sets
+                // `worker_ended`.
                 let _end = end;
-                // The first worker's thread outlives its arbiter, because it also runs the `System`.
+                // Also detect a stopped arbiter. The first worker's thread outlives its arbiter,
+                // because it runs the `System` too.
                 while Arbiter::current().spawn_fn(|| {}) {
                     tokio::time::sleep(CHECK_EVERY).await;
                 }
@@ -139,7 +141,7 @@ impl BirdThreads {
         let wait = move || {
             let arbiters = other_workers.into_iter().chain([data]);
             let arbiters: Vec<Arbiter> = arbiters.inspect(|arbiter| _ = arbiter.stop()).collect();
-            // An error means that the thread panicked, so it has ended as well.
+            // An error only means that the thread panicked. Either way, it has exited.
             let _ = first.join();
             for arbiter in arbiters {
                 let _ = arbiter.join();

@@ -1,4 +1,5 @@
-//! Replaces the threads of a simulated nest. All hosts of a simulation run on a single thread.
+//! Stands in for a nest's threads in a simulation. All hosts of a simulation run on a single
+//! thread.
 //!
 //! The nest's actors run in a `LocalSet` of their own, which is a task of the host. Stopping the
 //! nest drops the `LocalSet` and all tasks in it, as if real threads had ended.
@@ -48,7 +49,7 @@ impl Tasks {
     }
 }
 
-/// Must be called from within a `LocalSet`. turmoil runs the software of each host in one.
+/// Must be called from within a `LocalSet`. turmoil provides one for each host.
 pub(super) fn start(host: Host, workers: usize) -> Threads {
     // A fixed thread number, so that runs are reproducible on any thread of the process.
     NUMBER.set(0);

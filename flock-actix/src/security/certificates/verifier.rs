@@ -13,9 +13,9 @@ use rustls::{
 };
 use webpki::EndEntityCert;
 
-/// Accepts every certificate of the flock's authority. The name in it isn't checked yet, because a
-/// nest dials an address without knowing which nest is there. Once the peer has sent its hello, the
-/// name in the hello is checked against the certificate.
+/// Accepts any certificate signed by the flock's authority. The name in it isn't checked yet,
+/// because a nest dials an address without knowing which nest is there. Once the peer has sent its
+/// hello, the name in the hello is checked against the certificate.
 #[derive(Debug)]
 pub(super) struct Trust {
     pub(super) of_diallers: Arc<dyn ClientCertVerifier>,
@@ -92,8 +92,8 @@ impl ServerCertVerifier for Trust {
     }
 }
 
-/// The names that a nest with this certificate may use: the DNS names in it that have no wildcard.
-/// Fails if the certificate contains no such name.
+/// Returns the nest names that this certificate allows: its non-wildcard DNS names. Fails if there
+/// are none.
 pub(crate) fn names(certificate: &CertificateDer<'_>) -> Result<Vec<String>, Error> {
     let parsed = EndEntityCert::try_from(certificate);
     let parsed = parsed.map_err(|_| CertificateError::BadEncoding)?;

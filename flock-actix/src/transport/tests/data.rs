@@ -106,8 +106,8 @@ async fn calls_are_flushed_in_batches_of_two_fifths() {
         let writes = 1 + u64::from(n >= 20) + u64::from(n >= 40);
         assert_eq!(a.links.written.read()[0], writes, "with {n} of 50");
     }
-    // Frames without a hint are left to the writer task. It sends these 50 frames in one write,
-    // together with the last 10 of the earlier ones.
+    // Frames without a batching hint are left to the writer task. It sends these 50 frames in one
+    // write, together with the last 10 of the earlier ones.
     (0..50).for_each(|_| link.append(&hundred(), &[]).unwrap());
     assert_eq!(a.links.written.read()[0], 3);
     until(|| lock(&b.heard.frames).len() == 101).await;

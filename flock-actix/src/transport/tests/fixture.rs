@@ -225,9 +225,8 @@ pub(super) async fn overheard(a: Body, b: Body, count: usize, meddle: Option<usi
     }
 }
 
-/// Lets `a` dial a server that replies with these bytes instead of a handshake. Returns the error
-/// that
-/// operators see.
+/// Makes `a` dial a server that replies with these bytes instead of a handshake. Returns the error
+/// that operators see.
 pub(super) async fn answered(a: Body, answer: &[u8]) -> String {
     use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
@@ -240,7 +239,7 @@ pub(super) async fn answered(a: Body, answer: &[u8]) -> String {
     a.failed().unwrap_or_default()
 }
 
-/// Replies of servers that aren't nests, each with a substring of the expected error.
+/// Replies from servers that aren't nests, each with a substring of the expected error.
 pub(super) const FOREIGN: [(&[u8], &str); 5] = [
     (b"HTTP/1.1 400 Bad Request\r\nConnection: close\r\n\r\n", "this port speaks HTTP"),
     (b"<html><head><title>400 Bad Request</title></head></html>", "this port speaks HTTP"),

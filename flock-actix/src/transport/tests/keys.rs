@@ -169,8 +169,8 @@ async fn another_key_another_flock_and_none_at_all_are_told_at_both_ends() {
         a.links.dial(other.address.clone());
         until(|| refusals(other).len() == 2 && refusals(&a).len() == 2 * n + 2).await;
         let told = [refusals(&a), refusals(other)].concat().join("\n");
-        // The handshake fails in the same way if the peer has another key or another flock name, so
-        // the reason may mention either.
+        // A wrong key and a wrong flock name cause the same handshake failure, so the reason may
+        // mention either.
         assert!(told.contains(why) || told.contains("another flock"), "{told}");
         assert_eq!(a.opened() + other.opened(), 0);
     }

@@ -226,8 +226,8 @@ async fn nobody_goes_by_a_name_that_isn_t_in_his_certificate() {
         assert!(refuse.why.contains(&format!("the nest calls itself {name}")), "{}", refuse.why);
         until(|| refusals(&a).len() == n + 1).await;
     }
-    // A nest whose certificate is for other names is refused, no matter which nest dials. Both
-    // nests report the refusal.
+    // A nest is refused if its name isn't in its certificate, whichever side dials. Both nests
+    // report the refusal.
     let liar = certified_of("canaries", "b", 2, authority.tls(&["c", "d"])).await;
     liar.links.dial(a.address.clone());
     until(|| liar.failed().is_some()).await;

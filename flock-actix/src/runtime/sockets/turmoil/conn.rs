@@ -1,5 +1,5 @@
-//! One end of a connection: sent data that isn't acknowledged yet, and received data that isn't
-//! read yet.
+//! One end of a simulated connection. Buffers unacknowledged outgoing data and unread incoming
+//! data.
 //!
 //! This module uses no socket. The host passes received segments in, and sends the segments that
 //! are pushed to `out`.
@@ -16,17 +16,16 @@ use tokio::time::Instant;
 
 use crate::runtime::sockets::turmoil::segment::{Key, MAX_PAYLOAD, Segment, Word};
 
-/// How long to wait for an answer before a connection request is sent again, as on Linux.
+/// The retransmission timeout for a connection request, the same as on Linux.
 const OPEN_AGAIN: Duration = Duration::from_secs(1);
 
-/// How long to wait for an acknowledgement before data is sent again. The wait doubles with each
-/// attempt.
+/// The initial retransmission timeout for data. It doubles with each attempt.
 const SEND_AGAIN: Duration = Duration::from_millis(200);
 
 /// Upper limit for the time between two attempts to send data.
 const MAX_AGAIN: Duration = Duration::from_secs(10);
 
-/// After this many attempts in a row, which take more than a minute, the connection fails.
+/// The connection fails after this many consecutive attempts. Together they take over a minute.
 const MAX_TRIES: u32 = 12;
 
 /// Size of the send buffer and of the receive buffer, in bytes.
@@ -55,7 +54,8 @@ pub(super) struct Conn {
     has_reader: bool,
     /// Whether the writing half still exists.
     has_writer: bool,
-    /// How many segments were sent again. The host adds this number to its own count and resets it.
+    /// How many segments were retransmitted. The host adds this number to its own count and resets
+    /// it.
     pub(super) again: u64,
 }
 
@@ -71,7 +71,7 @@ struct Sent {
     again_at: Option<Instant>,
     again_after: Duration,
     tries: u32,
-    /// Since when the connection has been waiting for an acknowledgement. `None` if all data is
+    /// When the connection started waiting for an acknowledgement. `None` if all data is
     /// acknowledged.
     unacked_since: Option<Instant>,
     /// The connection fails if nothing is acknowledged for this long.
@@ -145,8 +145,8 @@ impl Conn {
         Segment { to: self.me.other_end(), acked: self.received.next, word }
     }
 
-    /// Whether the connection can be removed: both halves are dropped, and all data is acknowledged
-    /// or the connection was reset.
+    /// Whether the connection can be removed. Both halves must be dropped. Unless the connection
+    /// was reset, all data must also be acknowledged.
     pub(super) fn is_done(&self) -> bool {
         let sent = self.phase == Phase::Reset || self.sent.open.is_empty();
         !self.has_reader && !self.has_writer && sent
@@ -202,7 +202,7 @@ impl Conn {
         self.sent.open.push_back((at, bytes, last));
     }
 
-    /// Handles the drop of the writing half: sends the end of the stream.
+    /// Sends the end of the stream. Called when the write half is dropped.
     pub(super) fn finish(&mut self, now: Instant, out: &mut Vec<Segment>) {
         self.has_writer = false;
         if self.phase != Phase::Reset {
@@ -210,7 +210,7 @@ impl Conn {
         }
     }
 
-    /// Handles the drop of the reading half. If data was left unread, the connection is reset, as
+    /// Called when the read half is dropped. If data was left unread, the connection is reset, as
     /// with TCP.
     pub(super) fn close_reader(&mut self, out: &mut Vec<Segment>) {
         self.has_reader = false;
@@ -239,7 +239,7 @@ impl Conn {
         self.sent.patience = patience;
     }
 
-    /// Sends data again that hasn't been acknowledged in time. After too many attempts or too long
+    /// Retransmits data that hasn't been acknowledged in time. After too many attempts or too long
     /// a wait, the connection fails.
     pub(super) fn on_time(&mut self, now: Instant, out: &mut Vec<Segment>) {
         let unacked_since = self.sent.unacked_since;
@@ -263,7 +263,7 @@ impl Conn {
         self.send_first_again(out)
     }
 
-    /// Sends only the first unacknowledged segment again, because the later ones may have arrived.
+    /// Retransmits only the first unacknowledged segment, because the later ones may have arrived.
     fn send_first_again(&mut self, out: &mut Vec<Segment>) {
         let Some((at, bytes, last)) = self.sent.open.front() else { return };
         out.push(self.segment(Word::Data { at: *at, bytes: bytes.clone(), last: *last }));

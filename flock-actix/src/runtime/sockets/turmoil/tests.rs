@@ -20,7 +20,7 @@ fn sim<'a>(seed: u64) -> Sim<'a> {
     builder.min_message_latency(MS).max_message_latency(40 * MS).build()
 }
 
-/// Starts a host that accepts connections and runs `each` with every one of them.
+/// Starts a host that accepts connections and runs `each` on every connection.
 fn server<F: Future<Output = Result> + 'static>(
     sim: &mut Sim<'_>,
     each: impl Fn(ReadHalf, WriteHalf) -> F + Copy + 'static,
