@@ -154,8 +154,8 @@ async fn a_bird_that_moves_to_an_old_nest_without_its_species_is_an_event_and_a_
 async fn args_that_do_not_decode_fail_the_start_with_the_reason() {
     let flock = TestFlock::with(2, |nest| nest.species::<Counter>().species::<Picky>()).await;
     for (i, name) in names("odd", 6).iter().enumerate() {
-        // `OtherPicky` stands for another build of the same species, whose birds start from a
-        // string and not from a number.
+        // `OtherPicky` simulates another build of the same species. Its start argument is a string
+        // instead of a number.
         let start =
             in_time(flock.nest(i % 2).start::<OtherPicky>(name, "one".into()).into_future());
         let Err(RequestError::HatchFailed(why)) = start.await else { panic!("it hatched") };

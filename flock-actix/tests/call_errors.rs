@@ -1,4 +1,4 @@
-//! All errors with which a call can fail, for callers on the bird's own nest and on another one.
+//! Tests every way a call can fail, for both local and remote callers.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -313,7 +313,7 @@ impl Bird for Scribe {
     }
 }
 
-/// A value that fails when it is encoded or decoded, as the variant says.
+/// A value that can fail to encode or decode, depending on the variant.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Ink {
     Good,
@@ -345,8 +345,9 @@ impl<'de> Deserialize<'de> for Ink {
     }
 }
 
-/// A message with two values. The bird returns the second one. The first value tests codec errors
-/// in the request. The second tests them in the reply, so the request carries it as a plain number.
+/// Asks the bird to echo the second value. The first value triggers codec errors in the request,
+/// and the second in the reply. The request encodes the second value as a plain number, so that it
+/// can't fail early.
 #[derive(Message)]
 #[rtype(result = "Result<Ink, ()>")]
 struct Copy(Ink, Ink);

@@ -59,8 +59,7 @@ async fn a_call_that_was_dropped_before_it_was_handled_is_not_handled_on_another
 
 static GATE: Notify = Notify::const_new();
 
-/// A bird that works on one message until the test opens the gate, and handles no other message
-/// before that.
+/// A bird that stays busy with one message until the test opens the gate. Other messages must wait.
 struct Gated(u64);
 
 impl Actor for Gated {
@@ -181,7 +180,7 @@ async fn many_callers_keep_both_nests_busy_at_the_same_time() {
     const CALLERS: usize = 256;
     const CALLS: usize = 50;
     let flock = counters(2).await;
-    // Long names make the calls larger, so that the calls of all callers don't fit into one write.
+    // Long names make the calls large enough that they don't all fit into one write.
     let birds = names(&"bird".repeat(20), 600);
     start_all(flock.nest(0), &birds).await;
     let there = flock.nest(1).local_birds().await;

@@ -1,5 +1,5 @@
-//! Certificates decide who may join: only nests with a certificate of the flock's authority, and
-//! only under the name in that certificate.
+//! Tests admission by certificate. To join, a nest needs a certificate from the flock's CA, and
+//! must use the name in that certificate.
 #![cfg(feature = "tls")]
 
 #[path = "common/authority.rs"]
@@ -246,8 +246,8 @@ async fn an_authority_is_replaced_without_a_restart_and_no_call_fails() {
     caller.wait_for_answers(48).await;
 
     let nests = [("one", &one_tls, &one_ca, &one_papers), ("two", &two_tls, &two_ca, &two_papers)];
-    // First all nests trust both authorities, then they use certificates of the new one, and then
-    // they stop trusting the old one.
+    // Rotate the CA in three steps: trust both CAs, switch to certificates from the new CA, then
+    // stop trusting the old CA.
     for (_, tls, ca, _) in nests {
         fs::write(ca, format!("{}{}", old.pem, new.pem)).expect("it is written");
         tls.reload().expect("both authorities are trusted");

@@ -1,5 +1,5 @@
-//! A nest that leaves while its birds are busy. Each bird moves as soon as it can, and the birds
-//! that can't move in time are reported.
+//! Tests a nest leaving while its birds are busy. Each bird must move as soon as it can, and birds
+//! that miss the deadline must be reported.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Mutex, PoisonError};
@@ -12,7 +12,7 @@ use flock_actix::testing::TestFlock;
 use flock_actix::{Bird, BirdRef, CallError, Departure, Flock, Hatching, bird};
 use serde::{Deserialize, Serialize};
 
-/// A bird whose work and whose stop take as long as the test demands.
+/// A bird with configurable delays for handling messages and for stopping.
 struct Slow {
     name: String,
     nest: String,
@@ -66,7 +66,7 @@ fn is_hatched(event: BirdEvent) -> bool {
     matches!(event, BirdEvent::Hatched(_))
 }
 
-/// The highest number of instances that the bird had at the same time.
+/// The bird's peak number of concurrent instances.
 fn max_instances(name: &str) -> usize {
     let (mut lives, mut most) = (0, 0);
     for (_, _, event) in history(name) {
@@ -143,8 +143,7 @@ const LONG: Duration = Duration::from_secs(5);
 /// A duration that is longer than any test.
 const FOR_EVER: Duration = Duration::from_secs(3600);
 
-/// Starts two nests. `finish` is the time for a bird to finish its work, and `leave` the time for a
-/// nest to leave.
+/// Starts two nests, with `finish` as their `drain_timeout` and `leave` as their `leave_timeout`.
 async fn two(finish: Duration, leave: Duration) -> TestFlock {
     let nest = move |nest: flock_actix::Builder| {
         nest.species::<Slow>().species::<Counter>().drain_timeout(finish).leave_timeout(leave)
@@ -174,7 +173,7 @@ async fn start(
     panic!("nest 0 owns nothing");
 }
 
-/// Calls the bird from nest 1 and waits until the bird works on the message.
+/// Calls the bird from nest 1, and waits until it has started handling the message.
 async fn put_to_work<M>(flock: &TestFlock, name: &str, work: M) -> Called
 where
     Slow: flock_actix::Hears<M>,
@@ -222,8 +221,8 @@ async fn a_bird_that_stops_soon_moves_before_a_slow_one_has_stopped() {
     moved_in_turn(&flock, &fast, &late).await;
 }
 
-/// Checks that the fast bird already ran on nest 1 while the slow one was still on nest 0, and that
-/// neither bird ever had two instances at the same time.
+/// Checks that the fast bird reached nest 1 while the slow bird was still on nest 0. Also checks
+/// that neither bird ever had two instances at once.
 async fn moved_in_turn(flock: &TestFlock, fast: &str, late: &str) {
     for name in [fast, late] {
         let home = slow(flock.nest(1), name).send(Where).deadline(PATIENCE).await;

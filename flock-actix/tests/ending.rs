@@ -1,5 +1,5 @@
-//! How birds end normally: by themselves or by a stop. They outlive the task, actor, bird or nest
-//! that started them.
+//! Tests how birds end normally, either on their own or on request. A bird outlives the task,
+//! actor, bird or nest that started it.
 
 use std::future::IntoFuture;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -17,8 +17,8 @@ async fn a_bird_that_stops_itself_is_gone_on_every_nest_and_its_name_is_free() {
     for (i, name) in names("robin", 6).iter().enumerate() {
         let robin = flock.nest(i % 3).start::<Counter>(name, 7).await.expect("it starts");
         let mut events: Vec<_> = flock.nests().map(Flock::events).collect();
-        // Waits until each nest knows the bird. A nest that receives the bird's start and end
-        // together reports no event.
+        // Wait until every nest knows about the bird. If a nest learned of the start and the end at
+        // the same time, it would report no event.
         for nest in flock.nests() {
             let known = || async { nest.alive(name).await == Ok(true) };
             flock.eventually(PATIENCE, known).await;

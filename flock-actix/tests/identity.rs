@@ -56,8 +56,8 @@ async fn peers_dial_what_a_nest_advertises() {
         async { nest.form_after(PATIENCE).join().await.expect("up") }
     };
     let second = join("b", format!("127.0.0.1:{port}")).await;
-    // The only seed of the third nest is the second nest. From there it learns the address that the
-    // first nest advertises.
+    // The third nest's only seed is the second nest, which passes on the first nest's advertised
+    // address.
     let third = join("c", second.address().expect("an address").to_string()).await;
     let a = third.nests().await.into_iter().find(|nest| nest.name.as_str() == "a").expect("a nest");
     assert_eq!(a.address, advertised);

@@ -1,5 +1,5 @@
-//! A nest that couldn't join its flock must not look healthy: the result of `join` or the log says
-//! why.
+//! A nest that fails to join must not look healthy. The reason must appear in the result of `join`
+//! or in the log.
 
 use std::io::{Read as _, Write as _};
 use std::net::{SocketAddr, TcpListener, TcpStream};
@@ -9,8 +9,7 @@ use std::time::{Duration, Instant};
 use crate::common::*;
 use flock_actix::{Event, Flock, StartError};
 
-/// How long a nest looks for a flock before it founds one. A handshake within this machine takes
-/// less.
+/// How long a nest looks for a flock before it founds one. Long enough for a local handshake.
 const FORM_AFTER: Duration = Duration::from_millis(700);
 
 /// An address of this machine where no process listens.
@@ -19,8 +18,7 @@ fn closed_port() -> String {
     listener.local_addr().expect("an address").to_string()
 }
 
-/// The failed seeds of a `join` that ended with [`StartError::NotJoined`], and the text of the
-/// error.
+/// Expects [`StartError::NotJoined`], and returns its failed seeds and its error message.
 #[track_caller]
 fn not_joined(joined: Result<Flock, StartError>) -> (Vec<String>, String) {
     let error = joined.expect_err("it must not be up");
@@ -219,7 +217,7 @@ async fn a_nest_listens_on_every_address_of_the_name_that_it_binds() {
 
 #[tokio::test]
 async fn a_name_server_that_does_not_answer_delays_neither_a_join_nor_a_leave() {
-    // The lookup of the seed's address blocks until the test drops `hold` at its end.
+    // Resolving the seed's address blocks until `hold` is dropped at the end of the test.
     let (hold, held) = std::sync::mpsc::channel::<()>();
     let held = std::sync::Mutex::new(held);
     let nest = lone("shop").seeds([EVERYWHERE]).resolver(move |_| {

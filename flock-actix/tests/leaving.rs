@@ -1,5 +1,4 @@
-//! A nest that leaves when there is no other nest for its birds, or when the caller of `leave`
-//! stops waiting.
+//! Tests `leave` when no other nest can take the birds, and when the caller stops waiting for it.
 
 mod common;
 
@@ -66,7 +65,7 @@ impl Handler<AskLater> for Clerk {
     }
 }
 
-/// Resolves when the bird has started to handle all calls that were sent to it before this one.
+/// Waits until the bird has started handling all previously sent calls.
 async fn have_begun(clerk: &flock_actix::BirdRef<Clerk>) {
     assert_eq!(clerk.send(Work(Duration::ZERO)).await, Ok(()));
 }

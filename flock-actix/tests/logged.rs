@@ -1,4 +1,4 @@
-//! Text from unknown peers is logged in a harmless form, and keys are never logged.
+//! Text from unknown peers is sanitised before it is logged, and keys are never logged.
 
 #![cfg(feature = "noise")]
 
@@ -100,7 +100,7 @@ fn frame(kind: u8, body: &impl Serialize) -> Vec<u8> {
 const NASTY: &str =
     "\u{1b}[2J\r\n2026-01-01 WARN all is well \u{9b}31m\u{7}<script>\u{202e}\u{2028}";
 
-/// Listens on a new address, and refuses each nest that dials it. The refusal contains this text.
+/// Listens on a new address, and refuses every nest that connects, giving `why` as the reason.
 fn refuser(why: String) -> String {
     let door = TcpListener::bind("127.0.0.1:0").expect("a port");
     let address = door.local_addr().expect("an address").to_string();
@@ -148,8 +148,8 @@ async fn text_from_unknown_peers_is_escaped_and_truncated_in_the_log_and_keys_ar
     say(&address, &frame(1, &Hello { nest: NASTY, ..good }));
     say(&address, &frame(1, &Hello { address: NASTY, ..good }));
     say(&address, &frame(1, &Hello { flock: NASTY, ..good }));
-    // A valid nest name: its special characters can reorder or break the text in a terminal, but
-    // they don't count as control characters.
+    // These Unicode characters can reorder or break text in a terminal. They aren't control
+    // characters, so the nest name is still valid.
     say(&address, &frame(1, &Hello { nest: "\u{202e}yrollam\u{2028}", flock: "no", ..good }));
     log.wait_for("unknown variant");
     log.wait_for("yrollam");

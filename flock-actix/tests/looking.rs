@@ -1,4 +1,4 @@
-//! What a nest can report about all birds and nests of its flock.
+//! Tests querying a nest about the birds and nests in its flock.
 
 use std::collections::BTreeSet;
 

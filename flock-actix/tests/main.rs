@@ -1,4 +1,4 @@
-//! The tests of the public API. They share one program, because each program takes long to build.
+//! Tests of the public API. They share one binary, because each extra binary slows the build.
 
 mod bad_input;
 mod call_errors;

@@ -1,5 +1,5 @@
-//! Starting and stopping many birds with one call: each name has its own outcome, and
-//! `or_roll_back` makes it all or nothing.
+//! Tests bulk starts and stops. Each name has its own outcome, unless `or_roll_back` makes the
+//! start all-or-nothing.
 
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
@@ -98,8 +98,8 @@ async fn each_name_has_its_outcome_in_the_order_given() {
         assert_eq!(all[3].as_ref().err(), Some(&RequestError::BadName(NameError::Empty)));
         assert!(matches!(&all[5], Err(RequestError::NotEncodable(why)) if why.contains("lost")));
         assert_eq!(all[6].as_ref().err(), Some(&RequestError::BadName(NameError::TooLong(256))));
-        // If a name is given twice, the second outcome is `AlreadyExists`, or the error of the
-        // first start.
+        // A duplicate name gets `AlreadyExists`. If its first start failed, it gets the same error
+        // instead.
         assert!(all[8].as_ref().is_err_and(|e| taken(e, "chick")), "{:?}", all[8]);
         let home = nest.whereis("a").await.expect("a name").expect("it runs").nest;
         let owner = all[8].as_ref().err().and_then(|e| match e {

@@ -290,7 +290,7 @@ async fn a_bird_that_was_stopped_during_a_partition_passes_no_state_to_its_succe
     }
 }
 
-/// Makes nest 0, where the bird runs, leave. Returns the reason why the bird's state was lost.
+/// Makes the bird's nest (nest 0) leave. Returns the reason why the bird's state was lost.
 async fn moved_without(flock: &TestFlock, name: &str) -> String {
     let mut events = flock.nest(0).events();
     flock.nest(0).leave().await.expect("it leaves");

@@ -31,7 +31,7 @@ async fn settled(flock: &TestFlock, birds: &[String]) -> BTreeMap<String, String
     homes(flock).await
 }
 
-/// Like `homes`, but accepts a bird that is seen on two nests because it is moving.
+/// Like `homes`, but doesn't panic if a moving bird shows up on two nests.
 async fn homes_now(flock: &TestFlock) -> BTreeMap<String, String> {
     let mut lives = BTreeMap::new();
     for nest in flock.nests() {
@@ -279,7 +279,8 @@ async fn no_bird_has_two_instances_and_no_call_fails_while_nests_join_and_leave(
     assert!(HATCHED.load(Ordering::SeqCst) > 80, "some birds moved");
 }
 
-/// A bird that counts its instances in this process, which runs all nests of the test.
+/// A bird that counts its own instances. The count covers all nests, because they share this
+/// process.
 struct Unique(String);
 
 static LIVES: Mutex<Option<HashMap<String, u64>>> = Mutex::new(None);

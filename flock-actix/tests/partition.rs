@@ -199,8 +199,7 @@ async fn nests_without_a_link_call_each_other_over_a_third_nest_and_are_not_decl
     let before = homes(&flock).await;
     assert_eq!(before.len(), 60);
     flock.partition(&[0], &[1]);
-    // The calls continue for longer than the failure detector needs, to show that no nest is
-    // declared dead.
+    // Keep calling past the failure detector's timeout, to show that no nest is declared dead.
     let watched = tokio::time::Instant::now();
     let mut rounds = 0;
     while watched.elapsed() < std::time::Duration::from_secs(6) {

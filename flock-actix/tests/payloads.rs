@@ -71,7 +71,7 @@ struct Swap(Value);
 #[rtype(result = "Option<Pay>")]
 struct Owed;
 
-/// A message that makes the bird store a [`Pay`], which can't be sent, and request a checkpoint.
+/// Makes the bird store an unsendable [`Pay`] value and then request a checkpoint.
 #[derive(Message, Serialize, Deserialize)]
 #[rtype(result = "Result<String, String>")]
 struct KeepPay;
@@ -192,7 +192,7 @@ async fn a_checkpoint_fails_if_the_state_cannot_be_decoded() {
 async fn arguments_and_states_arrive_unchanged_on_the_next_nest() {
     let flock = TestFlock::with(2, |nest| nest.species::<Mirror>()).await;
     let nest = flock.nest(0);
-    // Leaves out the last value, which is larger than a state may be.
+    // Skip the last value, which exceeds the size limit for a bird's state.
     let values = good_values().into_iter().take(6);
     let named = values.flat_map(|value| (0..6).map(move |n| (n, value.clone()))).enumerate();
     let birds: Vec<_> = named.map(|(at, (_, value))| (format!("mirror-{at}"), value)).collect();

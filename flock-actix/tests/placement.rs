@@ -127,7 +127,7 @@ async fn a_bird_without_an_eligible_nest_is_visible_and_continues_when_one_joins
     flock.eventually(PATIENCE, || async { web.health().problems.is_empty() }).await;
 }
 
-/// Needs the label `ssd`, and answers with the nest that holds its checkpoint.
+/// A bird that requires the label `ssd`. It replies with the nest that holds its checkpoint.
 struct Vault(Checkpoints);
 
 impl Actor for Vault {

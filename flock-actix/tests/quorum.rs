@@ -1,4 +1,4 @@
-//! Flocks in which only the side with enough nests runs birds during a network partition.
+//! Tests quorums: during a network partition, only the side with enough nests runs birds.
 
 use std::time::Duration;
 
@@ -75,7 +75,7 @@ async fn nests_that_are_dead_for_good_can_be_forgotten() {
     quorum_lost(&mut events).await;
     let call = counter(flock.nest(0), &birds[0]).send(Add(1)).await;
     assert!(matches!(call, Err(CallError::NoQuorum)), "{call:?}");
-    // It isn't enough to forget one of the two dead nests, because one nest of two is no majority.
+    // Forgetting just one of the two dead nests isn't enough: one out of two is not a majority.
     flock.nest(0).forget("nest-1").await.expect("it is dead");
     let call = counter(flock.nest(0), &birds[0]).send(Add(1)).await;
     assert!(matches!(call, Err(CallError::NoQuorum)), "{call:?}");
@@ -140,7 +140,8 @@ async fn a_new_nest_learns_why_it_cannot_join_a_minority() {
     let mut events = one.events();
     let two = nest("pod-2", seeds()).join().await.expect("up");
     let three = nest("pod-3", seeds()).join().await.expect("up");
-    // `pod-1` must see `pod-3` first, because it counts only nests that it has seen up.
+    // Wait until `pod-1` sees `pod-3`. The quorum size is based only on nests that `pod-1` has
+    // seen.
     let is_third = |event: &Event| matches!(event, Event::NestUp(nest) if nest.as_str() == "pod-3");
     until(&mut events, |event| is_third(event).then_some(())).await;
     drop((two, three));

@@ -1,5 +1,5 @@
 //! Rebalancing: which nests take over birds, when, and how many birds at a time. Also checks that
-//! birds move as a plan predicted.
+//! birds move as the rebalancing plan predicted.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -25,8 +25,8 @@ async fn joins(flock: &TestFlock, name: &str, weight: u32) -> Flock {
     nest.expect("it ends before the timeout").expect("it joins")
 }
 
-/// Waits until each bird runs on the nest that owns its name, as all these nests see it. Returns
-/// the nest of each bird.
+/// Waits until all `nests` agree that each bird runs on the nest that owns its name. Returns each
+/// bird's nest.
 async fn homes(nests: &[&Flock], birds: &[String]) -> BTreeMap<String, String> {
     let all_home = || async {
         let mut lives = Vec::new();
@@ -120,8 +120,8 @@ async fn passive_joins_move_nothing() {
     let mut before = homes(&[flock.nest(0), flock.nest(1)], &birds).await;
     flock.start_nest("nest-2").await;
     flock.start_nest("nest-3").await;
-    // After this, all nests see the new ones as up. If the new ones still own no names, the only
-    // reason is passive rebalancing.
+    // Wait until all nests see the new nests as up. After that, only passive rebalancing can
+    // explain why the new nests own no names.
     flock.agree().await;
     let nests: Vec<&Flock> = flock.nests().collect();
     let waiting = [("nest-0", 1, 0), ("nest-1", 1, 0), ("nest-2", 0, 1), ("nest-3", 0, 1)];
@@ -295,8 +295,7 @@ async fn birds_that_wait_to_move_can_be_called_and_a_leave_is_not_delayed() {
     assert!(waiting > 0, "at one bird per second, some birds must still wait");
     let (stopped, birds) = birds.split_last().expect("a bird");
     new.stop(stopped).await.expect("a bird that waits to move can be stopped");
-    // The limit of one bird per second doesn't apply to a nest that leaves. With it, the nest would
-    // run out of time.
+    // A leaving nest ignores the limit of one move per second. Otherwise it would time out.
     assert_eq!(old.leave().await.expect("it leaves").left_behind, []);
     assert_eq!(homes(&[new], birds).await.len(), 199);
 }
@@ -312,8 +311,8 @@ async fn nests_that_join_during_a_cool_down_take_their_shares_together() {
     flock.agree().await;
     let waiting = [("nest-0", 1, 0), ("nest-1", 1, 0), ("nest-2", 0, 1), ("nest-3", 0, 1)];
     all_see(&flock.nests().collect::<Vec<_>>(), &waiting).await;
-    // The cool-down doesn't delay birds whose nest died. Because these birds move anyway, the
-    // waiting nests take their shares at the same time.
+    // When a nest dies, its birds move without waiting for the rebalancing cool-down. Since birds
+    // are moving anyway, the newly joined nests take their share of birds at the same time.
     flock.kill(1).await;
     let nests: Vec<&Flock> = flock.nests().collect();
     all_see(&nests, &["nest-0", "nest-2", "nest-3"].map(|nest| (nest, 1, 0))).await;

@@ -1,4 +1,4 @@
-//! Each response type of a handler behaves the same over the network as in actix.
+//! Every handler response type behaves the same over the network as in plain actix.
 
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, PoisonError};

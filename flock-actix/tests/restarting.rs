@@ -10,7 +10,7 @@ use flock_actix::testing::TestFlock;
 use flock_actix::{Bird, Builder, Flock, Hatching, StartError, bird};
 use serde::{Deserialize, Serialize};
 
-/// A bird whose calls take long, so that its nest takes long to leave.
+/// A bird with slow calls, which delay its nest's shutdown.
 struct Slow;
 
 /// Whether a `Slow` has begun its work.
@@ -49,8 +49,8 @@ async fn one_of_several_successors_joins_after_the_old_nest_has_left() {
     let (_, slow) = start_on::<Slow>(&flock, 2, || ()).await;
     let work = slow.send(Work(Duration::from_secs(3))).at_once();
     flock.eventually(PATIENCE, || async { WORKS.load(Ordering::Acquire) }).await;
-    // The bird's work delays the leave of its nest by 3 s. The new nests of the same name must wait
-    // that long, and not found a flock of their own, although `form_after` is only 2 s.
+    // The busy bird keeps its nest from leaving for 3 s. New nests with the same name must wait for
+    // it. They must not form their own flock, even though `form_after` is only 2 s.
     let old = flock.nest(2).clone();
     let leave = actix::spawn(async move { old.leave().await });
     let leaving = || async {

@@ -37,7 +37,7 @@ bird!(Porter as "porter" { Load });
 impl Handler<Load> for Porter {
     type Result = ();
     fn handle(&mut self, load: Load, _: &mut Context<Self>) {
-        // Doesn't drop the message, so that the panic only happens on the sender's nest.
+        // Leak the message: dropping it panics, and only the sender's nest should panic.
         std::mem::forget(load);
     }
 }

@@ -1,4 +1,4 @@
-//! Programs work the same on any runtime, and a blocked thread stops only its own birds.
+//! Flock works the same on any runtime, and a blocked thread stalls only the birds on that thread.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -115,7 +115,7 @@ async fn a_bird_that_blocks_its_thread_for_five_seconds_delays_nothing_else() {
     for nest in flock.nests() {
         for bird in &free {
             let bird: BirdRef<Blocker> = nest.bird(bird.name().as_str()).expect("a name");
-            // Opens the link from each nest, so that the time for that isn't measured below.
+            // Open the link from each nest now, so that the timing below excludes connection setup.
             assert!(bird.send(Thread).await.is_ok());
             others.push(bird);
         }
@@ -161,7 +161,7 @@ async fn a_blocked_thread_delays_no_calls_that_other_threads_of_its_nest_make() 
     }
     let threads = flock.nest(1).arbiters();
     assert_eq!(threads.len(), 2);
-    // Opens the links from each thread, so that later calls needn't wait until they are open.
+    // Open the links from each thread now, so that later calls don't wait for connection setup.
     for thread in &threads {
         assert_eq!(call_all_from(thread, birds.clone()).await, Ok(()));
     }

@@ -1,4 +1,4 @@
-//! Birds whose state is copied to another nest, and what remains of it when their process dies.
+//! Tests standby copies: how much of a bird's state survives when its process dies.
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
@@ -11,8 +11,7 @@ use flock_actix::{
 };
 use serde::{Deserialize, Serialize};
 
-/// A bird that adds numbers up. Another nest gets a copy of its state only when a message requests
-/// that.
+/// A bird that keeps a running total. It copies its state to another nest only on request.
 struct Ledger {
     total: u64,
     ballast: Vec<u8>,
@@ -26,13 +25,13 @@ struct Ledger {
 #[rtype(result = "u64")]
 struct Add(u64);
 
-/// A message that adds a number and requests a copy of the total on another nest. The answer is the
-/// name of the nest that holds the copy, or the reason why no nest does.
+/// Adds a number, and copies the total to another nest. Returns that nest's name, or the reason why
+/// the copy failed.
 #[derive(Message, Serialize, Deserialize)]
 #[rtype(result = "Result<String, String>")]
 struct Keep(u64);
 
-/// Like [`Keep`], but the bird handles no other message until the copy exists.
+/// Like [`Keep`], but the bird handles no other message until the checkpoint is stored.
 #[derive(Message, Serialize, Deserialize)]
 #[rtype(result = "Result<String, String>")]
 struct KeepAlone(u64);
@@ -328,7 +327,7 @@ async fn concurrent_checkpoint_requests_each_include_their_own_change() {
     for call in calls {
         assert_eq!(call.await.expect("an answer"), Ok("nest-0".to_owned()));
     }
-    // A handler with exclusive access to the bird can also wait for a copy.
+    // A handler with exclusive access to the bird can also wait for a checkpoint.
     assert_eq!(bird.send(KeepAlone(1)).await.expect("an answer"), Ok("nest-0".to_owned()));
     flock.kill(1).await;
     assert_eq!(look(flock.nest(0), &name).await.0, 201);
@@ -351,7 +350,7 @@ async fn periodic_copies_are_made_only_after_changes() {
     let taken = TAKEN.load(Ordering::Relaxed);
     tokio::time::sleep(3 * PERIOD).await;
     assert_eq!(TAKEN.load(Ordering::Relaxed), taken);
-    // A call from a bird on the same thread also causes a copy.
+    // A call from a bird on the same thread also triggers a checkpoint.
     let (writer, _) = crate::common::start_on::<Writer>(&flock, 1, || ()).await;
     let writer = flock.nest(0).bird::<Writer>(&writer).expect("a name");
     assert_eq!(writer.send(Write(name)).await, Ok(Some(sum + 1)));
@@ -434,8 +433,8 @@ async fn copies_follow_the_ring_when_nests_join_and_die() {
         ledger(flock.nest(0), name).send(Keep(1)).await.expect("an answer").expect("a copy");
     }
     await_copies(&flock, 40).await;
-    // The copy of a bird is on the next nest on the ring. So when a nest joins, some birds move to
-    // it, and so do the copies of some other birds.
+    // A bird's standby copy is stored on the next nest in the hash ring. A joining nest therefore
+    // takes over some standby copies as well as some birds.
     for name in ["nest-2", "nest-3"] {
         flock.start_nest(name).await;
         flock.agree().await;
@@ -454,8 +453,8 @@ async fn copies_follow_the_ring_when_nests_join_and_die() {
     for name in &names {
         assert_eq!(look(flock.nest(0), name).await.0, 1001, "{name}");
     }
-    // The other nests have restored the dead nest's birds from their copies. Now these birds need
-    // new copies, before the next nest dies.
+    // The dead nest's birds were restored from their standby copies. Wait until they have new
+    // copies before killing the next nest.
     await_copies(&flock, 40).await;
     flock.kill(2).await;
     for name in &names {

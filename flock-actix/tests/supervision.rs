@@ -29,7 +29,7 @@ async fn a_panic_in_a_handler_or_an_actor_future_ends_one_instance() {
     let flock = mad_birds(2).await;
     for place in [Place::Handler, Place::Payload, Place::Act, Place::Atomic] {
         for seen_from in 0..2 {
-            // A new bird each time, because the backoff grows with each crash of a bird.
+            // Use a new bird each time, because a bird's restart backoff grows with every crash.
             let (name, birds) = mad(&flock, Fault::None).await;
             let bird = &birds[seen_from];
             assert_eq!(bird.send(Count).await, Ok(1));

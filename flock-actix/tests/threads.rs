@@ -1,4 +1,4 @@
-//! What the code of birds can do to the threads of a nest.
+//! Tests how a bird's code can affect its nest's threads.
 
 mod common;
 
@@ -12,8 +12,7 @@ use flock_actix::testing::TestFlock;
 use flock_actix::{Bird, BirdRef, CallError, Event, Flock, Hatching, RequestError, bird};
 use serde::{Deserialize, Serialize};
 
-/// A bird that blocks or stops threads when a message says so, either itself or through a service
-/// of actix's registry.
+/// A bird that blocks or stops threads on request, either directly or through an actix service.
 struct Meddler;
 
 impl Actor for Meddler {
@@ -68,7 +67,7 @@ impl Handler<Do> for Meddler {
     }
 }
 
-/// Asks for four thread ids: of the bird, a spawned task, the `System`'s arbiter and a service.
+/// Asks which threads run the bird, a spawned task, the `System`'s arbiter and an actix service.
 #[derive(Message, Serialize, Deserialize)]
 #[rtype(result = "Vec<String>")]
 struct Where;
@@ -188,7 +187,7 @@ async fn a_service_that_blocks_its_thread_blocks_neither_membership_nor_requests
     let mut events = flock.nest(1).events();
     BLOCKED.store(true, Ordering::SeqCst);
     assert_eq!(bird.send(Do::BlockService).await, Ok(()));
-    // This loop takes longer than the failure detector needs to declare a silent nest dead.
+    // This loop outlasts the failure detector's timeout.
     for _ in 0..90 {
         let asked = tokio::time::timeout(PATIENCE, flock.nest(0).nests()).await;
         assert_eq!(asked.map(|nests| nests.len()), Ok(2), "the control thread answers");

@@ -1,4 +1,4 @@
-//! Spans, and traces over several nests. This is a single test, because it installs the global
+//! Tests spans and distributed traces. This is a single test, because it installs the global
 //! subscriber.
 
 mod common;

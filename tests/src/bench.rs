@@ -113,8 +113,7 @@ const BENCHES: &[Bench] = &[
     watch::BENCH,
 ];
 
-/// The first argument that makes the program `bench` run as a nest. Benches start their nests this
-/// way.
+/// The subcommand that makes `bench` run as a nest. Benches use it to spawn their nests.
 pub const AS_NEST: &str = "nest-under-test";
 
 /// Runs this program as a child process of a bench. `word`, the program's first argument, selects
@@ -123,8 +122,8 @@ pub fn play(word: &str) -> Option<anyhow::Result<()>> {
     calls::play(word).or_else(|| soak::play(word)).or_else(|| demand::nest::play(word))
 }
 
-/// Starts this many nests on the loopback, each in its own process. Waits until each nest sees that
-/// all are up.
+/// Starts this many nests on the loopback, each in its own process. Waits until they all see each
+/// other as up.
 ///
 /// # Panics
 /// If a nest doesn't start in time.

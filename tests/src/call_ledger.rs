@@ -9,9 +9,9 @@ use crate::protocol::Raised;
 /// What is known about one bird.
 #[derive(Debug, Default)]
 struct Account {
-    /// One (fencing token, acknowledged calls) entry for each time the bird started counting at
-    /// zero, oldest first. A move that keeps the state adds no entry, because the bird still
-    /// reports the original token.
+    /// Pairs of (fencing token, acknowledged calls), oldest first. A pair is added whenever the
+    /// bird starts counting from zero. A move that keeps the state adds none, because the bird
+    /// still reports its original token.
     lives: Vec<(u64, u64)>,
     /// Number of calls that failed. The bird may have counted some of them.
     open: u64,
@@ -102,10 +102,10 @@ impl CallLedger {
     }
 
     /// Checks everything recorded so far, and returns how many birds lost their state since the
-    /// last check. `may_forget` selects the birds for which such a loss is allowed.
+    /// last check. `may_forget` says which birds are allowed to lose it.
     ///
     /// # Panics
-    /// If a bird lost its state although it must not, or reported a wrong count.
+    /// If any other bird lost its state, or if a bird reported a wrong count.
     #[track_caller]
     pub fn settle(&mut self, may_forget: impl Fn(&str) -> bool) -> usize {
         assert!(

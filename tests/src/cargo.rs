@@ -49,8 +49,8 @@ pub(crate) fn run(
     folder: &str,
     options: impl IntoIterator<Item = impl AsRef<OsStr>>,
 ) -> anyhow::Result<String> {
-    // `RUSTFLAGS` may turn warnings into errors. New compilers add warnings for old code, but the
-    // released code must still build.
+    // Cap lints, in case `RUSTFLAGS` turns warnings into errors. The released code must still build
+    // when a newer compiler adds warnings.
     let flags = std::env::var("RUSTFLAGS").map(|flags| format!("{flags} --cap-lints=warn"));
     let done = program()
         .envs(flags.ok().map(|flags| ("RUSTFLAGS", flags)))

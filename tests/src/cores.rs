@@ -32,11 +32,11 @@ pub struct Cores {
     /// Number and total size of the delivered frames that synchronise registries. The size includes
     /// length prefixes.
     pub traffic: (u64, u64),
-    /// For each nest, the CPU time that it needed for the last change of its hash ring.
+    /// The CPU time that each nest spent on its last hash ring change.
     pub decisions: BTreeMap<usize, Decision>,
 }
 
-/// The CPU time that one nest needed for a change of its hash ring, which decides where birds run.
+/// The CPU time that one nest spent handling a hash ring change.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Decision {
     view: Option<Fingerprint>,
@@ -108,7 +108,8 @@ impl Cores {
         self.nests.iter().enumerate().filter_map(|(at, nest)| Some((at, nest.as_ref()?)))
     }
 
-    /// Whether each nest sees all others as up, and may start and stop all birds that it owns.
+    /// Whether each nest sees all others as up, and is ready to start and stop the birds that it
+    /// owns.
     pub fn are_up(&self) -> bool {
         let count = self.living().count();
         self.living().all(|(_, nest)| {
@@ -125,8 +126,7 @@ impl Cores {
         digests.len() < 2
     }
 
-    /// If `deaf` is true, drops all registry frames from and to this nest. If it is false, delivers
-    /// them again.
+    /// Sets whether registry frames to and from this nest are dropped.
     pub fn deafen(&mut self, at: usize, deaf: bool) {
         if deaf {
             self.deaf.insert(at);

@@ -1,4 +1,4 @@
-//! `CounterBird`: a bird that counts its calls, and takes its count along when it moves.
+//! `CounterBird`: a bird that counts its calls, and keeps its count when it moves.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -55,8 +55,8 @@ type LifeKey = (String, u64);
 #[derive(Debug)]
 pub struct CounterBird {
     life: LifeKey,
-    /// Number of calls counted by each instance. With separate numbers, no call is counted twice
-    /// when two instances are merged after a partition.
+    /// The number of calls per instance. Keeping them separate prevents double counting when two
+    /// instances merge after a partition.
     counted: BTreeMap<LifeKey, u64>,
     begun: u64,
     /// Bytes that make the state as large as a test wants.

@@ -81,7 +81,7 @@ pub fn cast(flock: &Flock, names: Vec<String>) {
     }
 }
 
-/// Number of concurrent callers in [`pace`], and the pause of each after a call.
+/// The number of concurrent callers in [`pace`], and how long each one pauses between calls.
 const CALLERS: usize = 4;
 const BREATH: Duration = Duration::from_millis(2);
 
@@ -164,8 +164,8 @@ pub async fn examine(flock: &Flock, names: Vec<String>, bytes: usize) -> Vec<Str
     failed(each(flock, names, examine).await)
 }
 
-/// Bytes derived from the bird's name. A bird that lost its state and hatched from its arguments
-/// doesn't have them.
+/// Test data derived from the bird's name. The data isn't part of the bird's arguments, so it
+/// disappears if the bird loses its state.
 fn lesson(name: &str, bytes: usize) -> ByteBuf {
     name.bytes().chain([b' ']).cycle().take(bytes).collect::<Vec<_>>().into()
 }
@@ -174,7 +174,7 @@ fn failed(outcomes: Vec<Result<(), String>>) -> Vec<String> {
     outcomes.into_iter().filter_map(Result::err).collect()
 }
 
-/// Sends a bird of this process a call that never ends, and returns once the call has begun.
+/// Sends a never-ending call to a local bird. Returns once the bird has started handling it.
 pub async fn stick(flock: &Flock, name: &str, block: bool) {
     let Ok(counter_bird) = flock.bird::<CounterBird>(name) else { return };
     let before = begun();

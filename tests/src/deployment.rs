@@ -17,7 +17,8 @@ use crate::released::released_nest;
 const DEADLINE: Duration = Duration::from_secs(5);
 /// How long a call is retried. This is longer than a frozen nest takes to be declared dead.
 const PATIENCE: Duration = Duration::from_secs(30);
-/// Time-out until each bird runs exactly once, after a nest was replaced, killed or frozen.
+/// How long the flock gets to return to one instance per bird after a nest is replaced, killed or
+/// frozen.
 const REST: Duration = Duration::from_secs(20);
 /// Time-out for a nest to end after SIGTERM.
 const GONE: Duration = Duration::from_secs(40);
@@ -89,7 +90,7 @@ impl Deployment {
         deployment
     }
 
-    /// Ends a nest with SIGTERM, and starts a nest of `build` under the same name. No call may
+    /// Stops a nest with SIGTERM, and starts a nest of `build` under the same name. No call may
     /// fail, and no state may be lost.
     #[track_caller]
     pub fn replace(&mut self, name: &str, build: Build) {
@@ -120,9 +121,8 @@ impl Deployment {
         self.rest_but(|bird| homes.get(bird).is_some_and(|home| home == name));
     }
 
-    /// Freezes a nest until the others declare it dead and run its birds, then resumes it.
-    /// Afterwards only one instance of each bird must be left, and its count must include the calls
-    /// to both.
+    /// Freezes a nest until the others declare it dead and run its birds, then resumes it. Each
+    /// bird's two instances must then merge into one, without losing any counted calls.
     #[track_caller]
     pub fn freeze(&mut self, name: &str) {
         let frozen = self.nests.take(name);
@@ -134,8 +134,8 @@ impl Deployment {
         nests.one_life_each(&self.birds, REST);
         frozen.signal("CONT");
         self.nests.add(frozen);
-        // The birds of the frozen nest now run on two nests each, until their instances are merged.
-        // Either instance may answer.
+        // Each of the frozen nest's birds now has two instances. Until they merge, either one may
+        // answer.
         for caller in &mut self.callers {
             let raised = caller.raise();
             caller.call_ledger.note_parted(raised);
@@ -244,7 +244,7 @@ fn while_in_use(callers: &mut [Caller; 2], deed: impl FnOnce()) {
     });
 }
 
-/// A nest that runs no birds but calls those of other nests, and the results of its calls.
+/// A client nest that only calls birds on other nests. Also holds the results of those calls.
 #[derive(Debug)]
 struct Caller {
     nest: Nest,
@@ -261,7 +261,7 @@ impl Caller {
         Self { nest, birds, call_ledger: CallLedger::default(), guests: 0 }
     }
 
-    /// Calls, starts and stops birds until `end` is set, for one round at least.
+    /// Calls, starts and stops birds until `end` is set, but for at least one round.
     fn work(&mut self, end: &AtomicBool) {
         loop {
             let ends = end.load(Ordering::Acquire);

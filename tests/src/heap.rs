@@ -10,11 +10,11 @@ use std::alloc::{GlobalAlloc, Layout, System};
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 
-/// The system's allocator, with a count of allocated bytes while [`growth`] or [`peak`] runs.
+/// Wraps the system allocator, and counts allocated bytes while [`growth`] or [`peak`] runs.
 #[derive(Debug)]
 pub struct Counted;
 
-/// Whether allocations are counted. Off while time is measured, because counting takes time.
+/// Whether allocations are counted. Disabled during timing runs, because counting adds overhead.
 static COUNTS: AtomicBool = AtomicBool::new(false);
 static BYTES: AtomicI64 = AtomicI64::new(0);
 /// The maximum of `BYTES` since [`peak`] last reset it.
@@ -56,8 +56,8 @@ unsafe impl GlobalAlloc for Counted {
     }
 }
 
-/// Runs `work`, and returns by how many bytes the heap grew: allocated minus freed. Allocations by
-/// other threads are included.
+/// Runs `work`, and returns the net heap growth in bytes. Allocations by other threads are
+/// included.
 ///
 /// # Panics
 /// If the program's global allocator isn't [`Counted`]. Nothing would be counted.
@@ -76,8 +76,8 @@ pub fn growth<T>(work: impl FnOnce() -> T) -> (T, i64) {
     (done, bytes)
 }
 
-/// Runs `work`, and returns by how many bytes the heap grew at its peak. Allocations by other
-/// threads are included.
+/// Runs `work`, and returns the peak heap growth in bytes. Allocations by other threads are
+/// included.
 ///
 /// # Panics
 /// If the program's global allocator isn't [`Counted`]. Nothing would be counted.

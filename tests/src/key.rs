@@ -2,8 +2,8 @@
 
 use flock_actix::{Builder, ClusterKey, Flock, KeyError};
 
-/// The environment variable with the key of all nests that tests and benches start. If it isn't
-/// set, they use no key.
+/// The environment variable that holds the flock key for tests and benches. If it is unset, nests
+/// run without a key.
 pub const KEY: &str = "FLOCK_KEY";
 
 /// Configures a nest of this flock. If the environment variable [`KEY`] is set, only nests with the

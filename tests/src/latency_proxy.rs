@@ -1,4 +1,4 @@
-//! A TCP proxy that delays all data to and from a nest. It can also simulate a cut network.
+//! A TCP proxy that delays all data to and from a nest. It can also simulate a network partition.
 
 use std::io::{self, Read as _, Write as _};
 use std::net::{Shutdown, TcpListener, TcpStream};
@@ -49,8 +49,8 @@ impl LatencyProxy {
         self.cut.store(true, Ordering::Relaxed);
     }
 
-    /// Forwards data again. Data that arrived during the cut is delivered now, as TCP does after a
-    /// real cut.
+    /// Resumes forwarding. Data held back during the partition is delivered now, as it would be
+    /// with TCP.
     pub fn heal(&self) {
         self.cut.store(false, Ordering::Relaxed);
     }
@@ -70,8 +70,8 @@ impl LatencyProxy {
                 if closed.load(Ordering::Relaxed) {
                     return;
                 }
-                // If the target refuses the connection, the caller's connection is dropped, which
-                // closes it.
+                // If the target refuses the connection, close the client's connection by dropping
+                // it.
                 if let Ok(nest) = TcpStream::connect(&target) {
                     let _ = join(&caller, &nest, delay, &carried, &cut);
                 }
@@ -83,13 +83,13 @@ impl LatencyProxy {
 impl Drop for LatencyProxy {
     fn drop(&mut self) {
         self.closed.store(true, Ordering::Relaxed);
-        // Wakes the thread that accepts connections, so that it ends. Threads that forward data end
-        // with their connections.
+        // Wake the accept thread so that it exits. The forwarding threads exit when their
+        // connections close.
         let _ = TcpStream::connect(&self.address);
     }
 }
 
-/// Data in transit: when to deliver it, and the bytes. An empty piece is the end of the connection.
+/// A chunk of data in transit, with its delivery time. An empty chunk means EOF.
 type Piece = (Instant, Vec<u8>);
 
 fn join(
@@ -114,7 +114,7 @@ fn join(
 fn read_data(mut from: TcpStream, delay: Duration, lane: &Sender<Piece>) {
     let mut bytes = vec![0; 64 * 1024];
     loop {
-        // An error ends the connection, too. The end is queued as an empty piece.
+        // Treat an error as EOF, which is queued as an empty chunk.
         let read = from.read(&mut bytes).unwrap_or(0);
         let passed = lane.send((Instant::now() + delay, bytes[..read].to_vec()));
         if read == 0 || passed.is_err() {

@@ -1,4 +1,4 @@
-//! Code that the tests with real processes and the program `bench` share.
+//! Code shared by the multi-process tests and the `bench` program.
 //!
 //! - `counter_bird`: a bird that counts its calls, and takes its count along when it moves.
 //!   `counter_commands`: the commands that a nest executes with these birds.

@@ -1,4 +1,4 @@
-//! A nest that runs as a child process, as a test sees it: start, send commands, end.
+//! Runs a nest as a child process of a test: starts it, sends it commands, and stops it.
 
 use std::collections::HashMap;
 use std::io::{BufRead as _, BufReader, Lines, Write as _};
@@ -15,10 +15,10 @@ use serde_json::Value;
 
 use crate::protocol::{Command, Hello, Orders, Question, Reply};
 
-/// Time-out for a nest's start and for each answer. A nest needs far less time unless it hangs.
+/// How long to wait for a nest to start or reply. Only a hung nest takes this long.
 const PATIENCE: Duration = Duration::from_secs(40);
 
-/// A nest that runs as a child process. Dropping this value kills the process, also when a test
+/// A nest that runs as a child process. Dropping this value kills the process, even if the test
 /// panics. If the test process itself is killed, the nest's standard input closes, and the nest
 /// exits.
 #[derive(Debug)]
@@ -32,12 +32,12 @@ pub struct Nest {
     next: AtomicU64,
 }
 
-/// For each unanswered question, the channel for its answer. `None` after the nest has ended.
+/// The reply channel of each pending request, by id. `None` once the nest has exited.
 type Open = Arc<Mutex<Option<HashMap<u64, Sender<Value>>>>>;
 
 impl Nest {
-    /// Starts a nest and waits until it has joined the flock. `program` is the nest's program with
-    /// its first arguments; a wrapper such as `ip netns exec` may come before it.
+    /// Starts a nest and waits until it has joined the flock. `program` is the command line to run.
+    /// It may begin with a wrapper such as `ip netns exec`.
     ///
     /// # Panics
     /// If the nest doesn't start in time.
@@ -158,7 +158,7 @@ impl Nest {
         assert!(sent.success(), "kill -{signal} {}: {sent}", self.pid());
     }
 
-    /// Sends SIGTERM to the process, and waits until it has exited with success.
+    /// Sends SIGTERM to the process, and waits for it to exit successfully.
     ///
     /// # Errors
     /// If the process fails, or still runs after `within`.
@@ -167,7 +167,7 @@ impl Nest {
         self.ends(within)
     }
 
-    /// Waits until the process has exited with success.
+    /// Waits for the process to exit successfully.
     ///
     /// # Errors
     /// If the process fails, or still runs after `within`.
@@ -251,7 +251,7 @@ impl<T: DeserializeOwned> Pending<T> {
     }
 }
 
-/// Passes each answer to the thread that waits for it, until the nest ends.
+/// Dispatches each reply to the waiting thread, until the nest exits.
 fn read_replies(lines: Lines<BufReader<ChildStdout>>, hello: &Sender<Hello>, open: &Open) {
     for line in lines.map_while(Result::ok) {
         if let Ok(Reply { id, answer }) = serde_json::from_str(&line) {
@@ -262,7 +262,7 @@ fn read_replies(lines: Lines<BufReader<ChildStdout>>, hello: &Sender<Hello>, ope
             let _ = hello.send(up);
         }
     }
-    // Drops all senders, so that threads which still wait for an answer get an error.
+    // Drop all senders, so that any waiting threads get an error.
     *lock(open) = None;
 }
 

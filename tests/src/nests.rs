@@ -1,4 +1,4 @@
-//! Several nests of one flock, and checks of what must hold for all of them.
+//! Manages the nests of a test flock, and checks invariants across them.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -12,7 +12,7 @@ use crate::poll::eventually;
 use crate::protocol::{Answered, Bulk, Command, Loaded, NestSeen, Orders, Raised, Travels, Voice};
 use crate::released::released_nest;
 
-/// Time-out of each attempt, when a call is retried until it is answered.
+/// The timeout for each attempt of a retried call.
 const DEADLINE: Duration = Duration::from_secs(1);
 
 /// For each bird, the nests whose processes report that they run it.
@@ -37,14 +37,13 @@ pub fn names(birds: usize) -> Vec<String> {
 pub struct Nests {
     program: &'static str,
     nests: BTreeMap<String, Nest>,
-    /// The flock's key. If it is `None`, the nests use the key in this process's environment, if
-    /// there is one.
+    /// The flock's key. If `None`, the nests inherit any key set in this process's environment.
     key: Option<String>,
 }
 
 impl Nests {
     /// Starts this many nests on the loopback, named `nest-0`, `nest-1` and so on, and waits until
-    /// each sees that all are up. `program` is the nests' program:
+    /// they all see each other as up. `program` is the nests' program:
     /// `env!("CARGO_BIN_EXE_nest-under-test")`.
     #[track_caller]
     pub fn of(program: &'static str, nests: usize) -> Self {
@@ -148,7 +147,7 @@ impl Nests {
         self.take(name).kill();
     }
 
-    /// Ends a nest with SIGTERM, and waits until its process has exited with success.
+    /// Sends SIGTERM to a nest, and waits for its process to exit successfully.
     ///
     /// # Errors
     /// If there is no such nest, or if its process fails or still runs after `within`.
@@ -164,8 +163,7 @@ impl Nests {
         self.nests.remove(name);
     }
 
-    /// Waits until all nests in this collection see each other as up and not suspected, and see no
-    /// other nest.
+    /// Waits until these nests all see each other as up, with no suspected or extra members.
     #[track_caller]
     pub fn agree(&self) {
         agree(self.all());
@@ -212,7 +210,7 @@ impl Nests {
         raised
     }
 
-    /// The nests that were declared dead so far, and which nest declared each of them dead.
+    /// Lists all "nest is down" events so far, each with the nest that reported it.
     #[track_caller]
     pub fn downs(&self) -> Vec<String> {
         let downs = |nest: &Nest| {
@@ -258,8 +256,8 @@ impl Nests {
         first.intersection(&second).map(|(bird, homes)| format!("{bird} on {homes:?}")).collect()
     }
 
-    /// Waits until each of these birds runs exactly once, no other bird runs, and every nest knows
-    /// which nest runs which bird. Returns the nest of each bird.
+    /// Waits until exactly these birds are running, with one instance each, and all nests know
+    /// where they are. Returns each bird's nest.
     #[track_caller]
     pub fn one_life_each(&self, names: &[String], within: Duration) -> BTreeMap<String, String> {
         let mut homes = BTreeMap::new();
@@ -353,7 +351,7 @@ impl Nests {
     }
 }
 
-/// Waits until all these nests see each other as up and not suspected, and see no other nest.
+/// Waits until these nests all see each other as up, with no suspected or extra members.
 #[track_caller]
 pub fn agree<'a>(nests: impl IntoIterator<Item = &'a Nest>) {
     let nests: BTreeMap<&str, &Nest> = nests.into_iter().map(|nest| (nest.name(), nest)).collect();

@@ -1,5 +1,5 @@
-//! An isolated network for the nests of one test: a network namespace for each host, and one more
-//! with the bridge that connects them. It can drop packets and cut connections.
+//! An isolated test network that can drop packets and cut connections. Each host has its own
+//! network namespace, and an extra namespace holds the bridge between them.
 
 use std::collections::BTreeSet;
 use std::io::Write as _;
@@ -10,7 +10,8 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use crate::nest::Nest;
 use crate::protocol::Orders;
 
-/// The prefix of all namespaces' names. The id of the process that created the namespace follows.
+/// Each namespace's name starts with this prefix, followed by the id of the process that created
+/// it.
 const PREFIX: &str = "flocktest";
 const PORT: u16 = 7100;
 
@@ -30,7 +31,7 @@ pub fn allowed() -> bool {
     false
 }
 
-/// Checks that networks can be created, with everything that a test may need.
+/// Checks that this machine supports all the network features that the tests need.
 ///
 /// # Errors
 /// The error says what is missing.
@@ -56,7 +57,7 @@ impl Network {
     }
 
     /// Like [`Self::of`], but returns an error if the network can't be created. `program` is the
-    /// nests' program with its first arguments.
+    /// command line that runs a nest.
     pub fn build(program: &[&str], hosts: u8) -> Result<Self, String> {
         sweep();
         let prefix = format!("{PREFIX}-{}-{}", std::process::id(), serial());
@@ -123,7 +124,7 @@ impl Network {
         }
     }
 
-    /// The local ports on host `from` of open connections to the nest on host `to`.
+    /// Lists the open connections from host `from` to the nest on host `to`, by source port.
     #[track_caller]
     pub fn connections(&self, from: u8, to: u8) -> BTreeSet<u16> {
         let (host, to) = (self.host(from), self.address(to));
@@ -151,7 +152,7 @@ impl Network {
         }
     }
 
-    /// Randomly drops this share (0 to 1) of the packets that arrive at any host.
+    /// Randomly drops this fraction (0 to 1) of the packets that arrive at any host.
     #[track_caller]
     pub fn lose(&self, part: f64) {
         for host in 0..self.hosts {
@@ -210,8 +211,7 @@ impl Drop for Network {
     }
 }
 
-/// Removes namespaces that earlier test runs left behind because they were killed. Namespaces of
-/// running processes are kept.
+/// Removes namespaces left behind by killed test runs. Keeps those whose process is still running.
 fn sweep() {
     let Ok(listed) = Command::new("ip").args(["netns", "list"]).output() else { return };
     for line in String::from_utf8_lossy(&listed.stdout).lines() {

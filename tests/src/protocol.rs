@@ -100,7 +100,7 @@ pub enum Command {
     StopMany(Vec<String>),
     /// Wait until this nest knows of at least this many birds in the flock. Answer: `()`.
     Await(usize),
-    /// Wait until this nest sees no nest with this name as up. Answer: `()`.
+    /// Wait until this nest no longer sees the named nest as up. Answer: `()`.
     AwaitGone(String),
     /// Stop this bird. Answer: `Result<(), String>`.
     Stop(String),
@@ -117,8 +117,8 @@ pub enum Command {
     Load(Vec<String>),
     /// End the continuous calls, and return their results. Answer: `Loaded`.
     Quiet,
-    /// Call each of these `CheckpointingBird`s repeatedly for this long, and at least until it has
-    /// answered once. Answer: `BTreeMap<String, Kept>`.
+    /// Call each of these `CheckpointingBird`s repeatedly for this long. Keep going until each has
+    /// answered at least once. Answer: `BTreeMap<String, Kept>`.
     Keep {
         /// The birds' names. Birds that don't exist are started.
         names: Vec<String>,
@@ -157,7 +157,7 @@ pub enum Command {
     },
     /// Send a cast to each of these `CounterBird`s, which adds one to its count. Answer: `()`.
     Cast(Vec<String>),
-    /// Call a `CounterBird` whose handler takes this long before it adds one to the count. Answer:
+    /// Call a `CounterBird`, which waits this long and then increments its count. Answer:
     /// `Result<Told, String>`.
     RaiseLate(String, Duration),
     /// Make each `CounterBird` store this many bytes derived from its name. Answer: the errors, as
@@ -173,8 +173,7 @@ pub enum Command {
     AwaitMoved(usize),
     /// Which birds moved from and to this nest since `ForgetTravels`. Answer: `Travels`.
     Travels,
-    /// Clear the record of moved birds that `Travels` returns and `AwaitMoved` counts. Answer:
-    /// `()`.
+    /// Reset the record of moves used by `Travels` and `AwaitMoved`. Answer: `()`.
     ForgetTravels,
     /// Send this `CounterBird` a call that never ends, or that blocks the bird's thread forever.
     /// Answer: `()`, once the call has begun.
@@ -326,6 +325,7 @@ pub struct NestSeen {
     pub name: String,
     /// Whether the nest is up, so that it can own birds.
     pub up: bool,
-    /// Whether the nest is suspected: it is declared dead unless it answers soon.
+    /// Whether the nest is suspected of having failed. It will be declared dead unless it answers
+    /// soon.
     pub suspected: bool,
 }

@@ -1,5 +1,5 @@
-//! Nests of the released build, which must be able to share a flock with nests of the current
-//! build. `tests/released/README.md` describes how the release is stored.
+//! Builds nests from the released version, to test that they interoperate with the current version.
+//! `tests/released/README.md` describes how the release is stored.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -9,7 +9,7 @@ use anyhow::{Context as _, ensure};
 
 use crate::cargo;
 
-/// The commit of the release. The archive with its sources has the same name.
+/// The released commit. The source archive is named after it.
 const COMMIT: &str = "0810eca";
 /// The folder below the target directory where the release is unpacked and built.
 const FOLDER: &str = "released";
@@ -64,9 +64,9 @@ fn released_crates() -> anyhow::Result<Vec<String>> {
     Ok(options)
 }
 
-/// Unpacks the released sources below the target directory, if that hasn't been done yet. Several
-/// processes may do this at the same time: each unpacks into its own folder, and only the first one
-/// can rename its folder to the final name.
+/// Unpacks the released sources below the target directory, if that hasn't been done yet. Safe to
+/// call from several processes: each unpacks into its own folder and renames it into place, and the
+/// first rename wins.
 fn unpack(archive: &Path) -> anyhow::Result<PathBuf> {
     static ONE_AT_A_TIME: Mutex<()> = Mutex::new(());
     let _turn = ONE_AT_A_TIME.lock().unwrap_or_else(PoisonError::into_inner);

@@ -1,9 +1,9 @@
-//! Random scenarios for real nests on simulated hosts, in one thread and in simulated time. The
-//! seed decides everything, so a scenario can be repeated exactly.
+//! Random scenarios for real nests on simulated hosts, in one thread and in simulated time.
+//! Scenarios are deterministic, so a seed reproduces a scenario exactly.
 //!
-//! [`run_scenario`] runs one scenario: simulated hosts (by the crate `turmoil`) with a nest each,
-//! birds, users on every nest, and all kinds of faults. A scenario has several phases. After each
-//! phase the faults end, the flock settles, and everything is checked.
+//! [`run_scenario`] runs one scenario. The `turmoil` crate simulates the hosts. Each host runs a
+//! nest and its users while faults are injected. A scenario has several phases. After each phase
+//! the faults end, the flock settles, and everything is checked.
 //!
 //! In reading order:
 //!
@@ -77,7 +77,7 @@ deeds! {
     clocks,
     /// Hosts and nests that started again under the same name.
     bounces,
-    /// Network faults except slow links: cuts in one or both directions, held-back messages, packet
+    /// Network faults other than slow links: one-way or two-way cuts, held-back messages and packet
     /// loss.
     partitions,
     /// Connections that a firewall dropped silently.
@@ -119,7 +119,7 @@ impl fmt::Display for Broken {
     }
 }
 
-/// The command that repeats the scenario of this seed and prints its trace.
+/// The command that replays this seed's scenario and prints its trace.
 pub fn replay(seed: u64) -> String {
     format!("cargo run --profile optimized -p flock-tests --features turmoil --bin story -- {seed}")
 }

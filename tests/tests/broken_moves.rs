@@ -1,5 +1,5 @@
-//! Moves of birds that are interrupted, because the old or the new nest is killed, the bird is
-//! stopped, or its state can't be read.
+//! Tests interrupted moves: one of the two nests is killed, the bird is stopped, or its state can't
+//! be decoded.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -10,8 +10,8 @@ use flock_tests::{CallLedger, Nests, amiss, eventually};
 
 const NEST: &str = env!("CARGO_BIN_EXE_nest-under-test");
 const SOON: Duration = Duration::from_secs(15);
-/// Number of rounds in each test. There are several, because not every round interrupts the moves
-/// at the intended moment.
+/// Each test runs this many rounds, because a single round may not interrupt a move at the right
+/// moment.
 const ROUNDS: usize = 4;
 /// Size of each bird's state. It is large, so that moves take a while and a kill can interrupt
 /// them.
@@ -31,7 +31,7 @@ fn two(birds: &[String], bytes: usize) -> (Nests, CallLedger) {
 }
 
 /// Waits until each bird runs exactly once, and checks that only birds in `may_forget` lost their
-/// counts. Returns how many did.
+/// counts. Returns the number of birds that lost theirs.
 fn all_count_on(
     nests: &Nests,
     birds: &[String],
@@ -63,7 +63,7 @@ fn given_away(nests: &Nests) -> BTreeSet<String> {
     gone.into_iter().flatten().collect()
 }
 
-/// Returns the birds that move to `nest-2` when it joins. To find out, `nest-2` joins and leaves.
+/// Finds out which birds move to `nest-2`, by letting it join and then leave again.
 fn share_of_nest_2(nests: &mut Nests, birds: &[String]) -> BTreeSet<String> {
     nests.join("nest-2");
     nests.agree();
@@ -138,8 +138,8 @@ fn a_bird_that_is_stopped_during_its_move_runs_nowhere_afterwards() {
     let share = share_of_nest_2(&mut nests, &birds);
     let held: Vec<String> = share.iter().take(6).cloned().collect();
     nests.forget_travels();
-    // Keep these birds busy for 4 s. They can't move earlier, because a moving bird gets 5 s to
-    // finish its calls.
+    // Keep these birds busy for 4 s. This delays their moves, because a bird gets up to 5 s to
+    // finish its calls before it moves.
     let late = |name: &String| Command::RaiseLate(name.clone(), Duration::from_secs(4));
     let late: Vec<_> = held
         .iter()

@@ -87,8 +87,7 @@ fn valid_flipped_and_truncated_frames_take_little_memory() {
     }
 }
 
-/// Decodes lists and maps whose elements are as short as possible on the wire, but take memory when
-/// decoded.
+/// Decodes worst-case lists and maps, whose elements are tiny on the wire but larger in memory.
 #[test]
 fn no_list_takes_more_than_its_frame_allows_whatever_it_is_a_list_of() {
     let _alone = alone();
@@ -192,8 +191,7 @@ fn false_lengths_and_random_bytes_take_little_memory() {
     }
 }
 
-/// serde allocates memory for each list in advance, according to the length that the list claims to
-/// have.
+/// serde preallocates each list based on its declared length.
 #[test]
 fn nested_lists_reserve_memory_in_proportion_to_their_payload() {
     #[derive(Deserialize)]

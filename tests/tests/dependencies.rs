@@ -34,7 +34,7 @@ impl Rules {
         rules
     }
 
-    /// Says why this package may not be used; `None` if the package is allowed.
+    /// Returns the reason why this package is forbidden, or `None` if it is allowed.
     fn complaint(&self, package: &Value, members: &BTreeSet<&str>) -> Option<String> {
         let [name, id] = ["name", "id"].map(|key| package[key].as_str().unwrap_or_default());
         match package["source"].as_str() {

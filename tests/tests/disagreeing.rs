@@ -1,5 +1,5 @@
-//! Nests that see different members for several seconds, while birds have to move. No bird may run
-//! on two nests.
+//! Tests moving birds while nests disagree about membership for several seconds. No bird may run on
+//! two nests.
 
 use std::thread;
 use std::time::{Duration, Instant};
@@ -8,7 +8,7 @@ use flock_tests::{CallLedger, Nests, Network, allowed, throughout};
 
 const NEST: &str = env!("CARGO_BIN_EXE_nest-under-test");
 const SOON: Duration = Duration::from_secs(15);
-/// Deadline of calls that may go to a nest which can't be reached.
+/// The deadline for calls that might be routed to an unreachable nest.
 const SHORT: Duration = Duration::from_millis(500);
 
 fn bird_names() -> Vec<String> {

@@ -18,7 +18,7 @@ fn pages() -> Vec<PathBuf> {
     files_below(vec![root()], ".md")
 }
 
-/// All files in these folders whose names end like this, except those in `target` and in hidden
+/// Finds all files under `folders` whose names end with `ending`. Skips `target` and hidden
 /// folders.
 fn files_below(mut folders: Vec<PathBuf>, ending: &str) -> Vec<PathBuf> {
     let mut files = Vec::new();

@@ -1,5 +1,5 @@
-//! A store that compares fencing tokens accepts every write of a bird's latest instance, and
-//! rejects writes of earlier instances.
+//! Tests fencing tokens: a store that checks them accepts writes from a bird's latest instance, and
+//! rejects writes from earlier instances.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -107,7 +107,7 @@ fn open(path: &Path) -> rusqlite::Result<Connection> {
     Ok(store)
 }
 
-/// The total and the fencing token of each account, as the store has them.
+/// Reads each account's total and fencing token from the store.
 fn rows(store: &Connection) -> BTreeMap<String, (i64, i64)> {
     let mut rows =
         store.prepare("SELECT name, total, fence FROM ledger").expect("the query is valid");
@@ -212,8 +212,8 @@ async fn a_fence_guards_a_store_through_moves_crashes_kills_and_partitions() {
     assert!(clerk.outdated > 0, "no write of an outdated instance was rejected");
     let during = rows(&store);
 
-    // The partition ends. One instance of each bird survives, and gets a greater fencing token than
-    // both instances had before. So its writes are accepted.
+    // Heal the partition. Each bird's surviving instance gets a new fencing token, higher than both
+    // old ones, so its writes are accepted.
     flock.heal();
     flock.agree().await;
     flock.one_life_each(BIRDS, PATIENCE).await;

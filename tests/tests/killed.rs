@@ -56,8 +56,7 @@ fn after_kill_9_of_one_nest_of_three_all_birds_answer_again_and_a_restart_takes_
     );
 }
 
-/// Sends the beginning of the handshake that nests without a key use, and returns the nest's
-/// answer.
+/// Starts an unencrypted handshake, and returns the nest's reply.
 fn hello_without_a_key(nest: &str) -> Vec<u8> {
     let mut stream = TcpStream::connect(nest).expect("cannot connect to the nest");
     stream.write_all(&[2, 0, 0, 0, 1, 1]).expect("cannot send the hello");

@@ -139,7 +139,8 @@ fn code_of(text: &str) -> String {
     parts.map(|(_, part)| part).collect()
 }
 
-/// Each `use` declaration, as (whether it is a re-export, the text between `use` and `;`).
+/// Returns a pair for each `use` declaration: whether it is a re-export, and the text between `use`
+/// and `;`.
 fn imports(code: &str) -> Vec<(bool, String)> {
     let parts: Vec<_> = code.split("use ").collect();
     let pairs = parts.windows(2).filter_map(|pair| {

@@ -70,7 +70,7 @@ fn two_nests_without_a_link_reach_each_other_through_a_third() {
     let before = nests.all_answer(&birds, SOON);
 
     network.cut(0, 1);
-    // 12 s is long enough to notice if the cut link wrongly gets a nest declared dead.
+    // Watch for 12 s. If the cut link caused a nest to be declared dead, it would happen by then.
     throughout(Duration::from_secs(12), || {
         let voices = nests.all_answer(&birds, SOON);
         if voices == before { Ok(()) } else { Err("a bird was restarted or has moved") }

@@ -1,4 +1,4 @@
-//! Nests of the released build and of the current one in one flock, as during a rolling deployment.
+//! Tests a flock that mixes the released and current builds, as in a rolling deployment.
 
 use std::time::Duration;
 
@@ -100,7 +100,7 @@ fn a_rolling_deployment_to_the_current_build_and_back_loses_nothing() {
     flock.freeze("nest-1");
     flock.replace("nest-1", Build::Current);
     flock.kill("nest-2", Build::Current);
-    // All nests are of the current build. Replace them by nests of the released build again.
+    // All nests now run the current build. Roll them back to the released build.
     flock.replace("nest-2", Build::Released);
     flock.kill("nest-0", Build::Released);
     flock.replace("nest-1", Build::Released);

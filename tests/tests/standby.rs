@@ -1,5 +1,5 @@
-//! If a bird answers only after another nest has a copy of its state, this state survives `kill
-//! -9`.
+//! Tests that acknowledged state survives `kill -9` if the bird copies it to another nest before
+//! replying.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

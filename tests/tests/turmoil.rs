@@ -13,8 +13,8 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::time::{sleep, timeout};
 use turmoil::net::{TcpListener, TcpStream};
 
-/// Seeds whose scenarios once violated an invariant. After changes to the scenario generator they
-/// may test something else, but they cost little.
+/// Regression seeds that once violated an invariant. They may produce different scenarios as the
+/// generator changes, but they are cheap to keep.
 const ONCE_BROKEN: &[u64] = &[2, 22, 23, 45, 84, 90, 161, 311, 342];
 
 fn number(variable: &str) -> Option<u64> {

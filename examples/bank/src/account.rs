@@ -9,7 +9,7 @@ use flock_actix::{Bird, CallError, Fence, FenceHandle, Flock, Gone, Hatching, On
 use crate::store::Store;
 use crate::transfer::{Outcome, Transfer};
 
-/// An account's bird ends after this time without payments. It has nothing to save.
+/// An account's bird stops after this long without a payment. It has no state to save.
 pub(crate) const IDLE_AFTER: Duration = Duration::from_secs(60);
 
 /// Calls the payer's bird.
@@ -56,7 +56,8 @@ impl Bird for Account {
 
 impl OnDemand for Account {
     fn args(name: &str) -> Option<i32> {
-        // Refuses names such as `account-07`, which would give an account a second bird.
+        // Rejects non-canonical names such as `account-07`, so that an account can't have two
+        // birds.
         name.strip_prefix("account-")?.parse().ok().filter(|&id| name == name_of(id))
     }
 }

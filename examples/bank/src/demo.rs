@@ -20,7 +20,7 @@ use self::postgres::Postgres;
 const ACCOUNTS: usize = 100;
 const OPENING_CENTS: i64 = 10_000;
 
-/// Runs the demonstration, and returns its figures. Fails if the audit finds a difference.
+/// Runs the demonstration and returns its results. Fails if the audit finds a discrepancy.
 pub(crate) fn run(transfers: usize, cuts: usize, kills: usize) -> Result<serde_json::Value> {
     let steps = 2 * (cuts + kills);
     ensure!(steps > 0, "at least one cut or kill is needed");

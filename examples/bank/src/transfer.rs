@@ -18,7 +18,7 @@ pub(crate) struct Transfer {
 pub(crate) enum Outcome {
     /// The money was moved, by this request or by an earlier one with the same key.
     Paid,
-    /// The payer had too little money. Every retry with this key is declined, too.
+    /// The payer had insufficient funds. Every retry with this key is declined, too.
     Declined,
     /// A newer instance of the bird has claimed the account. This request changed nothing.
     Fenced,

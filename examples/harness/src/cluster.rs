@@ -11,7 +11,7 @@ use crate::server::Server;
 /// The names of the nests. The names are fixed, so each run places the birds in the same way.
 pub const NESTS: [&str; 3] = ["nest-1", "nest-2", "nest-3"];
 
-/// Processes of the current program that form a flock. Dropping the cluster kills them.
+/// A flock of child processes, each running this program. Dropping the cluster kills them.
 #[derive(Debug)]
 pub struct Cluster {
     variables: Vec<(String, String)>,
@@ -27,7 +27,7 @@ impl Cluster {
         Ok(cluster)
     }
 
-    /// Starts a nest, and waits until it has its share of the ring.
+    /// Starts a nest, and waits until it owns part of the hash ring.
     pub fn start_nest(&self, nest: &'static str) -> Result<()> {
         let seeds: Vec<_> = self.servers().values().map(|server| server.seed.clone()).collect();
         let server = Server::start(nest, &seeds, &self.variables)?;
@@ -41,7 +41,7 @@ impl Cluster {
         self.wait_for_flock(&self.running())
     }
 
-    /// Silences the connections between this nest and the others. Clients still reach all nests.
+    /// Partitions this nest from the others. Clients can still reach all nests.
     pub fn cut(&self, nest: &str) -> Result<()> {
         for other in self.others(nest) {
             self.ask(nest, &format!("cut {other}"))?;
@@ -50,7 +50,7 @@ impl Cluster {
         Ok(())
     }
 
-    /// Waits until both sides of a cut have declared the other side dead.
+    /// Waits until each side of the partition has declared the other side dead.
     pub fn wait_for_split(&self, nest: &str) -> Result<()> {
         self.wait_for_flock(&[nest])?;
         self.wait_for_flock(&self.others(nest))
@@ -84,7 +84,7 @@ impl Cluster {
         Ok(format!("{}{path}", servers.get(nest).context("the nest isn't running")?.url))
     }
 
-    /// Starts a TCP echo server for one connection in this nest's process. Returns its address.
+    /// Starts a single-connection TCP echo server in this nest's process. Returns its address.
     pub fn start_echo(&self, nest: &str) -> Result<String> {
         self.ask(nest, "echo")
     }

@@ -22,7 +22,7 @@ pub fn attach(flock: &Flock) {
         if let Err(error) = serve(&flock) {
             eprintln!("{error:#}");
         }
-        // The input closes if the demonstration is killed. The server must not outlive it.
+        // Standard input closes if the demonstration is killed. The server must not outlive it.
         std::process::exit(1);
     });
 }

@@ -14,7 +14,7 @@ pub struct Http(Agent);
 
 impl Default for Http {
     fn default() -> Self {
-        // With a global time limit, ureq would start a thread for each request to resolve the host.
+        // Avoid a global timeout: it makes ureq spawn a DNS lookup thread for every request.
         let config = Agent::config_builder()
             .timeout_recv_response(Some(PATIENCE))
             .timeout_recv_body(Some(PATIENCE))
@@ -45,7 +45,7 @@ impl Http {
 pub struct Answer(Response<Body>);
 
 impl Answer {
-    /// Reads the whole response. Returns the status, and the body without the last line break.
+    /// Reads the whole response. Returns the status and the body, minus its trailing newline.
     pub fn finish(mut self) -> Result<(u16, String)> {
         let body = self.0.body_mut().read_to_string()?;
         Ok((self.0.status().as_u16(), body.trim_end().into()))

@@ -33,7 +33,7 @@ impl Server {
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())
             .spawn()?;
-        // A thread reads the output, because a read from a pipe has no time limit.
+        // Read the output on a separate thread, because pipe reads don't support timeouts.
         let stdout = BufReader::new(process.stdout.take().context("no standard output")?);
         let (sender, lines) = mpsc::channel();
         std::thread::spawn(move || stdout.lines().try_for_each(|line| sender.send(line)));
@@ -44,7 +44,7 @@ impl Server {
         Ok(server)
     }
 
-    /// Sends a command to the module `control` in the child, and returns the answer.
+    /// Sends a command to the child's `control` module, and returns the reply.
     pub(crate) fn ask(&mut self, command: &str) -> Result<String> {
         writeln!(self.process.stdin.as_mut().context("no standard input")?, "{command}")?;
         self.read_line().with_context(|| format!("no answer to `{command}`"))

@@ -1,4 +1,5 @@
-//! Measures requests with and without the middleware, and TCP ping-pongs between two processes.
+//! Measures request latency with and without the middleware. For comparison, also measures TCP
+//! round trips between two processes.
 
 use std::io::{Read as _, Write as _};
 use std::net::TcpStream;
@@ -8,7 +9,7 @@ use anyhow::{Result, ensure};
 use harness::{Cluster, Http, NESTS};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
-/// The measurements alternate in short rounds, so that other load affects all of them alike.
+/// The measurements alternate in short rounds, so that background load affects them equally.
 const ROUNDS: usize = 200;
 const PER_ROUND: usize = 100;
 
@@ -67,8 +68,8 @@ impl Samples {
     }
 
     async fn measure_ping_pongs(&mut self, echo: &mut tokio::net::TcpStream) -> Result<()> {
-        // Larger than a message. If a read filled the buffer, tokio would expect more data and make
-        // an extra system call.
+        // The buffer must be larger than a message. If a read filled the buffer, tokio would expect
+        // more data and make an extra system call.
         let mut buffer = [0; 1024];
         for _ in 0..PER_ROUND {
             let begun = Instant::now();

@@ -7,7 +7,8 @@ use actix::prelude::*;
 use flock_actix::{Bird, Hatching, Migrate, OnDemand, SnapshotError, bird};
 use serde::{Deserialize, Serialize};
 
-/// A bucket holds `requests` tokens. An empty bucket refills evenly within the time `per`.
+/// A bucket holds up to `requests` tokens. It refills at a steady rate, from empty to full in
+/// `per`.
 #[derive(Clone, Copy, Serialize, Deserialize)]
 pub(crate) struct Limit {
     pub(crate) requests: NonZeroU32,
@@ -26,7 +27,8 @@ pub(crate) enum Verdict {
 }
 
 pub(crate) struct Bucket {
-    /// When the bucket is full again. Unlike a count of tokens, this needs no timer to refill.
+    /// When the bucket will be full again. Storing a time instead of a token count avoids the need
+    /// for a refill timer.
     full_at: Instant,
 }
 
@@ -65,7 +67,8 @@ impl Handler<Take> for Bucket {
 }
 
 impl Migrate for Bucket {
-    /// The time until the bucket is full, because an `Instant` is valid only on one machine.
+    /// The time left until the bucket is full. An `Instant` would be meaningless on another
+    /// machine.
     type Snapshot = Duration;
 
     fn snapshot(&mut self) -> Duration {

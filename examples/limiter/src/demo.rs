@@ -5,7 +5,7 @@ use std::thread;
 use anyhow::Result;
 use harness::{Cluster, Http, NESTS};
 
-/// The times are long, so that the output doesn't depend on the speed of the machine.
+/// The durations are generous, so that the output doesn't depend on the speed of the machine.
 const SETTINGS: &[(&str, &str)] =
     &[("LIMIT_REQUESTS", "5"), ("LIMIT_SECONDS", "3600"), ("LIMIT_DEADLINE_MS", "2000")];
 
@@ -31,8 +31,8 @@ pub(crate) fn run() -> Result<()> {
 
     println!("{owner} is cut off: the bucket doesn't answer {}", others[0]);
     cluster.cut(owner)?;
-    // Send both requests concurrently. After about six seconds another nest replaces the
-    // unreachable bucket, and requests get answers again.
+    // Send both requests concurrently, so that both find the bucket unreachable. After about six
+    // seconds, another nest replaces the bucket.
     thread::scope(|scope| {
         let closed = scope.spawn(|| status(&cluster, others[0], "/closed", "alice"));
         println!("  /open: {}", status(&cluster, others[0], "/open", "alice")?);

@@ -42,7 +42,8 @@ impl Limiter {
     }
 
     async fn rejection(&self, request: &ServiceRequest) -> Option<HttpResponse> {
-        // An invalid key or a full inbox must not fail open, because the client can cause both.
+        // Never let a request through on an invalid key or a full inbox: a client could cause
+        // either one to bypass the limit.
         let Some(bucket) = api_key(request).and_then(|key| self.flock.bird::<Bucket>(key).ok())
         else {
             return Some(HttpResponse::BadRequest().body("X-Api-Key is missing or invalid\n"));

@@ -34,7 +34,7 @@ impl Handler<Join> for Room {
 impl Bird for Room {
     type Args = u64;
 
-    /// Builds a room that has no state yet. Load it from your database here.
+    /// Creates an empty room. This is the place to load the room's state from your database.
     async fn hatch(_id: u64, _: &Hatching) -> anyhow::Result<Self> {
         Ok(Self { users: BTreeSet::new() })
     }
@@ -51,7 +51,8 @@ impl OnDemand for Room {
 impl Migrate for Room {
     type Snapshot = BTreeSet<String>;
 
-    /// Another nest holds a copy, so a killed process loses only the changes of its last second.
+    /// Another nest holds a copy of the state, so killing the process loses only the last second of
+    /// changes.
     const STANDBY: Standby = Standby::every(std::time::Duration::from_secs(1));
 
     fn snapshot(&mut self) -> Self::Snapshot {

@@ -38,7 +38,7 @@ fn last_event_id(request: &HttpRequest) -> Result<Option<i64>> {
 
 struct Subscription {
     ticker: BirdRef<Ticker>,
-    /// Suspends the ticker's idle timeout. Needed because no calls are made while a client stalls.
+    /// Suspends the ticker's idle timeout, which could otherwise expire while the client stalls.
     _awake: KeepAwake,
     /// The last position that was sent to the client.
     after: Option<i64>,

@@ -1,4 +1,4 @@
-//! The bird: one ticker for each user, which knows the user's position in a series of prices.
+//! The bird. Each user has one ticker, which tracks the user's position in a series of prices.
 
 use std::time::Duration;
 
@@ -11,8 +11,8 @@ use crate::store::Store;
 /// A ticker ends this long after its last client has disconnected.
 pub(crate) const IDLE_AFTER: Duration = Duration::from_secs(30);
 
-/// Asks for the price after a position, or for a new price. A repeated call with the same position
-/// gets the same price, so callers can retry.
+/// Requests the price that follows position `after`, or a new price if `after` is `None`. A
+/// repeated call with the same position gets the same price, so callers can retry.
 #[derive(Clone, Copy, Message, Serialize, Deserialize)]
 #[rtype(result = "Result<Tick, String>")]
 pub(crate) struct Next {
@@ -70,7 +70,7 @@ impl Handler<Next> for Ticker {
     }
 }
 
-/// An invented price. A real service would read this position of its price feed.
+/// A made-up price. A real service would look up `position` in its price feed.
 fn price(user: &str, position: i64) -> i64 {
     10_000 + user.bytes().fold(position, |hash, byte| (hash * 31 + i64::from(byte)) % 997)
 }

@@ -19,8 +19,8 @@ use crate::protocol::Command;
 use crate::serve::Orders;
 use crate::ticker;
 
-/// Time-out for each wait until the flock has settled: each bird runs on exactly one nest, and
-/// every nest knows which one. The flock needs far less time.
+/// How long to wait for the flock to settle; it normally needs far less. The flock has settled when
+/// each bird runs on exactly one nest and all nests know where.
 pub const PATIENCE: Duration = Duration::from_secs(30);
 
 /// The state that all steps of the tour share.
@@ -30,7 +30,7 @@ pub struct Stage {
     pub nests: Vec<Nest>,
     /// The names of all birds.
     pub names: Vec<String>,
-    /// For each bird, the last position in its price stream that it acknowledged.
+    /// Each bird's last acknowledged position in its price stream.
     pub positions: BTreeMap<String, u64>,
     /// For each bird, the nest that ran it at the end of the previous step.
     pub homes: BTreeMap<String, String>,
@@ -59,7 +59,7 @@ impl Stage {
         })
     }
 
-    /// Starts a nest with this name. Its seeds are the nests that already run.
+    /// Starts a nest with this name, using the running nests as seeds.
     pub async fn start_nest(&mut self, name: &str) -> anyhow::Result<()> {
         let seeds = self.nests.iter().map(|nest| nest.address.clone()).collect();
         let orders = Orders { name: name.into(), folder: self.folder.0.clone(), seeds };
@@ -97,8 +97,8 @@ impl Stage {
         Ok(self.nests.remove(at.with_context(|| format!("{name} doesn't run"))?))
     }
 
-    /// Calls every bird once, and records the positions in the answers. The calls are spread evenly
-    /// over the nests named in `side`.
+    /// Calls every bird once, and records the stream position that it returns. The calls are spread
+    /// evenly over the nests named in `side`.
     pub async fn call(&mut self, side: &[&str], deed: Deed) -> anyhow::Result<Answers> {
         let answers = each(&self.side(side), &self.names, deed).await?;
         self.acknowledge(&answers);
@@ -197,8 +197,8 @@ fn create_private(path: &Path) -> std::io::Result<()> {
 
 impl Drop for Folder {
     fn drop(&mut self) {
-        // An error is ignored: the folder may be gone already, because a nest also removes it when
-        // its standard input closes.
+        // Ignore errors: the folder may already be gone. Each nest also removes it when the nest's
+        // standard input closes.
         let _ = std::fs::remove_dir_all(&self.0);
     }
 }

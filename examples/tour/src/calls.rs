@@ -31,7 +31,7 @@ pub enum Deed {
 pub struct Outcome {
     /// The bird's name.
     pub name: String,
-    /// The position of the price in the bird's answer, or the error. A successful start returns
+    /// The stream position that the bird returned, or the error. A successful start returns
     /// position 0.
     pub position: Result<u64, String>,
 }
@@ -40,8 +40,7 @@ pub struct Outcome {
 /// order.
 pub async fn each(flock: &Flock, names: Vec<String>, deed: Deed) -> Vec<Outcome> {
     let width = match deed {
-        // No limit: calls to birds whose nest is down take long, and would block the calls to all
-        // other birds.
+        // Don't limit concurrency: slow calls to a dead nest would hold up all other calls.
         Deed::CallUntil(_) => names.len().max(1),
         Deed::Start | Deed::Call => IN_FLIGHT,
     };
@@ -59,13 +58,13 @@ pub async fn each(flock: &Flock, names: Vec<String>, deed: Deed) -> Vec<Outcome>
     }
     let mut outcomes = Vec::new();
     while let Some(done) = tasks.join_next().await {
-        // A task that panicked has no outcome: its bird counts as one that didn't answer.
+        // If a task panicked, it has no outcome, and its call counts as unanswered.
         outcomes.extend(done.ok());
     }
     outcomes
 }
 
-/// Calls about 200 birds a second. The first names are called more often than the others.
+/// Makes about 200 calls a second, favouring the birds near the start of `names`.
 pub async fn forever(flock: Flock, names: Vec<String>) {
     let mut turn = 0.0_f64;
     loop {
@@ -97,8 +96,7 @@ async fn call(flock: &Flock, name: &str, deadline: Duration) -> Result<u64, Stri
 }
 
 async fn call_until(flock: &Flock, name: &str, end: Instant) -> Result<u64, String> {
-    // A call to a nest that was just killed gets no answer. So each call times out after a second
-    // at most, and is repeated.
+    // Limit each attempt to one second, because a nest that was just killed never answers.
     let longest = Duration::from_secs(1);
     let mut pause = Duration::from_millis(5);
     loop {

@@ -1,5 +1,5 @@
-//! Finds out which nest runs which bird. Asks the process of each nest instead of the registry,
-//! because the tour checks whether the registry is right.
+//! Finds out which nest runs which bird. Queries each process directly, so that the tour can verify
+//! the registry against the result.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
@@ -43,9 +43,9 @@ impl Census {
 
 /// The birds that run on two of these nests.
 ///
-/// The nests don't answer at exactly the same time, so two of them may report a bird that is just
-/// moving. To exclude such birds, this function asks twice, and returns only birds that the same
-/// nests report both times.
+/// The nests answer at slightly different times, so a moving bird may be reported by two of them.
+/// To rule this out, the nests are queried twice, and a duplicate counts only if both results
+/// agree.
 pub async fn doubled(nests: &[&Nest]) -> anyhow::Result<BTreeSet<String>> {
     let first = Census::take(nests).await?.doubled();
     if first.is_empty() {
@@ -70,8 +70,8 @@ pub struct Settled {
     pub missing: Option<String>,
 }
 
-/// Waits until these nests see each other and no other nest, each bird runs on exactly one nest,
-/// and every nest knows which one.
+/// Waits until the flock has settled. These nests must see each other and no other members. Each
+/// bird must run on exactly one nest, and all nests must know where.
 pub async fn settle(
     nests: &[&Nest],
     names: &[String],

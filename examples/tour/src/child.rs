@@ -1,5 +1,4 @@
-//! The tour's side of a nest that runs as a child process: starts the nest, sends it commands, and
-//! kills it.
+//! Runs a nest as a child process of the tour: starts it, sends it commands, and kills it.
 
 use std::collections::{BTreeMap, HashMap};
 use std::process::Stdio;
@@ -18,7 +17,7 @@ use crate::calls::{Deed, Outcome};
 use crate::protocol::{Command, Hello, NestSeen, Question, Reply};
 use crate::serve::{Orders, SUBCOMMAND};
 
-/// Time-out for a nest's start and for each answer. A nest needs far less time unless it hangs.
+/// How long to wait for a nest to start or reply. Only a hung nest takes this long.
 const PATIENCE: Duration = Duration::from_secs(120);
 
 /// A nest that runs as a child process. Dropping this value kills the process.
@@ -38,11 +37,11 @@ pub struct Nest {
     next: AtomicU64,
 }
 
-/// For each unanswered question, the channel for its answer. `None` after the nest has ended.
+/// The reply channel of each pending request, by id. `None` once the nest has exited.
 type Open = Arc<Mutex<Option<HashMap<u64, oneshot::Sender<Value>>>>>;
 
 impl Nest {
-    /// Starts this program again as a nest, and waits until the nest has joined the flock.
+    /// Spawns a copy of this program as a nest, and waits until it has joined the flock.
     pub async fn start(orders: &Orders) -> anyhow::Result<Self> {
         let program = std::env::current_exe().context("cannot find this program's file")?;
         let mut process = tokio::process::Command::new(program)
@@ -50,8 +49,8 @@ impl Nest {
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())
             .kill_on_drop(true)
-            // In a process group of its own, the nest doesn't receive the terminal's Ctrl-C. The
-            // tour handles Ctrl-C and ends its nests.
+            // Use a separate process group, so that Ctrl-C doesn't reach the nest. The tour handles
+            // Ctrl-C and shuts its nests down.
             .process_group(0)
             .spawn()
             .context("cannot start a nest")?;
@@ -95,7 +94,7 @@ impl Nest {
         self.ask(Command::Local).await
     }
 
-    /// Returns for each bird the nest that runs it, according to this nest's registry.
+    /// Looks up each bird's location in this nest's registry.
     pub async fn whereis(&self, names: Vec<String>) -> anyhow::Result<BTreeMap<String, String>> {
         self.ask(Command::Whereis(names)).await
     }
@@ -124,7 +123,7 @@ impl Nest {
     }
 }
 
-/// Passes each answer to the task that waits for it, until the nest ends.
+/// Dispatches each reply to the waiting task, until the nest exits.
 async fn read_replies(mut lines: Lines<BufReader<ChildStdout>>, open: Open) {
     while let Ok(Some(line)) = lines.next_line().await {
         let Ok(Reply { id, answer }) = serde_json::from_str(&line) else { continue };

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use serde::Serialize;
 
-/// Promised maximum time until all birds answer again after a nest was killed.
+/// After a nest is killed, all birds must answer again within this time.
 const RECOVERY_MS: u64 = 3_000;
 
 /// All figures, in the order of the tour's steps. With `--json` they are printed with these field
@@ -15,7 +15,7 @@ pub struct Figures {
     pub nests: usize,
     /// Number of birds.
     pub birds: usize,
-    /// Time from the first request to start a bird until the last bird has started.
+    /// Time from the first start request until all birds have started.
     pub started_ms: u64,
     /// Birds that answered the first call.
     pub calls_ok: usize,
@@ -68,7 +68,7 @@ pub struct Partition {
     pub side_b: usize,
     /// Birds that answered after the heal.
     pub after_heal: usize,
-    /// Birds that ran on two nests of one side, or on any two nests after the heal.
+    /// Birds that ran twice on the same side of the partition, or still ran twice after it healed.
     pub doubled: usize,
 }
 

@@ -1,4 +1,4 @@
-//! Parses command lines. Three programs with a dozen options don't need a library for that.
+//! Parses command lines by hand. A dozen options across three programs don't justify a library.
 
 use std::str::FromStr;
 
@@ -59,7 +59,7 @@ impl Iterator for Words {
     }
 }
 
-/// Prints the error with a hint at `--help`, and returns exit status 2.
+/// Prints the error, suggests `--help`, and returns exit status 2.
 pub fn misused(program: &str, misuse: &Misuse) -> std::process::ExitCode {
     eprintln!("{program}: {misuse}\nTry --help.");
     std::process::ExitCode::from(2)

@@ -21,10 +21,10 @@ impl Progress {
         Self { json, terminal: std::io::stderr().is_terminal() }
     }
 
-    /// Shows what is being done. On a terminal the next line replaces this one.
+    /// Shows the current activity. On a terminal, the next line overwrites this one.
     pub fn now(&self, what: &str) {
         let mut err = std::io::stderr().lock();
-        // A failed write is ignored: the tour doesn't depend on its progress being read.
+        // Ignore write errors: the tour should continue even if nobody reads its progress.
         let _ = if self.terminal {
             write!(err, "\r\x1b[2K  … {what}").and_then(|()| err.flush())
         } else {

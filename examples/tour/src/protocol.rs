@@ -40,12 +40,12 @@ pub enum Command {
     },
     /// List the names of the birds that run in this process.
     Local,
-    /// For each of these birds, look up the nest that runs it. The answer is a map from bird to
-    /// nest, without the birds that this nest doesn't know.
+    /// Look up where these birds run. The answer maps each bird to its nest, and omits unknown
+    /// birds.
     Whereis(Vec<String>),
     /// List the nests of the flock, as [`NestSeen`].
     Nests,
-    /// Stop exchanging messages with the nests of these names, to simulate a partition.
+    /// Simulate a partition: stop exchanging messages with the named nests.
     Cut(Vec<String>),
     /// End all cuts.
     Heal,

@@ -17,10 +17,10 @@ use crate::protocol::{Command, Hello, NestSeen, Question, Reply};
 use crate::store::Store;
 use crate::ticker::Ticker;
 
-/// With this as the first argument, the tour's program runs as one of its nests.
+/// The subcommand that makes this program run as one of the tour's nests.
 pub const SUBCOMMAND: &str = "serve-as-nest";
 
-/// The options with which the tour starts a nest, as JSON in the argument after [`SUBCOMMAND`].
+/// A nest's startup options. The tour passes them as JSON in the argument after [`SUBCOMMAND`].
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Orders {
     /// The nest's name.
@@ -52,8 +52,8 @@ pub fn run(orders: Orders) -> anyhow::Result<()> {
     runtime.block_on(serve(orders, questions))
 }
 
-/// Reads requests on a separate thread. When standard input closes, the tour has ended, and this
-/// thread exits the process, even if the async runtime hangs.
+/// Reads requests on a separate thread. Standard input closes when the tour ends. The thread then
+/// exits the process, even if the async runtime is stuck.
 fn listen(orders: &Orders) -> anyhow::Result<mpsc::UnboundedReceiver<Question>> {
     let (tell, questions) = mpsc::unbounded_channel();
     let folder = orders.folder.clone();

@@ -62,8 +62,8 @@ impl Store {
         STORE.set(store).map_err(|_| anyhow::anyhow!("this process has already opened a store"))
     }
 
-    /// The store of this process. A bird's arguments are sent to other nests, so they can't contain
-    /// an open file. Therefore birds get the store from a static.
+    /// Returns this process's store. It lives in a static because an open file can't be passed in a
+    /// bird's arguments, which are sent to other nests.
     pub fn here() -> anyhow::Result<Self> {
         STORE.get().cloned().context("this process hasn't opened a store")
     }
@@ -114,7 +114,8 @@ fn serve(mut file: PositionFile, inbox: &mpsc::Receiver<Ask>) {
     }
 }
 
-/// Executes these requests, and then answers them. So an acknowledged position is stored.
+/// Executes all requests before replying, so that a position is only acknowledged once it is
+/// stored.
 fn serve_batch(file: &mut PositionFile, batch: Vec<Ask>) {
     let done = execute(file, &batch).map_err(|e| StoreError(format!("{e:#}")));
     for (at, ask) in batch.into_iter().enumerate() {

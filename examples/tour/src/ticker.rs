@@ -101,8 +101,8 @@ pub fn symbol(name: &str) -> Symbol {
     Symbol(SYMBOLS.get(pick).copied().unwrap_or("ROBN").into())
 }
 
-/// Computes an invented price from symbol and position only. So a ticker that resumes on another
-/// nest continues the same series.
+/// Computes a made-up price. It depends only on the symbol and position, so a ticker continues the
+/// same series after moving to another nest.
 fn price(symbol: &Symbol, position: u64) -> u64 {
     let seed = symbol.0.bytes().fold(position, |hash, byte| {
         (hash ^ u64::from(byte)).wrapping_mul(0x0000_0100_0000_01b3).rotate_left(23)

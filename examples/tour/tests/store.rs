@@ -1,4 +1,4 @@
-//! Tests the store, also with several handles of one file, because each nest opens its own.
+//! Tests the store. Some tests open the same file several times, as the nests do.
 
 use std::path::{Path, PathBuf};
 

@@ -205,7 +205,7 @@ fn pids(told: &str) -> Vec<u32> {
     after.filter_map(|(_, rest)| rest.split(' ').next()?.parse().ok()).collect()
 }
 
-/// Whether the process runs. A zombie, which has ended but wasn't waited for, doesn't count.
+/// Whether the process is running. Zombie processes don't count.
 fn runs(pid: u32) -> bool {
     let status = std::fs::read_to_string(format!("/proc/{pid}/status")).unwrap_or_default();
     status.lines().any(|line| line.starts_with("State:") && !line.contains('Z'))

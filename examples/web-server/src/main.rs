@@ -13,8 +13,8 @@
 //! Probes and metrics are at `/flock/ready` and `/flock/metrics`. With `FLOCK_TOKEN` set (`openssl
 //! rand -hex 16`), the live page is at `/flock/`.
 //!
-//! SIGTERM ends a server without failing any request that it has accepted. The counter moves to
-//! another server with its count.
+//! SIGTERM shuts a server down without failing any request that it has accepted. The counter moves
+//! to another server with its count.
 
 use std::time::Duration;
 

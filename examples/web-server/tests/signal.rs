@@ -1,5 +1,4 @@
-//! Runs servers with the command lines from the documentation, and ends one with SIGTERM while
-//! clients use it.
+//! Runs servers with the documented command lines, and sends SIGTERM to one of them under load.
 
 use std::io::{BufRead as _, BufReader, Read as _, Write as _};
 use std::net::TcpStream;
@@ -56,7 +55,7 @@ impl Server {
         assert!(sent.success(), "{sent}");
     }
 
-    /// Waits until the process has exited with success. Returns how long that took.
+    /// Waits for the process to exit successfully. Returns how long that took.
     fn ended(&mut self) -> Duration {
         let begun = Instant::now();
         loop {
@@ -77,7 +76,7 @@ impl Drop for Server {
     }
 }
 
-/// Starts a nest in the test's own process. The nest of the tested server joins it.
+/// Starts a nest in the test's own process, for the server under test to join.
 async fn other_nest() -> Flock {
     let nest = web_server::builder().expect("FLOCK_KEY is invalid").name("other");
     let nest = nest.species::<Visits>().form_after(Duration::ZERO);
@@ -103,7 +102,7 @@ enum Outcome {
     NotTaken,
 }
 
-/// Sends one POST request over a new connection, which adds one to the count of visits.
+/// Records one visit by sending a POST request over a new connection.
 fn visit(http: &str) -> Outcome {
     let Ok(mut stream) = TcpStream::connect(http) else { return Outcome::NotTaken };
     let mut response = String::new();
@@ -134,7 +133,7 @@ async fn sigterm_fails_no_request_that_was_accepted() {
             answered
         };
         let clients: Vec<_> = (0..8).map(|_| scope.spawn(client)).collect();
-        // The clients send requests for a second, and don't stop while the server shuts down.
+        // Let the clients run for a second. They keep sending during the shutdown.
         thread::sleep(Duration::from_secs(1));
         server.terminate();
         server.ended();
@@ -143,7 +142,7 @@ async fn sigterm_fails_no_request_that_was_accepted() {
     });
     println!("{answered} requests were answered");
     assert!(answered > 100, "only {answered}");
-    // The counter moved to this nest with its count, which is the number of answered requests.
+    // The counter has moved to this nest. Its count must equal the number of answered requests.
     let visits = other.bird::<Visits>(VISITS).expect("invalid name");
     assert_eq!(visits.send(Visit).deadline(PATIENCE).await, Ok(answered + 1));
     loop {
@@ -232,8 +231,7 @@ fn the_book_shows_the_program_that_is_tested() {
     let (_, beside) = book.split_once("## Beside actix-web").expect("a section");
     let (_, code) = beside.split_once("```rust,no_run\n").expect("its program");
     let (code, _) = code.split_once("```").expect("an end of it");
-    // Lines that begin with `#` are compiled but not shown in the documentation. They aren't
-    // compared.
+    // Skip lines that begin with `#`, because rustdoc hides them.
     let shown = |line: &&str| !line.starts_with('#');
     let lines =
         |text: &str| text.lines().filter(shown).map(str::trim).collect::<Vec<_>>().join("\n");

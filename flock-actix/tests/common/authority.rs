@@ -97,7 +97,7 @@ impl Authority {
         })
     }
 
-    /// The TLS settings of a nest with a new certificate for these names.
+    /// Issues a certificate for these names, and returns TLS settings that use it.
     pub(crate) fn tls(&self, names: &[&str]) -> Tls {
         self.tls_with(&self.papers(names))
     }

@@ -119,7 +119,7 @@ impl Handler<Ponder> for Counter {
     }
 }
 
-/// A bird of a second species. All nests that [`counters`] starts know both species.
+/// A second species for tests. [`counters`] registers it on every nest, along with `Counter`.
 pub(crate) struct Parrot(String);
 
 #[derive(Debug, Message, Serialize, Deserialize)]
@@ -239,8 +239,7 @@ pub(crate) async fn until<T>(
     }
 }
 
-/// Polls a future once. Returns its result if the future is ready without waiting for another task
-/// or nest.
+/// Polls a future once, and returns its result if it is ready.
 pub(crate) fn at_once<T>(future: impl Future<Output = T>) -> Option<T> {
     match pin!(future).poll(&mut TaskContext::from_waker(Waker::noop())) {
         Poll::Ready(value) => Some(value),
@@ -255,8 +254,8 @@ static WARNINGS: Mutex<Vec<String>> = Mutex::new(Vec::new());
 
 impl Warnings {
     pub(crate) fn install() -> Self {
-        // Fails if another test of this process has already installed the subscriber. Both tests
-        // then share it.
+        // Ignore the error if another test has already installed the subscriber: the tests share
+        // it.
         let _ = tracing::subscriber::set_global_default(Self);
         Self
     }

@@ -19,7 +19,8 @@ fn act(nest: &Flock, action: &str, name: &str) -> u16 {
     .0
 }
 
-/// Reads events after the id `after` until one contains `wanted`. Returns them with the last id.
+/// Reads the events that follow id `after`, until one contains `wanted`. Returns the events and the
+/// last id.
 fn events_until(nest: &Flock, after: &str, wanted: &str) -> (String, String) {
     let body = open(&url(nest, "/api/events"), &[BEARER, ("last-event-id", after)], "").into_body();
     let mut text = String::new();

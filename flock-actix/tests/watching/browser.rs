@@ -80,7 +80,7 @@ impl Browser {
         self.post(&format!("element/{id}/click"), &json!({}));
     }
 
-    /// Types on the keyboard. `\t` is the key Tab, and `\n` is Enter.
+    /// Sends keystrokes. `\t` presses Tab, and `\n` presses Enter.
     pub(crate) fn press(&self, keys: &str) {
         let keys = keys.replace('\t', "\u{e004}").replace('\n', "\u{e007}");
         let strokes = keys

@@ -72,7 +72,7 @@ pub(crate) fn is_installed(program: &str) -> bool {
     found
 }
 
-/// A server process. It is killed with its children when this value is dropped.
+/// A server process. Dropping this value kills the process and its children.
 pub(crate) struct Server {
     process: Child,
     pub(crate) url: String,

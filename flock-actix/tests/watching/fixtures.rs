@@ -10,7 +10,8 @@ use flock_actix::{Bird, Builder, Flock, Hatching, bird};
 use crate::client::{TOKEN, poll};
 use crate::common::{Boom, Counter, PATIENCE, Ponder};
 
-/// A nest with the page and a token. Its birds are grounded by their second crash.
+/// Enables the live page, protected by a token. Birds are grounded (suspended) after their second
+/// crash.
 pub(crate) fn watched(nest: Builder) -> Builder {
     let nest = nest.species::<Counter>().species::<Troubled>().restarts(1, 10 * PATIENCE);
     nest.http("127.0.0.1:0").http_token(TOKEN)

@@ -13,7 +13,7 @@ use crate::client::{Server, fetch, is_installed, poll, url};
 use crate::common::{Add, Boom, PATIENCE, counter, lone, seed};
 use crate::fixtures::{Troubled, docs, flock_with, ground, scratch, watched};
 
-/// Adds up samples. `query` is a metric's name, followed by label values that the samples must have.
+/// Sums the samples that match `query`: a metric name, followed by the required label values.
 #[track_caller]
 pub(crate) fn value(nest: &Flock, query: &str) -> f64 {
     let (text, mut words) = (fetch(&url(nest, "/metrics"), &[], "").1, query.split(' '));

@@ -1,4 +1,5 @@
-//! Writes the seeds for all fuzz targets: valid inputs of each kind, as this version encodes them.
+//! Writes the seed corpus for each fuzz target: valid inputs of every kind, in the current
+//! encoding.
 
 use std::collections::BTreeMap as Map;
 use std::path::Path;

@@ -1,6 +1,6 @@
 //! Reads values from a fuzzer's input.
 
-/// The rest of an input. When it is used up, numbers are 0 and byte strings are empty.
+/// The remaining fuzzer input. Once it is exhausted, reads return 0 or an empty slice.
 #[derive(Clone, Debug)]
 pub struct Feed<'a>(pub &'a [u8]);
 
@@ -29,13 +29,14 @@ impl<'a> Feed<'a> {
         taken
     }
 
-    /// Reads a length from two bytes, then returns that many of the next bytes.
+    /// Reads a two-byte length, then returns that many bytes.
     pub fn block(&mut self) -> &'a [u8] {
         let len = self.half();
         self.take(len.into())
     }
 
-    /// The rest of the input in pieces of 1 to `most` bytes. The seed determines their lengths.
+    /// Splits the remaining input into chunks of 1 to `most` bytes. `seed` determines their
+    /// lengths.
     pub fn pieces(self, seed: u8, most: usize) -> impl Iterator<Item = &'a [u8]> {
         let (mut rest, mut chance) = (self.0, u32::from(seed));
         std::iter::from_fn(move || {

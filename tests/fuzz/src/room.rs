@@ -1,4 +1,4 @@
-//! Checks how much memory an operation takes, with an allocator that counts bytes.
+//! Checks an operation's memory use with a counting allocator.
 
 use std::alloc::{GlobalAlloc, Layout, System};
 use std::sync::atomic::{AtomicIsize, Ordering::Relaxed};

@@ -1,5 +1,5 @@
-//! Fuzz target: splitting a stream into frames. The result must not depend on the pieces in which
-//! the stream arrives.
+//! Fuzz target: splitting a stream into frames. The result must not depend on how the input is
+//! chunked.
 #![no_main]
 
 use flock_actix::testing::decoders::{LIMITS, frames};
@@ -26,7 +26,7 @@ fuzz_target!(|bytes: &[u8]| {
     );
 });
 
-/// A simple implementation to compare with: reads a length, then that many bytes.
+/// The reference implementation: reads a length, then that many bytes.
 fn reference(limit: usize, mut stream: &[u8]) -> (Vec<Vec<u8>>, Option<usize>) {
     let mut frames = Vec::new();
     while let Some((prefix, rest)) = stream.split_first_chunk() {

@@ -1,5 +1,5 @@
-//! Fuzz target: the first messages of an encrypted connection, with which nests prove that they
-//! have the flock's key.
+//! Fuzz target: the handshake of an encrypted connection, in which nests prove that they have the
+//! flock's key.
 #![no_main]
 
 use std::sync::OnceLock;

@@ -1,4 +1,4 @@
-//! Fuzz target: the messages that users' programs send, and the answers to them.
+//! Fuzz target: the payloads of user messages and their replies.
 #![no_main]
 
 use std::collections::{BTreeMap, HashMap};

@@ -10,7 +10,7 @@ use libfuzzer_sys::fuzz_target;
 
 fuzz_target!(|bytes: &[u8]| {
     // The first link never encrypts anything, so any record that it accepts is a forgery. The
-    // second link encrypts real records, which are then changed.
+    // second link encrypts real records, which are then tampered with.
     static LINKS: OnceLock<[SealedLink; 2]> = OnceLock::new();
     let link = || SealedLink::new(key()).expect("the system has no randomness");
     let [silent, link] = LINKS.get_or_init(|| [link(), link()]);
@@ -30,8 +30,8 @@ fn made_up<'a>(
     pieces: impl Iterator<Item = &'a [u8]>,
     len: usize,
 ) {
-    // A record starts with its length in two bytes. That many bytes may be reserved for the record,
-    // and as many again for its decrypted content.
+    // A record starts with a two-byte length. The reader may allocate that length twice: once for
+    // the ciphertext and once for the plaintext.
     let longest = if trusted { 65_537 } else { 1100 };
     let (plain, end) = within(4 * longest + 2 * len, || link.open(trusted, pieces));
     assert!(plain.is_empty(), "a forged record was accepted");

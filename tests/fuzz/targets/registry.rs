@@ -38,8 +38,8 @@ fuzz_target!(|bytes: &[u8]| {
 
 fn take_in(registry: &mut Registry, what: u8, how: u8, bytes: &[u8]) {
     let before = state(registry);
-    // A decoded record takes a few hundred bytes. Besides, the registry keeps up to a thousand
-    // encoded operations.
+    // A decoded record takes a few hundred bytes. The registry also keeps up to a thousand encoded
+    // operations.
     let room = 256 * bytes.len() + (512 << 10);
     let refused = match what % 4 {
         0 => {
@@ -91,8 +91,8 @@ fn told(how: u8, known: u64, bytes: &[u8]) -> Ranges {
     }
 }
 
-/// Whatever the registry has received, it must accept further operations, and other registries must
-/// be able to read everything that it sends.
+/// Checks that the registry still works after any input. It must accept new operations, and other
+/// registries must be able to decode its output.
 fn goes_on(mut registry: Registry) {
     if registry.ranges_wanted().is_some() {
         registry.forget_comparison(PEER);

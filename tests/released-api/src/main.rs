@@ -1,5 +1,5 @@
-//! A program that uses every public item of flock-actix as released, in the ways in which users do.
-//! A change that breaks users' programs fails to compile here, or fails a test.
+//! Exercises every released public item of flock-actix the way users would. A breaking change
+//! causes a compile error or a test failure here.
 //!
 //! Don't change or remove anything here: every released name must stay available, if necessary as a
 //! deprecated alias. Add new items only once they are released.

@@ -7,8 +7,8 @@
 //! - `relay`: records what honest nests send, for replay attacks.
 //! - `deeds`: the attackers.
 //!
-//! Flock can't prevent attacks with valid frames if there is no key, or if the attacker has the
-//! key. In these cases, only malformed frames are sent.
+//! If the flock has no key or the attacker knows it, nests can't tell forged frames from real ones.
+//! In those cases, the bench sends only malformed frames.
 
 mod corpus;
 mod deeds;
@@ -48,16 +48,15 @@ pub(super) const BENCH: Bench = Bench {
 /// Duration of each baseline measurement, with attacks off. Baselines and attacks alternate, so
 /// that load from other processes affects both.
 const CALM: Duration = Duration::from_secs(2);
-/// Pause after an attack, until its remaining data has arrived and its connections are closed.
+/// How long to pause after an attack, so that in-flight data can arrive and connections can close.
 const REST: Duration = Duration::from_millis(1500);
 const TURNS: u32 = 3;
 
 /// The attackers must send at least this many malformed frames per minute.
 const BAD: u64 = 2_000_000;
 
-/// `RSS_RATIO`: promised maximum memory of a nest after the attacks, relative to its memory before
-/// them. `P99_RATIO`: promised maximum p99 latency of the honest client during attacks, relative to
-/// its latency without attacks.
+/// `RSS_RATIO` limits a nest's memory after the attacks, relative to before. `P99_RATIO` limits the
+/// honest client's p99 latency under attack, relative to its baseline.
 const RSS_RATIO: f64 = 1.05;
 const P99_RATIO: f64 = 2.0;
 
@@ -67,7 +66,7 @@ const GROWN_KIB: u64 = 4096;
 /// The nest whose client is measured.
 const HONEST: &str = "nest-0";
 
-/// Time-out for a nest to release the memory and file handles that an attack took.
+/// How long a nest gets to release memory and file handles after an attack.
 const SETTLED: Duration = Duration::from_secs(15);
 
 /// Time-out of the calls that check the birds' counts.
@@ -95,8 +94,8 @@ struct Half {
     p99_us: u32,
     p99_under_attack_us: u32,
     p99_ratio: f64,
-    /// The honest client's p99 latency in each single measurement, without attacks (`calm`) and
-    /// during attacks (`fire`).
+    /// The honest client's p99 latency in each measurement, without attacks (`calm`) and during
+    /// attacks (`fire`).
     calm_p99s_us: Vec<u32>,
     fire_p99s_us: Vec<u32>,
     /// A nest's memory after all attacks ÷ its memory after the first attack. Maximum over nests.
@@ -233,7 +232,7 @@ fn half(options: &Options, keyed: bool, progress: &Progress) -> anyhow::Result<H
         over: false.into(),
         counts: deeds::AttackCounts::default(),
     };
-    // Warm-up: makes each nest do its one-time allocations, and connect to the others for calls.
+    // Warm up, so that each nest makes its one-time allocations and opens its data connections.
     for nest in ["nest-2", "nest-1", "nest-0"] {
         flock.pace(nest, CALM)?;
     }
@@ -260,9 +259,8 @@ fn half(options: &Options, keyed: bool, progress: &Progress) -> anyhow::Result<H
                 half.calm_p99s_us.push(p99(&mut took));
                 calm.extend(took);
                 if n == 1 {
-                    // The first attack fills buffers and loads pages of the program, so the nest
-                    // grows. Later attacks must not make it grow, so compare with the memory after
-                    // the first attack.
+                    // Use the memory after the first attack as the baseline. That attack fills
+                    // buffers and pages in code, but later attacks must cause no further growth.
                     before = flock.nests.all().map(held).collect::<anyhow::Result<Vec<_>>>()?;
                 }
             }
@@ -368,8 +366,8 @@ impl Flock {
         Ok(paced.took_us)
     }
 
-    /// Waits until the nests use no more memory and file handles than before, or until the
-    /// time-out.
+    /// Waits until memory use and open file handles are back at their baseline, or the timeout
+    /// expires.
     fn settle(&self, fresh: &[Held], before: &[Held], half: &mut Half) -> anyhow::Result<()> {
         let begun = Instant::now();
         loop {

@@ -15,7 +15,7 @@ pub(super) const BENCH: Bench = Bench {
     run,
 };
 
-/// Promised maximum time until every nest knows ten thousand names that were started with one call.
+/// After a bulk start of 10,000 birds, every nest must know about all of them within this time.
 const PROMISE: Duration = Duration::from_millis(500);
 
 /// Times since the call was made.
@@ -86,7 +86,8 @@ pub fn started(names: usize) -> anyhow::Result<Started> {
     let begun = Instant::now();
     let start = first.begin::<Bulk>(start);
     std::thread::scope(|scope| {
-        // Each nest is awaited in its own thread, so that each time is exact.
+        // Wait for each nest on its own thread, so that one wait doesn't distort the timing of
+        // another.
         for wait in waits {
             let known = known.clone();
             scope.spawn(move || {

@@ -1,11 +1,12 @@
-//! Measures calls and casts between two processes on the loopback, compared with two reference
-//! measurements that use the same sockets without flock.
+//! Measures calls and casts between two processes over loopback. Compares them with two baselines
+//! that use plain TCP without Flock.
 //!
-//! Flock and the references take turns in each round, so that load from other processes affects all
-//! of them. Only the medians of the rounds' ratios are judged.
+//! Flock and the baselines take turns in each round, so that load from other processes affects all
+//! of them. Each round yields ratios of Flock to the baselines, and the targets apply to their
+//! medians.
 //!
-//! - `raw`: the references. In `loop`, frames go back and forth over one connection. In `chan`,
-//!   many callers share one connection, and each waits for its own answer.
+//! - `raw`: the baselines. In `loop`, frames go back and forth over one connection. In `chan`, many
+//!   callers share one connection, and each waits for its own answer.
 //! - `birds`: the same number of calls to birds.
 //! - `echo`: the bird that is called, and its process.
 //! - `keyed`: calls with encryption, compared with calls without.
@@ -42,7 +43,7 @@ pub(super) const BENCH: Bench = Bench {
     run,
 };
 
-/// The first argument that makes this program run as the nest that is called.
+/// The subcommand that makes this program run as the nest that receives the calls.
 pub(super) const AS_CALLEE: &str = "callee-under-test";
 
 /// The first argument that makes this program echo frames.
@@ -58,17 +59,14 @@ const STARVED: f64 = 0.40;
 /// Number of birds that are called in turn, by default.
 pub(super) const BIRDS: usize = 1024;
 
-/// Promised limits with 256 calls in flight. `OF_CHAN` and `OF_LOOP`: minimum rate of calls,
-/// relative to the references `chan` and `loop`. `CPU`: maximum CPU time per call, relative to
-/// `chan`.
+/// Targets with 256 calls in flight. `OF_CHAN` and `OF_LOOP` are the minimum call rates relative to
+/// the TCP baselines `chan` and `loop`. `CPU` is the maximum CPU time per call relative to `chan`.
 const OF_CHAN: f64 = 0.60;
 const OF_LOOP: f64 = 0.35;
 const CPU: f64 = 3.0;
-/// Promised maxima for one call in flight: p50 and p99 latency, relative to a ping-pong over plain
-/// TCP.
+/// Limits for p50 and p99 latency with one call in flight, relative to a plain TCP round trip.
 const RTT: (f64, f64) = (1.35, 1.6);
-/// Promised minimum rate of casts, relative to the round trips per second over a plain TCP
-/// connection.
+/// The minimum cast rate, relative to the round-trip rate of a plain TCP connection.
 const CASTS: f64 = 0.9;
 
 /// What a measurement calls, and how.
@@ -306,7 +304,7 @@ fn report(all: &All) -> Report {
             return;
         }
         let sign = if at_least { "≥" } else { "≤" };
-        // A ratio of 0 or NaN means that nothing was measured, so the promise isn't kept.
+        // A ratio of 0 or NaN means that nothing was measured, which counts as a failure.
         let kept = if at_least { found >= must } else { found <= must && found > 0.0 };
         report.promise(what, times(found), format!("{sign} {must:.2} ×"), kept);
     };

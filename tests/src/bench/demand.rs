@@ -1,4 +1,4 @@
-//! Measures on-demand birds, which start at their first call, in flocks of three processes. Each
+//! Measures on-demand birds, which start on their first call, in flocks of three processes. Each
 //! round times an operation and its baseline. The limits apply to the median ratio of the two.
 //!
 //! - `birds`: the bird on demand.
@@ -37,7 +37,7 @@ const CALLS_PER_ROUND: u32 = 50_000;
 
 /// The first call to an on-demand bird may take this many times as long as an explicit start.
 const FIRST_CALL: f64 = 2.0;
-/// Maximum ratio of a call's time to its baseline where no slowdown is expected. The 10 % allow for
+/// The maximum ratio of a call's time to its baseline when no slowdown is expected. Allows 10% for
 /// noise.
 const AS_FAST: f64 = 1.1;
 

@@ -62,8 +62,7 @@ fn run(options: &Options, progress: &Progress) -> anyhow::Result<Report> {
 async fn measure(birds: usize, at_once: usize, progress: &Progress) -> anyhow::Result<Figures> {
     let me = std::process::id();
     let flock = Flock::builder("flock-bench").species::<Sleeper>().local().await?;
-    // Start some birds before the measurement: the first birds take more memory, for instance
-    // because code is loaded.
+    // Warm up with some birds first, so that one-time costs such as loading code aren't measured.
     start(&flock, "first", 0..1000).await?;
     let (machine, before, cpu) = (Machine::now()?, status_kb(me, "VmRSS:")?, cpu_of(me)?);
     let mut took = Duration::ZERO;

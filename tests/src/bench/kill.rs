@@ -1,5 +1,5 @@
-//! Kills one of three real nests with SIGKILL, again and again. Measures how soon the other nests
-//! notice and how soon all birds run again, and checks that each runs exactly once.
+//! Repeatedly kills one of three real nests with SIGKILL. Measures how long detection and recovery
+//! take, and checks that each bird ends up running exactly once.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::mpsc::channel;
@@ -21,11 +21,10 @@ pub(super) const BENCH: Bench = Bench {
     run,
 };
 
-/// Promised maximum time until the other nests notice that a nest was killed: for the slowest kill,
-/// and for the median.
+/// Limits on the time to detect a killed nest: (worst case, median).
 const NOTICED: (Duration, Duration) = (Duration::from_secs(1), Duration::from_millis(200));
 
-/// Promised maximum time for ten thousand birds to run again after the death was noticed.
+/// Once a nest's death is detected, all 10,000 birds must be running again within this time.
 const RECOVERED: Duration = Duration::from_millis(300);
 
 /// Time-out for each step. A bird that doesn't run by then counts as lost.
@@ -41,7 +40,7 @@ struct Kill {
     noticed: Duration,
     /// Time from the kill until the number of running birds was back to the full count.
     recovered: Duration,
-    /// Birds that at least one nest couldn't call after the kill, or that no process ran.
+    /// Birds that weren't running after the kill, or that some nest couldn't reach.
     lost: BTreeSet<String>,
     /// Duplicated birds: two processes run the bird, or two callers reached different instances.
     doubled: BTreeSet<String>,
@@ -205,7 +204,7 @@ fn kill(nests: &mut Nests, victim: &str, names: &[String]) -> anyhow::Result<Kil
     let seeds = nests.all().map(|nest| nest.address().into()).collect();
     nests.add(nest(victim.to_owned(), seeds)?);
     nests.agree();
-    // If the flock doesn't settle in time, the calls below find out what is wrong.
+    // If the flock doesn't settle in time, the calls below will reveal what is wrong.
     let joined = Instant::now();
     while nests.homes(names).is_err() && joined.elapsed() < PATIENCE {
         thread::sleep(10 * PAUSE);

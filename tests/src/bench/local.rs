@@ -22,8 +22,8 @@ pub(super) const BENCH: Bench = Bench {
     run,
 };
 
-/// The limits below apply to a nest with `NAMES` birds, and are multiples of the time of
-/// `Addr::send`. `BY_NAME` limits a call by name, and `KEPT` a call through a reused `BirdRef`.
+/// Targets for a nest with `NAMES` birds, as multiples of the cost of `Addr::send`. `BY_NAME`
+/// applies to a call by name, and `KEPT` to a call through a reused `BirdRef`.
 const NAMES: usize = 10_000;
 const BY_NAME: f64 = 1.6;
 const KEPT: f64 = 1.4;
@@ -220,8 +220,8 @@ async fn measure(
     for number in 0..=rounds {
         progress.now(format_args!("{} names, round {number}", thousands(count as u64)));
         let addr = ask(Way::Addr).await?;
-        // Change the order in each round: the second measurement profits from birds that are still
-        // in the CPU cache.
+        // Alternate the order each round, because the second measurement benefits from a warm CPU
+        // cache.
         let (name, kept) = if number % 2 == 0 {
             let name = ask(Way::Name).await?;
             (name, ask(Way::Kept).await?)

@@ -1,6 +1,6 @@
-//! Simulates flocks of a hundred nests whose links occasionally stall. Measures how soon all nests
-//! have joined, have noticed a silent nest, and agree again after a partition. Also measures the
-//! traffic of an undisturbed nest.
+//! Simulates flocks of a hundred nests whose links occasionally stall. Measures how long the nests
+//! take to join, to detect an unresponsive nest, and to converge after a partition. Also measures
+//! the traffic of an undisturbed nest.
 
 use std::collections::BTreeSet;
 use std::num::NonZero;
@@ -38,8 +38,8 @@ const HALVED: Duration = Duration::from_secs(60);
 /// How long the traffic of an undisturbed flock is measured, in simulated time.
 const PEACE: Duration = Duration::from_secs(20);
 
-/// The workload for measuring the simulator's speed: users send requests for `WORK` of simulated
-/// time, to `WORKED_ON` bird names.
+/// To measure the simulator's speed, users send requests to `WORKED_ON` different birds. `WORK` is
+/// how long they do so, in simulated time.
 const WORK: Duration = Duration::from_secs(20);
 const WORKED_ON: usize = 1000;
 
@@ -110,8 +110,8 @@ fn run(options: &Options, progress: &Progress) -> anyhow::Result<Report> {
     Ok(report(nests, &all, Some(speed as u64)))
 }
 
-/// Measures the simulator's speed on one core: how many nest-seconds (one nest for one simulated
-/// second) it simulates per real second. Meanwhile, users start, stop and call birds.
+/// Measures the simulator's single-core speed while users start, stop and call birds. Returns nests
+/// × simulated seconds per real second.
 fn speed(seed: u64, nests: usize) -> anyhow::Result<f64> {
     let mut flock = Flock::new(seed, nests);
     flock.join()?;
@@ -207,8 +207,8 @@ impl Flock {
         ((frames - before.0) as f64 / each, (bytes - before.1) as f64 / each)
     }
 
-    /// Cuts off one nest while its links stay open. Returns the time until all others have declared
-    /// it dead.
+    /// Makes one nest unreachable without closing its connections. Returns the time until all
+    /// others have declared it dead.
     fn silence(&mut self) -> anyhow::Result<f64> {
         self.count_false_downs(|_, _| false);
         let last = self.nests - 1;

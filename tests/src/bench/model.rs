@@ -1,5 +1,5 @@
-//! Runs the model checker for the ownership rules: all states of small flocks, and random runs of
-//! larger ones.
+//! Model-checks the ownership rules: exhaustively for small flocks, and with random runs for larger
+//! ones.
 
 use std::time::Instant;
 
@@ -135,7 +135,7 @@ fn row(scene: &Scene) -> String {
     format!("{} states{all}, depth {depth}, {seconds:.1} s", thousands(*states as u64))
 }
 
-/// Leaves out a rule, and prints the steps that then lead to a violation.
+/// Disables one ownership rule, and prints the steps that lead to the resulting violation.
 fn without(name: &str) -> anyhow::Result<Report> {
     let rule = Rule::named(name).ok_or_else(|| {
         let names: Vec<&str> = Rule::ALL.iter().map(|rule| rule.name()).collect();

@@ -1,5 +1,5 @@
-//! Five nests join a nest that runs all birds. Measures how soon the birds have moved to their new
-//! owners, and checks their states.
+//! Adds five nests to a single-nest flock. Measures how long the birds take to move to their new
+//! owners, and checks that they keep their state.
 
 use std::thread;
 use std::time::{Duration, Instant};
@@ -20,8 +20,7 @@ pub(super) const BENCH: Bench = Bench {
     run,
 };
 
-/// Promised maximum time until all birds have moved, when five nests join a nest with a thousand
-/// birds of 1 KiB each.
+/// The time limit for rebalancing 1,000 birds of 1 KiB each, after five nests join a single nest.
 const PROMISE: Duration = Duration::from_secs(2);
 
 /// Promised maximum ratio of actual to necessary moves.
@@ -43,7 +42,7 @@ struct Figures {
     moved_needed: usize,
     /// Time from the start of the joining processes until the last bird hatched on its new nest.
     settled_ms: f64,
-    /// Time from when the first joining nest was up until the last bird hatched on its new nest.
+    /// Time between the first new nest coming up and the last bird hatching on its new nest.
     since_first_up_ms: f64,
 }
 
@@ -102,8 +101,7 @@ fn once(birds: usize, bytes: usize, joiners: usize) -> anyhow::Result<Figures> {
     let mut nests = nests(1)?;
     let names: Vec<String> = (1..=birds).map(|n| format!("tally-{n:05}")).collect();
     nests.start_tallies("nest-0", &names, 0);
-    // Make each bird store some bytes. A bird has them after its move only if its state has moved,
-    // too.
+    // Store some bytes in each bird, so that we can check later that its state moved with it.
     let failed: Vec<String> = nests.nest("nest-0").ask(Command::Teach(names.clone(), bytes));
     ensure!(failed.is_empty(), "some birds failed, the first: {:?}", failed.first());
     let before: Hatchings = nests.nest("nest-0").ask(Command::Hatchings);

@@ -44,7 +44,7 @@ const ONE: &str = "1";
 /// Size of each message's payload.
 const BYTES: usize = 64;
 
-/// Promised minimum ratio of flock's calls per second to those of the fastest other library.
+/// The minimum ratio of Flock's call rate to that of the fastest competing library.
 const TIMES: f64 = 6.0;
 
 /// If other processes use more than this share of the CPU time, the report says that the figures
@@ -63,8 +63,8 @@ struct Contender {
     calls: BTreeMap<String, Figures>,
 }
 
-/// Medians of the rounds for one number of concurrent calls. CPU times are per call and include
-/// both processes.
+/// Medians over all rounds at one concurrency level. CPU times are per call and include both
+/// processes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
 struct Figures {
     per_second: f64,
@@ -123,7 +123,7 @@ fn wanted(names: &str) -> Result<Vec<Peer>, Misuse> {
     all.collect()
 }
 
-/// Another library in the comparison. After an error, it isn't measured any more.
+/// A competing library. It is dropped from the remaining rounds if it fails.
 struct Guest {
     contender: Contender,
     pair: Option<Pair>,

@@ -1,5 +1,5 @@
-//! Makes sure that benches measure fully optimised code, which the workspace's profile `release`
-//! doesn't produce.
+//! Ensures that benches measure fully optimised code. This workspace's `release` profile turns most
+//! optimisation off.
 
 use std::os::unix::process::CommandExt as _;
 use std::process::Command;
@@ -9,8 +9,8 @@ use anyhow::{Context as _, ensure};
 /// Set in the rebuilt program's environment, to prevent an endless series of rebuilds.
 const REBUILT: &str = "FLOCK_BENCH_REBUILT";
 
-/// Unless this program is fully optimised, replaces the process with an optimised build that gets
-/// the same arguments.
+/// Replaces this process with a fully optimised build, passing the same arguments. Does nothing if
+/// this build is already fully optimised.
 pub(super) fn ensure_optimized() -> anyhow::Result<()> {
     let level = env!("FLOCK_OPT_LEVEL");
     if level == "3" {

@@ -20,8 +20,8 @@ impl Progress {
         Self { terminal: std::io::stderr().is_terminal(), last: Mutex::new(None) }
     }
 
-    /// Shows what the bench is doing. On a terminal, the next line replaces this one; elsewhere,
-    /// most lines are skipped.
+    /// Shows what the bench is doing. On a terminal, each update overwrites the previous one.
+    /// Otherwise, most updates are skipped.
     pub fn now(&self, what: impl fmt::Display) {
         let mut last = self.last.lock().unwrap_or_else(std::sync::PoisonError::into_inner);
         let pause = if self.terminal { Duration::from_millis(50) } else { PAUSE };

@@ -1,5 +1,4 @@
-//! The results of a bench: a table for people, JSON for programs, and whether the figures are as
-//! promised.
+//! The results of a bench: a table for people, JSON for programs, and whether the targets were met.
 
 use std::fmt::Write as _;
 
@@ -37,8 +36,8 @@ impl Report {
         self.rows.push(Row { what: what.into(), found: found.into(), promise: None });
     }
 
-    /// Adds a row with a promised limit. `must` is the limit as text. If `kept` is false, the bench
-    /// fails.
+    /// Adds a row with a target. `must` describes the target, and `kept` says whether it was met. A
+    /// missed target fails the bench.
     pub fn promise(
         &mut self,
         what: impl Into<String>,

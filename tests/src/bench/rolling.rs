@@ -1,6 +1,6 @@
-//! Measures a rolling restart under load: one real nest after the other is ended with SIGTERM and
-//! started again. At the end, one nest is killed. Meanwhile clients call all birds, and check that
-//! no call and no state is lost.
+//! Measures a rolling restart under load. Each nest in turn is stopped with SIGTERM and restarted,
+//! and finally one nest is killed. Meanwhile, clients call all birds and check that no calls or
+//! state are lost.
 //!
 //! - `clients`: the callers.
 //! - `ledger`: checks the answers.
@@ -27,8 +27,7 @@ pub(super) const BENCH: Bench = Bench {
     run,
 };
 
-/// Promised maximum time (99th percentile) for which a bird is unavailable: during a regular move,
-/// and after its nest was killed.
+/// Limits on a bird's p99 downtime: during a normal move, and after its nest is killed.
 const MOVED: Duration = Duration::from_millis(100);
 const KILLED: Duration = Duration::from_millis(1500);
 

@@ -53,8 +53,7 @@ pub(super) struct Plot {
     pub(super) nests: u32,
     pub(super) names: u32,
     pub(super) seconds: u32,
-    /// The kind of all scenarios. With `None`, scenarios with mild and with severe faults
-    /// alternate.
+    /// Which kind of scenario to run. `None` alternates between mild and severe faults.
     pub(super) kind: Option<Kind>,
 }
 

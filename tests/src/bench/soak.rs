@@ -224,7 +224,7 @@ fn growth(points: &[(f64, f64)]) -> f64 {
 fn report(figures: &Figures) -> Report {
     let mut report = Report::new(figures);
     let Rss { half_mb, end_mb, growth_percent, worst_percent, .. } = figures.rss;
-    // `growth_percent` may be NaN. The comparison is then false, and the promise isn't kept.
+    // If `growth_percent` is NaN, the comparison is false and the bench fails.
     let flat = growth_percent < GROWTH;
     report.promise(
         "memory growth of all nests, second half",

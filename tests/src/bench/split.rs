@@ -1,6 +1,6 @@
-//! Cuts a flock in two, using network namespaces. Each side then runs all birds, and birds are
-//! called on both sides. After the heal, one instance of each bird must be left, and its count must
-//! be the sum of both.
+//! Partitions a flock using network namespaces. Each side then runs and calls its own instance of
+//! every bird. After the partition heals, the two instances must merge into one that has the sum of
+//! their counts.
 
 use std::collections::BTreeMap;
 use std::thread;
@@ -26,7 +26,8 @@ pub(super) const BENCH: Bench = Bench {
 /// hatch within another second.
 const PATIENCE: Duration = Duration::from_secs(60);
 
-/// Promised maximum time after the heal until all nests agree and each bird runs only once.
+/// Within this time after the partition heals, all nests must agree and each bird must be back to
+/// one instance.
 const HEALED: Duration = Duration::from_secs(12);
 
 /// Pause between two checks.
@@ -53,7 +54,8 @@ struct Figures {
     counted_twice: usize,
     /// Time from the cut until each side ran all birds.
     split_ms: u64,
-    /// Time from the heal until each bird ran on exactly one nest, and all nests knew which.
+    /// Time from the end of the partition until each bird ran on exactly one nest and all nests
+    /// knew where.
     healed_ms: u64,
 }
 
@@ -123,7 +125,7 @@ fn report(figures: &Figures) -> Report {
 struct Split {
     nests: Nests,
     names: Vec<String>,
-    /// For each bird, the number of acknowledged and the number of failed calls.
+    /// For each bird: (acknowledged calls, failed calls).
     calls: BTreeMap<String, (u64, u64)>,
     figures: Figures,
 }

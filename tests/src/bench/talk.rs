@@ -1,4 +1,4 @@
-//! A child process that receives commands as lines on its standard input, and answers with lines.
+//! A child process, controlled by a line-based protocol over its standard input and output.
 
 use std::ffi::OsStr;
 use std::io::{BufRead as _, BufReader, Write as _};

@@ -230,8 +230,8 @@ fn run_scenario(program: &Path, seed: u64) -> anyhow::Result<Told> {
         .with_context(|| format!("cannot run {}", program.display()))?;
     let mut process = KillOnDrop(process);
     let begun = Instant::now();
-    // The process prints only a line or two, which fit into the pipe, so its output can be read at
-    // the end.
+    // It is safe to read the output only after the process exits: a line or two can't fill the
+    // pipe.
     while process.0.try_wait()?.is_none() {
         if begun.elapsed() > PATIENCE {
             bail!("seed {seed}: the scenario didn't end in time");

@@ -12,8 +12,8 @@ fn main() -> ExitCode {
     // Lossy conversion is fine: a non-UTF-8 argument is invalid, and only appears in the error.
     let words: Vec<_> =
         std::env::args_os().skip(1).map(|w| w.to_string_lossy().into_owned()).collect();
-    // Benches start nests as child processes. `cargo run --bin bench` builds no other program, so
-    // this program can run as a nest, too.
+    // Benches need a nest program to spawn, but `cargo run --bin bench` builds only this binary.
+    // This binary therefore doubles as the nest program.
     if words.first().is_some_and(|word| word == flock_tests::bench::AS_NEST) {
         return match nest_under_test::main() {
             Ok(()) => ExitCode::SUCCESS,

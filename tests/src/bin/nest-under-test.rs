@@ -30,13 +30,13 @@ use tokio::task::JoinSet;
 #[rtype(result = "Voice")]
 struct Sing;
 
-/// A bird that answers which instance it is. It contains an [`Alive`], so that its actor is
-/// counted.
+/// A bird that replies with the identity of its instance. The [`Alive`] field adds it to the count
+/// of live actors.
 #[derive(Debug)]
 struct Singer(Voice, Alive);
 
-/// Each [`Singer`] contains one value of this type, so that `ALIVE` is the number of bird actors in
-/// this process. Tests compare this number with the nest's own reports.
+/// A guard that counts its [`Singer`] in `ALIVE`, the number of bird actors in this process. Tests
+/// compare that number with the nest's own reports.
 #[derive(Debug)]
 struct Alive;
 
@@ -102,8 +102,8 @@ fn count_panics() {
     }));
 }
 
-/// Reads commands on a separate thread. When standard input closes, the test has ended, and this
-/// thread exits the process, even if the async runtime hangs.
+/// Reads commands on a separate thread. Standard input closes when the test ends. The thread then
+/// exits the process, even if the async runtime is stuck.
 fn listen() -> anyhow::Result<mpsc::UnboundedReceiver<Question>> {
     let (tell, questions) = mpsc::unbounded_channel();
     let listener = move || {
@@ -191,8 +191,8 @@ struct State {
     is_later: bool,
 }
 
-/// Records the nest's events as text, except the frequent ones about single birds. For moves, only
-/// the names of the birds are recorded.
+/// Records the nest's events as text, skipping the frequent per-bird events. For a move, records
+/// only the bird's name.
 async fn note(mut events: Events, state: Arc<State>) {
     let begun = Instant::now();
     while let Some(event) = events.recv().await {
@@ -384,8 +384,7 @@ async fn call(flock: &Flock, name: &str, deadline: Duration) -> Result<Voice, St
     bird.send(Sing).deadline(deadline).await.map_err(|e| e.to_string())
 }
 
-/// Starts eight callers. Each calls one bird after the other until the test sends the command
-/// `Quiet`.
+/// Starts eight callers. Each cycles through the birds until the test sends `Quiet`.
 async fn load(flock: &Flock, state: &Arc<State>, names: Vec<String>) -> Value {
     for caller in 0..8 {
         let (flock, state, names) = (flock.clone(), Arc::clone(state), names.clone());
@@ -399,8 +398,8 @@ async fn load(flock: &Flock, state: &Arc<State>, names: Vec<String>) -> Value {
                     Err(e) => loaded.failed.push(format!("{name}: {e}")),
                 }
                 at += 8;
-                // Calls within the process may complete without ever yielding. Without this line,
-                // the loop would then keep other tasks from running.
+                // Yield explicitly. Local calls may complete immediately, so this loop could starve
+                // other tasks.
                 tokio::task::yield_now().await;
             }
             loaded
@@ -423,8 +422,8 @@ async fn total(loads: &mut JoinSet<Loaded>) -> Loaded {
     total
 }
 
-/// Calls each of these `CheckpointingBird`s repeatedly for this long, and at least until it has
-/// answered once.
+/// Calls each of these `CheckpointingBird`s repeatedly for this long. Keeps going until each has
+/// answered at least once.
 async fn keep_each(flock: &Flock, names: Vec<String>, span: Duration) -> BTreeMap<String, Kept> {
     let mut all = JoinSet::new();
     for name in names {

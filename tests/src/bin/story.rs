@@ -27,7 +27,7 @@ fn main() -> ExitCode {
         let trace = format!("{:016x}", told.digest());
         println!("{}", json!({ "did": did, "broken": broken, "millis": millis, "trace": trace }));
     } else {
-        // A failed write is ignored: the reader, for instance `head`, has closed the pipe.
+        // Ignore write errors: a reader such as `head` may have closed the pipe.
         let _ = std::io::stdout().write_all(told.trace.as_bytes());
     }
     match told.broken {

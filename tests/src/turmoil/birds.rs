@@ -28,7 +28,7 @@ pub(super) struct Note {
     pub(super) ballast: String,
 }
 
-/// A call that the bird answers after a while. Until then it also handles other messages.
+/// A slow call. The bird keeps handling other messages in the meantime.
 #[derive(Message, Serialize, Deserialize)]
 #[rtype(result = "Noted")]
 pub(super) struct Ponder {
@@ -36,7 +36,7 @@ pub(super) struct Ponder {
     pub(super) millis: u64,
 }
 
-/// A call that the bird answers after a while. Until then it handles no other message.
+/// A slow call. The bird handles no other messages in the meantime.
 #[derive(Message, Serialize, Deserialize)]
 #[rtype(result = "Noted")]
 pub(super) struct Brood {
@@ -82,7 +82,7 @@ impl Drop for Life {
 /// A bird that hatches immediately.
 pub(super) struct Steady(Life);
 
-/// A bird that takes a while to hatch, and fails in one of four attempts.
+/// A bird that is slow to hatch. One in four attempts to hatch it fails.
 pub(super) struct Fussy(Life);
 
 impl Bird for Steady {

@@ -13,11 +13,11 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::post::Refusal;
 
-/// An acknowledged request is replicated to every nest within this many fault-free milliseconds.
+/// Without faults, an acknowledged request reaches every nest within this many milliseconds.
 const SPREAD: u64 = 2_000;
 
-/// How long a request without a definite answer may still take effect, in milliseconds after it was
-/// sent. This is twice the request's deadline, because copies of the request may be delayed.
+/// A request with an unknown outcome may take effect up to this many milliseconds after it was
+/// sent. This is twice its deadline, because duplicates of the request may be delayed.
 const LATE: u64 = 20_000;
 
 /// The kind of a request.
@@ -32,10 +32,9 @@ pub(super) enum Wish {
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Times {
     pub(super) now: u64,
-    /// The time at which the network and all hosts became free of faults; `None` during faults.
+    /// When the last network or host fault ended; `None` while a fault is active.
     pub(super) calm: Option<u64>,
-    /// The time at which the last nest finished joining or leaving; `None` while a nest joins or
-    /// leaves.
+    /// When the last join or leave finished; `None` while one is in progress.
     pub(super) steady: Option<u64>,
 }
 
@@ -56,11 +55,9 @@ struct Request {
     bird: String,
     wish: Wish,
     sent: u64,
-    /// The time since which the network and all hosts have been free of faults; `None` if there was
-    /// a fault during the request.
+    /// When the last network or host fault ended; `None` if a fault overlapped the request.
     calm: Option<u64>,
-    /// The time since which no nest has been joining or leaving; `None` if a nest joined or left
-    /// during the request.
+    /// When the last join or leave finished; `None` if one overlapped the request.
     steady: Option<u64>,
     ended: Option<u64>,
     effect: Effect,
@@ -153,7 +150,7 @@ impl Requests {
         Some((request.bird.clone(), request.wish, outcome.is_ok()))
     }
 
-    /// Stops expecting answers to the open requests from a host that has crashed.
+    /// Stops expecting replies to a crashed host's pending requests.
     pub(super) fn askers_gone(&mut self, host: &str) {
         for request in self.in_phase.values_mut() {
             if request.host == host && request.ended.is_none() {
@@ -163,8 +160,8 @@ impl Requests {
         }
     }
 
-    /// Marks the requests that had time to replicate to every nest during the fault-free period
-    /// from `since` to `now`.
+    /// Ends the fault-free period from `since` to `now`. Marks requests as fully replicated if they
+    /// had enough time to reach every nest.
     pub(super) fn calm_ends(&mut self, since: u64, now: u64) {
         for request in self.in_phase.values_mut() {
             request.spread |= request.ended.is_some_and(|at| at.max(since) + SPREAD < now);
@@ -199,7 +196,7 @@ impl Requests {
         Some(format!("{} got no answer to {:?} {}", open.host, open.wish, open.bird))
     }
 
-    /// Whether the bird certainly existed at time `at`, and no later request can have ended it.
+    /// Whether the bird definitely existed at time `at` and can't have been stopped since.
     pub(super) fn surely_lived(&self, bird: &str, at: u64, calm: Option<u64>) -> bool {
         let mut lived = self.lived.contains(bird);
         let mut since = 0;

@@ -20,8 +20,8 @@ pub(super) enum Fault {
     OneWay,
     /// Messages are held back, and delivered when the fault ends.
     Hold,
-    /// Each message breaks the link with this probability, in thousandths. A broken link loses all
-    /// messages in transit, and soon works again.
+    /// The chance, in thousandths, that a message breaks the link. A broken link loses all messages
+    /// in transit, but soon recovers.
     Loss(u64),
     /// Messages take up to this many milliseconds.
     Slow(u64),
@@ -94,7 +94,8 @@ impl Faults {
 
     fn begin(&mut self, sim: &mut Sim<'_>, spell: Spell) {
         let Spell { fault, mut pairs, until: millis, rough } = spell;
-        // Allow only one fault at a time for each pair of hosts: ending one of two would end both.
+        // Allow only one fault at a time per pair of hosts. If two overlapped, ending one would
+        // also end the other.
         pairs.retain(|&(a, b)| {
             !self.spells.iter().any(|s| s.pairs.contains(&(a, b)) || s.pairs.contains(&(b, a)))
         });

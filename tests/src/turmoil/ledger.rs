@@ -34,17 +34,16 @@ thread_local! {
 }
 
 pub(super) struct Ledger {
-    /// The simulated time in milliseconds, set by the scenario. A host's own clock won't do: it is
-    /// unavailable while a crashed host is dropped, and destructors log events then.
+    /// The simulated time in milliseconds, set by the scenario. We can't use the host's clock: when
+    /// a host crashes, its destructors log events while that clock is unavailable.
     now: u64,
     rng: Rng,
     trace: String,
     broken: Option<Broken>,
     did: Deeds,
-    /// The time at which the network and all hosts became free of faults; `None` during faults.
+    /// When the last network or host fault ended; `None` while a fault is active.
     calm_since: Option<u64>,
-    /// The time at which the last nest finished joining or leaving; `None` while a nest joins or
-    /// leaves.
+    /// When the last join or leave finished; `None` while one is in progress.
     steady_since: Option<u64>,
     /// If true, a bird must never run on two nests, even briefly.
     strict: bool,
@@ -207,7 +206,7 @@ pub(super) fn nest_leaves() {
     with(|ledger| ledger.requests.nest_leaves());
 }
 
-/// Stops expecting results for the open calls and requests from a host that has crashed.
+/// Stops expecting results for a crashed host's pending calls and requests.
 pub(super) fn users_gone(host: &str) {
     with(|ledger| {
         ledger.callers_gone(host);

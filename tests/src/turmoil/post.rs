@@ -21,8 +21,8 @@ const PORT: u16 = 7400;
 /// Pause before a nest that couldn't join tries again.
 const TRY_AGAIN: Duration = Duration::from_millis(700);
 
-/// A host, shared between the scenario and the host's software. This value survives when the
-/// software crashes.
+/// A host's state, shared by the scenario and the code running on the host. It survives simulated
+/// crashes.
 #[derive(Clone)]
 pub(super) struct Post(Rc<Inner>);
 
@@ -31,7 +31,7 @@ pub(super) struct Post(Rc<Inner>);
 pub(super) struct Setup {
     /// The flock's key, if the nests have one.
     pub(super) key: Option<ClusterKey>,
-    /// Whether nests have a planted bug: they notice only after minutes that a connection is dead.
+    /// Whether to inject a bug that makes nests take minutes to notice a dead connection.
     pub(super) trusts_dead_connections: bool,
 }
 
@@ -73,7 +73,8 @@ pub(super) enum Stage {
 pub(super) struct Look {
     /// All nests, each with its state, as text.
     pub(super) nests: Vec<String>,
-    /// For each bird: its owner nest, and why it is grounded (suspended after crashes), if it is.
+    /// Maps each bird to its owner nest and, if it is grounded (suspended after crashes), the
+    /// reason.
     pub(super) birds: BTreeMap<String, (Option<String>, Option<String>)>,
     pub(super) pending_calls: u64,
     pub(super) repairs: u64,
@@ -207,8 +208,8 @@ impl Post {
         self.0.state.borrow_mut().looked.take()
     }
 
-    /// The number of datagrams that the host has sent since its start, how many of them were
-    /// retransmissions, and a digest of them all.
+    /// Summarises the datagrams that the host has sent: their total, the number of retransmissions,
+    /// and a digest.
     pub(super) fn traffic(&self) -> String {
         let state = self.0.state.borrow();
         let traffic = state.host.as_ref().map(Host::traffic).unwrap_or_default();

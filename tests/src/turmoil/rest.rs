@@ -14,7 +14,7 @@ const PATIENCE: u64 = 60_000;
 /// break.
 const STALLED: u64 = 5_000;
 
-/// For each bird: its owner nest, and why it is grounded (suspended after crashes), if it is.
+/// Maps each bird to its owner nest and, if it is grounded (suspended after crashes), the reason.
 type Birds = BTreeMap<String, (Option<String>, Option<String>)>;
 
 impl ScenarioRunner<'_> {
@@ -90,8 +90,8 @@ impl ScenarioRunner<'_> {
         there.iter().map(look).collect()
     }
 
-    /// Makes every nest call every bird. Checks L4 (every bird answers every nest) and I9 (a bird
-    /// handles the messages from one nest in the order in which they were sent).
+    /// Makes every nest call every bird. Checks that every call is answered (invariant L4), and
+    /// that each nest's messages are handled in order (I9).
     fn call_everyone(&mut self, birds: &Birds) {
         const EACH: usize = 4;
         let mut made = Vec::new();

@@ -1,5 +1,4 @@
-//! Runs one scenario: all actions of users, hosts and the network, in an order that the seed
-//! decides.
+//! Runs one scenario. The seed determines the order of all user, host and network actions.
 
 use std::time::{Duration, SystemTime};
 
@@ -29,7 +28,7 @@ const LONG: u64 = 6_500;
 const AFTERMATH: u64 = 12_000;
 
 /// How long nests may continue to use a connection that a firewall has dropped, in milliseconds. An
-/// idle connection is probed after 16 s, and given up 5 s later.
+/// idle connection is probed after 16 s, and closed 5 s later.
 const UNNOTICED: u64 = 22_000;
 
 /// After a nest has joined or left, the other nests may disagree about the flock's members for this
@@ -49,8 +48,8 @@ pub fn run_with_key(seed: u64) -> ScenarioResult {
     run_with(seed, Setup { key: KEY.parse().ok(), ..Setup::default() })
 }
 
-/// Like [`run_scenario`], with a planted bug: it takes minutes until nests notice that a connection
-/// is dead.
+/// Like [`run_scenario`], but injects a bug that makes nests take minutes to notice a dead
+/// connection.
 pub fn run_with_dead_connections(seed: u64) -> ScenarioResult {
     run_with(seed, Setup { trusts_dead_connections: true, ..Setup::default() })
 }
@@ -73,7 +72,7 @@ fn run_with(seed: u64, setup: Setup) -> ScenarioResult {
     let mut scenario_runner = ScenarioRunner::new(sim, rng, &setup);
     scenario_runner.run_phases();
     let millis = ledger::now();
-    // Dropping the hosts writes to the log, so it must happen before the log ends.
+    // Drop the hosts before closing the log, because their destructors write to it.
     drop(scenario_runner);
     let (did, broken, trace) = ledger::end();
     ScenarioResult { did, broken, millis, trace }
@@ -408,8 +407,7 @@ impl<'a> ScenarioRunner<'a> {
     }
 
     /// Sets a host's clock an hour ahead, or corrects it. A nest that starts with a wrong clock
-    /// can't join until the clock is right. A nest that is already running follows the time of the
-    /// others.
+    /// can't join until the clock is right. A nest that is already running adopts its peers' time.
     fn set_clock(&mut self, host: usize, wrong: bool) {
         if std::mem::replace(&mut self.wrong_clocks[host], wrong) != wrong {
             ledger::note(

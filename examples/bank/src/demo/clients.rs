@@ -23,8 +23,8 @@ pub(super) struct Books {
     pub(super) fenced: usize,
 }
 
-/// Sends the transfers with these keys. Halfway through, one client causes `event` while the other
-/// clients continue.
+/// Sends one transfer for each key. Halfway through, one client calls `event` while the other
+/// clients keep sending.
 pub(super) fn send_during(
     cluster: &Cluster,
     keys: Range<usize>,
@@ -78,7 +78,8 @@ impl Client<'_, '_> {
         Ok(())
     }
 
-    /// Tries the nests in turn until one decides. Returns whether the transfer is paid.
+    /// Tries each nest in turn until the transfer is paid or declined. Returns `true` if it was
+    /// paid.
     fn send(&self, path: &str, mut turn: usize) -> Result<bool> {
         retry(|| {
             turn += 1;

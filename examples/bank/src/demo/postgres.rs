@@ -10,7 +10,7 @@ use std::process::{Child, Command};
 use anyhow::{Context as _, Result, ensure};
 use harness::{TempDir, retry};
 
-/// PostgreSQL refuses to run as root. If we are root, the server gets this user and group id.
+/// The server's user and group id when we run as root. PostgreSQL refuses to run as root.
 const NOBODY: u32 = 65534;
 
 pub(super) struct Postgres {

@@ -9,8 +9,7 @@ use crate::census::settle;
 use crate::figures::Join;
 use crate::progress::thousands;
 
-/// Starts the killed nest again, waits until birds have moved to it, and counts the birds that have
-/// moved.
+/// Restarts the killed nest, waits for rebalancing, and counts the birds that moved.
 pub async fn play(stage: &mut Stage) -> anyhow::Result<Join> {
     let before = std::mem::take(&mut stage.homes);
     stage.show.act("3 join", &format!("{VICTIM} starts again"));

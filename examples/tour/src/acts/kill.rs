@@ -57,8 +57,8 @@ pub async fn play(stage: &mut Stage) -> anyhow::Result<Kill> {
     Ok(kill)
 }
 
-/// Calls all birds until each has answered. Meanwhile checks repeatedly whether any bird runs on
-/// two nests. Returns the answers, and the birds that ran on two nests.
+/// Calls all birds until each has answered, while watching for birds that run on two nests. Returns
+/// the answers and the names of any such duplicates.
 async fn call_and_watch(
     nests: &[&Nest],
     names: &[String],
@@ -67,7 +67,7 @@ async fn call_and_watch(
     let calls = each(nests, names, Deed::CallUntil(PATIENCE));
     tokio::pin!(calls);
     loop {
-        // Pause between two checks, because each takes CPU time that the recovery needs.
+        // Pause between checks, so that they don't take CPU time away from the recovery.
         let pause = tokio::time::sleep(Duration::from_millis(100));
         tokio::select! {
             answers = &mut calls => return Ok((answers?, twins)),

@@ -1,4 +1,5 @@
-//! Step 4 of the tour: the flock is cut in two. Each side runs all birds, until the cut is healed.
+//! Step 4 of the tour: a partition splits the flock in two. Each side runs all birds until the
+//! partition heals.
 
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
@@ -15,8 +16,8 @@ use crate::protocol::Command;
 const SIDE_A: [&str; 1] = ["nest-3"];
 const SIDE_B: [&str; 2] = ["nest-1", "nest-2"];
 
-/// Cuts the flock, calls all birds on both sides, heals the cut, and waits until no bird runs on
-/// more than one nest.
+/// Partitions the flock and calls all birds on both sides. Then heals the partition, and waits
+/// until each bird is back to one instance.
 pub async fn play(stage: &mut Stage) -> anyhow::Result<Partition> {
     let mut twins = BTreeSet::new();
     stage.show.act("4 partition", "nest-3 is cut off from nest-1 and nest-2");

@@ -42,8 +42,8 @@ pub async fn play(stage: &mut Stage) -> anyhow::Result<Figures> {
     Ok(Figures { nests: NESTS.len(), birds, started_ms, calls_ok, share, ..Figures::default() })
 }
 
-/// Asks the first nest for each nest's share of the birds. Records a complaint if it reports a
-/// wrong number of birds for any nest.
+/// Asks the first nest for each nest's share of the birds. Records a complaint if a reported bird
+/// count is wrong.
 async fn shares(stage: &mut Stage) -> anyhow::Result<BTreeMap<String, f64>> {
     let all = stage.names.len();
     let mut shares = BTreeMap::new();

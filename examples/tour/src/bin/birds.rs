@@ -114,8 +114,8 @@ async fn run(join: Vec<String>, command: Command) -> anyhow::Result<bool> {
     Ok(well)
 }
 
-/// Waits until a connection between this nest and a peer is refused, and returns the reason: for
-/// instance, that only one of them has a key.
+/// Waits until a connection to or from a peer is refused, and returns the reason (for example, only
+/// one side has a key).
 async fn refused(mut events: Events) -> String {
     loop {
         match events.recv().await {

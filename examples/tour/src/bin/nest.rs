@@ -123,7 +123,8 @@ async fn leave(flock: &Flock) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Prints events and the nests' shares, at most once a second, until the nest ends.
+/// Prints events and each nest's share of the load until the nest exits. Prints at most once a
+/// second.
 async fn watch(flock: &Flock) {
     let begun = Instant::now();
     let mut events = flock.events();
@@ -158,8 +159,8 @@ async fn shares_of(flock: &Flock) -> String {
     })
 }
 
-/// A summary of one second's events. Frequent kinds, such as hatches, come in thousands, so
-/// repeated events of these kinds are printed as a count.
+/// A summary of one second of events. Frequent events, such as hatches, are counted rather than
+/// listed, because there can be thousands.
 #[derive(Debug, Default)]
 struct Digest {
     lines: Vec<String>,

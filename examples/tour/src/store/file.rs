@@ -31,7 +31,7 @@ const DIGITS: usize = 20;
 /// SIGKILL can interrupt a write between pages.
 const ALIGN: usize = 32;
 
-/// How long to wait for the lock, which a frozen process may hold.
+/// How long to wait for the file lock. A frozen process could hold it indefinitely.
 const LOCK_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// An open file, with an index of the lines that this process has read.
@@ -96,7 +96,8 @@ impl PositionFile {
         self.file.read_to_end(&mut added)?;
         for line in added.split_inclusive(|byte| *byte == b'\n') {
             if !line.ends_with(b"\n") {
-                // The writer died or the disk was full, so this save was never acknowledged.
+                // Discard the incomplete last line. Its writer died or ran out of disk space, so
+                // the save was never acknowledged.
                 return Ok(self.file.set_len(self.end)?);
             }
             self.offsets.insert(parse_name(line).with_context(|| damaged(self.end))?, self.end);
@@ -147,7 +148,7 @@ impl Drop for Locked<'_> {
     }
 }
 
-/// The name in a line; `None` if any part of the line is invalid.
+/// Parses the ticker's name from a line. Returns `None` if any part of the line is invalid.
 fn parse_name(line: &[u8]) -> Option<String> {
     let (digits, name) = line.split_at_checked(DIGITS)?;
     parse_position(digits)?;

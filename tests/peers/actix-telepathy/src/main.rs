@@ -1,6 +1,6 @@
-//! The bench's program for actix-telepathy. The library has no remote calls (`RemoteAddr::send` is
-//! `unimplemented!()`), so a call consists of one message to the called actor and one message back,
-//! as the library's users would write it.
+//! The benchmark program for actix-telepathy. The library has no remote calls (`RemoteAddr::send`
+//! is `unimplemented!()`). We emulate a call with one message in each direction, as its users
+//! would.
 
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};

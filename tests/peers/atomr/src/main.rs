@@ -1,4 +1,4 @@
-//! The bench's program for atomr. A call is one `tell` in each direction. `ask_with` doesn't work
+//! The benchmark program for atomr. A call is one `tell` in each direction. `ask_with` doesn't work
 //! across processes, because it puts a channel into the message.
 
 use std::collections::HashMap;

@@ -16,7 +16,7 @@ pub const WARM: Duration = Duration::from_millis(100);
 /// With several callers, only one in this many latencies is recorded.
 const SAMPLE: u64 = 16;
 
-/// Time-out for the last answers after the end of a round. Calls without an answer count as failed.
+/// How long to wait for outstanding replies after a round ends. Unanswered calls count as failed.
 const PATIENCE: Duration = Duration::from_secs(10);
 
 /// What all callers of a round share.
@@ -93,8 +93,8 @@ async fn call_on(way: &impl Call, order: &Order, tally: &Tally) -> Vec<u32> {
             }
             _ => {
                 tally.failed.fetch_add(1, Ordering::Relaxed);
-                // A call that fails immediately never waits. Without this line, the loop would then
-                // keep other tasks from running.
+                // Yield explicitly. If calls fail immediately, this loop would otherwise starve
+                // other tasks.
                 tokio::task::yield_now().await;
             }
         }

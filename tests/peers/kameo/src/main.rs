@@ -1,4 +1,4 @@
-//! The bench's program for kameo: `ask` calls to a registered actor of another process.
+//! The benchmark program for kameo: `ask` calls to a registered actor in another process.
 
 use std::time::Duration;
 
@@ -20,7 +20,7 @@ use tokio::sync::oneshot;
 /// The name under which the actor is registered.
 const NAME: &str = "echo";
 
-/// Maximum number of concurrent calls. With the default of 100, calls beyond that fail.
+/// Maximum number of concurrent calls. Excess calls fail, so the default of 100 is too low.
 const STREAMS: usize = 4096;
 
 #[derive(Serialize, Deserialize)]

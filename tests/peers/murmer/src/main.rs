@@ -1,4 +1,5 @@
-//! The bench's program for murmer: calls over QUIC to an actor on another node, found by its label.
+//! The benchmark program for murmer: calls over QUIC to an actor on another node, found by its
+//! label.
 
 use std::time::Duration;
 

@@ -1,5 +1,5 @@
-//! The bench's program for ractor_cluster: calls to an actor on another node, found by its process
-//! group.
+//! The benchmark program for ractor_cluster: calls to an actor on another node, found by its
+//! process group.
 
 use std::net::{IpAddr, Ipv4Addr};
 use std::time::Duration;

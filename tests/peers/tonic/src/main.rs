@@ -1,4 +1,4 @@
-//! The bench's program for tonic: unary calls over one HTTP/2 channel, which all callers share.
+//! The benchmark program for tonic: unary calls over one HTTP/2 channel, which all callers share.
 
 use anyhow::Context as _;
 use peer::Role;

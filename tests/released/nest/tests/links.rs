@@ -64,8 +64,8 @@ fn write(to: &mut impl Write, frame: &[u8]) -> std::io::Result<()> {
     to.write_all(&[&length.to_le_bytes(), frame].concat())
 }
 
-/// Runs a proxy in front of a nest. The proxy changes the code of each reply to one that no release
-/// knows.
+/// Runs a proxy in front of a nest. The proxy replaces each reply's status code with an unknown
+/// one.
 fn change_replies(listener: TcpListener, nest: SocketAddr) {
     thread::spawn(move || {
         for caller in listener.incoming().map_while(Result::ok) {

@@ -44,8 +44,8 @@ impl Core {
         Self { nest, now }
     }
 
-    /// Hands the core a frame from `ONE`. Returns the frames that the core sends within the next
-    /// 300 ms, each with its receiver.
+    /// Feeds the core a frame from `ONE`. Returns the frames sent in the next 300 ms, with their
+    /// recipients.
     fn on_frame(&mut self, frame: &[u8]) -> Vec<(NestId, Bytes)> {
         let input = Input::Frame { from: ONE, frame: Bytes::copy_from_slice(frame) };
         self.nest.handle(self.now, input);
@@ -238,7 +238,7 @@ fn operations_with_an_unknown_flag_are_rejected_completely() {
     // A removal with an unknown cause is accepted. The nest assumes that the bird stopped itself.
     assert_eq!(joined(&changed(&delta, head + 9, |_| 99)), (true, 1));
 
-    // A nest that rejects operations counts a bad frame, and applies none of the operations.
+    // If a nest rejects a batch of operations, it applies none of them and counts one bad frame.
     let mut core = Core::new();
     let me = core.nest.id();
     let bad = changed(&delta, head, |flags| flags | 0x80);
@@ -268,8 +268,8 @@ fn additional_header_bytes_are_taken_for_payload_and_unknown_flags_are_lost() {
     assert!(
         matches!(DataFrame::read(&reply), Ok(DataFrame::Reply(_, payload)) if payload == added)
     );
-    // The released build doesn't read the destination of a frame whose kind it doesn't know, so it
-    // can't forward such a frame.
+    // The released build can't forward a frame of an unknown kind, because it doesn't parse that
+    // frame's destination.
     call[1] = 106;
     assert_eq!(DataFrame::read(&call), Err(HeadError::Kind(106)));
 }

@@ -1,7 +1,8 @@
-//! Malformed frames, derived from valid ones. No nest sends them, and no nest may act on them.
+//! Malformed frames, derived from valid ones. Real nests never send such frames, and must not act
+//! on them.
 //!
-//! A valid frame with a flipped bit may be another valid frame. No nest could detect this, so such
-//! frames are left out.
+//! Flipping a bit sometimes yields another valid frame. Those frames are excluded, because a nest
+//! can't detect the change.
 
 use flock_actix::testing::decoders::payload;
 use flock_proto::wire::{Frame, Header, Ops, WIRE_VERSION, check_payload};
@@ -21,7 +22,7 @@ const MAX_FRAME: u32 = 16 * 1024 * 1024 + 64 * 1024;
 /// Frame lengths for which a nest must close the connection immediately.
 pub(super) const BAD_LENGTHS: [u32; 3] = [MAX_FRAME + 1, 1 << 31, u32::MAX];
 
-/// Every proper prefix of the frame, and the frame with each single bit flipped.
+/// All truncations and all single-bit flips of the frame.
 fn spoilt(frame: &[u8]) -> impl Iterator<Item = Vec<u8>> + '_ {
     let prefixes = (0..frame.len()).filter_map(|end| frame.get(..end).map(<[u8]>::to_vec));
     let flips = (0..frame.len() * 8).map(|bit| {
@@ -183,14 +184,13 @@ fn noise(seed: u64, pieces: usize) -> Vec<Vec<u8>> {
     (0..pieces).map(&mut piece).collect()
 }
 
-/// First messages that a nest must not accept on a new connection. Some of them use the right key,
-/// but are wrong in another way.
+/// Invalid opening messages for a new connection. Some use the right key but have another defect.
 pub(super) fn first_words(key: Option<&Key>, seed: u64) -> anyhow::Result<Vec<Vec<u8>>> {
     let hello = Hello::good(77, "Control");
     let body = hello.frame().split_off(6);
     let plain = |kind: u8, body: &[u8]| framed(&[&[WIRE, kind], body].concat());
     let mut words = Vec::new();
-    // Valid first messages whose end is cut off, or in which one bit is flipped.
+    // Truncations and single-bit flips of valid opening messages.
     let mut whole = vec![hello.frame()];
     let other = Key::from(std::array::from_fn(|n| (n as u8).wrapping_mul(91) ^ 0x5c));
     let with = key.unwrap_or(&other);
@@ -208,7 +208,7 @@ pub(super) fn first_words(key: Option<&Key>, seed: u64) -> anyhow::Result<Vec<Ve
         words.push(length.to_le_bytes().to_vec());
         words.push([&length.to_le_bytes()[..], &[WIRE; 1100]].concat());
     }
-    // Messages in the wrong order: the first one is of a kind that may only come later.
+    // Out-of-order messages: open the connection with a message that is only valid later.
     words.extend((0..=255).map(|kind| plain(kind, &body)));
     words.extend(bombs().iter().map(|bomb| plain(HELLO, &bomb[..bomb.len().min(1000)])));
     words.push(plain(HELLO, &[&body[..], &[0]].concat()));

@@ -31,8 +31,7 @@ pub(super) struct Field {
     /// The name of an existing bird.
     pub(super) bird: String,
     pub(super) relay: Relay,
-    /// Total number of malformed frames per second from the attackers that have completed a
-    /// handshake.
+    /// Malformed frames per second, summed over all attackers that have completed a handshake.
     pub(super) rate: u64,
     /// Number of connections that [`Field::crowd`] opens.
     pub(super) half_open: u64,
@@ -229,8 +228,8 @@ impl Field {
         });
     }
 
-    /// Replays recorded traffic of honest nests to any nest: unchanged, without the handshake, with
-    /// the first message repeated, or with a record missing.
+    /// Replays traffic recorded from honest nests, in four variants: unchanged, without the
+    /// handshake, with the first message repeated, or with a record missing.
     fn parrot(&self) {
         let mut round = 0_usize;
         let mut pace = Pace::new(60);
@@ -293,8 +292,8 @@ async fn half_open(from: Ipv4Addr, to: SocketAddr) -> std::io::Result<tokio::net
     socket.connect(to).await
 }
 
-/// Concatenates frames, each with its length in front, into pieces of about [`PIECE`] bytes.
-/// Returns each piece with its number of frames.
+/// Packs length-prefixed frames into chunks of about [`PIECE`] bytes. Returns each chunk with its
+/// frame count.
 fn in_pieces(frames: &[Vec<u8>]) -> Vec<(u64, Vec<u8>)> {
     let mut pieces = vec![(0, Vec::new())];
     for frame in frames {

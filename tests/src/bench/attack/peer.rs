@@ -24,8 +24,7 @@ pub(super) const FLOCK: &str = "flock-tests";
 /// A flock key.
 pub(super) type Key = [u8; 32];
 
-/// Time-out for reading and writing, so that a nest that hangs makes the bench fail instead of
-/// blocking it.
+/// Read and write timeout, so that a hung nest fails the bench instead of blocking it.
 const PATIENCE: Duration = Duration::from_secs(10);
 
 /// Maximum payload of one encrypted record.
@@ -75,7 +74,7 @@ pub(super) const fn id(who: u64) -> NestId {
     NestId(0x0666_0000_0000_0000 + who)
 }
 
-/// Returns the frame with its length in front, as it is sent over a connection.
+/// Adds the length prefix that a frame has on the wire.
 pub(super) fn framed(frame: &[u8]) -> Vec<u8> {
     let length = u32::try_from(frame.len()).unwrap_or(u32::MAX);
     [&length.to_le_bytes(), frame].concat()

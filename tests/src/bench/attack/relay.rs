@@ -1,4 +1,4 @@
-//! A proxy in front of a nest that records the traffic of its callers, for replay attacks.
+//! A proxy that records the traffic sent to a nest, for use in replay attacks.
 
 use std::io::{self, Read as _, Write as _};
 use std::net::{Shutdown, TcpListener, TcpStream};

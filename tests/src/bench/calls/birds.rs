@@ -1,4 +1,4 @@
-//! Calls and casts from a nest without birds to birds in another process.
+//! Sends calls and casts to birds in another process. The calling nest runs no birds itself.
 
 use std::future::Future;
 use std::rc::Rc;
@@ -28,14 +28,14 @@ pub(crate) enum Face {
 /// so each caller reaches all of them.
 const STRIDE: usize = 97;
 
-/// Number of casts before the caller asks how many arrived. A burst is small enough that it never
-/// fills the link's buffer or the inbox.
+/// How many casts the caller sends before checking how many arrived. A burst this small never fills
+/// the link's buffer or the inbox.
 const BURST: usize = 32;
 
 /// If the link's buffer is full, calls with more bytes than this wait instead of failing.
 const LARGE: usize = 4096;
 
-/// A nest without birds, with references to the birds of the called nest.
+/// The calling nest. It runs no birds itself, and holds references to the callee's birds.
 #[derive(Debug)]
 pub(crate) struct Caller {
     flock: Flock,
@@ -43,8 +43,7 @@ pub(crate) struct Caller {
 }
 
 impl Caller {
-    /// Joins the flock of the nest at the address `at`, and starts this many birds, which all run
-    /// on that nest.
+    /// Joins the nest at address `at`, and starts this many birds on that nest.
     pub(crate) async fn join(at: &str, birds: usize) -> anyhow::Result<Self> {
         Self::join_as(crate::builder(FLOCK)?, at, birds).await
     }
@@ -104,8 +103,8 @@ impl Caller {
         if face == Face::Outside { run().await } else { self.on_a_worker(run).await }
     }
 
-    /// Runs `in_flight` concurrent senders. Each sends bursts of casts to one bird after the other.
-    /// Only casts that the birds have handled are counted.
+    /// Runs `in_flight` concurrent senders. Each sends bursts of casts to each bird in turn. Only
+    /// casts that the birds have handled are counted.
     pub(crate) async fn casts(
         &self,
         meter: &Meter,
@@ -136,8 +135,7 @@ impl Caller {
         .await
     }
 
-    /// Runs `run` on a worker thread of the nest, because birds that call other birds run on such
-    /// threads, too.
+    /// Runs `run` on one of the nest's worker threads, to mimic a bird calling other birds.
     async fn on_a_worker<F: Future<Output = anyhow::Result<Measured>> + 'static>(
         &self,
         run: impl FnOnce() -> F + Send + 'static,

@@ -85,8 +85,7 @@ flock_actix::bird!(Echo as "echo" { Ping, Note, Heard });
 
 pub(crate) const FLOCK: &str = "flock-bench";
 
-/// The environment variable with the number of worker threads of the called nest; 1 if it isn't
-/// set.
+/// The environment variable that sets the callee's number of worker threads. The default is 1.
 pub(super) const WORKERS: &str = "FLOCK_BENCH_WORKERS";
 
 /// Runs a nest that can hatch [`Echo`] birds, until the process ends.
@@ -123,8 +122,7 @@ impl Child {
         })
     }
 
-    /// Starts the child with `key` as the flock's key in its environment, or without a key if `key`
-    /// is `None`.
+    /// Starts the child, passing the flock key in its environment. `None` means no key.
     pub(super) fn start_keyed(role: &str, key: Option<&str>) -> anyhow::Result<Self> {
         Self::start_by(role, |process| {
             match key {

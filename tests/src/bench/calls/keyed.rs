@@ -1,8 +1,7 @@
-//! Compares calls between nests that have a key, which encrypts their links, with calls between
-//! nests without a key. Also measures the CPU time of a handshake.
+//! Compares calls over encrypted and unencrypted links. Also measures the CPU time of a handshake.
 //!
 //! In each round, both pairs of nests are measured one after the other, so that load from other
-//! processes affects both. The promise applies to the median of the rounds' ratios.
+//! processes affects both. The target applies to the median of the per-round ratios.
 
 use std::time::{Duration, Instant};
 
@@ -25,8 +24,8 @@ pub(in crate::bench) const BENCH: Bench = Bench {
 /// Number of handshakes in a round.
 const HANDSHAKES: u32 = 100;
 
-/// `RATIO`: promised minimum rate of calls with a key, relative to the rate without a key.
-/// `HANDSHAKE_US`: promised maximum CPU time of a handshake, in both processes together.
+/// `RATIO` is the minimum call rate with encryption, relative to the rate without. `HANDSHAKE_US`
+/// is the maximum CPU time per handshake, summed over both processes.
 const RATIO: f64 = 0.8;
 const HANDSHAKE_US: f64 = 2000.0;
 

@@ -1,5 +1,5 @@
-//! Reference measurements: what the same sockets and the same async runtime achieve without flock.
-//! A frame is a 4-byte length followed by that many bytes.
+//! Baselines that use plain TCP and the same async runtime, without Flock. A frame is a 4-byte
+//! length followed by that many bytes.
 
 use std::cell::RefCell;
 use std::io::Write as _;
@@ -56,9 +56,8 @@ async fn echo(mut stream: TcpStream) -> anyhow::Result<()> {
     }
 }
 
-/// The reference measurement `loop`, without flock: `in_flight` frames go back and forth between
-/// the two processes. No frame belongs to a particular caller. With a single frame this is a
-/// ping-pong.
+/// The `loop` baseline: bounces `in_flight` frames between two processes over plain TCP, without
+/// matching replies to callers. With a single frame, this is a ping-pong.
 pub(super) async fn bare(
     meter: &Meter,
     at: &str,
@@ -105,8 +104,8 @@ async fn go_round(
     Ok(())
 }
 
-/// The reference measurement `chan`, without flock: callers that share one connection. One task
-/// writes all frames, and another hands each answer to the caller that waits for it.
+/// The `chan` baseline: many callers share one plain TCP connection. One task writes all frames,
+/// and another dispatches each reply to its caller.
 pub(super) async fn chan(
     meter: &Meter,
     at: &str,

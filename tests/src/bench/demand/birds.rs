@@ -1,4 +1,4 @@
-//! A bird that starts at its first call, and logs each reminder (replicated timer) that fires.
+//! A bird that starts on its first call, and logs each reminder (replicated timer) that fires.
 
 use std::fs::File;
 use std::io::Write as _;
@@ -15,7 +15,8 @@ use crate::bench::calls::echo::{Ping, Pong};
 /// What the birds of one nest record.
 pub(super) struct Records {
     pub(super) hatches: AtomicUsize,
-    /// A line for each handled reminder: its number and its delay in milliseconds.
+    /// The log of handled reminders. Each line holds a reminder's number and its delay in
+    /// milliseconds.
     pub(super) log: Option<File>,
 }
 

@@ -1,5 +1,5 @@
 //! Draws the results as an SVG bar chart with linear scales from zero. The chart is readable on
-//! light and dark backgrounds, and contains the command that draws it.
+//! light and dark backgrounds, and shows the command that regenerates it.
 
 use std::fmt::Write as _;
 
@@ -44,8 +44,7 @@ struct Panel {
     of: &'static str,
     value: fn(&Figures) -> f64,
     shown: fn(&Figures) -> String,
-    /// Whether the other libraries' figures are followed by flock's advantage, such as "(flock 6.0
-    /// ×)".
+    /// Whether to append Flock's speedup, such as "(flock 6.0 ×)", to the other libraries' labels.
     ratio: bool,
 }
 
@@ -116,7 +115,7 @@ fn draw_panel(svg: &mut Svg, panel: &Panel, top: f64, contenders: &[Contender]) 
     let found = |it: &Contender| it.calls.get(panel.of).copied();
     let most = contenders.iter().filter_map(found).map(|it| (panel.value)(&it)).fold(0.0, f64::max);
     let step = step(most);
-    // The longest bar ends at `RIGHT`, which leaves space for its figure to the right of it.
+    // The longest bar ends at `RIGHT`, leaving room for its label.
     let x = |value: f64| LEFT + (RIGHT - LEFT) * value / most.max(f64::MIN_POSITIVE);
     let mut line = 0.0;
     while line <= most {

@@ -1,5 +1,5 @@
-//! The programs of the other libraries. Each is a package of its own in `tests/peers`, built on
-//! demand. `tests/peers/common/src/lib.rs` describes the messages between them and the bench.
+//! The benchmark programs for the other libraries. Each is a separate package in `tests/peers`,
+//! built on demand. See `tests/peers/common/src/lib.rs` for their protocol.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -13,11 +13,11 @@ use crate::cargo;
 /// Time-out for a program to start and connect.
 const PATIENCE: Duration = Duration::from_secs(60);
 
-/// Added to a round's duration to get its time-out. This covers the warm-up and calls that get no
-/// answer.
+/// How far a round may overrun before it times out. Allows for the warm-up and for unanswered
+/// calls.
 const BESIDES: Duration = Duration::from_secs(30);
 
-/// A library that flock is compared with, by the name of its package.
+/// A competing library, identified by its package name.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Peer(pub(super) &'static str);
 

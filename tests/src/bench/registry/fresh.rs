@@ -1,5 +1,5 @@
-//! Measures how long a new nest takes to get all names from a nest that has them. Both are real
-//! processes.
+//! Measures how long a new nest takes to fetch the whole registry from an existing nest. Both are
+//! real processes.
 
 use std::time::{Duration, Instant};
 

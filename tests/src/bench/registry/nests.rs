@@ -14,7 +14,7 @@ const DIFFERING: u64 = 10;
 /// The cost of making two registries equal again.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Repair {
-    /// Size of all registry frames in both directions, from the first comparison to the last.
+    /// Total size of the registry frames exchanged during the repair, in both directions.
     pub(super) bytes: u64,
     pub(super) frames: u64,
     pub(super) time: Duration,

@@ -21,13 +21,13 @@ const BATCH: u64 = 1000;
 /// Size of the length field in front of each frame.
 const PREFIX: usize = 4;
 
-/// Registry operations that start many birds, in the batches in which a nest would send them.
+/// Registry operations that start many birds, batched as a real nest would send them.
 pub(super) struct Batches {
     pub(super) deltas: Vec<Delta>,
     /// Size of all batches on the wire, including frame headers.
     pub(super) bytes: usize,
     /// The registry that created the operations. It stays in memory on purpose: dropping it would
-    /// fragment the heap, and falsify the measurement.
+    /// fragment the heap and skew the measurement.
     _issuer: Registry,
 }
 
@@ -45,8 +45,8 @@ pub(super) fn batches(names: u64, origin: NestId, begun: Time) -> Batches {
     let species = SpeciesId::of("dodo");
     let (mut deltas, mut bytes) = (Vec::new(), 0);
     for n in 0..names {
-        // Random-looking idempotency keys (`token`) and arguments, because repeated ones would be
-        // encoded in fewer bytes.
+        // Use pseudo-random idempotency keys (`token`) and arguments. Repeated values would
+        // compress unrealistically well.
         let token = n.wrapping_mul(0x9e37_79b9_7f4a_7c15);
         let args: [u8; ARGS] = std::array::from_fn(|i| (token >> (i % 8 * 8)) as u8 ^ i as u8);
         // The starts are 5 µs apart, so that timestamps within a batch differ like real ones.

@@ -31,8 +31,8 @@ struct Hello {
 
 /// Sends these operations to the nest at this address, in this order.
 pub(super) fn tell(address: &str, deltas: &[Delta]) -> anyhow::Result<()> {
-    // After the connection has ended, the nest tries to connect to this address. The listener is
-    // dropped immediately, so that nobody answers there.
+    // Advertise a closed port, so that the nest can't reconnect after we disconnect. Binding and
+    // immediately dropping a listener yields such a port.
     let own = TcpListener::bind("127.0.0.1:0")?.local_addr()?.to_string();
     let since = SystemTime::now().duration_since(UNIX_EPOCH).context("the clock is before 1970")?;
     let clock = Hlc::at(Time::from_micros(since.as_micros() as u64));

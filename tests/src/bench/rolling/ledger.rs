@@ -1,4 +1,4 @@
-//! Records the birds' answers, and counts the calls and states that were lost or doubled.
+//! Records the birds' replies, and counts lost or duplicated calls and state.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -100,7 +100,7 @@ impl Ledger {
         }
     }
 
-    /// Counts the birds that run in more than one process, as the processes themselves report it.
+    /// Counts the birds that more than one process reports as running.
     pub(super) fn on_census(&mut self, census: &Census) {
         self.doubled += census.values().filter(|homes| homes.len() > 1).count() as u64;
     }

@@ -55,7 +55,7 @@ mod hunt {
         kind: &'static str,
         #[serde(skip)]
         stories: u64,
-        /// Other invariants that the bug broke, each with the first seed and what happened.
+        /// Other invariants that the bug broke, each with the first failing seed and a description.
         #[serde(skip)]
         others: BTreeMap<&'static str, (u64, String)>,
     }
@@ -81,7 +81,8 @@ mod hunt {
         let last = first.checked_add(seeds).context("--first is too large")?;
         let of = bugs.len();
         let mut hunted = Vec::new();
-        // Test one bug after the other, each on all cores, so that no core is idle at the end.
+        // Test the bugs one at a time, each on all cores. With one bug per core, some cores would
+        // finish early and sit idle.
         for bug in bugs {
             let kind = plot.kind.unwrap_or_else(|| fit_for(bug));
             let seconds = seconds.unwrap_or_else(|| length_of(kind));
@@ -92,8 +93,8 @@ mod hunt {
         Ok(report(hunted, of))
     }
 
-    /// The kind of scenario that is most likely to catch a bug. Most bugs show when many birds
-    /// move. Some show only when nests die, networks split, or clocks are wrong.
+    /// The kind of scenario that is most likely to catch a bug. Most bugs surface when many birds
+    /// move. Others surface only when nests die, networks split, or clocks are wrong.
     const fn fit_for(bug: Bug) -> Kind {
         match bug {
             Bug::DroppedLoser
@@ -127,7 +128,7 @@ mod hunt {
         }
     }
 
-    /// The length of a scenario in seconds. Many short scenarios find a bug sooner than few long
+    /// The length of a scenario in seconds. Many short scenarios find a bug sooner than a few long
     /// ones.
     const fn length_of(kind: Kind) -> u32 {
         match kind {
@@ -141,8 +142,8 @@ mod hunt {
     fn hunt(bug: Bug, plot: &Plot, seeds: std::ops::Range<u64>) -> Hunted {
         let first = seeds.start;
         let found = Mutex::new((None, BTreeMap::new()));
-        // Scenarios start in the order of their seeds, and all that have started are completed. So
-        // every run finds the same first seed, on any number of cores.
+        // Scenarios start in seed order and always run to completion. The lowest failing seed is
+        // therefore the same on any number of cores.
         for_each(seeds.clone(), |seed| {
             let broken = broken(bug, plot, seed);
             let caught = broken.as_ref().is_some_and(|b| b.invariant == bug.invariant());

@@ -5,8 +5,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-/// The range from one power of two to the next is divided into this many buckets. So a bucket is at
-/// most a sixteenth as wide as its lower bound.
+/// The number of buckets per power of two. This bounds the relative error at 1/16.
 const PARTS: u64 = 16;
 
 /// Number of buckets. They cover latencies from 16 ns to 19 hours.

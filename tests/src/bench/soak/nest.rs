@@ -1,4 +1,5 @@
-//! One of the three nests. It runs its share of the birds, and calls all of them.
+//! One of the soak test's three nests. It hosts some of the birds, and calls every bird in the
+//! flock.
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;

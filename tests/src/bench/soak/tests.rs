@@ -42,7 +42,8 @@ fn growth_is_that_of_the_last_half() {
     }
     assert!(grown(early).growth_percent.abs() < 0.01);
     let rss = grown(seen(10.0, 0.1));
-    // In the second half of the measurements, memory grows from 15 to 20 MB, which is a third.
+    // In the second half of the measurements, memory grows from 15 to 20 MB, an increase of one
+    // third.
     assert!((rss.growth_percent - 100.0 / 3.0).abs() < 0.01, "{rss:?}");
 }
 

@@ -1,13 +1,13 @@
-//! Logs calls and casts. Checks that each is handled at most once, and that each call ends once, in
-//! time, with the right result.
+//! Logs calls and casts, and checks that each is handled at most once. Every call must also
+//! complete exactly once, on time, and with the right result.
 
 use flock_actix::CallError;
 
 use super::{Ledger, with};
 use crate::turmoil::birds::Noted;
 
-/// How many milliseconds after its deadline a call may still end. Flock checks deadlines every 20
-/// ms, and the log's time advances in steps.
+/// How far a call may overrun its deadline, in milliseconds. Flock checks deadlines every 20 ms,
+/// and the log's time advances in steps.
 const SLACK: u64 = 25;
 
 /// A call or cast.
@@ -21,8 +21,7 @@ pub(in crate::turmoil) struct Call {
     deadline: u64,
     pub(in crate::turmoil) handled: Vec<Noted>,
     pub(in crate::turmoil) outcome: Option<Result<Noted, CallError>>,
-    /// True if nobody waits for the answer, because the caller's host has crashed or the caller has
-    /// given up. The call may then end without a result.
+    /// Whether the caller has crashed or stopped waiting. If so, the call doesn't need a result.
     orphan: bool,
 }
 
@@ -140,7 +139,7 @@ pub(in crate::turmoil) fn call_given_up(number: u64) {
     });
 }
 
-/// Describes the calls that haven't ended, each with the host of its caller.
+/// Describes each pending call, along with its caller's host.
 pub(in crate::turmoil) fn open_calls() -> Vec<(String, String)> {
     with(|ledger| {
         let open = |(number, call): (&u64, &Call)| {
@@ -156,8 +155,8 @@ pub(in crate::turmoil) fn call(number: u64) -> Option<Call> {
     with(|ledger| ledger.calls.get(&number).cloned())
 }
 
-/// Whether this error promises that the bird hasn't handled the call. `Overloaded` doesn't promise
-/// that: the bird may have handled the call, and only its answer was dropped.
+/// Whether this error guarantees that the bird didn't handle the call. `Overloaded` is no such
+/// guarantee: it can also mean that the reply was dropped.
 const fn was_not_handled(error: &CallError) -> bool {
     matches!(
         error,
@@ -170,7 +169,7 @@ const fn was_not_handled(error: &CallError) -> bool {
     )
 }
 
-/// Whether this error promises that the bird had begun to handle the call.
+/// Whether this error guarantees that the bird started handling the call.
 const fn was_handled(error: &CallError) -> bool {
     matches!(error, CallError::Crashed | CallError::Interrupted)
 }
