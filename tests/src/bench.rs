@@ -21,8 +21,8 @@
 //!   load.
 //! - `model`: a model checker for the ownership rules.
 //! - `kill`: time until the birds of a killed process run again.
-//! - `moves`: real processes join a nest that runs all birds; the birds move with their states.
-//! - `split`: a partition between real processes, and its heal.
+//! - `moves`: how fast birds and their states move when more nests join a single nest.
+//! - `split`: how real processes recover from a network partition.
 //! - `attack`: unauthenticated connections and malformed frames, sent to real nests.
 //! - `calls`: calls and casts between two processes, compared with plain TCP connections.
 //! - `peers`: the same calls, compared with other libraries.
@@ -30,10 +30,12 @@
 //! - `calls::keyed`: calls with and without encryption.
 //! - `local`: calls within a thread, compared with actix's `Addr::send`.
 //! - `idle`: memory use of idle birds, and how fast birds start.
-//! - `demand`: first calls to birds on demand, and what idle times and labels cost a call.
+//! - `demand`: the first call to an on-demand bird, and the per-call overhead of idle time-outs and
+//!   nest labels.
 //! - `demand::reminders`: many reminders, while a nest is killed.
-//! - `examples`: a million transfers in the bank, and the time that the rate limiter adds.
-//! - `watch` (feature `http`): what scrapes, searches and open pages cost.
+//! - `examples`: a million transfers in the bank example, and the latency that the rate limiter
+//!   example adds.
+//! - `watch` (feature `http`): the cost of metric scrapes, bird searches and the live web page.
 
 mod attack;
 pub mod bulk;

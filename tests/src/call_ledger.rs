@@ -9,9 +9,9 @@ use crate::protocol::Raised;
 /// What is known about one bird.
 #[derive(Debug, Default)]
 struct Account {
-    /// Pairs of (fencing token, acknowledged calls), oldest first. A pair is added whenever the
-    /// bird starts counting from zero. A move that keeps the state adds none, because the bird
-    /// still reports its original token.
+    /// One entry for each time the bird started counting from zero, oldest first. An entry holds
+    /// the bird's fencing token at that time, and the number of acknowledged calls since. A move
+    /// that keeps the state adds no entry, because the bird still reports its original token.
     lives: Vec<(u64, u64)>,
     /// Number of calls that failed. The bird may have counted some of them.
     open: u64,
@@ -68,8 +68,8 @@ impl CallLedger {
     /// includes the calls to both of its instances.
     ///
     /// # Errors
-    /// If a bird's count is wrong. The bird may have answered before the counts of both instances
-    /// were merged, so callers retry.
+    /// If a bird's count is wrong. The caller should retry, because the bird may have answered
+    /// before its two instances were merged.
     pub fn merge(&mut self, raised: impl IntoIterator<Item = Raised>) -> Result<(), String> {
         let mut amiss = Ok(());
         for Raised { name, told, open } in raised {

@@ -31,8 +31,8 @@ pub(crate) fn build(
 /// The program `cargo`, without arguments.
 pub(crate) fn program() -> Command {
     let mut cargo = Command::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
-    // `cargo run` has set these variables. The build script of `ring` watches them, so inheriting
-    // them would rebuild `ring` and all crates that depend on it.
+    // Remove the variables that `cargo run` has set. The build script of `ring` watches them. If
+    // cargo inherited them, it would rebuild `ring` and every crate that depends on `ring`.
     for (name, _) in std::env::vars_os() {
         let text = name.to_string_lossy();
         if ["CARGO_PKG_", "CARGO_MANIFEST_", "OUT_DIR"].iter().any(|it| text.starts_with(it)) {

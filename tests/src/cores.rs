@@ -108,8 +108,8 @@ impl Cores {
         self.nests.iter().enumerate().filter_map(|(at, nest)| Some((at, nest.as_ref()?)))
     }
 
-    /// Whether each nest sees all others as up, and is ready to start and stop the birds that it
-    /// owns.
+    /// Whether the flock is ready: every nest sees all others as up, and may start and stop its own
+    /// birds.
     pub fn are_up(&self) -> bool {
         let count = self.living().count();
         self.living().all(|(_, nest)| {
@@ -177,8 +177,8 @@ impl Cores {
         self.answers.remove(&(at, req))
     }
 
-    /// Sends registry operations to a nest over a link that is closed afterwards. Returns how long
-    /// the nest took to handle them.
+    /// Opens a temporary link to a nest, sends these registry operations, and closes the link.
+    /// Returns how long the nest took to handle the operations.
     pub fn teach(&mut self, at: usize, deltas: &[Delta]) -> Duration {
         let from = NestId(Hlc::at(self.now).0);
         let name = NestName::new("stranger").expect("a name");
@@ -309,7 +309,7 @@ impl Cores {
         self.feed(at, Input::LinkOpened { peer: there, dialled: Some(address) });
     }
 
-    /// The fencing token of the instance that the nest `at` runs under this name.
+    /// The fencing token of the bird `name`, if the bird runs on nest number `at`.
     pub fn fence(&self, at: usize, name: &BirdName) -> Option<Fence> {
         self.nest(at).lives().find(|(other, ..)| *other == name).map(|(.., fence)| fence)
     }

@@ -41,8 +41,8 @@ pub struct Recall;
 pub struct Told {
     /// Number of calls that the bird has counted, in all instances together.
     pub count: u64,
-    /// The fencing token of the instance that started counting at zero. If this value changes, the
-    /// count was lost.
+    /// The fencing token that the bird had when it started counting from zero. A change in this
+    /// value means that the bird lost its count.
     pub begun: u64,
     /// The nest that runs the bird.
     pub nest: String,
@@ -55,8 +55,8 @@ type LifeKey = (String, u64);
 #[derive(Debug)]
 pub struct CounterBird {
     life: LifeKey,
-    /// The number of calls per instance. Keeping them separate prevents double counting when two
-    /// instances merge after a partition.
+    /// The number of calls that each instance has counted. With separate counts, merging two
+    /// instances after a partition never counts a call twice.
     counted: BTreeMap<LifeKey, u64>,
     begun: u64,
     /// Bytes that make the state as large as a test wants.
@@ -158,7 +158,7 @@ impl Handler<Recall> for CounterBird {
 
 static BEGUN: AtomicU64 = AtomicU64::new(0);
 
-/// Number of `Late` and `Block` calls that began in this process.
+/// Number of `Late` and `Block` calls that birds in this process have started to handle.
 pub fn begun() -> u64 {
     BEGUN.load(Ordering::Acquire)
 }
@@ -172,8 +172,8 @@ fn hatched(bird: &Hatching) -> LifeKey {
     (bird.nest().to_string(), bird.fence().now().0)
 }
 
-/// How many `CounterBird`s have hatched in this process, and when the last one did, in microseconds
-/// since 1970.
+/// Returns how many `CounterBird`s have hatched in this process, and the time of the last hatch (in
+/// microseconds since 1970).
 pub fn hatchings() -> (u64, u64) {
     (HATCHED.load(Ordering::Relaxed), LAST.load(Ordering::Relaxed))
 }

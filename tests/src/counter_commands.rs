@@ -1,5 +1,5 @@
-//! The commands that a nest under test executes with birds of the species `CounterBird` and
-//! `DiaryBird`.
+//! Implements the test commands for the species `CounterBird` and `DiaryBird`. They run in the nest
+//! under test.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -16,8 +16,8 @@ use crate::protocol::{Paced, Raised};
 /// Time-out of calls that should be answered.
 const PATIENCE: Duration = Duration::from_secs(10);
 
-/// Pause before a call is retried. Calls to a bird fail immediately while no nest runs it. Without
-/// the pause, retrying the calls to hundreds of birds would keep the CPU busy.
+/// Pause before a call is retried. A call fails immediately if its bird isn't running anywhere, so
+/// hundreds of retry loops would otherwise keep the CPU busy.
 const PAUSE: Duration = Duration::from_millis(20);
 
 /// Runs `deed` for each of these birds, up to 64 at a time.

@@ -15,16 +15,16 @@ use crate::released::released_nest;
 
 /// Time-out of a single call.
 const DEADLINE: Duration = Duration::from_secs(5);
-/// How long a call is retried. This is longer than a frozen nest takes to be declared dead.
+/// How long a call is retried. This leaves the flock enough time to declare a frozen nest dead.
 const PATIENCE: Duration = Duration::from_secs(30);
-/// How long the flock gets to return to one instance per bird after a nest is replaced, killed or
-/// frozen.
+/// Time limit for recovery after a nest is replaced, killed or frozen. By then, each bird must have
+/// exactly one instance again.
 const REST: Duration = Duration::from_secs(20);
 /// Time-out for a nest to end after SIGTERM.
 const GONE: Duration = Duration::from_secs(40);
 
-/// Number of [`CheckpointingBird`](crate::checkpointing_bird::CheckpointingBird)s, and how long
-/// they are called around each kill.
+/// `KEEPERS` is the number of [`CheckpointingBird`](crate::checkpointing_bird::CheckpointingBird)s.
+/// `KEEPING` is how long a caller keeps calling them when a nest is killed.
 const KEEPERS: usize = 20;
 const KEEPING: Duration = Duration::from_secs(2);
 
@@ -60,8 +60,9 @@ pub struct Deployment {
 }
 
 impl Deployment {
-    /// Starts this many nests of the released build, named `nest-0`, `nest-1` and so on, and this
-    /// many birds. `current` is the program of the current build.
+    /// Starts a flock of the released build with `nests` nests and `birds` birds. The nests are
+    /// named `nest-0`, `nest-1` and so on. `current` is the command line that runs the current
+    /// build.
     ///
     /// # Panics
     /// If a check fails. All functions of this type may panic for this reason.
@@ -248,7 +249,7 @@ fn while_in_use(callers: &mut [Caller; 2], deed: impl FnOnce()) {
 #[derive(Debug)]
 struct Caller {
     nest: Nest,
-    /// Birds that only this caller calls, so their counts must match its calls.
+    /// This caller's birds. Nobody else calls them, so their counts must match this caller's calls.
     birds: Vec<String>,
     call_ledger: CallLedger,
     guests: u64,

@@ -5,8 +5,8 @@
 //! - `diary_bird`: a bird with different state formats in two builds.
 //! - `checkpointing_bird`: a bird whose acknowledged state survives the death of its nest.
 //! - `protocol`: the messages between a test and its nests, which are child processes.
-//! - `nest`: one nest, seen from the test. `nests`: several nests, and checks of what must hold for
-//!   all of them.
+//! - `nest`: one nest, seen from the test. `nests`: several nests, with checks of flock-wide
+//!   invariants.
 //! - `released`: nests of the released build. `deployment`: a rolling deployment between two
 //!   builds, under load.
 //! - `cargo`: builds programs of other packages on demand.

@@ -15,7 +15,7 @@ use crate::released::released_nest;
 /// The timeout for each attempt of a retried call.
 const DEADLINE: Duration = Duration::from_secs(1);
 
-/// For each bird, the nests whose processes report that they run it.
+/// Maps each bird to the nests that claim to run it.
 pub type Census = BTreeMap<String, BTreeSet<String>>;
 
 /// The build of a nest.
@@ -233,7 +233,8 @@ impl Nests {
         self.nest(nest).ask::<Travels>(Command::Travels).gone
     }
 
-    /// The birds that moved to this nest from a nest that was still running.
+    /// The birds that another nest handed over to this nest. Excludes birds recovered from a dead
+    /// nest.
     #[track_caller]
     pub fn come_to(&self, nest: &str) -> BTreeSet<String> {
         self.nest(nest).ask::<Travels>(Command::Travels).come
@@ -245,8 +246,9 @@ impl Nests {
         census(self.all())
     }
 
-    /// The birds that run on two nests. Queries all nests twice, and keeps only duplicates found on
-    /// the same nests both times. A single query isn't atomic, so it could see a moving bird twice.
+    /// The birds that run on two nests at once. Querying all nests isn't atomic, so a moving bird
+    /// can show up on both its old and its new nest. This function therefore queries twice, and
+    /// reports a bird only if both queries find it on the same nests.
     #[track_caller]
     pub fn doubled(&self) -> Vec<String> {
         let doubled = |census: Census| -> BTreeSet<_> {
@@ -256,8 +258,8 @@ impl Nests {
         first.intersection(&second).map(|(bird, homes)| format!("{bird} on {homes:?}")).collect()
     }
 
-    /// Waits until exactly these birds are running, with one instance each, and all nests know
-    /// where they are. Returns each bird's nest.
+    /// Waits until each bird in `names` runs exactly once, no other bird runs, and all nests know
+    /// where each bird is. Returns each bird's nest.
     #[track_caller]
     pub fn one_life_each(&self, names: &[String], within: Duration) -> BTreeMap<String, String> {
         let mut homes = BTreeMap::new();
@@ -289,8 +291,8 @@ impl Nests {
         Ok(homes)
     }
 
-    /// Makes every nest call each of these birds until it answers. All must answer within this
-    /// time, and all nests must reach the same instance. Returns each bird's answer.
+    /// Makes every nest call each of these birds, retrying for up to `within`. Every bird must
+    /// answer, and all nests must reach the same instance. Returns each bird's answer.
     #[track_caller]
     pub fn all_answer(&self, names: &[String], within: Duration) -> BTreeMap<String, Voice> {
         self.answer_to(self.all(), names, within)

@@ -15,11 +15,11 @@ use crate::protocol::Orders;
 const PREFIX: &str = "flocktest";
 const PORT: u16 = 7100;
 
-/// Whether tests with network namespaces can run here. If not, prints the reason, even if the
-/// output of tests is captured.
+/// Whether this machine can run tests that need network namespaces. If it can't, prints the reason,
+/// bypassing the test harness's output capture.
 ///
 /// # Panics
-/// If such tests can't run although `FLOCK_TESTS_REQUIRE` contains `netns`.
+/// If the machine can't run these tests, but `FLOCK_TESTS_REQUIRE` contains `netns`.
 #[track_caller]
 pub fn allowed() -> bool {
     let Err(why) = possible() else { return true };
@@ -39,8 +39,8 @@ pub(crate) fn possible() -> Result<(), String> {
     Network::build(&[], 1)?.can_lose()
 }
 
-/// Network namespaces that are connected by a bridge. They are removed on drop; the nests in them
-/// must have ended by then.
+/// Network namespaces that are connected by a bridge. Dropping this value removes the namespaces,
+/// so their nests must have ended first.
 #[derive(Debug)]
 pub struct Network {
     /// The nests' program, with its first arguments.
@@ -211,7 +211,8 @@ impl Drop for Network {
     }
 }
 
-/// Removes namespaces left behind by killed test runs. Keeps those whose process is still running.
+/// Removes namespaces left behind by killed test runs. A namespace is kept if the process that
+/// created it is still running.
 fn sweep() {
     let Ok(listed) = Command::new("ip").args(["netns", "list"]).output() else { return };
     for line in String::from_utf8_lossy(&listed.stdout).lines() {

@@ -23,8 +23,7 @@ pub struct Orders {
     pub seeds: Vec<String>,
     /// The nest's share of the birds, relative to other nests.
     pub weight: u32,
-    /// The maximum time that birds get to finish their calls when the nest leaves; `None` for the
-    /// default.
+    /// How long birds may take to finish their calls when the nest leaves; `None` for the default.
     pub drain_timeout: Option<Duration>,
     /// The maximum time for leaving the flock; `None` for the default.
     pub leave_timeout: Option<Duration>,
@@ -82,7 +81,7 @@ pub struct Reply {
     pub answer: Value,
 }
 
-/// A command for a nest, with the type of its answer.
+/// A command for a nest. Each variant documents the type of its answer.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub enum Command {
     /// Start these birds. Answer: the errors, as `Vec<String>`.
@@ -113,7 +112,8 @@ pub enum Command {
         /// How long to retry; with zero, each bird is called once.
         patience: Duration,
     },
-    /// Call these birds continuously until `Quiet`, each call with a deadline of 5 s. Answer: `()`.
+    /// Call these birds continuously until the command `Quiet` arrives. Each call has a deadline of
+    /// 5 s. Answer: `()`.
     Load(Vec<String>),
     /// End the continuous calls, and return their results. Answer: `Loaded`.
     Quiet,
@@ -168,8 +168,8 @@ pub enum Command {
     Examine(Vec<String>, usize),
     /// How many `CounterBird`s hatched in this process, and when. Answer: `Hatchings`.
     Hatchings,
-    /// Wait until this many birds have moved from this nest to others since `ForgetTravels`.
-    /// Answer: `()`.
+    /// Wait until this many birds have moved away from this nest. The count starts at the last
+    /// `ForgetTravels` command. Answer: `()`.
     AwaitMoved(usize),
     /// Which birds moved from and to this nest since `ForgetTravels`. Answer: `Travels`.
     Travels,
@@ -208,7 +208,7 @@ pub struct Paced {
     pub answered: BTreeMap<String, u64>,
     /// For each bird, the number of failed calls. The bird may have counted some of them.
     pub failed: BTreeMap<String, u64>,
-    /// Calls that returned nothing, not even an error, long after their deadline.
+    /// Number of calls that were still pending long after their deadline.
     pub hung: u64,
     /// The latency of each answered call, in microseconds.
     pub took_us: Vec<u32>,
@@ -296,11 +296,11 @@ pub struct Hatchings {
 pub struct Travels {
     /// Birds that moved from this nest to another.
     pub gone: BTreeSet<String>,
-    /// Birds that moved to this nest from a nest that was still running.
+    /// Birds that another nest handed over to this nest. Excludes birds recovered from a dead nest.
     pub come: BTreeSet<String>,
 }
 
-/// A bird's answer: which instance it is.
+/// A bird's answer. It identifies the instance that handled the call.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Voice {
     /// The nest that runs the bird.

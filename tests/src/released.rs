@@ -1,5 +1,5 @@
-//! Builds nests from the released version, to test that they interoperate with the current version.
-//! `tests/released/README.md` describes how the release is stored.
+//! Builds the nest program from the released version, so that tests can mix released and current
+//! nests. `tests/released/README.md` describes how the release is stored.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;

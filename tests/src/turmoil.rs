@@ -2,8 +2,9 @@
 //! Scenarios are deterministic, so a seed reproduces a scenario exactly.
 //!
 //! [`run_scenario`] runs one scenario. The `turmoil` crate simulates the hosts. Each host runs a
-//! nest and its users while faults are injected. A scenario has several phases. After each phase
-//! the faults end, the flock settles, and everything is checked.
+//! nest and simulated users, while the scenario injects faults. A scenario has several phases.
+//! After each phase, the scenario ends all faults, lets the flock settle, and checks all
+//! invariants.
 //!
 //! In reading order:
 //!
@@ -68,14 +69,14 @@ deeds! {
     moves,
     /// Birds that hatched again because their nest was lost.
     recoveries,
-    /// `Conflict` and `Merged` events: a bird was registered twice or ran twice. Several nests may
-    /// report the same conflict.
+    /// Number of `Conflict` and `Merged` events, which mean that a bird was registered twice or ran
+    /// twice. Several nests may report the same conflict.
     conflicts,
     /// Crashed hosts and killed processes.
     crashes,
     /// Clocks that were set to a wrong time, or corrected.
     clocks,
-    /// Hosts and nests that started again under the same name.
+    /// Restarts of a host or nest under the same name.
     bounces,
     /// Network faults other than slow links: one-way or two-way cuts, held-back messages and packet
     /// loss.

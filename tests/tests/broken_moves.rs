@@ -63,7 +63,7 @@ fn given_away(nests: &Nests) -> BTreeSet<String> {
     gone.into_iter().flatten().collect()
 }
 
-/// Finds out which birds move to `nest-2`, by letting it join and then leave again.
+/// Finds out which birds will move to `nest-2`. To do so, lets that nest join and leave once.
 fn share_of_nest_2(nests: &mut Nests, birds: &[String]) -> BTreeSet<String> {
     nests.join("nest-2");
     nests.agree();
@@ -83,7 +83,7 @@ fn birds_that_have_not_moved_yet_keep_their_state_when_the_new_nest_is_killed() 
     for round in 0..ROUNDS {
         nests.forget_travels();
         nests.join("nest-2");
-        // Wait for more moves in each round, so that the nest is killed at different stages.
+        // Each round waits for more moves than the last, so the kill hits a later stage each time.
         nests.nest("nest-0").ask::<()>(Command::AwaitMoved(1 + 8 * round));
         nests.kill("nest-2");
         nests.agree();

@@ -98,7 +98,7 @@ fn no_list_takes_more_than_its_frame_allows_whatever_it_is_a_list_of() {
         b"\x85\xa7species\x01\xa4life\x92\x01\x01\xa6number\xc0\xa4past\x90\xa5state\xc4\x00";
     let card = b"\x9b\x01\xa1a\xa1b\xa2Up\x01\x90\xc2\xc2\x00\x00\x01";
     let one_life = [b"\xa4life", &life[..]].concat();
-    // Each entry has the frame's kind, the bytes before the list, and an element of the list.
+    // Each entry is (frame kind, bytes that precede the list, one encoded list element).
     let lists: &[(u8, Vec<u8>, &[u8])] = &[
         (12, b"\x81\xa5cards".to_vec(), card),
         (16, b"\x82\xa6vector\x81\xa4seqs\x80\xa2up".to_vec(), id),
@@ -134,7 +134,7 @@ fn no_list_takes_more_than_its_frame_allows_whatever_it_is_a_list_of() {
         for (kind, before, element) in lists {
             for missing in [0, 1, count / 2] {
                 let whole = element.repeat((count - missing) as usize);
-                // Some elements are replaced by `nil` values, which have the wrong type.
+                // Replace the last `missing` elements with `nil`, which has the wrong type.
                 let rest = vec![0xc0; missing as usize];
                 let list = [&[0xdd][..], &count.to_be_bytes(), &whole, &rest].concat();
                 let frame = with_body(*kind, &[before, &list[..]].concat());
@@ -144,7 +144,7 @@ fn no_list_takes_more_than_its_frame_allows_whatever_it_is_a_list_of() {
             }
         }
         for pair in [b"\x07\x01".to_vec(), [id, &b"\x01"[..]].concat()] {
-            // Keys are in ascending order without duplicates, because that takes the most memory.
+            // Use distinct keys in ascending order, because such a map takes the most memory.
             let pairs = (0..count).flat_map(|n| match pair.len() {
                 2 => [&[0xce][..], &n.to_be_bytes(), &[1]].concat(),
                 _ => [&[0xcf][..], &u64::from(n).to_be_bytes(), &[1]].concat(),
@@ -191,7 +191,8 @@ fn false_lengths_and_random_bytes_take_little_memory() {
     }
 }
 
-/// serde preallocates each list based on its declared length.
+/// serde preallocates each list based on its declared length. A small payload of nested lists could
+/// therefore reserve a lot of memory.
 #[test]
 fn nested_lists_reserve_memory_in_proportion_to_their_payload() {
     #[derive(Deserialize)]

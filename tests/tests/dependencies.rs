@@ -97,7 +97,8 @@ fn one(rest: &mut &[&str], allowed: &dyn Fn(&str) -> bool) -> Option<bool> {
         *rest = behind;
         return (*last == ")").then_some(granted);
     }
-    // An exception after `WITH` only grants additional rights, so the licence alone decides.
+    // Skip the exception in `LICENCE WITH EXCEPTION`. It only grants additional rights, so checking
+    // the licence is enough.
     if let [word, _, behind @ ..] = *rest
         && *word == "WITH"
     {
@@ -137,7 +138,7 @@ fn every_dependency_comes_from_crates_io_under_a_licence_that_is_allowed() {
     let rules = Rules::read(include_str!("../../deny.toml"));
     let complaints = complaints(&rules, &metadata);
     assert!(complaints.is_empty(), "see deny.toml:\n{}", complaints.join("\n"));
-    // An exception that no dependency needs must be removed from `deny.toml`.
+    // Check that `deny.toml` has no exceptions for packages that are no longer dependencies.
     let all = metadata["packages"].as_array().into_iter().flatten();
     let names: BTreeSet<_> = all.filter_map(|package| package["name"].as_str()).collect();
     let idle: Vec<_> =

@@ -39,8 +39,8 @@ fn a_frozen_nest_delays_moves_but_doubles_nothing_while_others_join_and_leave() 
     let mut call_ledger = CallLedger::default();
     call_ledger.note(nests.raise("nest-0", &birds, SOON));
 
-    // The frozen nest doesn't learn that one nest leaves and another joins. It is frozen too
-    // briefly to be declared dead.
+    // Freeze `nest-2`, so that it misses one nest leaving and another joining. The freeze is too
+    // short for the others to declare `nest-2` dead.
     nests.nest("nest-2").signal("STOP");
     let leaver = nests.take("nest-1");
     leaver.signal("TERM");

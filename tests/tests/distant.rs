@@ -7,8 +7,7 @@ use flock_tests::{LatencyProxy, Nests, names};
 const NEST: &str = env!("CARGO_BIN_EXE_nest-under-test");
 const SOON: Duration = Duration::from_secs(20);
 
-/// Runs three nests, then adds and removes a fourth, with this latency in each direction. A round
-/// trip takes twice as long.
+/// Runs three nests, then adds and removes a fourth. `delay` is the one-way network latency.
 fn a_flock_with_delays_of(delay: Duration) {
     let birds = names(100);
     let mut detours = Vec::new();

@@ -14,9 +14,9 @@ fn bird_names() -> Vec<String> {
     (0..60).map(|n| format!("tally-{n:02}")).collect()
 }
 
-/// Starts two nests. On `nest-1`, one bird is stuck in a call. With `block`, this call also blocks
-/// the bird's thread. `finish` and `leave` are the time-outs of `nest-1` for finishing calls and
-/// for leaving the flock.
+/// Starts two nests, and gets one bird on `nest-1` stuck in a call. With `block`, the call also
+/// blocks the bird's thread. `finish` is the drain time-out of `nest-1`, and `leave` is its
+/// time-out for leaving the flock.
 fn with_a_stuck_bird(finish: Duration, leave: Duration, block: bool) -> (Nests, Vec<String>) {
     let mut nests = Nests::of(NEST, 1);
     nests.join_as("nest-1", |orders| Orders {

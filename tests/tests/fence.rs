@@ -32,8 +32,8 @@ struct Post(i64);
 #[rtype(result = "()")]
 struct Boom;
 
-/// An account without any state in memory. Its total is in the store, with the fencing token of the
-/// last write.
+/// An account that keeps no state in memory. The store holds the account's total, along with the
+/// fencing token of the last write.
 struct Ledger {
     name: String,
     store: Connection,
@@ -50,8 +50,8 @@ impl Bird for Ledger {
     async fn hatch(store: PathBuf, bird: &Hatching) -> anyhow::Result<Self> {
         let ledger =
             Self { name: bird.name().to_string(), store: open(&store)?, fence: bird.fence() };
-        // Write the fencing token at once, with an amount of zero. From here on, the store rejects
-        // writes of earlier instances.
+        // Write an amount of zero right away, to record this instance's fencing token. From then
+        // on, the store rejects writes from earlier instances.
         ledger.write(0)?;
         Ok(ledger)
     }

@@ -7,7 +7,7 @@ use flock_tests::{Nest, Nests, amiss, census, eventually, names, throughout};
 
 const NEST: &str = env!("CARGO_BIN_EXE_nest-under-test");
 const SOON: Duration = Duration::from_secs(10);
-/// After this time the other nests have declared a frozen nest dead.
+/// A freeze of this length is enough for the other nests to declare the frozen nest dead.
 const LONG: Duration = Duration::from_secs(12);
 
 #[test]
@@ -20,7 +20,7 @@ fn a_nest_that_is_frozen_for_a_second_loses_no_bird() {
 
     frozen.signal("STOP");
     throughout(Duration::from_secs(1), || {
-        // Don't ask the frozen nest: it can't answer, and can't start or stop birds either.
+        // Skip the frozen nest, which can't answer. Its birds can't change while it is frozen.
         let awake = census([nests.nest("nest-0"), nests.nest("nest-1")]);
         match awake.values().find(|homes| homes.len() > 1) {
             Some(homes) => Err(format!("a bird runs on {homes:?}")),

@@ -93,7 +93,8 @@ impl Crate {
         }
     }
 
-    /// The modules that a module uses. Its parents don't count, because it is a part of them.
+    /// The modules that `module` uses. Excludes the ancestors of `module`, because it is part of
+    /// them.
     fn used_by(&self, module: &[String]) -> BTreeSet<Module> {
         let code = &self.modules[module];
         let private = imports(code).into_iter().filter(|(is_public, _)| !is_public);
@@ -178,7 +179,8 @@ fn expand(tree: &str) -> Vec<String> {
         }
     }
     branches.push(branch);
-    // Closing brackets of the last branch may have been removed above. Add them again.
+    // `trim_end_matches` above may also have removed the last branch's closing braces. Restore
+    // them.
     let whole = |branch: &String| {
         let missing = branch.matches('{').count() - branch.matches('}').count();
         format!("{branch}{}", "}".repeat(missing))

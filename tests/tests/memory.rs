@@ -25,7 +25,7 @@ fn come_and_go(birds: u64) -> [Registry; 2] {
         if n >= ALIVE {
             one.remove(&name(n - ALIVE), Cause::Stopped).expect("the bird exists");
         }
-        // The second replica must get the operations before they are dropped from the log.
+        // Replicate regularly, before the first replica drops the operations from its log.
         if n % 64 == 63 || n + 1 == birds + ALIVE {
             let delta = one.take_delta().expect("there are new operations");
             assert!(matches!(other.join(&delta), Joined::Applied(_)));

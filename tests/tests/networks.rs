@@ -10,8 +10,8 @@ use flock_tests::{
 const NEST: &str = env!("CARGO_BIN_EXE_nest-under-test");
 const SOON: Duration = Duration::from_secs(15);
 
-/// Starts three nests in a network of their own. The network comes first in the tuple, so that the
-/// nests are dropped before it.
+/// Starts three nests in a network of their own. The nests must be dropped before the network.
+/// `let (network, nests) = three()` ensures this, because variables are dropped in reverse order.
 fn three() -> (Network, Nests) {
     let network = Network::of(NEST, 3);
     let mut nests = Nests::none(NEST);
@@ -70,7 +70,7 @@ fn two_nests_without_a_link_reach_each_other_through_a_third() {
     let before = nests.all_answer(&birds, SOON);
 
     network.cut(0, 1);
-    // Watch for 12 s. If the cut link caused a nest to be declared dead, it would happen by then.
+    // Watch for 12 s. That is long enough to catch a nest being wrongly declared dead.
     throughout(Duration::from_secs(12), || {
         let voices = nests.all_answer(&birds, SOON);
         if voices == before { Ok(()) } else { Err("a bird was restarted or has moved") }
@@ -112,8 +112,8 @@ fn a_network_that_loses_every_twentieth_packet_loses_no_bird() {
     nests.agree();
     nests.one_life_each(&birds, SOON);
     nests.all_answer(&birds, SOON);
-    // If a connection loses the same packet several times, it stalls for seconds, and a call may
-    // fail. This must happen rarely, and no call may fail for another reason.
+    // A connection stalls for seconds if it loses the same packet several times, which can make a
+    // call fail. Allow one such failure per 100 answered calls, and no other failures.
     let (honest, other): (Vec<_>, Vec<_>) =
         load.failed.iter().partition(|why| why.ends_with("the bird may have handled the call"));
     assert!(other.is_empty(), "{other:?}");

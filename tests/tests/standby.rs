@@ -1,5 +1,5 @@
-//! Tests that acknowledged state survives `kill -9` if the bird copies it to another nest before
-//! replying.
+//! Tests that acknowledged state survives `kill -9`. The birds copy their state to another nest
+//! before they reply.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

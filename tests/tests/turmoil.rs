@@ -13,8 +13,8 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::time::{sleep, timeout};
 use turmoil::net::{TcpListener, TcpStream};
 
-/// Regression seeds that once violated an invariant. They may produce different scenarios as the
-/// generator changes, but they are cheap to keep.
+/// Seeds that once violated an invariant. After changes to the scenario generator, a seed may no
+/// longer produce its original scenario. We keep the seeds anyway, because they are cheap to run.
 const ONCE_BROKEN: &[u64] = &[2, 22, 23, 45, 84, 90, 161, 311, 342];
 
 fn number(variable: &str) -> Option<u64> {
@@ -89,7 +89,8 @@ fn a_scenario_finds_nests_that_keep_using_dead_connections() {
 #[test]
 fn the_same_seed_gives_the_same_trace() {
     let here = run_scenario(3).trace;
-    // Repeat scenario 3 on another thread, after another scenario: its trace must be the same.
+    // Run scenario 3 again on another thread, right after scenario 4. Neither the thread nor the
+    // earlier scenario may affect the trace.
     let again = std::thread::spawn(|| (run_scenario(4).trace, run_scenario(3).trace));
     let process = Command::new(env!("CARGO_BIN_EXE_story")).arg("3").output();
     let process = process.expect("cannot run the program `story`");

@@ -1,5 +1,6 @@
-//! The states of birds: an instance that moves continues from its snapshot. States that other
-//! instances left are merged into it, each only once.
+//! Moves and merges the states of birds. An instance that moves continues from its snapshot. The
+//! states of other instances, such as the loser of a conflict, are merged into the running
+//! instance. Each state is merged only once.
 
 use crate::rules::Rule;
 use crate::state::{Bird, Carried, Id, Lives, Name, Phase, Snap, Snapshot};
@@ -14,9 +15,9 @@ pub(crate) struct Before {
 }
 
 impl Before {
-    /// Builds the initial states from `snap`, the data of an unfinished hand-over. If `snap`
-    /// belongs to the bird `birth`, the new instance continues from its state. Otherwise, the state
-    /// is only merged into the new instance.
+    /// Builds the initial states from `snap`, the data of an unfinished hand-over. `birth`
+    /// identifies the bird that is about to hatch. If `snap` comes from the same bird, the new
+    /// instance continues from the saved state. Otherwise, it starts afresh and merges that state.
     pub(crate) fn kept(snap: Snap, birth: u8) -> Self {
         let carried = if snap.life.birth == birth {
             snap.carried
@@ -52,13 +53,13 @@ impl Step<'_> {
         Carried { snapshot: Some(Snapshot { life, past, memory }), others }
     }
 
-    /// The state that an instance leaves for the winner after losing a conflict. If this nest owns
-    /// the name, also merges the state here.
+    /// Returns the state of `bird`, an instance that lost a conflict, so that the winner can merge
+    /// it. If this nest owns the name, it also merges the state right away.
     pub(crate) fn left_by(&mut self, me: Id, name: Name, bird: Bird) -> Option<Snapshot> {
         let winner = self.winner_birth(me, name)?;
         if self.config.profiles && winner == bird.life.birth {
-            // This instance lost a conflict, and the winner has already ended. Flock then drops the
-            // state.
+            // This instance lost a conflict, but the winner has already ended. The real
+            // implementation drops the loser's state in this case, so the loss isn't a violation.
             self.world.excused |= bird.memory;
         }
         if bird.ends_here || winner == bird.life.birth || !self.follows(Rule::LeaveStates) {
@@ -75,8 +76,8 @@ impl Step<'_> {
         })
     }
 
-    /// Merges the states from which a new instance starts. Returns the instances that contributed
-    /// to the result, and the state updates that it contains.
+    /// Merges the states from which a new instance starts. Returns two bit sets: the instances
+    /// whose states were merged, and the updates in the merged state.
     pub(crate) fn inherit(&mut self, me: Id, name: Name, before: Before) -> (Lives, u8) {
         let Carried { snapshot, mut others } = before.carried;
         others.append(&mut self.here_mut(me, name).leftovers);
@@ -121,8 +122,8 @@ impl Step<'_> {
         }
     }
 
-    /// Records a violation if a nest merges a state a second time, which it does only without
-    /// `Rule::MergeOnce`.
+    /// Called when a state was merged before. `Rule::MergeOnce` skips such a state. Without that
+    /// rule, the state is merged twice, so this function records a violation.
     fn check_merged_once(&mut self, name: Name, state: &Snapshot) {
         if !self.follows(Rule::MergeOnce) {
             self.fail(
@@ -138,8 +139,7 @@ impl Step<'_> {
         self.memory_of(me, |_| true)
     }
 
-    /// Like [`Self::memory_at`], but includes a stopped instance only if `which` returns `true` for
-    /// it.
+    /// Like [`Self::memory_at`], but filters the stopped instances with the predicate `which`.
     pub(crate) fn memory_of(&self, me: Id, which: impl Fn(&Snap) -> bool) -> u8 {
         let carried = |carried: &Carried| {
             carried.clone().into_all().fold(0, |memory, state| memory | state.memory)

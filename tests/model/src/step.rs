@@ -21,7 +21,7 @@ pub struct Violation {
     pub what: String,
 }
 
-/// A state of the model that a step is changing.
+/// A step in progress. It holds the model's state while the step changes it.
 #[derive(Debug)]
 pub(crate) struct Step<'m> {
     pub(crate) config: &'m Config,
@@ -101,7 +101,8 @@ impl<'m> Step<'m> {
         self.world.frames.insert(at, (pair.0, pair.1, frame));
     }
 
-    /// A new fencing token, greater than all that were used on this side of the network partition.
+    /// Returns a new fencing token, greater than every earlier token. During a network partition,
+    /// only the tokens on this nest's side count.
     pub(crate) fn fresh_fence(&mut self, me: Id) -> u8 {
         let side = self.config.side(me);
         if self.world.cut == Cut::Now {
@@ -114,7 +115,8 @@ impl<'m> Step<'m> {
         self.world.fences[side]
     }
 
-    /// The set that contains only this instance, identified by nest and fencing token.
+    /// Returns the bit that represents one instance in a `Lives` set. An instance is identified by
+    /// its nest and its fencing token.
     pub(crate) fn life_at(&self, nest: Id, fence: u8) -> Lives {
         let nest = if self.follows(Rule::LivesByNest) { nest } else { 0 };
         1 << (usize::from(fence) * NESTS + nest)
@@ -142,8 +144,9 @@ impl<'m> Step<'m> {
         let birth = birth.unwrap_or(next);
         let mut op = Op { deed, name: name as u8, origin: me as u8, birth, covers, request };
         if self.config.profiles && !op.writes() {
-            // Also remove each bird's original record. A nest may receive this removal before the
-            // operation that replaced the original.
+            // Also remove the record that each bird was started with, even if it was replaced
+            // since. Another nest may receive this removal before the replacement, and would
+            // otherwise keep the original record.
             self.world.register.each(covers).for_each(|(_, it)| op.covers |= 1 << it.birth);
         }
         let yields = deed == Deed::Mark && self.follows(Rule::MarksLose);
@@ -154,7 +157,7 @@ impl<'m> Step<'m> {
         op
     }
 
-    /// Adds registry operations to those that a nest knows, one after the other.
+    /// Applies registry operations to a nest's replica, one at a time. Skips known operations.
     pub(crate) fn learn(&mut self, me: Id, ops: Ops, own: bool) {
         let fresh = ops & !self.nest(me).known;
         if fresh == 0 {
@@ -197,7 +200,8 @@ impl<'m> Step<'m> {
         }
     }
 
-    /// For each name that the other nest owns: the instance that this nest still has.
+    /// Lists the instances that this nest must hand over to the nest `to`, indexed by name. These
+    /// are the local instances, running or stopped, whose names `to` owns.
     pub(crate) fn listing_for(&self, me: Id, to: Id) -> [Option<Life>; NAMES] {
         let mut listing = [None; NAMES];
         for (name, listed) in listing.iter_mut().enumerate().take(self.config.names) {

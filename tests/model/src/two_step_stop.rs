@@ -1,6 +1,7 @@
-//! Stops a bird in two steps: the owner marks its record as stopping, and removes the record once
-//! no instance is left. The removal must wait because it returns the name to its first nest on the
-//! hash ring. That nest may not know where the bird ran.
+//! Stops a bird in two steps. First, the owner marks the bird's record as stopping. Once no
+//! instance is left, the owner removes the record. Removing the record earlier would be unsafe:
+//! without a record, the hash ring alone decides who owns the name. The new owner may not know
+//! where the bird ran.
 
 use crate::register::Deed;
 use crate::rules::Rule;
@@ -15,7 +16,8 @@ impl Step<'_> {
         self.config.profiles && register.winner(self.nest(me).known, name).is_some_and(is_mark)
     }
 
-    /// Executes a request to stop the bird `birth`: removes its records, or marks them as stopping.
+    /// Executes a stop request: removes the bird's records, or marks them as stopping. `birth`
+    /// identifies the bird.
     pub(crate) fn begin_stop(&mut self, me: Id, request: usize, birth: Birth) -> bool {
         let (name, by) = (self.name_of(request), Some(request as u8));
         let records = self.world.register.records(self.nest(me).known, name);
@@ -39,8 +41,7 @@ impl Step<'_> {
                 || (moves && self.follows(Rule::MarkMovingBirds)))
     }
 
-    /// Executes a stop again if a concurrent operation has overwritten the record's "stopping"
-    /// mark.
+    /// Retries a stop if a concurrent operation has overwritten the record's "stopping" mark.
     pub(crate) fn check_stop(&mut self, me: Id, request: usize, birth: Birth) -> bool {
         let name = self.name_of(request);
         if !self.may_decide(me, name) || self.is_stopping(me, name) {

@@ -1,4 +1,4 @@
-//! Computes a nest's view from the members that it sees, and enters new views.
+//! Computes each nest's view of the flock's membership, and handles view changes.
 
 use crate::rules::Rule;
 use crate::state::{Card, Id, NAMES, NESTS, Set, View};
@@ -18,8 +18,8 @@ impl Step<'_> {
     }
 
     fn enter(&mut self, me: Id, view: View) {
-        // Do this first, because the view change invalidates the stored `Seal` messages. A member
-        // that has confirmed the current view must not count as new in the next view.
+        // A new member stops counting as a newcomer once its `Seal` message has confirmed the
+        // current view. Check this first, because changing the view invalidates those messages.
         self.drop_sealed_newcomers(me);
         let before = self.nest(me).view;
         let gone = Set(before.members().0 & !view.members().0);
@@ -52,17 +52,18 @@ impl Step<'_> {
         let reunion = !nest.newcomers.is_empty();
         for name in 0..self.config.names {
             if !self.owns(me, name) {
-                // This nest doesn't own the name, so it stops waiting for hand-overs of the bird.
-                // Refuse queued hand-overs before sending `Seal` messages: a peer that gets the
-                // bird back must list it in its own `Seal` message.
+                // This nest doesn't own the name, so it stops waiting for the bird and refuses any
+                // queued hand-overs. The refusals must go out before the `Seal` messages below. A
+                // refused peer gets its bird back, and must list the bird in its own `Seal`
+                // message.
                 self.here_mut(me, name).listed = [None; NESTS];
                 self.return_offers(me, name);
             }
             self.here_mut(me, name).listed_to = self.destination(me, name);
         }
         if self.follows(Rule::SealsOnce) {
-            // The other nests' confirmations of the previous view must not count again if this nest
-            // returns to that view later.
+            // Invalidate the `Seal` messages that confirmed the previous view. Otherwise, they
+            // would count again if this nest returned to that view.
             for kept in
                 self.nest_mut(me).seals.iter_mut().flatten().filter(|kept| kept.seal.view == before)
             {
@@ -93,8 +94,8 @@ impl Step<'_> {
         self.resend_asks_to_new_owners(me);
     }
 
-    /// Discards the `Seal`, `Ready` and `Ended` messages of a nest that is gone. Birds that were
-    /// sent to that nest without an answer may be handed over again.
+    /// Discards the `Seal`, `Ready` and `Ended` messages received from the nest `gone`. If that
+    /// nest never answered a hand-over, the bird becomes free to be handed over again.
     pub(crate) fn forget_member(&mut self, me: Id, gone: Id) {
         let nest = self.nest_mut(me);
         nest.seals[gone] = None;
@@ -115,7 +116,7 @@ impl Step<'_> {
         }
     }
 
-    /// Whether this nest sends `Seal` messages. Joining nests don't.
+    /// Whether this nest confirms view changes with `Seal` messages. A joining nest doesn't.
     pub(crate) fn seals(&self, me: Id) -> bool {
         self.nest(me).card(me) > Card::Joining
     }

@@ -53,7 +53,7 @@ impl Handler<Take> for Counter {
     fn handle(&mut self, Take(n): Take, _: &mut Context<Self>) -> Self::Result {
         let held = self.checkpoints.checkpoint().into_actor(self);
         Box::pin(held.map(move |held: Result<NestName, CheckpointError>, bird, _| {
-            // The test has no other nest that could hold the checkpoint.
+            // `NoOtherNest` is acceptable, because the test runs only one nest.
             assert!(matches!(held, Ok(_) | Err(CheckpointError::NoOtherNest)), "{held:?}");
             let rest = bird.total.checked_sub(n).ok_or("too few")?;
             bird.total = Rc::new(rest);
@@ -147,7 +147,8 @@ macro_rules! species {
 }
 species! { Plain Named Deaf NamedDeaf Fenced Migrating Both OtherWay Unnamed }
 
-/// Holds a species, to check that `bird!` accepts a path such as `elsewhere::Generic<u8>`.
+/// Puts a species in a submodule, to check that `bird!` accepts a path such as
+/// `elsewhere::Generic<u8>`.
 pub(crate) mod elsewhere {
     use super::{Actor, Add, Bird, Context, Handler, Hatching};
 
@@ -186,7 +187,8 @@ flock_actix::bird![Unnamed { Add }];
 bird!(elsewhere::Generic<u8> { Add });
 
 fn wire_name<B: Hears<M>, M: Wire>() -> &'static str {
-    // The id is derived from the name, and both are sent to other nests, so neither may change.
+    // A species' id is derived from its name. Both are sent to other nests, so they must stay the
+    // same across releases.
     let _: u64 = B::ID.0;
     B::NAME
 }
@@ -207,7 +209,7 @@ fn wire_names_are_those_that_bird_was_told_or_the_last_segments_of_paths() {
     assert_eq!(wire_name::<Deaf, Chirp>(), "flock.chirp");
 }
 
-/// What a hatching bird can find out about itself.
+/// Checks the methods that a bird can use while it hatches.
 fn hatching(bird: &Hatching) {
     let _: fn(&Hatching) -> &BirdName = Hatching::name;
     let _: fn(&Hatching) -> &NestName = Hatching::nest;

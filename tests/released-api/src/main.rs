@@ -9,7 +9,7 @@
 //! - `errors`, `events`, `data`: enums with all their variants, and structs with all their fields.
 //! - `traits`: the traits that each type implements.
 //! - `keys`, `certificates`, `testing`: the features `noise`, `tls` and `testing`.
-//! - `works`: tests that run the program.
+//! - `works`: tests that call the API at run time.
 //!
 //! An assignment to a function pointer (`let _: fn(&Flock) -> &str = Flock::name;`) checks the
 //! exact signature. A `match` names all fields of a variant, because an additional field would

@@ -1,4 +1,4 @@
-//! Runs the program: a single nest does what the documentation promises.
+//! Run-time tests. They check that a single nest behaves as documented.
 
 use std::time::Duration;
 

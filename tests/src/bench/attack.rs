@@ -7,8 +7,8 @@
 //! - `relay`: records what honest nests send, for replay attacks.
 //! - `deeds`: the attackers.
 //!
-//! If the flock has no key or the attacker knows it, nests can't tell forged frames from real ones.
-//! In those cases, the bench sends only malformed frames.
+//! The bench doesn't test forged but well-formed frames if the flock has no key or the attacker
+//! knows the key. Nests can't tell such frames from real ones.
 
 mod corpus;
 mod deeds;
@@ -55,15 +55,16 @@ const TURNS: u32 = 3;
 /// The attackers must send at least this many malformed frames per minute.
 const BAD: u64 = 2_000_000;
 
-/// `RSS_RATIO` limits a nest's memory after the attacks, relative to before. `P99_RATIO` limits the
-/// honest client's p99 latency under attack, relative to its baseline.
+/// `RSS_RATIO` limits memory growth: a nest's memory after all attacks ÷ its memory after the first
+/// attack. `P99_RATIO` limits the slowdown of the honest client: its p99 latency under attack ÷ its
+/// p99 latency without attacks.
 const RSS_RATIO: f64 = 1.05;
 const P99_RATIO: f64 = 2.0;
 
-/// How much memory a nest may keep after the first attack, for buffers and the allocator.
+/// How much a nest's memory may grow over the whole run. Allows for buffers and allocator overhead.
 const GROWN_KIB: u64 = 4096;
 
-/// The nest whose client is measured.
+/// The nest that acts as the honest client. The bench measures the latency of its calls.
 const HONEST: &str = "nest-0";
 
 /// How long a nest gets to release memory and file handles after an attack.
@@ -78,12 +79,12 @@ struct Half {
     bad: u64,
     connections: u64,
     half_open: u64,
-    /// Number of replayed handshakes and encrypted records of honest nests.
+    /// Number of replay attacks. Each one resends traffic that was recorded from an honest nest.
     replays: u64,
     /// Number of frames and handshakes that the nests counted as refused or skipped.
     noticed: u64,
     warnings: u64,
-    /// Number of nests that ended, plus panics in nests that kept running.
+    /// Number of nest processes that exited, plus the number of panics in the surviving nests.
     crashes: u64,
     /// Number of successful attacks: unexpected changes to members, birds or call counts, plus
     /// connections accepted without the key.
@@ -259,8 +260,9 @@ fn half(options: &Options, keyed: bool, progress: &Progress) -> anyhow::Result<H
                 half.calm_p99s_us.push(p99(&mut took));
                 calm.extend(took);
                 if n == 1 {
-                    // Use the memory after the first attack as the baseline. That attack fills
-                    // buffers and pages in code, but later attacks must cause no further growth.
+                    // Use the memory after the first attack as the baseline. The first attack may
+                    // add memory, because it fills buffers and loads code pages. Later attacks must
+                    // not.
                     before = flock.nests.all().map(held).collect::<anyhow::Result<Vec<_>>>()?;
                 }
             }
@@ -346,8 +348,8 @@ impl Flock {
         Ok(Self { nests, names, relay: Some(relay), account, hung: 0 })
     }
 
-    /// Makes the honest client of this nest call birds for this long. Returns the latency of each
-    /// answered call in microseconds.
+    /// Makes `nest` call birds at a steady pace for `span`. Returns the latency of each answered
+    /// call in microseconds.
     fn pace(&mut self, nest: &str, span: Duration) -> anyhow::Result<Vec<u32>> {
         let names = self.names.clone();
         let nest = self.nests.nest(nest);

@@ -18,7 +18,7 @@ pub(super) const BENCH: Bench = Bench {
 /// After a bulk start of 10,000 birds, every nest must know about all of them within this time.
 const PROMISE: Duration = Duration::from_millis(500);
 
-/// Times since the call was made.
+/// The timings of a bulk start, measured from the beginning of the call.
 #[derive(Clone, Copy, Debug)]
 pub struct Started {
     /// Time until the call returned, with every start acknowledged.

@@ -1,9 +1,9 @@
 //! Measures calls and casts between two processes over loopback. Compares them with two baselines
 //! that use plain TCP without Flock.
 //!
-//! Flock and the baselines take turns in each round, so that load from other processes affects all
-//! of them. Each round yields ratios of Flock to the baselines, and the targets apply to their
-//! medians.
+//! Each round measures Flock and the baselines one after the other, so that background load affects
+//! all of them. Flock's results are divided by those of each baseline. The targets apply to the
+//! median of these ratios over all rounds.
 //!
 //! - `raw`: the baselines. In `loop`, frames go back and forth over one connection. In `chan`, many
 //!   callers share one connection, and each waits for its own answer.
@@ -49,11 +49,12 @@ pub(super) const AS_CALLEE: &str = "callee-under-test";
 /// The first argument that makes this program echo frames.
 const AS_ECHO: &str = "echo-under-test";
 
-/// Warm-up before each measurement, until both processes have adapted their batch sizes.
+/// Duration of the warm-up before each measurement. It lets both processes adapt their batch sizes.
 pub(super) const WARM: Duration = Duration::from_millis(100);
 
-/// Minimum throughput of the baseline `chan` relative to the baseline `loop` (see the module docs).
-/// A lower ratio invalidates the run: other processes took too much CPU time.
+/// Detects an overloaded machine by comparing the two TCP baselines. If `chan` reaches less than
+/// this fraction of `loop`'s throughput, other processes took too much CPU time, and the run is
+/// invalid.
 const STARVED: f64 = 0.40;
 
 /// Number of birds that are called in turn, by default.
@@ -69,7 +70,7 @@ const RTT: (f64, f64) = (1.35, 1.6);
 /// The minimum cast rate, relative to the round-trip rate of a plain TCP connection.
 const CASTS: f64 = 0.9;
 
-/// What a measurement calls, and how.
+/// The parameters of one measurement.
 #[derive(Clone, Copy, Debug)]
 struct Scene {
     /// The key in the JSON figures.
@@ -106,8 +107,8 @@ struct Round {
     chan: Measured,
 }
 
-/// The results of all rounds of a [`Scene`]. Rates are the median number of calls per second, CPU
-/// times include both processes, and latencies are medians of the rounds' percentiles.
+/// The results of a [`Scene`] over all rounds. Rates (in calls per second) and latency percentiles
+/// are medians over the rounds. CPU times include both processes.
 #[derive(Clone, Debug, Default, Serialize)]
 struct Figures {
     flock: f64,

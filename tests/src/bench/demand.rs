@@ -1,7 +1,8 @@
-//! Measures on-demand birds, which start on their first call, in flocks of three processes. Each
-//! round times an operation and its baseline. The limits apply to the median ratio of the two.
+//! Measures on-demand birds, which start on their first call. Each flock has three processes. Each
+//! round times an operation and its baseline, and computes their ratio. The limits apply to the
+//! median ratio over all rounds.
 //!
-//! - `birds`: the bird on demand.
+//! - `birds`: the on-demand species.
 //! - `load`: the starts and calls that are timed.
 //! - `nest`: the child processes.
 //! - `reminders`: the bench of reminders, which uses the same nests.
@@ -37,8 +38,8 @@ const CALLS_PER_ROUND: u32 = 50_000;
 
 /// The first call to an on-demand bird may take this many times as long as an explicit start.
 const FIRST_CALL: f64 = 2.0;
-/// The maximum ratio of a call's time to its baseline when no slowdown is expected. Allows 10% for
-/// noise.
+/// The limit for calls that should be as fast as their baseline. They may take 10% longer, to allow
+/// for noise.
 const AS_FAST: f64 = 1.1;
 
 #[derive(Serialize)]
@@ -105,7 +106,8 @@ fn run(options: &Options, progress: &Progress) -> anyhow::Result<Report> {
     Ok(report(&Figures { races, first_call, first_calls_at_once, awake, labels }))
 }
 
-/// Must run first, because it counts all hatches since the nests started.
+/// Makes all nests call the same unstarted bird at once, and counts the hatches. This must be the
+/// first measurement, because the count includes every hatch since the nests started.
 fn race(nests: &mut [Talk], names: u32, progress: &Progress) -> anyhow::Result<Races> {
     let mut races = Races { names, ..Races::default() };
     for name in 0..names {

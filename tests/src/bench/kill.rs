@@ -40,7 +40,7 @@ struct Kill {
     noticed: Duration,
     /// Time from the kill until the number of running birds was back to the full count.
     recovered: Duration,
-    /// Birds that weren't running after the kill, or that some nest couldn't reach.
+    /// Birds that didn't recover from the kill: they weren't running, or a call to them failed.
     lost: BTreeSet<String>,
     /// Duplicated birds: two processes run the bird, or two callers reached different instances.
     doubled: BTreeSet<String>,
@@ -204,7 +204,8 @@ fn kill(nests: &mut Nests, victim: &str, names: &[String]) -> anyhow::Result<Kil
     let seeds = nests.all().map(|nest| nest.address().into()).collect();
     nests.add(nest(victim.to_owned(), seeds)?);
     nests.agree();
-    // If the flock doesn't settle in time, the calls below will reveal what is wrong.
+    // Wait for the flock to settle. A time-out isn't an error here, because `ask_all` then finds
+    // the lost or duplicated birds.
     let joined = Instant::now();
     while nests.homes(names).is_err() && joined.elapsed() < PATIENCE {
         thread::sleep(10 * PAUSE);
@@ -213,8 +214,8 @@ fn kill(nests: &mut Nests, victim: &str, names: &[String]) -> anyhow::Result<Kil
     Ok(kill)
 }
 
-/// Waits until the nests run `birds` actors in total. Counts the actors instead of calling them,
-/// because thousands of calls would slow down the recovery.
+/// Waits until the nests run `birds` birds in total. Asks each nest for its count instead of
+/// calling every bird, because thousands of calls would slow down the recovery.
 fn until_all_live(nests: &Nests, birds: usize, since: Instant) -> Duration {
     loop {
         let lives = nests.all().map(|nest| nest.ask::<usize>(Command::Lives)).sum::<usize>();

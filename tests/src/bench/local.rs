@@ -22,8 +22,8 @@ pub(super) const BENCH: Bench = Bench {
     run,
 };
 
-/// Targets for a nest with `NAMES` birds, as multiples of the cost of `Addr::send`. `BY_NAME`
-/// applies to a call by name, and `KEPT` to a call through a reused `BirdRef`.
+/// The targets apply to a nest with `NAMES` birds. A call by name may cost `BY_NAME` times as much
+/// as `Addr::send`. A call through a reused `BirdRef` may cost `KEPT` times as much.
 const NAMES: usize = 10_000;
 const BY_NAME: f64 = 1.6;
 const KEPT: f64 = 1.4;

@@ -38,8 +38,8 @@ const HALVED: Duration = Duration::from_secs(60);
 /// How long the traffic of an undisturbed flock is measured, in simulated time.
 const PEACE: Duration = Duration::from_secs(20);
 
-/// To measure the simulator's speed, users send requests to `WORKED_ON` different birds. `WORK` is
-/// how long they do so, in simulated time.
+/// The workload for measuring the simulator's speed. It lasts for `WORK` of simulated time, and its
+/// requests go to `WORKED_ON` different birds.
 const WORK: Duration = Duration::from_secs(20);
 const WORKED_ON: usize = 1000;
 
@@ -110,8 +110,8 @@ fn run(options: &Options, progress: &Progress) -> anyhow::Result<Report> {
     Ok(report(nests, &all, Some(speed as u64)))
 }
 
-/// Measures the simulator's single-core speed while users start, stop and call birds. Returns nests
-/// × simulated seconds per real second.
+/// Measures the simulator's single-core speed while users start, stop and call birds. Returns
+/// (nests × simulated seconds) ÷ real seconds.
 fn speed(seed: u64, nests: usize) -> anyhow::Result<f64> {
     let mut flock = Flock::new(seed, nests);
     flock.join()?;
@@ -280,8 +280,8 @@ impl Flock {
         hosts_by_bird.len() == names && hosts_by_bird.values().all(|hosts| hosts.len() == 1)
     }
 
-    /// Counts the failure detector's false positives since the last call. `cause(a, b)` returns
-    /// whether host `a` was right to declare host `b` dead.
+    /// Adds the failure detector's new false positives to `false_downs`. `cause(a, b)` returns
+    /// whether nest number `a` was right to declare nest number `b` dead.
     fn count_false_downs(&mut self, cause: impl Fn(usize, usize) -> bool) {
         let host_of = |name: &NestName| name.as_str().rsplit('-').next()?.parse().ok();
         let told = std::mem::take(&mut self.world.downs);

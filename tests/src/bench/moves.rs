@@ -23,7 +23,7 @@ pub(super) const BENCH: Bench = Bench {
 /// The time limit for rebalancing 1,000 birds of 1 KiB each, after five nests join a single nest.
 const PROMISE: Duration = Duration::from_secs(2);
 
-/// Promised maximum ratio of actual to necessary moves.
+/// Limit on unnecessary moves: actual moves ÷ the minimum number that rebalancing requires.
 const MOVES: f64 = 1.1;
 
 /// Time-out for all birds to reach their new owners.
@@ -122,7 +122,7 @@ fn once(birds: usize, bytes: usize, joiners: usize) -> anyhow::Result<Figures> {
     let homes = single(census);
     let hatchings: Vec<Hatchings> = nests.all().map(|nest| nest.ask(Command::Hatchings)).collect();
     let last = hatchings.iter().map(|it| it.last_us).max().context("there is no nest")?;
-    // Skip `nest-0`, the first by name, because it was up before the others joined.
+    // `hatchings` is sorted by nest name. Skip `nest-0`, which was up before the others joined.
     let first_up =
         hatchings.iter().skip(1).map(|it| it.up_us).min().context("no nest has joined")?;
     let lost: Vec<String> = nests.nest("nest-0").ask(Command::Examine(names, bytes));

@@ -74,7 +74,7 @@ struct Figures {
     cpu_us: f64,
     /// Failed calls in all rounds together.
     failed: u64,
-    /// Flock's calls per second, divided by those of this library in the same rounds.
+    /// Flock's call rate ÷ this library's call rate, measured in the same rounds.
     flock_ratio: f64,
 }
 

@@ -1,5 +1,5 @@
-//! Ensures that benches measure fully optimised code. This workspace's `release` profile turns most
-//! optimisation off.
+//! Ensures that benches measure fully optimised code. `--release` isn't enough, because this
+//! workspace's `release` profile turns most optimisation off.
 
 use std::os::unix::process::CommandExt as _;
 use std::process::Command;

@@ -1,9 +1,9 @@
 //! Measures the registry with a million names.
 //!
 //! - `replica`: memory, bytes on the wire and speed of a single replica.
-//! - `nests`: simulated nests (only `flock-proto`): repairing differences between registries, and
-//!   changes of the hash ring.
-//! - `fresh`: real processes: a new nest joins a nest that has all names.
+//! - `nests`: the cost of repairing diverged registries, and of hash ring changes. Uses simulated
+//!   nests (only `flock-proto`).
+//! - `fresh`: how long a new nest takes to fetch all names. Uses real processes.
 //! - `stranger`: fills the registry of a real nest, by imitating another nest.
 
 mod fresh;
@@ -31,8 +31,8 @@ pub(super) const BENCH: Bench = Bench {
 
 const NESTS: usize = 100;
 
-/// Number of birds that are started with a single bulk call. These birds really run, whereas the
-/// million names are only records in the registry.
+/// Number of birds to start with a single bulk call. These birds really run. The million names in
+/// the other measurements are only registry records.
 const BULK: usize = 10_000;
 
 /// The bench checks its performance targets only with this many names.

@@ -17,7 +17,7 @@ pub struct Report {
 struct Row {
     what: String,
     found: String,
-    /// The promised limit as text, and whether it is kept.
+    /// The row's target as text, and whether the target was met.
     promise: Option<(String, bool)>,
 }
 

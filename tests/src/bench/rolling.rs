@@ -31,7 +31,7 @@ pub(super) const BENCH: Bench = Bench {
 const MOVED: Duration = Duration::from_millis(100);
 const KILLED: Duration = Duration::from_millis(1500);
 
-/// Promised maximum ratio of actual to necessary moves.
+/// Limit on unnecessary moves: actual moves ÷ the minimum number that rebalancing requires.
 const MOVES: f64 = 1.1;
 
 /// Time-out for a nest to end after SIGTERM.

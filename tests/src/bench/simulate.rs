@@ -88,8 +88,8 @@ impl Plot {
         perform(&self.script(seed), Some(Duration::from_secs(self.seconds.into())))
     }
 
-    /// Whether this kind of event must happen in these scenarios. If it never does, the bench
-    /// fails.
+    /// Whether these scenarios are expected to produce the event `deed`. The bench fails if an
+    /// expected event never happens.
     fn tells_of(&self, deed: &str) -> bool {
         match self.kind {
             None | Some(Kind::Rough) => true,

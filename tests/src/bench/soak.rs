@@ -43,7 +43,7 @@ const LOOK: Duration = Duration::from_secs(3);
 /// Time-out for everything except the calls themselves.
 const PATIENCE: Duration = Duration::from_secs(90);
 
-/// Promised maximum growth of memory during the second half, in percent.
+/// Memory may grow by at most this percentage during the second half of the run.
 const GROWTH: f64 = 1.0;
 
 /// Promised minimum rate of calls, as a share of the intended rate.
@@ -75,7 +75,7 @@ struct Figures {
 struct Rss {
     half_mb: f64,
     end_mb: f64,
-    /// Growth over the second half in percent, by linear regression.
+    /// Memory growth in the second half of the run, in percent. Estimated by linear regression.
     growth_percent: f64,
     /// Growth of the process whose memory grew most, in percent.
     worst_percent: f64,
@@ -126,7 +126,7 @@ fn run(options: &Options, progress: &Progress) -> anyhow::Result<Report> {
     Ok(report(&figures))
 }
 
-/// Starts the nests and this many birds, and waits until all are up.
+/// Starts the nests, waits until they are up, and starts this many birds.
 fn nests(birds: usize) -> anyhow::Result<Vec<Talk>> {
     let program = std::env::current_exe().context("cannot find this program's file")?;
     let (mut nests, mut seeds) = (Vec::new(), Vec::<String>::new());

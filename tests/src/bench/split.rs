@@ -1,6 +1,6 @@
 //! Partitions a flock using network namespaces. Each side then runs and calls its own instance of
-//! every bird. After the partition heals, the two instances must merge into one that has the sum of
-//! their counts.
+//! every bird. After the partition heals, each bird's two instances must merge, and their counts
+//! must add up.
 
 use std::collections::BTreeMap;
 use std::thread;
@@ -26,8 +26,8 @@ pub(super) const BENCH: Bench = Bench {
 /// hatch within another second.
 const PATIENCE: Duration = Duration::from_secs(60);
 
-/// Within this time after the partition heals, all nests must agree and each bird must be back to
-/// one instance.
+/// Time limit for recovery after the partition heals. By then, all nests must agree, and each bird
+/// must have a single instance again.
 const HEALED: Duration = Duration::from_secs(12);
 
 /// Pause between two checks.
@@ -42,7 +42,7 @@ struct Figures {
     side_b: usize,
     after: usize,
     doubled: usize,
-    /// Number of acknowledged calls, before and during the cut.
+    /// Number of acknowledged calls, before and during the partition.
     raised: u64,
     /// Number of failed calls. The birds may have counted some of them.
     unknown: u64,
@@ -52,7 +52,7 @@ struct Figures {
     lost: usize,
     /// Birds whose count is too large, so a call was counted twice.
     counted_twice: usize,
-    /// Time from the cut until each side ran all birds.
+    /// Time from the start of the partition until each side ran all birds.
     split_ms: u64,
     /// Time from the end of the partition until each bird ran on exactly one nest and all nests
     /// knew where.
@@ -172,7 +172,7 @@ impl Split {
         Ok(())
     }
 
-    /// The number of birds that don't run on exactly one of these nests.
+    /// Counts the birds that are missing from these nests, or run on more than one of them.
     fn missing<'a>(&self, nests: impl IntoIterator<Item = &'a Nest>) -> usize {
         let census = census(nests);
         let is_there = |name: &&String| census.get(*name).is_some_and(|homes| homes.len() == 1);

@@ -1,4 +1,4 @@
-//! Runs random scenarios for real nests on simulated hosts, each in a process of its own.
+//! Runs random scenarios for real nests on simulated hosts. Each scenario runs in its own process.
 //!
 //! Nests on simulated hosts need the feature `turmoil`. The other benches measure nests without
 //! this feature, so the scenarios run in a separate program, `story`.
@@ -31,7 +31,7 @@ const TWICE: u64 = 10;
 /// Time-out for one scenario, which normally takes a second or two.
 const PATIENCE: Duration = Duration::from_secs(300);
 
-/// Pause between two checks whether a scenario has ended.
+/// How often to check whether a scenario has ended.
 const LOOK: Duration = Duration::from_millis(5);
 
 /// Invariants whose violation means that a bird was lost, or exists after it was stopped.
@@ -230,8 +230,8 @@ fn run_scenario(program: &Path, seed: u64) -> anyhow::Result<Told> {
         .with_context(|| format!("cannot run {}", program.display()))?;
     let mut process = KillOnDrop(process);
     let begun = Instant::now();
-    // It is safe to read the output only after the process exits: a line or two can't fill the
-    // pipe.
+    // The output isn't read until the process has exited. This can't deadlock, because a line or
+    // two won't fill the pipe.
     while process.0.try_wait()?.is_none() {
         if begun.elapsed() > PATIENCE {
             bail!("seed {seed}: the scenario didn't end in time");

@@ -110,7 +110,8 @@ fn time(at: SocketAddr, path: &str) -> anyhow::Result<Duration> {
     Ok(median(times.collect::<Result<Vec<_>, _>>()?.into_iter()))
 }
 
-/// An upper bound, in seconds, on the slowest sample in the histogram `flock_inspection_seconds`.
+/// Returns an upper bound on the slowest sample in the histogram `flock_inspection_seconds`: the
+/// limit of the highest non-empty bucket, in seconds.
 fn longest_step(metrics: &str) -> Option<f64> {
     let buckets =
         metrics.lines().filter_map(|it| it.strip_prefix("flock_inspection_seconds_bucket{le=\""));

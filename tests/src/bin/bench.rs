@@ -9,7 +9,8 @@ mod nest_under_test;
 static HEAP: flock_tests::heap::Counted = flock_tests::heap::Counted;
 
 fn main() -> ExitCode {
-    // Lossy conversion is fine: a non-UTF-8 argument is invalid, and only appears in the error.
+    // Lossy conversion is fine. A non-UTF-8 argument is rejected anyway, so the converted text only
+    // appears in the error message.
     let words: Vec<_> =
         std::env::args_os().skip(1).map(|w| w.to_string_lossy().into_owned()).collect();
     // Benches need a nest program to spawn, but `cargo run --bin bench` builds only this binary.

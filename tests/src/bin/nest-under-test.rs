@@ -30,13 +30,13 @@ use tokio::task::JoinSet;
 #[rtype(result = "Voice")]
 struct Sing;
 
-/// A bird that replies with the identity of its instance. The [`Alive`] field adds it to the count
-/// of live actors.
+/// A bird that replies with the identity of its instance. It holds an [`Alive`] guard, so that the
+/// process can count its running birds.
 #[derive(Debug)]
 struct Singer(Voice, Alive);
 
-/// A guard that counts its [`Singer`] in `ALIVE`, the number of bird actors in this process. Tests
-/// compare that number with the nest's own reports.
+/// A guard that each [`Singer`] holds. `ALIVE` counts these guards, and thus the bird actors in
+/// this process. Tests compare that count with what the nest itself reports.
 #[derive(Debug)]
 struct Alive;
 
@@ -191,8 +191,8 @@ struct State {
     is_later: bool,
 }
 
-/// Records the nest's events as text, skipping the frequent per-bird events. For a move, records
-/// only the bird's name.
+/// Records the nest's events as text, except for the frequent per-bird events. Moves are recorded
+/// separately, as bird names in `travels`.
 async fn note(mut events: Events, state: Arc<State>) {
     let begun = Instant::now();
     while let Some(event) = events.recv().await {
@@ -371,8 +371,8 @@ async fn call_each(
             if answer.is_ok() || Instant::now() >= end {
                 return Answered { name, answer };
             }
-            // Calls to a bird fail immediately while no nest runs it. Without this pause, retrying
-            // the calls to hundreds of birds would keep the CPU busy.
+            // Pause before retrying. A call fails immediately if its bird isn't running anywhere,
+            // so hundreds of retry loops would otherwise keep the CPU busy.
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
     };
@@ -422,8 +422,8 @@ async fn total(loads: &mut JoinSet<Loaded>) -> Loaded {
     total
 }
 
-/// Calls each of these `CheckpointingBird`s repeatedly for this long. Keeps going until each has
-/// answered at least once.
+/// Calls each of these `CheckpointingBird`s repeatedly for `span`. If a bird hasn't answered by
+/// then, keeps calling until it does.
 async fn keep_each(flock: &Flock, names: Vec<String>, span: Duration) -> BTreeMap<String, Kept> {
     let mut all = JoinSet::new();
     for name in names {

@@ -168,8 +168,8 @@ fn note(call: u64, bytes: usize) -> Note {
     Note { call, ballast: char::from(letter(call)).to_string().repeat(bytes) }
 }
 
-/// The letter with which a call is padded. A wrong letter reveals that the payloads of two calls
-/// were mixed up.
+/// The padding byte for this call. It depends on the call's ID, so a wrong byte reveals that the
+/// payloads of two calls were mixed up.
 const fn letter(call: u64) -> u8 {
     b'a' + (call % 26) as u8
 }

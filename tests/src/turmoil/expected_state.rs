@@ -1,13 +1,14 @@
 //! Determines which birds must exist at the end of a scenario's phase, and which must not.
 //!
-//! For some names this is uncertain, for these reasons:
+//! The outcome for a name can be uncertain, for these reasons:
 //!
 //! - A request without a definite answer may still take effect.
-//! - If a start and a stop overlap, or reach different sides of a partition, either may win. A stop
-//!   on one side may also lose if the bird exceeds its restart limit on the other side.
-//! - At first, only two nests have the record of an acknowledged request. If both crash, the record
-//!   is lost. Without faults, all nests soon have it.
-//! - The record of a request that was acknowledged during faults may be lost in any crash.
+//! - If a start and a stop overlap, or reach different sides of a partition, either may win.
+//! - A stop on one side of a partition may have no lasting effect if the bird exceeds its restart
+//!   limit on the other side.
+//! - When a request is acknowledged, only two nests are sure to have its record. If both crash
+//!   before other nests get a copy, the record is lost. Without faults, this window is short.
+//! - If a request was acknowledged during faults, even a single crash may lose its record.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -17,7 +18,7 @@ use super::post::Refusal;
 const SPREAD: u64 = 2_000;
 
 /// A request with an unknown outcome may take effect up to this many milliseconds after it was
-/// sent. This is twice its deadline, because duplicates of the request may be delayed.
+/// sent. The value is twice the request's deadline, to allow for delayed duplicates.
 const LATE: u64 = 20_000;
 
 /// The kind of a request.
@@ -28,7 +29,7 @@ pub(super) enum Wish {
     Revive,
 }
 
-/// The current time, and when the last fault and the last membership change ended.
+/// The current time, and how long the flock has been free of faults and membership changes.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Times {
     pub(super) now: u64,
@@ -55,9 +56,11 @@ struct Request {
     bird: String,
     wish: Wish,
     sent: u64,
-    /// When the last network or host fault ended; `None` if a fault overlapped the request.
+    /// The end of the last network or host fault before the request. `None` if a fault overlapped
+    /// the request.
     calm: Option<u64>,
-    /// When the last join or leave finished; `None` if one overlapped the request.
+    /// The end of the last join or leave before the request. `None` if a join or leave overlapped
+    /// the request.
     steady: Option<u64>,
     ended: Option<u64>,
     effect: Effect,
@@ -135,16 +138,16 @@ impl Requests {
         let calm = request.was_calm();
         request.effect = match (request.wish, outcome) {
             (Wish::Revive, _) | (_, Err(Refusal::NothingDone)) => Effect::Nothing,
-            // During faults, these errors don't prove whether the bird exists: the other side of a
-            // partition may disagree. They only prove that the request changed nothing.
+            // During faults, these errors only prove that the request changed nothing. They don't
+            // tell us whether the bird exists, because the other side of a partition may disagree.
             (_, Err(Refusal::Exists | Refusal::NoSuchBird)) if !calm => Effect::Nothing,
             (Wish::Start, Ok(()) | Err(Refusal::Exists)) => Effect::Lives,
             (Wish::Stop, Ok(()) | Err(Refusal::NoSuchBird)) => Effect::LivesNot,
             (Wish::Start, Err(Refusal::HatchFailed)) if calm && request.steady.is_some() => {
                 Effect::LivesNot
             }
-            // If the bird's owner changes during the start, the new owner may still hatch the bird
-            // after a failure was reported. So the result is unknown.
+            // This includes a failed hatch during faults or membership changes. The bird may have a
+            // new owner, which can still hatch it after the failure was reported.
             _ => Effect::Unknown,
         };
         Some((request.bird.clone(), request.wish, outcome.is_ok()))
@@ -160,16 +163,16 @@ impl Requests {
         }
     }
 
-    /// Ends the fault-free period from `since` to `now`. Marks requests as fully replicated if they
-    /// had enough time to reach every nest.
+    /// Records the end of a fault-free period that lasted from `since` to `now`. Marks a request as
+    /// fully replicated if the period left its record enough time to reach every nest.
     pub(super) fn calm_ends(&mut self, since: u64, now: u64) {
         for request in self.in_phase.values_mut() {
             request.spread |= request.ended.is_some_and(|at| at.max(since) + SPREAD < now);
         }
     }
 
-    /// Records a nest's crash. Any request that isn't fully replicated may be lost, so its
-    /// `crashes` count grows.
+    /// Records a nest's crash. The crash counts against every request that isn't fully replicated
+    /// yet, because the nest may have held a copy of its record.
     pub(super) fn nest_died(&mut self) {
         for request in self.in_phase.values_mut().filter(|request| !request.spread) {
             request.crashes += 1;
@@ -181,8 +184,9 @@ impl Requests {
         self.grounded.insert(bird.into());
     }
 
-    /// Records that a nest leaves. If a request was made during faults and isn't fully replicated,
-    /// this nest may hold the only copy. For such requests, the leave counts as a crash.
+    /// Records that a nest leaves. For some requests, this counts as a crash: those that were made
+    /// during faults and aren't fully replicated yet. The leaving nest may hold the only copy of
+    /// their records.
     pub(super) fn nest_leaves(&mut self) {
         let unsafe_yet = |request: &&mut Request| !request.spread && !request.was_calm();
         for request in self.in_phase.values_mut().filter(unsafe_yet) {
@@ -208,7 +212,7 @@ impl Requests {
             }
             since = since.max(request.sent);
         }
-        // There must have been no faults since the last request about this bird was sent.
+        // The last fault must have ended before the bird's latest request was sent.
         lived && calm.is_some_and(|calm| calm <= since)
     }
 

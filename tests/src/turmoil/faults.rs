@@ -53,8 +53,8 @@ impl Faults {
         faults
     }
 
-    /// Starts a fault that can't split the flock: a short fault, or one that can be bypassed
-    /// through a third nest.
+    /// Starts a mild fault, which can't split the flock. Either the fault is short, or the affected
+    /// nests can still communicate through a third nest.
     pub(super) fn light(&mut self, sim: &mut Sim<'_>, rng: &mut Rng, hosts: &[usize]) {
         let (fault, millis) = match rng.below(4) {
             0 => (Fault::Hold, 100 + rng.below(700)),
@@ -63,7 +63,7 @@ impl Faults {
             _ if hosts.len() > 2 => (Fault::Cut, 500 + rng.below(8_000)),
             _ => return,
         };
-        // One fault at a time, because two cuts may split the flock.
+        // Allow only one fault at a time, because two cut links could split the flock.
         if self.spells.is_empty()
             && let Some(pair) = pick_pair(rng, hosts)
         {
@@ -123,8 +123,8 @@ impl Faults {
         self.end_where(sim, |_| true);
     }
 
-    /// Whether the link between two nests is cut, so that they can reach each other only through a
-    /// third nest.
+    /// Whether any link is cut. The nests at its ends then need a third nest to relay their
+    /// messages.
     pub(super) fn is_cut(&self) -> bool {
         self.spells.iter().any(|spell| spell.fault == Fault::Cut)
     }

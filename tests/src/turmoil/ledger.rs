@@ -26,7 +26,7 @@ pub(super) use calls::{call, call_ended, call_given_up, call_handled, called, op
 /// A nest restarts a crashed bird at most this often within [`RESTART_WINDOW`].
 const RESTARTS: usize = 5;
 
-/// The time in which [`RESTARTS`] are counted, in milliseconds.
+/// The time window of the restart limit [`RESTARTS`], in milliseconds.
 const RESTART_WINDOW: u64 = 30_000;
 
 thread_local! {
@@ -34,8 +34,9 @@ thread_local! {
 }
 
 pub(super) struct Ledger {
-    /// The simulated time in milliseconds, set by the scenario. We can't use the host's clock: when
-    /// a host crashes, its destructors log events while that clock is unavailable.
+    /// The simulated time in milliseconds, set by the scenario. The log can't use a host's clock,
+    /// because that clock is unavailable during a crash, when the host's destructors still log
+    /// events.
     now: u64,
     rng: Rng,
     trace: String,
@@ -154,8 +155,8 @@ pub(super) fn did(count: impl FnOnce(&mut Deeds)) {
     with(|ledger| count(&mut ledger.did));
 }
 
-/// Records a violated invariant. Prints it instead if the log is borrowed, which may happen when
-/// the panic hook calls this function.
+/// Records a violated invariant. If the log's `RefCell` is already borrowed, prints the violation
+/// instead. That can happen when the panic hook calls this function.
 pub(super) fn broken(invariant: &'static str, what: String) {
     LEDGER.with(|ledger| match ledger.try_borrow_mut() {
         Ok(mut ledger) => ledger.fail(invariant, what),
@@ -235,9 +236,9 @@ pub(super) fn request_ended(number: u64, host: &str, outcome: Result<(), super::
     });
 }
 
-/// Records a new instance of a bird, and returns its number. The bird must not be restarted too
-/// often. In phases with only mild faults, no other instance of the bird may run, and the fencing
-/// token must have grown.
+/// Records a new instance of a bird, and returns the instance's number. Checks the bird's restart
+/// limit. In phases with only mild faults, also checks that no other instance is running and that
+/// the fencing token has grown. A restart after a crash may keep the same token.
 pub(super) fn life_begins(bird: &str, nest: &str, why: HatchWhy, fence: Fence) -> u64 {
     with(|ledger| {
         ledger.last_life += 1;

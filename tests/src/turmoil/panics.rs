@@ -1,4 +1,4 @@
-//! Distinguishes panics that a scenario intends from all others, which are violations.
+//! Tells a scenario's deliberate panics from unexpected ones. An unexpected panic is a violation.
 
 use std::cell::Cell;
 use std::sync::Once;

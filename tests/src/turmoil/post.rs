@@ -18,7 +18,7 @@ use super::ledger;
 /// The port of every nest.
 const PORT: u16 = 7400;
 
-/// Pause before a nest that couldn't join tries again.
+/// How long a nest waits before retrying a failed join.
 const TRY_AGAIN: Duration = Duration::from_millis(700);
 
 /// A host's state, shared by the scenario and the code running on the host. It survives simulated
@@ -50,7 +50,7 @@ struct Inner {
 #[derive(Default)]
 struct State {
     stage: Stage,
-    /// How often the software was started.
+    /// Number of times that the host has booted.
     boots: u64,
     orders: Option<UnboundedSender<Order>>,
     looked: Option<Look>,
@@ -152,8 +152,8 @@ impl Post {
         }
     }
 
-    /// Starts a nest, and retries until the flock accepts it. If the host is down, the nest starts
-    /// once the host has booted.
+    /// Starts a nest, which keeps trying to join until it succeeds. If the host is down, the nest
+    /// starts once the host has booted.
     pub(super) fn join(&self) {
         self.set_stage(Stage::Joining);
         self.order(Order::Join);
@@ -208,8 +208,8 @@ impl Post {
         self.0.state.borrow_mut().looked.take()
     }
 
-    /// Summarises the datagrams that the host has sent: their total, the number of retransmissions,
-    /// and a digest.
+    /// Summarises the host's outgoing traffic: the number of datagrams, the number of
+    /// retransmissions, and a digest of the content.
     pub(super) fn traffic(&self) -> String {
         let state = self.0.state.borrow();
         let traffic = state.host.as_ref().map(Host::traffic).unwrap_or_default();
@@ -264,7 +264,7 @@ impl Users {
                 Order::Leave => self.leave(),
                 Order::Kill => {
                     self.task.take().inspect(JoinHandle::abort);
-                    // Dropping the nest ends its calls, so their callers get errors.
+                    // Dropping the nest makes its pending calls fail, so their callers get errors.
                     let nest = self.nest.take();
                     drop(nest);
                     ledger::note(self.post.name(), "is killed");

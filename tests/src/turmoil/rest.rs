@@ -18,7 +18,8 @@ const STALLED: u64 = 5_000;
 type Birds = BTreeMap<String, (Option<String>, Option<String>)>;
 
 impl ScenarioRunner<'_> {
-    /// Ends all faults, starts missing hosts and nests, and waits until every check passes.
+    /// Ends all faults and reboots the crashed hosts. If fewer than three nests are up, also
+    /// restarts the stopped nests. Then waits until every check passes.
     pub(super) fn rest(&mut self) {
         self.faults.clear_up(&mut self.sim);
         self.set_clocks_right();
@@ -37,7 +38,7 @@ impl ScenarioRunner<'_> {
             return ledger::broken("I5", what);
         }
         self.call_everyone(&birds_of(&looks));
-        // All invariants must still hold after these calls.
+        // Check again: the calls above must not have broken any invariant.
         self.until_in_order();
     }
 
@@ -133,8 +134,8 @@ impl ScenarioRunner<'_> {
     }
 }
 
-/// The birds in the first nest's report. The caller has checked that all reports have the same
-/// birds.
+/// The flock's birds, taken from the first nest's report. The caller has already checked that all
+/// reports list the same birds.
 fn birds_of(looks: &BTreeMap<String, Look>) -> Birds {
     looks.values().next().map(|look| look.birds.clone()).unwrap_or_default()
 }

@@ -20,8 +20,8 @@ const STEP: u64 = 1;
 /// Number of bird names in a scenario. It is small, so that requests often concern the same bird.
 const NAMES: u64 = 20;
 
-/// Duration of a slow call handler, in milliseconds. It exceeds the drain time-out of a bird that
-/// is moving or stopping.
+/// Duration of a slow call handler, in milliseconds. This is longer than the drain time-out, so a
+/// bird that moves or stops may be unable to finish the call.
 const LONG: u64 = 6_500;
 
 /// How long the effects of a fault may last after its end, in milliseconds.
@@ -351,8 +351,8 @@ impl<'a> ScenarioRunner<'a> {
     }
 
     fn leave(&mut self, user: usize) {
-        // In a phase with only mild faults, no nest may leave while a link is cut. The leaving nest
-        // might be the relay between the two ends of that link.
+        // While a link is cut, this nest may be relaying between the link's two ends. Its leaving
+        // could then split the flock, which must not happen in a phase with only mild faults.
         let needed = self.gentle && self.faults.is_cut();
         if self.up().len() > 2 && !needed {
             ledger::note(self.posts[user].name(), "leaves");
@@ -396,7 +396,7 @@ impl<'a> ScenarioRunner<'a> {
     fn fault(&mut self) {
         let (up, rng) = (self.up(), &mut self.rng);
         if self.gentle {
-            // A cut link can be bypassed only if a third nest is up.
+            // Inject a fault only if all nests are up. A cut link needs a third nest as a relay.
             if up.len() == self.posts.len() {
                 self.faults.light(&mut self.sim, rng, &up);
             }
@@ -407,7 +407,8 @@ impl<'a> ScenarioRunner<'a> {
     }
 
     /// Sets a host's clock an hour ahead, or corrects it. A nest that starts with a wrong clock
-    /// can't join until the clock is right. A nest that is already running adopts its peers' time.
+    /// can't join until the clock is right. A running nest ignores the jump, and keeps the same
+    /// time as its peers.
     fn set_clock(&mut self, host: usize, wrong: bool) {
         if std::mem::replace(&mut self.wrong_clocks[host], wrong) != wrong {
             ledger::note(

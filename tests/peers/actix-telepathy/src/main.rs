@@ -1,6 +1,6 @@
 //! The benchmark program for actix-telepathy. The library has no remote calls (`RemoteAddr::send`
-//! is `unimplemented!()`). We emulate a call with one message in each direction, as its users
-//! would.
+//! is `unimplemented!()`). Like any user of the library, we emulate a call with one message in each
+//! direction.
 
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};

@@ -10,7 +10,7 @@ use tokio::sync::mpsc;
 use crate::usage::cpu_of;
 use crate::{Call, Found, Order, Task};
 
-/// Warm-up before each measurement, until both processes have adapted their batch sizes.
+/// Duration of the warm-up before each measurement. It lets both processes adapt their batch sizes.
 pub const WARM: Duration = Duration::from_millis(100);
 
 /// With several callers, only one in this many latencies is recorded.

@@ -117,8 +117,8 @@ fn main() -> anyhow::Result<()> {
                 let Some(Protocol::P2p(peer)) = there.iter().last() else {
                     bail!("{there} has no peer id")
                 };
-                // Add the address first. Otherwise kameo doesn't ask the other process where the
-                // actor is.
+                // Register the peer's address before dialling. Otherwise, kameo's actor lookup
+                // never queries that peer.
                 swarm.add_peer_address(peer, there.clone());
                 swarm.dial(there)?;
                 run(swarm).await?;

@@ -47,7 +47,7 @@ async fn node(name: &str, seed: Option<EndpointAddr>) -> anyhow::Result<(System,
         .name(name)
         .listen(peer::free_address()?)
         .cookie("peers")
-        // Without a key, murmer writes one to a file.
+        // Supply a key, because murmer would otherwise create one and write it to a file.
         .secret_key(SecretKey::generate())
         .seed_nodes(seed)
         .build()

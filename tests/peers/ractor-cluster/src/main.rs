@@ -29,7 +29,7 @@ impl BytesConvertable for Body {
         rmp_serde::to_vec(&self).expect("the message can be encoded")
     }
 
-    // The trait has no way to report invalid bytes.
+    // Panics on invalid bytes, because the trait's signature doesn't allow an error.
     fn from_bytes(bytes: Vec<u8>) -> Self {
         rmp_serde::from_slice(&bytes).expect("the other process sends valid messages")
     }

@@ -1,4 +1,5 @@
-//! The modules of `flock-tests` that `nest-under-test` needs, compiled with the released crates.
+//! Compiles parts of `flock-tests` against the released crates. Includes only the modules that
+//! `nest-under-test` needs.
 
 #[path = "../../../src/checkpointing_bird.rs"]
 pub mod checkpointing_bird;

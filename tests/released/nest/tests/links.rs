@@ -160,7 +160,8 @@ fn a_reply_to_an_unknown_call_is_ignored_and_not_counted() {
         // A reply whose timestamp and call id (slot and generation) are 0.
         let reply = [&[1, REPLY, 0, 0, 0][..], &[0; 16], &me.to_le_bytes()].concat();
         write(&mut stream, &reply)?;
-        // The nest must count this frame as bad or unknown: there is no frame kind 199.
+        // Frame kind 199 doesn't exist, so this frame must increment `bad_frames` or
+        // `unknown_frames`.
         write(&mut stream, &[1, 199])?;
         let counted = async {
             loop {

@@ -129,9 +129,9 @@ fn a_card_is_forwarded_without_unknown_fields_and_the_complete_card_is_then_igno
     let roster = |card: Value| frame(12, me, &packed(&json!({ "cards": [card] })));
     let passed = cards_of(core.on_frame(&roster(complete(3))));
     assert_eq!(passed, [card(3)]);
-    // A card is a member's versioned metadata. The released build forwards the card without the
-    // unknown field, but keeps the version. So `next` later ignores the complete card as a
-    // duplicate.
+    // A card is a member's versioned metadata. The released build has forwarded this card without
+    // the unknown field, but with the same version. Now a second nest, `next`, receives the
+    // stripped card first. It then ignores the complete card, because it already has that version.
     let mut next = Core::new();
     let me = next.nest.id();
     let roster = |card: &Value| frame(12, me, &packed(&json!({ "cards": [card] })));
@@ -261,15 +261,15 @@ fn additional_header_bytes_are_taken_for_payload_and_unknown_flags_are_lost() {
     read.write(&mut passed);
     assert_eq!(passed[2], 1, "only the known flag may be left");
     assert_eq!(passed[3..], call[3..head]);
-    // As with a call, extra bytes after a reply's known header fields are read as payload.
+    // Replies behave like calls: any bytes after the known header fields are read as payload.
     let mut reply = vec![WIRE_VERSION, 102, 0, 0];
     reply.extend_from_slice(&[0; 25]);
     reply.extend_from_slice(added);
     assert!(
         matches!(DataFrame::read(&reply), Ok(DataFrame::Reply(_, payload)) if payload == added)
     );
-    // The released build can't forward a frame of an unknown kind, because it doesn't parse that
-    // frame's destination.
+    // If a frame's kind is unknown, the released build stops parsing before it reaches the
+    // destination. It therefore can't forward the frame.
     call[1] = 106;
     assert_eq!(DataFrame::read(&call), Err(HeadError::Kind(106)));
 }

@@ -33,8 +33,7 @@ fn spoilt(frame: &[u8]) -> impl Iterator<Item = Vec<u8>> + '_ {
     prefixes.chain(flips)
 }
 
-/// MessagePack values that claim to be longer than they are, are nested too deeply, or are too
-/// large.
+/// Hostile MessagePack values: false length fields, excessive nesting, and excessive size.
 pub(crate) fn bombs() -> Vec<Vec<u8>> {
     let many = |mark: &[u8], inner: &[u8]| [mark, inner].concat();
     let mut bombs = vec![
@@ -238,8 +237,8 @@ pub(super) fn first_words(key: Option<&Key>, seed: u64) -> anyhow::Result<Vec<Ve
     words.push([&good[..], &good].concat());
     words.push([&good[..], &hello.frame()].concat());
     words.extend(noise(seed, 500));
-    // Remove the messages that happen to be valid. A nest without a key accepts some mutated
-    // `Hello` messages. A nest with a key accepts only the intact handshake message `good`.
+    // Some mutated messages are still valid, so filter them out. Without a key, several mutations
+    // of `Hello` are valid. With a key, only the unchanged message `good` is valid.
     words.retain(|word| key.is_some() || !is_good_hello(word));
     words.retain(|word| key.is_none() || *word != good);
     Ok(words)
@@ -260,7 +259,7 @@ fn bad_hellos(good: &Hello) -> Vec<Hello> {
         and(|hello| hello.clock = Hlc(u64::MAX)),
         and(|hello| hello.link = "\u{1b}]0;title\u{7}".into()),
         and(|hello| hello.nest = "x".repeat(300)),
-        // A new connection must not claim the name of a running nest.
+        // These names belong to running nests, so the handshake must be refused.
         and(|hello| hello.nest = "nest-0".into()),
         and(|hello| hello.nest = "nest-1".into()),
         and(|hello| hello.nest = "nest-2".into()),

@@ -20,7 +20,7 @@ const PIECE: usize = 4 << 10;
 /// Number of connections over which the attacker sends only one byte per second.
 const SLOW: usize = 20;
 
-/// Pause between two checks whether attacks are switched on.
+/// How often an idle attacker checks whether attacks are switched on.
 const PAUSE: Duration = Duration::from_millis(20);
 
 /// What all attackers of one flock share.
@@ -48,7 +48,7 @@ pub(super) struct AttackCounts {
     pub(super) connections: AtomicU64,
     pub(super) half_open: AtomicU64,
     pub(super) replays: AtomicU64,
-    /// How often a connection without the key was accepted.
+    /// Number of connections that a nest accepted although the attacker didn't have the key.
     pub(super) let_in: AtomicU64,
 }
 
@@ -197,8 +197,8 @@ impl Field {
         });
     }
 
-    /// Opens thousands of connections and sends nothing. Half of them share one source IP, and the
-    /// rest have distinct IPs. All stay open until the bench is over.
+    /// Opens thousands of connections and sends nothing on them. Half of the connections share one
+    /// source IP, and the rest have distinct IPs. All stay open until the bench is over.
     fn crowd(&self) {
         let Ok(runtime) = tokio::runtime::Builder::new_current_thread().enable_all().build() else {
             return;
@@ -228,8 +228,9 @@ impl Field {
         });
     }
 
-    /// Replays traffic recorded from honest nests, in four variants: unchanged, without the
-    /// handshake, with the first message repeated, or with a record missing.
+    /// Replays traffic recorded from honest nests. There are five variants: unchanged, without the
+    /// handshake, with the first message repeated, with a record missing, and with a pause after
+    /// the first message.
     fn parrot(&self) {
         let mut round = 0_usize;
         let mut pace = Pace::new(60);

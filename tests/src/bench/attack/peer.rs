@@ -172,7 +172,8 @@ pub(super) fn connect(address: &str) -> anyhow::Result<TcpStream> {
     Ok(stream)
 }
 
-/// Opens a connection with a tiny receive buffer, so that it fills up soon if nobody reads.
+/// Opens a connection with a tiny receive buffer. The buffer fills quickly if the caller never
+/// reads.
 pub(super) fn connect_narrow(address: &str) -> anyhow::Result<TcpStream> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     let address = address.parse()?;

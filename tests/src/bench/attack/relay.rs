@@ -5,7 +5,7 @@ use std::net::{Shutdown, TcpListener, TcpStream};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::thread;
 
-/// Maximum number of bytes recorded of each connection.
+/// Maximum number of bytes to record per connection.
 const KEPT: usize = 64 << 10;
 
 /// Number of connections that are recorded.
@@ -14,7 +14,8 @@ const CONNECTIONS: usize = 64;
 /// What each caller has sent, from the first byte on.
 type Overheard = Arc<Mutex<Vec<Vec<u8>>>>;
 
-/// A proxy whose address the nest advertises as its own. It runs until the process ends.
+/// A recording proxy in front of a nest. The nest advertises the proxy's address as its own. The
+/// proxy runs until the process ends.
 #[derive(Debug)]
 pub(super) struct Relay {
     address: String,

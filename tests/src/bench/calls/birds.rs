@@ -32,7 +32,8 @@ const STRIDE: usize = 97;
 /// the link's buffer or the inbox.
 const BURST: usize = 32;
 
-/// If the link's buffer is full, calls with more bytes than this wait instead of failing.
+/// Calls with a larger payload than this use `wait_when_full`, so a full link buffer doesn't make
+/// them fail.
 const LARGE: usize = 4096;
 
 /// The calling nest. It runs no birds itself, and holds references to the callee's birds.
@@ -103,8 +104,8 @@ impl Caller {
         if face == Face::Outside { run().await } else { self.on_a_worker(run).await }
     }
 
-    /// Runs `in_flight` concurrent senders. Each sends bursts of casts to each bird in turn. Only
-    /// casts that the birds have handled are counted.
+    /// Runs `in_flight` concurrent senders. Each sender cycles through the birds, sending each a
+    /// burst of casts. A cast counts only once the bird has handled it.
     pub(crate) async fn casts(
         &self,
         meter: &Meter,
@@ -207,8 +208,7 @@ async fn cast_on(birds: &[BirdRef<Echo>], bytes: usize, counts: &CallCounts) -> 
             for _ in 0..BURST {
                 bird.do_send(Note { data: data.clone() });
             }
-            // A bird handles messages from one nest in order, so this answer includes all casts
-            // sent before.
+            // A bird handles one nest's messages in order, so its answer counts the whole burst.
             let heard = bird.send(Heard).await?;
             counts.add(heard);
             counts.fail((BURST as u64).saturating_sub(heard));

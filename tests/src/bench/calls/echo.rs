@@ -102,8 +102,8 @@ pub(crate) fn serve() -> anyhow::Result<()> {
     })
 }
 
-/// A child process that runs this same program in another role, for instance as the called nest. It
-/// is killed when this value is dropped, and exits when the parent process has ended.
+/// A child process that runs this same program in another role, for instance as the called nest.
+/// Dropping this value kills the child. The child also exits by itself if its parent ends.
 #[derive(Debug)]
 pub(crate) struct Child {
     process: Process,

@@ -1,7 +1,8 @@
 //! Compares calls over encrypted and unencrypted links. Also measures the CPU time of a handshake.
 //!
-//! In each round, both pairs of nests are measured one after the other, so that load from other
-//! processes affects both. The target applies to the median of the per-round ratios.
+//! The bench runs one pair of nests with encryption and one pair without. Each round measures one
+//! pair after the other, so that background load affects both. The target applies to the median of
+//! the per-round ratios.
 
 use std::time::{Duration, Instant};
 
@@ -43,8 +44,8 @@ struct Turn {
     handshake_us: f64,
 }
 
-/// The results of all rounds. Rates are per second, CPU times include both processes, and each
-/// figure is the median of the rounds.
+/// The median of each figure over all rounds. Rates are per second. CPU times include both
+/// processes.
 #[derive(Clone, Debug, Default, Serialize)]
 struct All {
     keyed: f64,

@@ -118,7 +118,7 @@ impl Latencies {
     }
 }
 
-/// The machine's total CPU time at one moment.
+/// A snapshot of the total CPU time that the machine has used so far.
 #[derive(Debug)]
 pub(crate) struct Machine {
     busy: Duration,
@@ -130,14 +130,15 @@ impl Machine {
         Ok(Self { busy: busy()?, at: Instant::now() })
     }
 
-    /// The fraction of the machine's CPU time used since `self.at`, excluding the processes in
-    /// `own`. Those processes must be new, because their lifetime CPU time is subtracted.
+    /// The fraction of the machine's CPU capacity that other processes have used since this
+    /// snapshot. `own` lists the bench's processes. Their whole lifetime CPU time is subtracted, so
+    /// they must have started at about the time of the snapshot.
     pub(crate) fn others(&self, own: &[u32]) -> anyhow::Result<f64> {
         self.others_but(own.iter().map(|&pid| cpu_of(pid)).sum::<anyhow::Result<Duration>>()?)
     }
 
-    /// The fraction of the machine's CPU time used since `self.at`, after subtracting `own`. `own`
-    /// is the bench's CPU time in that period.
+    /// The fraction of the machine's CPU capacity that other processes have used since this
+    /// snapshot. `own` is the CPU time that the bench itself used in that period.
     pub(crate) fn others_but(&self, own: Duration) -> anyhow::Result<f64> {
         let passed = self.at.elapsed().as_secs_f64();
         let cores = std::thread::available_parallelism().map_or(1, usize::from) as f64;

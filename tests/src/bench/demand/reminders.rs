@@ -1,5 +1,5 @@
-//! Counts lost and repeated reminders when one of three nests is killed. Each bird has one reminder,
-//! and sleeps until it is due.
+//! Counts lost and repeated reminders when one of three nests is killed. Each bird has one
+//! reminder, and sleeps until the reminder is due.
 
 use std::fs;
 use std::num::NonZeroU32;
@@ -22,7 +22,8 @@ pub(in crate::bench) const BENCH: Bench = Bench {
 };
 
 const IDLE_AFTER: Duration = Duration::from_secs(1);
-/// A reminder that hasn't fired this long after the last due time counts as lost.
+/// How long the bench keeps waiting after the last reminder is due. Any reminder that hasn't fired
+/// by then counts as lost.
 const GRACE: Duration = Duration::from_secs(10);
 
 #[derive(Default, Serialize)]
@@ -33,8 +34,8 @@ struct Figures {
     repeated: usize,
     /// How late each reminder first fired: p50, p99 and maximum.
     delay_ms: [u64; 3],
-    /// Birds still registered at the end. Idle birds aren't removed as long as the killed nest
-    /// might return.
+    /// Birds still registered at the end. Idle birds stay registered while the killed nest might
+    /// still return.
     birds_left: u64,
 }
 

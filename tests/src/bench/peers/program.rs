@@ -13,8 +13,8 @@ use crate::cargo;
 /// Time-out for a program to start and connect.
 const PATIENCE: Duration = Duration::from_secs(60);
 
-/// How far a round may overrun before it times out. Allows for the warm-up and for unanswered
-/// calls.
+/// A round times out this long after its planned end. The margin covers the warm-up and the wait
+/// for unanswered calls.
 const BESIDES: Duration = Duration::from_secs(30);
 
 /// A competing library, identified by its package name.

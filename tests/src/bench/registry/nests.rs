@@ -20,8 +20,8 @@ pub(super) struct Repair {
     pub(super) time: Duration,
 }
 
-/// Makes the registries of two nests differ in ten names: five birds are started and five are
-/// stopped while one nest is cut off. Then measures the repair.
+/// Measures the repair of two registries that differ in ten names. To create the difference, nest 0
+/// starts five birds and stops five while nest 1 receives no registry updates.
 pub(super) fn repair(batches: &Batches, log_len: usize) -> Repair {
     let registry = RegistryConfig { log_len, ..RegistryConfig::default() };
     let config = Config { registry, ..Config::default() };
@@ -72,8 +72,8 @@ pub(super) fn ring_changes(
 ) -> Vec<Decision> {
     let mut cores = Cores::of(nests, &Config::default());
     said("a hundred nests are up");
-    // The other nests don't get the names: a hundred registries with a million names each wouldn't
-    // fit into memory.
+    // Give the names only to nest 0, and keep it from replicating them. A hundred registries with a
+    // million names each wouldn't fit into memory.
     cores.deafen(0, true);
     cores.teach(0, &batches.deltas);
     cores.pass(Duration::from_secs(3));

@@ -38,8 +38,8 @@ pub(super) fn name(n: u64) -> BirdName {
     name
 }
 
-/// Creates the operations that start this many birds. No nest can run birds of this species, so
-/// nests only store the records.
+/// Creates the operations that start this many birds. No nest supports their species, so the
+/// records are stored but no bird hatches.
 pub(super) fn batches(names: u64, origin: NestId, begun: Time) -> Batches {
     let mut registry = Registry::new(origin, RegistryConfig::default());
     let species = SpeciesId::of("dodo");
@@ -88,8 +88,8 @@ pub(super) fn heap_per_name(batches: &Batches) -> f64 {
     bytes as f64 / registry.len() as f64
 }
 
-/// Number of start operations that one core merges into a registry per second of CPU time. Other
-/// processes can slow down a single run, so this is the median of three runs.
+/// Measures how many start operations a registry merges per second of CPU time, on one thread.
+/// Returns the median of three runs, because other processes can slow down a single run.
 pub(super) fn joined_per_second(batches: &Batches, names: u64) -> f64 {
     // Keep all replicas until the end. Dropping one would leave a fragmented heap for the next.
     let mut replicas = [(); 3].map(|()| {

@@ -54,7 +54,7 @@ pub(super) fn tell(address: &str, deltas: &[Delta]) -> anyhow::Result<()> {
     write(&mut stream, &[&[WIRE, HELLO][..], &body].concat())?;
     let dest = welcome(&mut stream)?.id;
 
-    // Read and discard what the nest sends. Otherwise, the nest would stop reading, too.
+    // Read and discard what the nest sends. If we didn't, the nest would stop reading our frames.
     let mut ear = stream.try_clone()?;
     ear.set_read_timeout(None)?;
     let listener = std::thread::spawn(move || std::io::copy(&mut ear, &mut std::io::sink()));

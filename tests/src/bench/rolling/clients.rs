@@ -1,5 +1,5 @@
-//! The callers: tasks in this process that call birds through a nest of their own. This nest runs
-//! no birds and is never restarted.
+//! The callers: tasks in this process that call birds through a dedicated client nest. The client
+//! nest runs no birds and is never restarted.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
@@ -19,7 +19,7 @@ use crate::nests::Census;
 const WATCHED: usize = 150;
 const OFTEN: Duration = Duration::from_millis(10);
 
-/// Pause between two calls to each of the other birds.
+/// Pause between two calls to a bird that isn't one of the `WATCHED` birds.
 const SELDOM: Duration = Duration::from_secs(1);
 
 const DEADLINE: Duration = Duration::from_secs(5);
@@ -37,8 +37,8 @@ pub(super) struct Clients {
 
 struct Shared {
     ledger: Mutex<Ledger>,
-    /// The number of the current round, and how many birds have answered in it. [`Clients::settle`]
-    /// starts a round.
+    /// The current round's number, and how many birds have answered in that round. Each call of
+    /// [`Clients::settle`] starts a new round.
     answered: Mutex<(u64, usize)>,
 }
 

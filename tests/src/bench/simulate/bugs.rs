@@ -1,5 +1,5 @@
-//! Tests the simulator with planted bugs. Each bug names the invariant that it should break. A bug
-//! is caught if this invariant fails in some scenario that passes without the bug.
+//! Tests the simulator by planting bugs. Each bug is expected to violate a particular invariant. A
+//! bug counts as caught if a scenario violates that invariant with the bug, but passes without it.
 
 use super::super::{Options, Progress, Report};
 
@@ -117,8 +117,8 @@ mod hunt {
             | Bug::CheckpointsAsEnds
             | Bug::StoppedCopies
             | Bug::ForgottenCalls
-            // The next three bugs break the quorum policy: only the majority side may run birds.
-            // Only scenarios with severe faults (`Rough`) enable that policy.
+            // The next three bugs break the quorum policy, which lets only the majority side of a
+            // partition run birds. Only scenarios with severe faults (`Rough`) enable that policy.
             | Bug::NoQuorum
             | Bug::HastyTakeOver
             | Bug::HastyReturn => Kind::Rough,

@@ -6,8 +6,8 @@ use flock_actix::CallError;
 use super::{Ledger, with};
 use crate::turmoil::birds::Noted;
 
-/// How far a call may overrun its deadline, in milliseconds. Flock checks deadlines every 20 ms,
-/// and the log's time advances in steps.
+/// How far a call may overrun its deadline, in milliseconds. Some slack is needed because Flock
+/// checks deadlines only every 20 ms, and the simulated time advances in discrete steps.
 const SLACK: u64 = 25;
 
 /// A call or cast.
@@ -54,8 +54,8 @@ pub(in crate::turmoil) fn called(host: &str, bird: &str, is_call: bool, within: 
     })
 }
 
-/// Records that a bird has handled a call or cast. Checks that this happens only once, and not
-/// after the caller got an error that means "not handled".
+/// Records that a bird has handled a call or cast. It is a violation if the message was handled
+/// before, or if the caller already got an error that means "not handled".
 pub(in crate::turmoil) fn call_handled(noted: Noted) {
     with(|ledger| {
         let number = noted.call;
