@@ -86,9 +86,9 @@ pub struct Record {
     pub token: u64,
     /// Set if the bird crashed too often. A grounded bird is not hatched.
     pub grounded: Option<Grounding>,
-    /// Whether a live nest copied this record from a record written by a dead nest. Copying lets
-    /// the dead nest be dropped from the version vectors. A concurrent removal of the original also
-    /// removes the copy.
+    /// Whether this record is a copy of a dead nest's record. Live nests make such copies so that
+    /// the dead nest can be dropped from the version vectors. A concurrent removal of the original
+    /// also removes the copy.
     pub anew: bool,
 }
 
@@ -135,8 +135,8 @@ pub struct Registry {
     /// The sequence number of this nest's last operation that [`Registry::take_delta`] returned.
     taken: u64,
     diverged: u64,
-    /// The queue of `remove_outdone`: copied records (see [`Record::anew`]) whose originals may
-    /// have been removed concurrently.
+    /// Copies of dead nests' records (see [`Record::anew`]) that `remove_outdone` has yet to check.
+    /// Another nest may have removed the originals concurrently.
     outdone: Vec<Outdone>,
     /// Incremented at every change of this replica. Peers that compare their registry with this one
     /// use it to recognize outdated messages.
@@ -224,8 +224,8 @@ impl Registry {
         self.vector.digest()
     }
 
-    /// Whether the version vector proves that this replica has received the operation. False if the
-    /// nest that issued it is dead and was removed from the vector.
+    /// Whether the version vector proves that this replica has received the operation. Unlike
+    /// `covers`, returns `false` once the issuing nest has been pruned from the vector.
     pub fn remembers(&self, dot: Dot) -> bool {
         self.vector.seq(dot.origin) >= dot.seq
     }
@@ -397,8 +397,8 @@ impl Registry {
         grounded: Option<Grounding>,
     ) -> Option<Change> {
         let winner = self.winner(name)?;
-        // Keep `anew` unless `grounded` changes. The flag marks a copy of a dead nest's record, so
-        // that a removal of the original also removes the copy.
+        // `anew` marks a copy of a dead nest's record, which must be removed if the original is.
+        // The new record is still such a copy, unless `grounded` changes.
         let anew = winner.anew && winner.grounded == grounded;
         let mut record = Record { dot: self.next_dot(), hlc, grounded, anew, ..winner };
         if planted(Bug::NewBirth) {
@@ -518,25 +518,27 @@ impl Registry {
         if let Some(removal) = removal {
             self.note_outdone(hash, &covers, removal);
         }
-        // Log a `STOPPING` record with the cause `Stopped`. The record may be gone when a peer
-        // fetches this operation, and the peer must still learn why the bird ended.
+        // If the operation marks a bird as stopping, log the cause `Stopped` with it. By the time a
+        // peer fetches the operation, the marked record may be gone. The logged cause then tells
+        // the peer why the bird ended.
         let marks = matches!(op, Op::Add(entry) if entry.grounded == Some(STOPPING));
         let removal = removal.or(marks.then_some(Removal::new(&Cause::Stopped, Fence(0))));
         self.log(Logged { dot, hash, covers, removal });
     }
 
-    /// Detects a conflict between two concurrent starts when this nest has received only the
-    /// winner. Returns the winning record and the ID of the losing start.
+    /// Detects a conflict between two concurrent starts, if this nest has received only the winning
+    /// start. Returns the winning record and the ID of the losing start.
     ///
-    /// The sign is that `op` replaces two records: a bird's first record, which this nest has, and
-    /// an unknown record. The unknown record must come from a concurrent start. If it belonged to
-    /// the same bird, it would already have replaced the first record.
+    /// Such a conflict shows when `op` replaces two records. One is the winner's original record,
+    /// which this nest has. The other is unknown here. The unknown record can't be a later version
+    /// of the original, because `op` would then have had no original left to replace. So it must
+    /// come from a concurrent start.
     fn unseen_conflict(&self, hash: u64, op: &Op<'_>, covers: &[Dot]) -> Option<(Entry<'_>, Dot)> {
         let lives = |dot: Dot| self.live.group(hash).find(|entry| entry.dot == dot);
         let winner = match op {
             Op::Add(entry) => covers.contains(&entry.birth).then(|| lives(entry.birth))?,
-            // `op` rewrote the winning record. It arrives as `Void` (without a record), because a
-            // later operation replaced the record again.
+            // `op` rewrote the winning record, but a later operation has replaced the result. That
+            // is why `op` arrives without a record, as `Void`.
             Op::Void => covers.iter().find_map(|&dot| lives(dot)).filter(|it| it.birth == it.dot),
             Op::Remove(_) => None,
         };

@@ -67,12 +67,12 @@ pub(crate) struct Ownership {
     held_back: NestMap<NameSet>,
     /// Instances that ended here while another instance of the same name may continue elsewhere.
     lost: NameMap<Lost>,
-    /// The greatest known fencing token of each bird, if it is ahead of this nest's clock. Tokens
-    /// are timestamps, and the bird's next instance must get a greater one.
+    /// The greatest known fencing token of each bird. The bird's next instance must get a greater
+    /// one. Tokens are timestamps, so only tokens ahead of this nest's clock need to be stored.
     fences: NameMap<Fence>,
-    /// Until this time, each new member causes this nest to raise the fencing tokens of all local
-    /// birds. Set when a local bird wins a name conflict, because the loser may have had a greater
-    /// token.
+    /// Set when a local bird wins a name conflict. The loser may have had a greater fencing token
+    /// that this nest hasn't learned yet. So until this time, this nest raises the tokens of all
+    /// local birds whenever a member joins.
     contested_until: Time,
 }
 

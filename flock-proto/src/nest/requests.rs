@@ -43,9 +43,9 @@ pub(crate) struct Requests {
     served: NameMap<LiteMap<Key, Box<Served>>>,
     /// The number of requests in `served`.
     serving: usize,
-    /// Requests that wait for the requester's permission to execute (`Claimed`), each with its
-    /// bird's name. Only one nest holds the permission, so duplicates on other nests aren't
-    /// executed.
+    /// Requests that are waiting for permission to execute, each with its bird's name. The
+    /// requesting nest grants permission in a `Claimed` message. It permits only one nest at a
+    /// time, so that duplicates on other nests aren't executed.
     claimed: BTreeMap<Key, BirdName>,
     claims_sent: u64,
     /// Registry operations that all members must acknowledge before a stop can continue. Sorted by
@@ -57,8 +57,8 @@ pub(crate) struct Requests {
     /// operation. The key starts with the operation's sequence number.
     held: BTreeMap<(u64, ReqId), Response>,
     ack_turn: usize,
-    /// Buffered answers with their senders. Each answer depends on a registry operation from a
-    /// third nest, and that operation hasn't arrived yet.
+    /// Answers that arrived too early, with their senders. Each depends on a registry operation
+    /// that is still on its way from a nest other than the sender.
     early: Vec<(NestId, Response)>,
 }
 

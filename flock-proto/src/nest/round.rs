@@ -113,9 +113,10 @@ impl Nest {
 
     /// Handles the changes of one name.
     ///
-    /// If the run marks only this name as dirty again, a second run follows at once. That is usual
-    /// for requests: the first run changes the registry, and the second hatches or ends the bird.
-    /// In all other cases, dirty names wait for the next pass of `round`.
+    /// If handling the name marks it as dirty again, and marks no other name, it is handled a
+    /// second time at once. That is usual for requests: the first time changes the registry, and
+    /// the second hatches or ends the bird. In all other cases, dirty names wait for the next pass
+    /// of `round`.
     fn handle_name(&mut self, name: &BirdName, hash: u64) {
         let others = self.dirty.len();
         self.handle_name_once(name, hash);

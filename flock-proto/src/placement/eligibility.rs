@@ -23,7 +23,8 @@ pub(crate) struct Placement {
 struct Mixed {
     /// For each species, the ring without the nests that can't run it.
     by_species: LiteMap<SpeciesId, Arc<Ring>>,
-    /// The nests that wait for a rebalance. They run only birds that no other nest can run.
+    /// The nests that wait for a rebalance. They are a fallback for birds that no nest on the main
+    /// ring can run.
     waiting: Ring,
 }
 
@@ -53,8 +54,9 @@ impl Placement {
             agreed.map(|_| hosts.filter_map(|it| Some((it.id, it.profile.clone()?))).collect());
         let mixed = hosts.as_ref().filter(|hosts| differ(hosts)).map(|hosts| Mixed {
             by_species: rings_by_species(&ring, hosts),
-            // Every waiting nest gets weight 1, not its pending weight `due`. Views with equal
-            // fingerprints must place birds alike, and the value of `due` isn't hashed.
+            // Give every waiting nest weight 1 instead of its pending weight `due`. The view's
+            // fingerprint doesn't include the value of `due`, and views with equal fingerprints
+            // must place birds alike.
             waiting: ring_by(&|it| u32::from(weight(it) == 0 && it.due > 0)),
         });
         Self { ring, hosts, mixed }

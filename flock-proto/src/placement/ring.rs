@@ -26,8 +26,9 @@ pub enum Rule {
     /// Classic consistent hashing: a name belongs to the first point at or after its hash. Version
     /// 0.1.0 knows only this rule.
     Plain = 1,
-    /// Multi-probe consistent hashing, which spreads names more evenly. A name is looked up at 48
-    /// positions, and belongs to the point that follows one of them most closely.
+    /// Multi-probe consistent hashing, which spreads names more evenly. A name is hashed to 48
+    /// positions, and each position measures its distance to the next point on the ring. The point
+    /// with the shortest distance gets the name.
     Balanced = 2,
 }
 
@@ -40,8 +41,7 @@ pub enum Rule {
 #[derive(Clone)]
 pub struct Ring {
     circle: HashRing<Point, BuildHasherDefault<PassThrough>>,
-    /// The points of `circle`, sorted. Kept as well, because `hashring` doesn't give access to its
-    /// own list.
+    /// A sorted copy of the points in `circle`, because `hashring` doesn't expose its own list.
     points: Vec<Point>,
     /// Set if all points belong to one nest, which saves the search.
     only: Option<NestId>,

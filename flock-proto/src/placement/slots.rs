@@ -1,8 +1,8 @@
 //! The balanced placement rule: multi-probe consistent hashing, precomputed for 65,536 slots.
 //!
 //! The top 16 bits of a hash select a slot. Each slot probes the ring at [`PROBES`] positions, and
-//! belongs to the nest whose point follows a probe most closely. A new nest only adds points, so
-//! slots move only to that nest.
+//! each probe measures its distance to the next point. The point with the shortest distance wins
+//! the slot for its nest. A new nest only adds points, so slots move only to that nest.
 //!
 //! Source: Appleton and O'Reilly, "Multi-probe consistent hashing", 2015.
 
@@ -41,9 +41,12 @@ pub(super) struct Slots(Box<[u16]>);
 impl Slots {
     /// Assigns all slots. Each point is a position on the ring with the index of its nest.
     pub(super) fn new(points: &[(u64, u16)]) -> Self {
-        // Subtract each offset from the points instead of adding it to the slots. The result is the
-        // same, without a search. `closest[slot]` holds the distance to the nearest point in its
-        // high bits, and that point's nest in its low 16 bits.
+        // A probe is at a slot's start plus an offset, and finding the next point would take a
+        // search. Shifting all points back by the offset gives the same distances, and each point
+        // then falls directly into a slot.
+        //
+        // `closest[slot]` packs the shortest distance (high bits) with the index of that point's
+        // nest (low 16 bits).
         let mut closest = vec![u64::MAX; SLOTS];
         for offset in offsets() {
             for &(at, nest) in points {

@@ -10,8 +10,8 @@ use crate::placement::eligibility::{Placement, agreed_rule};
 use crate::placement::profile::{Needs, Profile};
 use crate::{Features, Fingerprint, NestId, NestName, Ring};
 
-/// The state that a nest announces. There is no state for a dead nest, because its peers detect its
-/// death.
+/// The state that a nest announces. There is no "dead" state: a death is detected by peers, not
+/// announced.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum NestState {
@@ -231,8 +231,8 @@ pub(crate) fn fingerprint(members: &[Member]) -> Fingerprint {
         if let (Some(rule), Some(profile)) = (rule, &member.profile) {
             if !planted(Bug::UnsealedRule) {
                 hash.update(&[rule as u8]);
-                // Hash the version too, so that switching `rule` and back doesn't repeat an old
-                // fingerprint.
+                // Hash the profile's version too. Otherwise an old fingerprint would recur if
+                // `rule` changed and then changed back.
                 hash.update(&profile.version.to_le_bytes());
             }
             hash.update(&[u8::from(weight(member) == 0 && member.due > 0)]);

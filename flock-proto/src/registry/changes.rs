@@ -10,8 +10,8 @@ use crate::registry::Registry;
 use crate::registry::codec::{Entry, Removal};
 use crate::{BirdName, Cause, Dot, Fence};
 
-/// The net effect on one name of a local operation, or of a whole batch of operations from another
-/// nest.
+/// The net change to one name. It results from either one local operation or a whole batch of
+/// operations from another nest.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Change<Name = BirdName> {
     /// The name whose records changed.

@@ -1,6 +1,6 @@
-//! The binary format of registry messages, which carry operations, records and digests. The start
-//! of a bird takes few bytes beyond its name and arguments. A message in this format is called a
-//! *blob*.
+//! The binary format of registry messages, which carry operations, records and digests. A message
+//! in this format is called a *blob*. The format is compact: a start operation needs only a few
+//! bytes more than the bird's name and arguments.
 //!
 //! Layout:
 //!
@@ -18,10 +18,10 @@
 //!
 //! A record's ID is the ID of the operation that wrote it.
 //!
-//! An item starts with a byte for its kind and flags. Then follows the ID of an operation: the
-//! nest's index in the table, and a sequence number. The ID is omitted if it directly follows that
-//! of the previous item or, for the first item, the start of the first span. The rest depends on
-//! the kind:
+//! An item starts with a byte for its kind and flags. Next comes the ID of an operation: the nest's
+//! index in the table, and a sequence number. Consecutive IDs are omitted: an item without an ID
+//! has the one after the previous item's. For the first item, counting begins at the start of the
+//! first span. The rest depends on the kind:
 //!
 //! - void: an operation that added no record, or whose record has been removed or replaced since.
 //!   Contains the hash of the name, and the IDs of the records that it replaced.
@@ -105,7 +105,7 @@ pub enum DecodeError {
     /// A string isn't a valid bird name.
     #[error("invalid bird name: {0}")]
     Name(#[from] NameError),
-    /// Operations of the given nest are missing in the message or out of order.
+    /// The message skips some of the given nest's operations, or has them out of order.
     #[error("operations of nest {0} are missing or out of order")]
     Sequence(NestId),
     /// The message claims that the receiving nest issued an operation that it never issued.

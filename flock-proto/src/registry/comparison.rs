@@ -7,12 +7,14 @@
 //! the peer's version vector covers it, the record was removed. If only the peer has a record, and
 //! this nest's version vector doesn't cover it, the record is new.
 //!
-//! Both registries may change during a comparison. When *all* ranges have been compared, this nest
-//! adopts the version vector that the peer sent at the beginning. It must not adopt a later one,
-//! which may include new operations in ranges that were compared before. This nest would never get
-//! these operations, because nests send only operations that the receiver's version vector doesn't
-//! include. Until the end, this nest remembers which ranges were compared. So a third nest's
-//! message can't restore a record that the peer knew to be removed.
+//! Both registries may change during a comparison. Two rules make that safe:
+//!
+//! - When *all* ranges have been compared, this nest adopts the version vector that the peer sent
+//!   at the beginning. A later vector could cover new operations in ranges that were already
+//!   compared. This nest would then appear to have those operations, and no peer would ever send
+//!   them.
+//! - Until the comparison ends, this nest remembers which ranges are done. Otherwise a message from
+//!   a third nest could bring back a record that the peer has removed.
 //!
 //! An answer may span several messages, each of which names the last hash of the whole answer
 //! ([`Ranges::upto`]). This nest requests the remaining ranges when the first message of an answer
@@ -57,8 +59,8 @@ pub(super) struct Comparison {
     /// the same moment.
     vector: Vector,
     dead: BTreeSet<Dot>,
-    /// The revision of the peer's registry when the comparison began. Older messages have a lower
-    /// revision. They are rejected, because they may lack records that `vector` includes.
+    /// The revision of the peer's registry when the comparison began. Messages with a lower
+    /// revision are rejected: they predate `vector`, so they may lack records that it covers.
     revision: u64,
     repair: bool,
     /// The hash ranges that remain to be compared. The key is the last hash of the range.
@@ -85,17 +87,17 @@ enum Wants {
 }
 
 impl Comparison {
-    /// Whether the comparison has already dealt with the record `dot`: the peer knew it from the
-    /// start, and the range containing `hash` is done. If this nest still lacks such a record, it
-    /// was removed or replaced.
+    /// Whether the comparison has already dealt with the record `dot`. That is so if the peer knew
+    /// the record when the comparison began, and the range containing `hash` is done. If this nest
+    /// still lacks the record at that point, the record was removed or replaced.
     pub(super) fn compared(&self, hash: u64, dot: Dot) -> bool {
         self.knew(dot) && !self.is_open(hash)
     }
 
     fn knew(&self, dot: Dot) -> bool {
-        // Don't use `Vector::covers`: once a dead nest is dropped from the vector, it returns
-        // `true` for all that nest's operations. This nest may hold the only replica of a dead
-        // nest's record, and must not remove it.
+        // Don't use `Vector::covers`, which returns `true` for every operation of a pruned nest,
+        // even one that the peer never received. This nest would then delete that operation's
+        // record as removed, although it may hold the only replica.
         self.vector.seq(dot.origin) >= dot.seq || self.dead.contains(&dot)
     }
 
@@ -275,7 +277,7 @@ impl Registry {
         }
     }
 
-    /// Compares the records of one range. `inside` starts with the peer's records in the range.
+    /// Compares the records of one range. The peer's records are the leading items of `inside`.
     fn compare_records<'a>(
         &mut self,
         comparison: &mut Comparison,

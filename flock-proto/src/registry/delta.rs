@@ -55,9 +55,9 @@ impl Delta {
 pub enum Joined<'a> {
     /// The operations were applied. Contains what changed for each name.
     Applied(Changes<'a>),
-    /// Nothing was applied, because this replica lacks earlier operations of the same nest. To
-    /// request them, send this replica's version vector to the sender of the delta. If the delta
-    /// were applied, the missing operations would count as known, and no peer would ever send them.
+    /// Nothing was applied, because this replica lacks operations that precede those in the delta.
+    /// Applying the delta would mark the missing operations as known, and no peer would ever send
+    /// them. To request them, send this replica's version vector to the delta's sender.
     Gap,
     /// The delta can't be decoded. Nothing changed.
     Bad(DecodeError),
@@ -118,8 +118,8 @@ impl Registry {
     }
 
     /// Returns the operations that this nest issued since the last call, to send them to all peers.
-    /// Returns `None` if there are none, or more than the log holds. In the second case, this
-    /// nest's version vector shows the peers that they lack operations.
+    /// Returns `None` if there are none, or if they no longer all fit in the log. Peers then notice
+    /// the missing operations when they next see this nest's version vector.
     pub fn take_delta(&mut self) -> Option<Delta> {
         let last = self.last_dot();
         if self.taken >= last.seq {
@@ -285,8 +285,8 @@ impl Registry {
         blob.op(dot, hash, &op, covers);
     }
 
-    /// Appends the current records for the name hashes in `dead`. The delta has operations on these
-    /// names, but their records have since been replaced.
+    /// Appends the current records of the names whose hashes are in `dead`. For each of these
+    /// names, the delta contains an operation whose own record has since been replaced.
     ///
     /// Example: nest A starts a bird, and nest B overwrites the record. A delta of only A's
     /// operations contains the start, but no record. Without B's record, the receiver would treat

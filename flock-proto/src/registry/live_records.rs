@@ -5,9 +5,9 @@
 //! the record, so a search reads only the records with the right hash. If a list gets too long, it
 //! is split among sixteen child nodes (`parts` in the code), by the next four bits of the hash.
 //!
-//! The hash function has no secret key, because every nest must compute the same hashes. Anybody
-//! can therefore find many names whose hashes start with the same bits. Their lists are split too,
-//! so they stay as short as other lists.
+//! The hash function has no secret key, because every nest must compute the same hashes. An
+//! attacker can therefore find many names whose hashes start with the same bits. That only makes
+//! the tree deeper: long lists are still split, so they stay short.
 //!
 //! The digest of a node is the sum of the digests of its records. The digest of a hash range is
 //! computed from the digests of whole nodes, and of single records at its two ends.
@@ -90,9 +90,9 @@ impl LiveRecords {
     /// are adjacent.
     pub(super) fn group(&self, hash: u64) -> impl Iterator<Item = Entry<'_>> + Clone {
         let (list, _) = self.tree.list(hash);
-        // Count instead of using a binary search. Counting reads the whole list, but its memory
-        // accesses overlap. Those of a binary search wait for each other, which takes longer if the
-        // list isn't in the CPU caches.
+        // A linear count beats a binary search if the list isn't in the CPU caches. The count reads
+        // the whole list, but the CPU can run those loads in parallel. In a binary search, each
+        // load must wait for the previous one.
         let start = list.iter().filter(|record| record.hash < hash).count();
         group(list, start, hash).filter_map(|record| self.tables.unpack(record))
     }
@@ -105,9 +105,8 @@ impl LiveRecords {
         self.group(hash).filter(move |entry| entry.name == name)
     }
 
-    /// Loads the records with these hashes into the CPU caches, and the lists that contain them.
-    /// The memory accesses for many records overlap, so a batch of operations can then be applied
-    /// much faster.
+    /// Warms the CPU caches with the records that have these hashes, and with their lists. The CPU
+    /// runs these loads in parallel, which makes applying a batch of operations much faster.
     pub(super) fn prefetch(&self, hashes: impl Iterator<Item = u64>) {
         let lists: Vec<_> = hashes.map(|hash| (self.tree.list(hash).0, hash)).collect();
         // A cache line holds at least two entries, so reading every second entry loads the whole

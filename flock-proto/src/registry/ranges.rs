@@ -29,9 +29,9 @@ pub struct Ranges {
     pub number: u64,
     /// Whether this is the last message of the answer to a request.
     pub last: bool,
-    /// The last hash that the whole answer covers, not only this message. So the receiver can
-    /// request the following hashes as soon as the first message arrives. The sender then prepares
-    /// them while the receiver applies this answer.
+    /// The last hash of the whole answer, which may span several messages. It lets the receiver
+    /// request the next ranges as soon as the first message arrives. The sender can then prepare
+    /// the next answer while the receiver applies this one.
     pub upto: u64,
     /// Digests and records, in the registry's binary format.
     pub items: Bytes,

@@ -2,9 +2,9 @@
 //! stays proportional to the number of live nests. Each entry belongs to an incarnation: one run of
 //! a nest's process.
 //!
-//! An incarnation is retired when two conditions hold: the registry contains no record that it
-//! wrote, and all members know all its operations. To fulfil the first condition, other nests
-//! replace its records by their own copies. Each nest does this for the names that it owns.
+//! An incarnation is retired when two conditions hold: all members know all its operations, and the
+//! registry contains no record written by it. To meet the second condition, live nests copy those
+//! records under their own IDs. Each nest does this for the names that it owns.
 //!
 //! The *horizon* in a version vector is the latest retired incarnation. If a peer's horizon is
 //! higher, a nest retires the same incarnations as the peer. If the nest still has records written
@@ -61,16 +61,17 @@ impl Registry {
     /// timestamp, so lookups still choose the same winner.
     pub fn rewrite(&mut self, name: &BirdName, dot: Dot) -> Option<Change> {
         let record = self.siblings(name).into_iter().find(|record| record.dot == dot)?;
-        // With `anew`, a removal of the bird's first record also removes this copy. So set it only
-        // on copies of that first record. If `re_add` restored a record after such a removal, its
-        // copies must survive.
+        // Set `anew` only if the record is the bird's original record, or a copy of it. The flag
+        // makes a removal of the original remove this copy too. That would be wrong for a record
+        // that `re_add` restored after the removal.
         let anew = record.anew || record.dot == record.birth;
         let entry = Entry { dot: self.next_dot(), anew, ..record.entry() };
         self.issue(name.hash64(), vec![dot], Op::Add(entry))
     }
 
-    /// Finds copies of the removed records `covers`, and queues them for `remove_outdone`. One nest
-    /// may have copied a dead nest's record while another nest removed the original.
+    /// Called when the records in `covers` are removed. Queues any copies of them for
+    /// `remove_outdone`. Such a copy exists if one nest copied a dead nest's record while another
+    /// nest removed the original.
     pub(super) fn note_outdone(&mut self, hash: u64, covers: &[Dot], removal: Removal) {
         let copies = self.live.group(hash).filter(|entry| entry.anew);
         self.outdone.extend(copies.filter(|entry| covers.contains(&entry.birth)).map(|entry| {
@@ -141,9 +142,9 @@ impl Registry {
         }
     }
 
-    /// Removes the dead nests `gone` from the version vector, and raises its garbage collection
-    /// mark to `horizon`. Returns `false` and changes nothing if one of these nests wrote a live
-    /// record, has an ID above `horizon`, or is this nest.
+    /// Removes the dead nests `gone` from the version vector, and raises the vector's horizon (its
+    /// greatest retired ID) to `horizon`. Returns `false` and changes nothing if one of these nests
+    /// wrote a live record, has an ID above `horizon`, or is this nest.
     pub fn retire(&mut self, horizon: NestId, gone: &[NestId]) -> bool {
         let none = |id| self.live_of(id) == 0 || planted(Bug::UnwrittenHorizon);
         let may = gone.iter().all(|&id| none(id) && id <= horizon && id != self.me);

@@ -30,8 +30,8 @@ impl World {
         self.checks.on_call(number, made);
         let pending = &mut self.hosts[host].body.pending;
         let id = pending.insert(DEADLINE, Waiting { number, link: None });
-        // The timeout of a new call starts only at the next `sweep`. Call it right away, because
-        // the checks expect the exact deadline.
+        // The timeout of a new call starts only at the next `sweep`. Sweep right away, because the
+        // checks expect the exact deadline.
         self.sweep(host);
         self.later(DEADLINE, host, Later::Sweep);
         self.send_out(host, number, CallKind::Call, id, name);

@@ -64,12 +64,12 @@ pub(super) struct Checks {
     thawed: BTreeMap<usize, Time>,
     /// When two hosts last lost their connection while other hosts could still reach both.
     muted: Time,
-    /// For each bird, when it last began to hatch slowly.
+    /// For each bird, the start of its last hatch that the simulator slowed down on purpose.
     hatches_slowly: BTreeMap<BirdName, Time>,
     /// Whether some clocks differ by more than the allowed limit. After a crash, a bird may then
     /// get a lower fencing token than before.
     pub(super) skewed: bool,
-    /// Whether nests may have declared live nests dead since the flock last converged.
+    /// Whether a live nest may have been declared dead since the flock last converged.
     pub(super) torn: bool,
     /// Whether a nest rejoined after the other nests had garbage-collected its incarnation.
     pub(super) renewed: bool,
@@ -105,9 +105,9 @@ pub(super) struct Checks {
     made: BTreeMap<u64, Made>,
     due: BTreeSet<(Time, u64)>,
     handled: BTreeSet<u64>,
-    /// For each sending host and bird, the highest message number that the bird has handled.
-    /// Redirected messages don't count. After a fault, the key also contains the bird's host,
-    /// because the bird may then run on two hosts.
+    /// The highest message number handled so far, by sending host and bird. Redirected messages
+    /// don't count. After a fault, a bird may run on two hosts, so the key then includes the bird's
+    /// host too.
     in_order: BTreeMap<(usize, BirdName, Option<usize>), u64>,
 
     owners: BTreeMap<Fingerprint, Vec<Option<NestName>>>,
@@ -119,11 +119,11 @@ pub(super) struct Checks {
     met: BTreeMap<usize, BTreeSet<NestId>>,
     /// When each host's nest entered the state `Up`.
     up: BTreeMap<usize, Time>,
-    /// When each nest was last settled in each of its earlier views. A nest is settled in a view
-    /// after all members have confirmed the view.
+    /// For each nest and each of its earlier views, the last time that the nest was *settled* in
+    /// the view. A nest is settled while all members have confirmed its current view.
     settled: BTreeMap<(NestId, Fingerprint), Time>,
-    /// For each host, its nest's latest confirmed view, with a time as in `settled`. The entry
-    /// moves to `settled` once all members have confirmed another view.
+    /// Like `settled`, but for the latest view in which each host's nest was settled. The entry
+    /// moves to `settled` when the nest settles in another view.
     settled_now: Vec<Option<((NestId, Fingerprint), Time)>>,
     refused: BTreeMap<(BirdName, Fence), u32>,
 

@@ -1,9 +1,9 @@
 //! How a nest leaves: it hands its birds over, waits until the other nests have its registry
 //! operations, and sends the `Goodbye` message.
 //!
-//! Birds that no nest has taken over are ended before `Goodbye` is sent. Otherwise other nests
-//! would hatch them while they still run here. The last nest of a flock can't hand its birds over,
-//! but lets them finish their calls.
+//! If no nest takes a bird over in time, this nest ends the bird before it sends `Goodbye`.
+//! Otherwise another nest would hatch the bird while it still runs here. The last nest of a flock
+//! has nowhere to move its birds, so it only lets them finish their calls.
 
 use std::collections::BTreeSet;
 
@@ -18,8 +18,9 @@ use crate::{Answer, BirdName, Effect, EndWhy, NestId, NestState, ReqId, Route, T
 #[derive(Debug)]
 pub(crate) struct Leave {
     req: ReqId,
-    /// When the current phase ends. At first, this nest hands its birds over. Then it ends the
-    /// remaining birds and waits for them. After that it leaves, even if some birds haven't ended.
+    /// The deadline of the current phase. Phase 1 hands the birds over. If it times out, phase 2
+    /// ends the remaining birds and waits for them. If phase 2 times out too, this nest leaves
+    /// anyway.
     pub(crate) deadline: Time,
     done: bool,
     /// Birds that were ended here because they couldn't be handed over in time.
@@ -113,8 +114,8 @@ impl Nest {
 
     /// Updates a leave in progress, after a bird has stopped for its hand-over.
     pub(crate) fn note_departed(&mut self, name: &BirdName) {
-        // The leave may have timed out just after the bird stopped. The bird can still be handed
-        // over, so remove it from `cut_short`.
+        // The leave may have timed out just after the bird stopped, which put the bird in
+        // `cut_short`. Remove it from that set, because its hand-over can still succeed.
         let leave = self.membership.leave.as_mut();
         if let Some(names) = leave.and_then(|leave| leave.cut_short.as_mut()) {
             names.remove(name);
@@ -161,8 +162,8 @@ impl Nest {
         let behind: Vec<NestId> = others.into_iter().filter(|id| !has_all(id)).collect();
         let again = self.now + self.config.ask_every;
         if !behind.is_empty() && self.timers.sync > again {
-            // Some nests still lack operations. Compare registries with them again soon, because
-            // their answers show when they know all operations.
+            // Some peers still lack operations. Poll them more often than usual, because this nest
+            // learns only from their replies that they have caught up.
             for id in &behind {
                 self.look_at(*id);
             }

@@ -1,9 +1,8 @@
-//! What a joining nest does while another nest still has its name.
+//! What a joining nest does if its name is already in use by another nest, the *holder*.
 //!
-//! Every peer that the joining nest dials rejects it, and reports the state of the name's holder.
-//! If the holder is leaving or silent, it will soon be gone, and the joining nest keeps dialling
-//! until then. If the holder is alive, it keeps the name, and joining fails with
-//! [`Effect::NameTaken`].
+//! Every peer rejects the joining nest and reports the holder's state. A holder that is leaving or
+//! silent will soon be gone, so the joining nest keeps dialling. A live holder keeps the name, and
+//! the join fails with [`Effect::NameTaken`].
 
 use std::time::Duration;
 
@@ -99,8 +98,9 @@ impl Nest {
 
     /// Whether `card` describes another nest that is trying to join under this nest's name.
     ///
-    /// The nest with the greatest ID gets the name. Each loser generates a greater ID for its
-    /// retry. It waits before retrying, so that all nests learn of the winner first.
+    /// Among such rivals, the nest with the greatest ID gets the name. The others retry under new
+    /// IDs, which are greater than the winner's. They wait before retrying, so that all nests learn
+    /// of the winner first.
     pub(crate) fn is_rival(&self, card: &Card) -> bool {
         self.state == NestState::Joining
             && !self.joining.renewed
@@ -117,6 +117,6 @@ impl Nest {
     }
 }
 
-/// How long to ignore "name taken" if no peer knows when the name's holder last sent something. The
-/// holder's process may have died without any peer noticing yet.
+/// How long to keep retrying if "name taken" rejections don't say when the name's holder was last
+/// heard from. The holder may have died without any peer noticing yet.
 const UNCLEAR_FOR: Duration = Duration::from_secs(5);

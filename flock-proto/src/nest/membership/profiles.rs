@@ -43,8 +43,8 @@ impl Nest {
             self.membership.profiles.insert(from, Arc::new(profile));
             self.membership.note_change();
             if !is_linked {
-                // Resend this nest's profile. The peer drops profiles from unknown nests, so it may
-                // have dropped the earlier message.
+                // Send this nest's profile again. The peer may not have known this nest the first
+                // time, and nests drop profiles from unknown senders.
                 self.send_profile(from);
             }
         }

@@ -9,16 +9,17 @@ use crate::placement::view::fingerprint;
 use crate::wire::Card;
 use crate::{Effect, Event, Member, NestId, NestState, Time, Via, View};
 
-/// Whether a member stopped waiting for a rebalancing between two views, and now has its configured
-/// weight.
+/// Whether a member was waiting for a rebalancing in `before`, and has its configured weight in
+/// `now`.
 const fn took_share(before: &Member, now: &Member) -> bool {
     before.due > 0 && now.due == 0 && now.weight > 0
 }
 
 impl Nest {
-    /// Updates the view from the member list. A death or a leave takes effect at once. Additions to
-    /// the hash ring wait for `coalesce_joins`, so that many additions cause one ring change. A
-    /// nest is added when it becomes `Up`, or when its wait for a rebalancing ends.
+    /// Updates the view from the member list. A death or a leave takes effect at once. A nest's
+    /// entry into the hash ring is delayed by up to `coalesce_joins`, so that many entries cause
+    /// only one ring change. A nest enters the ring when it becomes `Up` or, if it was waiting for
+    /// a rebalancing, when that wait ends.
     pub(crate) fn refresh_view(&mut self) {
         if !self.membership.changed && self.now < self.membership.ring_change_at {
             return;
@@ -122,8 +123,8 @@ impl Nest {
     fn enter(&mut self, next: View) {
         let new_ring = next.fingerprint() != self.view.fingerprint();
         if new_ring {
-            // Before the view is replaced, check which members have confirmed it. These members
-            // don't count as new in the next view.
+            // A member stops counting as new once it has confirmed a view. Check for confirmations
+            // of the old view before replacing it.
             self.drop_sealed_newcomers();
         }
         let view = Arc::new(next);
@@ -141,8 +142,8 @@ impl Nest {
                 self.send_profile(new.id);
             }
             self.send_held(new.id);
-            // Read the state from the nest's metadata, because the view may still show an `Up` nest
-            // as joining.
+            // Take the new member's state from its gossiped metadata (`Card`). The view may still
+            // show the member as joining when it is already `Up`.
             let comes_back = self.joining.renewed && self.state == NestState::Joining;
             let lived = |card: &Card| card.state != NestState::Joining || card.renewed;
             if comes_back || self.roster.card(new.id).is_some_and(lived) {

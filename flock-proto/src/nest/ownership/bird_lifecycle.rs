@@ -18,9 +18,9 @@ use crate::{
     BirdName, Cause, Dot, Effect, EndWhy, Event, Fence, Hlc, NestId, NestName, SpeciesId, Why,
 };
 
-/// Version 0.1.0 stops restarting a bird if it can't decode the bird's arguments. It then stores a
-/// reason with this prefix in the record's `grounded` field. Later versions clear the field and
-/// retry the hatch.
+/// If version 0.1.0 can't decode a bird's arguments, it gives up on the bird and sets the record's
+/// `grounded` field to a reason with this prefix. Later versions clear the field and retry the
+/// hatch.
 const UNDECODABLE: &str = "its arguments are not decodable";
 
 /// An instance of a bird on this nest.
@@ -136,7 +136,8 @@ impl Nest {
         }
         if self.is_stopped() {
             if self.ownership.snaps.contains_key(name) {
-                // Calls may be waiting in the bird's inbox, and must be answered.
+                // The bird is suspended, and its inbox may still hold calls. Add the name to
+                // `callers`, so that these calls get an answer.
                 self.ownership.callers.insert(name.clone(), None);
             }
             return;
@@ -155,7 +156,7 @@ impl Nest {
         }
         let grounding = winner.as_ref().and_then(|winner| winner.grounded.as_ref());
         if grounding.is_some_and(|grounding| grounding.reason.starts_with(UNDECODABLE)) {
-            // A nest of the first release couldn't decode the arguments, but this nest may be able
+            // A nest running version 0.1.0 couldn't decode the arguments, but this nest may be able
             // to. Clear `grounded`, so that the bird hatches at the next check of its name.
             self.rewrite(name, None);
             self.dirty.insert(name.clone());
@@ -171,8 +172,8 @@ impl Nest {
         }
         if let Some(snap) = self.ownership.snaps.remove(name) {
             self.release_window(name);
-            // Calls may be waiting in the bird's inbox. If the bird doesn't hatch again, they must
-            // be answered.
+            // The bird's inbox may still hold calls. Add the name to `callers`, so that these calls
+            // get an answer even if the bird doesn't hatch again.
             self.ownership.callers.insert(name.clone(), None);
             self.ownership.offers.get_or_insert_with(name, NestMap::new).insert(self.id, snap);
         }
@@ -227,8 +228,8 @@ impl Nest {
             return false;
         }
         if self.lacks_quorum() || self.may_have_greater_fence(name, winner.species) {
-            // Wait even if the bird's state is still here. This nest may have offered the bird to
-            // another nest, which then hatched it, and whose answer was lost.
+            // Wait even if the bird's state is still here. Another nest may have accepted a
+            // hand-over and hatched the bird, and its reply may have been lost.
             return true;
         }
         let kept = || self.ownership.snaps.get(name).is_some_and(|snap| snap.birth == birth);
@@ -305,8 +306,8 @@ impl Nest {
         if let Some(bird) = self.ownership.birds.get_mut(&name)
             && fence >= bird.first_fence()
         {
-            // Set `born` even if the bird has already begun to move. The move must carry the
-            // instance's current state, not the snapshot that it hatched from.
+            // Set `born` even if the bird has already begun to move. Otherwise the move would carry
+            // the snapshot that the instance hatched from, instead of its current state.
             bird.born = true;
             bird.lineage.forget_unborn();
             if bird.phase == Phase::Hatching {
@@ -323,8 +324,8 @@ impl Nest {
         self.forget_instance(bird.life(&name), Vec::new());
     }
 
-    /// Cleans up after an ended instance, and reports the end to the owner of the name. `left`
-    /// contains the states that another instance must merge.
+    /// Cleans up after an ended instance, and reports the end to the owner of the name. If the
+    /// instance lost a name conflict, `left` holds its snapshots for the winner to merge.
     pub(crate) fn forget_instance(&mut self, life: Life, left: Vec<Snapshot>) {
         // If the bird was moving, it doesn't count towards the limit of moving birds any more.
         self.release_window(&life.name);
@@ -360,8 +361,8 @@ impl Nest {
                 let change = self.registry.end(&name, bird.fence);
                 self.on_own_change(change);
             } else {
-                // Another bird has won the name in a conflict. Write the winner's record again,
-                // which removes this bird's record.
+                // This bird lost a name conflict. To remove its record, rewrite the winner's
+                // record: a rewrite replaces all records of the name.
                 let grounding = self.registry.winner(&name).and_then(|winner| winner.grounded);
                 self.rewrite(&name, grounding);
             }

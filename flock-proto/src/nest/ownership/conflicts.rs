@@ -1,10 +1,12 @@
 //! Resolves conflicts. After a network partition (split brain), two instances may run under one
 //! name.
 //!
-//! If both come from the same start, the instance on the nest that owns the name stays, and merges
-//! the state of the other one. If the name was started separately on both sides, the last writer
-//! wins: the registry record with the greatest timestamp stays, and the instance of the other
-//! record ends.
+//! There are two cases:
+//!
+//! - Both instances belong to the same bird, which was started once. The instance on the name's
+//!   owner stays, and merges the other instance's state.
+//! - Each side started its own bird under the name. The last writer wins: the registry record with
+//!   the greatest timestamp stays, and the other bird ends.
 
 use crate::bugs::{Bug, planted};
 use crate::nest::Nest;
@@ -48,8 +50,8 @@ impl Nest {
             return self.suspend(name);
         }
         self.merge_offers(name, birth);
-        // While this bird hatches, keep the records of birds that lost a conflict about this name.
-        // If the hatch fails, one of them gets the name.
+        // After a name conflict, keep the losers' records until this bird has hatched. If the hatch
+        // fails, one of the losers gets the name.
         let hatched =
             self.ownership.birds.get(name).is_some_and(|bird| bird.phase == Phase::Running);
         if !sound && hatched && self.registry.siblings(name).len() > 1 {

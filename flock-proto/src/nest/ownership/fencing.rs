@@ -1,9 +1,13 @@
-//! Raises the fencing token of a bird that had two instances. The surviving instance needs a
-//! greater token than both had.
+//! Raises the fencing token of a bird that had two instances. The survivor's new token must be
+//! greater than both old tokens.
 //!
-//! The tokens are timestamps of a hybrid logical clock, so a new timestamp is usually great enough.
-//! There are two exceptions: a clock may be so far ahead that other nests ignore its timestamps,
-//! and an instance's end may be reported to a nest that doesn't own the name.
+//! Tokens are timestamps of a hybrid logical clock, so a fresh timestamp is usually enough. It can
+//! be too small in two cases:
+//!
+//! - An old token came from a clock that was far ahead. Other nests don't advance their clocks to
+//!   such timestamps.
+//! - The survivor's nest hasn't heard of the other token, because the other instance's end was
+//!   reported to a nest that doesn't own the name.
 
 use std::time::Duration;
 
@@ -30,9 +34,9 @@ impl Nest {
         }
     }
 
-    /// Remembers an instance that ended here, if another nest may still run a bird of the same
-    /// name. That bird needs a greater fencing token, so the owner of the name must learn the token
-    /// of the ended instance.
+    /// Remembers an instance that ended here, if a bird of the same name may still run on another
+    /// nest. The name's owner must learn the ended instance's fencing token, so that the surviving
+    /// bird gets a greater one.
     pub(crate) fn note_lost(&mut self, life: Life, left: Vec<Snapshot>) {
         // A nest outside the view may run a bird of this name even if the registry has none.
         if self.registry.winner_birth(&life.name).is_some()
@@ -64,13 +68,12 @@ impl Nest {
         if merged {
             self.on_partition_ended();
         }
-        // After a partition, every bird here gets a greater fencing token. An instance of the same
-        // bird may have run on the other side with a greater token, and ended there without a
-        // report.
+        // Raise all local fencing tokens in two cases:
         //
-        // Fencing tokens also grow for a while after a bird here won a conflict. The losing
-        // instance may have been reported to a nest that doesn't own the name, so its token may be
-        // unknown here.
+        // - A partition has healed. Any of these birds may have had an instance with a greater
+        //   token on the other side, even if no nest has reported one.
+        // - A local bird recently won a name conflict. This nest may not know the loser's token,
+        //   because the loser's end may have been reported to the wrong nest.
         if merged || self.now < self.ownership.contested_until {
             self.raise_all_fences();
         }
@@ -131,8 +134,8 @@ impl Nest {
         }
     }
 
-    /// Gives the instance that runs here a new fencing token. It is greater than the current one,
-    /// than `other`, and than all tokens that were recorded for this name.
+    /// Gives the local instance a new fencing token. The new token exceeds the current token,
+    /// `other`, and every token recorded for this name.
     pub(crate) fn raise_fence(&mut self, name: &BirdName, other: Fence) {
         let bird = self.ownership.bird(name).filter(|bird| bird.is_alive());
         let Some(old) = bird.map(|bird| bird.fence).filter(|_| !planted(Bug::EqualFences)) else {

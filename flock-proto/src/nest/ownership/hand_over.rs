@@ -156,7 +156,7 @@ impl Nest {
         let route = if self.view.is_uniform() { route } else { Route::Outdated };
         self.out.push(Effect::Route { name: name.clone(), route });
         self.stop_keeping(name);
-        // The name's current owner may still be waiting for this instance to end.
+        // Report the end, because the name's current owner may still be waiting for it.
         self.report_ended(snap.life(name), left);
         self.dirty.insert(name.clone());
     }
@@ -225,9 +225,10 @@ impl Nest {
         if self.was_accepted(&life.name, from, life.fence) {
             self.send(from, &Frame::Hatched(depart.life));
         } else if !self.is_known(&life.name, life.birth, from) && self.registry.covers(life.birth) {
-            // This nest can't tell whether the bird was stopped: the nest that started it was
-            // pruned from the local version vector. Reply with `Seal`, which makes the sender prune
-            // that nest too and retry the hand-over.
+            // This nest can't tell whether the bird was stopped. The bird was started by a dead
+            // nest, which has been pruned from the version vector here but not on the sender.
+            // Confirm the view again (`Seal`). That makes the sender prune the dead nest too and
+            // retry the hand-over.
             self.send_seal(from);
         } else if self.registry.vector().covers(life.birth) && !is_alive {
             self.unlist(&depart.life.name, from);
@@ -254,12 +255,12 @@ impl Nest {
         accepted.any(|(life, _)| *life == LifeId(from, fence)) && !planted(Bug::OffersTakenTwice)
     }
 
-    /// Whether every nest that reported an instance of this name has offered to hand it over.
+    /// Whether a hand-over offer has arrived from every peer that is known to run this bird.
     pub(crate) fn offers_complete(&self, name: &BirdName) -> bool {
         planted(Bug::IgnoredListings) || self.runs_on(name).is_none()
     }
 
-    /// A nest that reported an instance of this name and hasn't offered to hand it over yet.
+    /// A peer that is known to run this bird and hasn't sent a hand-over offer yet.
     pub(crate) fn runs_on(&self, name: &BirdName) -> Option<NestId> {
         let offers = self.ownership.offers.get(name);
         let mut nests = self.agreement.listed(name).map(|(by, _)| by);
@@ -267,11 +268,13 @@ impl Nest {
     }
 
     /// Answers all hand-over offers for this name. `winner` identifies the bird that keeps the
-    /// name. The snapshots of all other instances are merged into the winner, even if their records
-    /// lost a conflict.
+    /// name.
     ///
-    /// Returns the hand-over data of the winner's latest instance, and a set of senders. These
-    /// senders keep a backup until the next checkpoint is replicated.
+    /// Returns the hand-over data of the winner's latest instance. All other offered states are
+    /// merged into the winner, including those of birds that lost a name conflict.
+    ///
+    /// Also returns the nests that keep a backup of the state they offered. They keep it until the
+    /// bird's next checkpoint is replicated.
     pub(crate) fn take_offers(
         &mut self,
         name: &BirdName,
@@ -304,7 +307,7 @@ impl Nest {
         let winners = || offers.iter().filter(|(_, offer)| wins(offer));
         let givers = winners().filter(|(from, offer)| offer.carried.standby && *from != me);
         let givers = givers.map(|(from, _)| *from).collect();
-        // False if any instance of the bird has hatched, on either side of a partition.
+        // After a partition, the bird counts as unhatched only if it is unhatched on both sides.
         let unhatched = winners().all(|(_, offer)| offer.unhatched);
         let latest = offers.pop_if(|(_, offer)| wins(offer));
         let latest = latest.map(|(_, offer)| Snap { unhatched, ..offer });
@@ -323,8 +326,9 @@ impl Nest {
         let (latest, givers) = self.take_offers(name, Some(birth));
         self.raise_fence(name, Fence(0));
         if let Some(Snap { carried, .. }) = latest {
-            // Report a merge only if two instances ran at the same time. If the offered state is a
-            // checkpoint, the other instance was already gone.
+            // Report a merge only if two instances ran at the same time. That isn't the case if the
+            // offer carries a checkpoint (`copy`): checkpoints are offered only after their
+            // instance is gone.
             let gave_way = !carried.copy;
             carried.into_all().for_each(|state| self.merge(name, state));
             if gave_way {
@@ -346,9 +350,9 @@ impl Nest {
 
     /// Refuses all offers of one bird.
     ///
-    /// If the nest that offered a bird isn't in the view, it may be dead, and the offer may be all
-    /// that is left of the bird. So this nest keeps the offered state, and offers it to the owner
-    /// of the name. It sends the refusal anyway, in case the other nest is alive.
+    /// If an offer's sender isn't in the view, the sender may be dead, and the offer may hold the
+    /// only copy of the bird's state. This nest then keeps the state and offers it to the name's
+    /// owner. The refusal is still sent, in case the sender is alive.
     pub(super) fn refuse_offers(&mut self, name: &BirdName) {
         for (from, offer) in self.ownership.offers.remove(name).into_iter().flatten() {
             self.refuse(from, offer.life(name));
@@ -363,7 +367,8 @@ impl Nest {
     /// Recomputes which local birds must move after a change of the hash ring, and refuses offers
     /// for names that this nest no longer owns.
     pub(crate) fn on_new_owners(&mut self) {
-        // Some names may have waited for a nest that is gone, and others may have a new owner.
+        // Check the local names again. A name may have a new owner, or its next step may have been
+        // blocked by a nest that is now gone.
         self.check_local_names();
         // Refuse hand-over offers before computing `away`. If an offer's sender is gone, this nest
         // keeps the bird's state, so `away` must include that bird.

@@ -71,8 +71,8 @@ impl Snap {
 #[derive(Debug, Default)]
 pub(crate) struct Snaps {
     all: NameMap<Snap>,
-    /// For each nest, the total size of the states that were offered to it and not answered yet.
-    /// Stored, because adding up the sizes for each new offer would be slow.
+    /// For each nest, the bytes of state in unanswered offers to that nest. Cached, because summing
+    /// the sizes for each new offer would be slow.
     under_way: NestMap<usize>,
 }
 

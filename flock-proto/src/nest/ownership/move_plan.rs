@@ -21,8 +21,8 @@ pub enum WhatIf {
         /// The weight of the new nest.
         weight: u32,
     },
-    /// The named nest leaves or dies. If it was in the hash ring, all nests that are waiting for a
-    /// rebalancing enter the ring at the same time.
+    /// The named nest leaves or dies. If that nest was in the hash ring, its departure also
+    /// triggers a rebalancing: all nests that are waiting for one enter the ring.
     Leave(NestName),
     /// The named nest gets another weight.
     Weigh {
@@ -135,8 +135,9 @@ impl Nest {
         Ok(Forecast { now, then, birds: BTreeMap::new(), next: Some(0) })
     }
 
-    /// Counts about `names` more names. Returns `Some(true)` when all names have been counted, and
-    /// `None` if the view has changed, so that the prediction must begin again.
+    /// Counts the next batch of names. `names` is the approximate batch size. Returns `Some(true)`
+    /// once all names are counted. Returns `None` if the view has changed: the prediction must then
+    /// start over.
     pub fn count_moves(&self, forecast: &mut Forecast, names: usize) -> Option<bool> {
         if forecast.now.fingerprint() != self.view.fingerprint() {
             return None;
@@ -162,7 +163,7 @@ impl Forecast {
             member.map(|member| member.name.clone())
         };
         let counted = self.birds.iter().filter(|((from, to), _)| from != to);
-        // A bird that has no owner before or after the change doesn't count as a move.
+        // A move needs both an old and a new owner, so skip birds that lack either.
         let moves = counted.filter_map(|(&(from, to), &birds)| {
             Some(Moves { from: name(from?)?, to: name(to?)?, birds })
         });

@@ -3,9 +3,10 @@
 //! An unused name belongs to its *ring owner*: the nest that the name hashes to. An existing bird
 //! belongs to its *runner*: the first nest on the ring with the required species and labels.
 //!
-//! These can be two different nests. Adding the bird's record then transfers the name to the
-//! runner, and removing the record transfers it back. Only the current owner issues these
-//! operations. So a nest with a stale registry forwards a request instead of answering it wrongly.
+//! The ring owner and the runner can be different nests. In that case, adding the bird's record
+//! transfers the name to the runner, and removing the record transfers it back. Only the current
+//! owner adds or removes the record, so a nest always knows when it has given a name away. A nest
+//! with a stale registry therefore forwards a request instead of answering it wrongly.
 
 use crate::bugs::{Bug, planted};
 use crate::nest::ownership::in_transit::Snap;

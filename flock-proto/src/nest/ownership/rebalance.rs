@@ -70,9 +70,9 @@ const fn waits(config: &Config) -> bool {
 }
 
 impl Nest {
-    /// Applies the changes that waited for a rebalancing, once that wait is over. This nest then
-    /// publishes its configured weight instead of 0, and allows the switch to `Rule::Balanced`.
-    /// Returns true if the view must be updated.
+    /// Makes two delayed changes, each as soon as it is due: publishing this nest's configured
+    /// weight instead of 0, and allowing the switch to `Rule::Balanced`. Both are delayed because
+    /// they move birds. Returns true if the view must be updated.
     pub(crate) fn take_share(&mut self) -> bool {
         let kept = self.keeps_plain_ring();
         if kept && (self.registry.is_empty() || self.has_cooled_down()) {
@@ -170,9 +170,10 @@ impl Nest {
         }
     }
 
-    /// Whether nest `id` has published a new rebalancing request while this nest waits to enter the
-    /// hash ring. `calls` is that nest's request counter. The first value from an unknown nest is
-    /// ignored, because it may count only old requests.
+    /// Whether this nest is waiting for a rebalancing, and nest `id` has just requested one.
+    ///
+    /// `calls` is the request counter that `id` publishes, and an increase means a new request. The
+    /// first value seen from a nest is only a baseline, because it may count old requests.
     pub(crate) fn is_called_by(&self, id: NestId, calls: u64) -> bool {
         (self.balance.waits || self.keeps_plain_ring())
             && self.roster.card(id).is_some_and(|card| calls > card.rebalances)
@@ -220,8 +221,8 @@ impl Nest {
         self.balance.reunited = true;
     }
 
-    /// Turns the rate limit on moves back on if no local bird has to move. The limit is lifted when
-    /// a partition heals.
+    /// The rate limit on moves is lifted when a partition heals. This restores the limit once no
+    /// local bird is left to move.
     pub(crate) fn note_away(&mut self) {
         self.balance.reunited &= !self.ownership.away.is_empty();
     }

@@ -31,8 +31,8 @@ impl Nest {
     pub(crate) fn on_change(&mut self, change: Change, own: bool) {
         let Change { name, hash, before, after, cause, fence, conflict } = change;
         let is_idle = cause == Some(Cause::Idle);
-        // The bird that has ended permanently, if any. A record that disappeared without a known
-        // cause counts as stopped, unless there was a name conflict.
+        // The bird that has ended permanently, if any. An idle shutdown isn't permanent. A change
+        // without a known cause counts as a stop, unless it involves a name conflict.
         let ended = before.filter(|_| !is_idle && (cause.is_some() || conflict.is_none()));
         if cause == Some(Cause::Stopped) && fence > Fence(0) {
             self.note_stopped(&name, crate::Hlc(fence.0));
@@ -137,9 +137,9 @@ impl Nest {
             || self.ownership.lost.contains_key(name)
     }
 
-    /// Restores the record of a bird that ended itself on another nest but still runs here. The
-    /// bird may have been idle on one side of a partition and busy on the other. Returns whether
-    /// the record was restored.
+    /// Restores a bird's record if the bird still runs here, although another instance of it has
+    /// ended itself. For example, the bird may have shut down as idle on one side of a partition
+    /// while it was busy on the other. Returns whether the record was restored.
     fn restore_if_running(&mut self, name: &BirdName, cause: &Cause, fence: Fence) -> bool {
         let bird = self.ownership.bird(name).filter(|bird| bird.is_alive());
         let bird = bird.filter(|_| matches!(cause, Cause::Ended | Cause::Idle));

@@ -1,5 +1,5 @@
-//! Claims ensure that only one of several copies of a request is carried out, and none after the
-//! user has got an answer.
+//! Claims deduplicate requests. If several nests hold copies of a request, only one copy is
+//! executed. No copy is executed after the user has got an answer.
 //!
 //! While views change, a nest may send a request to one owner of the name and then to another.
 //! Neither owner knows of the other's copy, so a late copy of a stop could end a bird that was
@@ -77,8 +77,8 @@ impl Nest {
     }
 
     pub(crate) fn on_claimed(&mut self, from: NestId, stamp: Hlc, claimed: Claimed) {
-        // Ignore the requests' timestamps if the sender's clock is far behind. Otherwise every bird
-        // would seem to have been started after the requests.
+        // A retried stop spares birds that were started after the request was made. If the sender's
+        // clock is far behind, every bird would look that new, so ignore the sender's timestamps.
         let is_behind = self.wall_time().since(stamp.time()) > self.config.max_clock_skew;
         let made = claimed.made.into_iter().map(Some).chain(std::iter::repeat(None));
         for (id, made) in claimed.granted.into_iter().zip(made) {
@@ -106,8 +106,8 @@ impl Nest {
         }
     }
 
-    /// Gives nest `to` the exclusive permission to execute a local user's request. Returns when the
-    /// user made the request, or `None` if the request isn't open any more.
+    /// Gives nest `to` the exclusive permission to execute a local user's request. Returns the time
+    /// at which the user made the request, or `None` if the request isn't open any more.
     fn grant(&mut self, id: u64, to: NestId) -> Option<Hlc> {
         let ask = self.requests.asks.get_mut(id)?;
         ask.decider = Some(to);
@@ -115,12 +115,14 @@ impl Nest {
         Some(ask.made)
     }
 
-    /// Whether the current bird of this name was started after the request time `made`. A retried
-    /// stop must not end such a bird. The first attempt may already have stopped the intended bird,
-    /// and the registry doesn't show that.
+    /// Whether the current bird of this name was started after `made`, the time of a stop request.
+    ///
+    /// A retried stop must spare such a bird: the first attempt may have succeeded, and somebody
+    /// may have reused the name since. The registry keeps no trace of the first attempt, so only
+    /// the timestamps can tell.
     pub(crate) fn is_younger(&self, name: &BirdName, made: Hlc) -> bool {
-        // `record.hlc` is the bird's start time only if the record was never overwritten. Ignore a
-        // start time that is more than `max_clock_skew` ahead of this nest's clock.
+        // Trust `record.hlc` as the bird's start time only if the record was never overwritten, and
+        // the time is at most `max_clock_skew` ahead of this nest's clock.
         let latest = Hlc::at(self.wall_time() + self.config.max_clock_skew);
         self.registry.winner(name).is_some_and(|record| {
             let started = record.hlc.before_yielding();

@@ -26,9 +26,10 @@ impl Nest {
         runner.ok_or(if is_unknown { Outcome::UnknownSpecies } else { Outcome::NoEligibleNest })
     }
 
-    /// Forwards a start request to `runner`, the nest that will hatch the bird. Call this after
-    /// writing the bird's record but before replicating it. Otherwise `runner` wouldn't know that
-    /// this is the bird's first hatch.
+    /// Forwards a start request to `runner`, the nest that will hatch the bird.
+    ///
+    /// Call this after writing the bird's record but before replicating it. If the record arrived
+    /// first, `runner` would hatch the bird without knowing that this is its first hatch.
     pub(super) fn delegate(&mut self, name: &BirdName, key: Key, runner: NestId, birth: Dot) {
         let Some(served) = self.requests.remove(name, key) else { return };
         let (mut request, claimed) = (served.request, served.needs_claim || key.0 == self.id);

@@ -48,8 +48,9 @@ pub(crate) struct Served {
     /// True if another nest executed this start with the requester's permission, and then forwarded
     /// it here. This nest hatches the bird and answers.
     pub(super) delegated: bool,
-    /// The lowest sequence number that a `Claims` message for this request can have. Replies with a
-    /// lower number are stale: they belong to an earlier attempt.
+    /// Filters out stale permissions. This nest numbers its `Claims` messages, and each reply
+    /// repeats the number. A reply numbered below `first_claim` belongs to an earlier copy of this
+    /// request.
     pub(super) first_claim: u64,
 }
 
@@ -64,8 +65,8 @@ pub(super) enum Stage {
     /// The request waits for a bird to hatch again after too many crashes. Contains the operation
     /// that revived the bird, and the one that started it.
     Reviving(Dot, Dot),
-    /// The request waits for an instance to end. Contains the operation that removed the bird's
-    /// record, or a later one.
+    /// The request waits for an instance to end. Contains the operation to replicate before
+    /// answering: the removal of the bird's record or, for a retry, this nest's latest operation.
     Ending(Option<Dot>),
     /// The stop waits to remove the bird's record, which is marked as stopping. Contains the
     /// operation that started the bird.
@@ -127,9 +128,9 @@ impl Nest {
         {
             if let Some((_, response)) = asker.answered.get(&request.id) {
                 self.requests.responses.entry(origin).or_default().push(response.clone());
-                // Also ask for permission to execute the request, so that the resent answer is
-                // accepted. The requester accepts answers only from the permission's holder, which
-                // may be a former owner of the name.
+                // Also ask for permission to execute the request, or the requester may ignore the
+                // resent answer. The requester listens only to the nest that it last gave
+                // permission to, which may be a former owner of the name.
                 return self.claim(key);
             }
             if request.id < asker.oldest {
@@ -241,8 +242,8 @@ impl Nest {
         }
     }
 
-    /// Whether this nest knows all instances of this name and their starts, and so may execute
-    /// requests for the name.
+    /// Whether this nest may execute requests for this name. It must first know every instance of
+    /// the name, and have the registry operation that started each one.
     pub(crate) fn may_decide(&self, name: &BirdName, hash: u64) -> bool {
         planted(Bug::UnsettledAnswers)
             || (self.is_settled(name, hash) && self.knows_listed(name) && !self.registry.is_stopping(hash, name)
@@ -286,9 +287,10 @@ impl Nest {
         }
     }
 
-    /// Executes a stop request. Removes the bird's record if `removes` is true. `again` marks a
-    /// retry, whose first attempt may already have removed the record. A retry succeeds once no
-    /// nest runs the bird any more.
+    /// Executes a stop request. Removes the bird's record if `removes` is true.
+    ///
+    /// `again` is true for a retry. The first attempt may already have removed the record, so a
+    /// retry succeeds even without one, as soon as no nest runs the bird.
     pub(super) fn decide_stop(&mut self, name: &BirdName, key: Key, removes: bool, again: bool) {
         if removes && self.begin_stop(name, key) {
             return;
@@ -299,8 +301,9 @@ impl Nest {
             self.registry.last_dot()
         });
         if op.is_some() || again {
-            // An earlier attempt may have removed the record, and that removal must be replicated
-            // before the answer. So fall back to this nest's latest operation.
+            // The removal must be replicated before the answer is sent. If an earlier attempt
+            // removed the record, that operation's ID is unknown here. Wait for this nest's latest
+            // operation instead, which covers all its earlier ones.
             let last = Some(self.registry.last_dot()).filter(|last| last.seq > 0);
             self.wait(name, key, Stage::Ending(op.or(last)));
         } else {
@@ -308,8 +311,8 @@ impl Nest {
         }
     }
 
-    /// Undoes a start. Stops the bird only if exactly this start created it, and makes sure that
-    /// late copies of the start are ignored.
+    /// Undoes a start request. Stops the bird only if that request created it. Late copies of the
+    /// start request are no longer executed.
     fn decide_undo(&mut self, name: &BirdName, key: Key, (start, token): (u64, u64), again: bool) {
         let Some(served) = self.requests.served(name, key) else { return };
         let until = served.deadline + LATE_FOR;
@@ -387,9 +390,9 @@ impl Nest {
             Err(outcome) => return self.answer(name, key, outcome, None),
         };
         let stamp = self.stamp();
-        // With `or_get`, the user also accepts a bird that somebody else started. Such a bird may
-        // live on the other side of a partition, and must then win the conflict. So this record
-        // gets a timestamp that loses conflicts.
+        // An `or_get` start accepts an existing bird, so it must never displace one. Such a bird
+        // may exist unseen on the other side of a partition. Give this record a timestamp that
+        // loses the conflict when the partition heals.
         let stamp = if or_get { stamp.yielding() } else { stamp };
         let change = self.registry.start_at(name.hash64(), name, species, &args, token, stamp);
         let dot = self.registry.last_dot();
@@ -474,8 +477,8 @@ impl Nest {
         all.map(|(key, served)| (*key, served.stage))
     }
 
-    /// The start requests that wait for this bird to hatch. Each is returned with the registry
-    /// operation that two nests must hold before the request is answered.
+    /// The start requests that wait for this bird to hatch, each with its registry operation. Two
+    /// nests must hold that operation before the request is answered.
     fn open_starts(
         &self,
         name: &BirdName,

@@ -33,7 +33,7 @@ impl Nest {
             self.requests.held.insert((op.seq, ReqId(id)), response);
         }
         if op.seq <= self.sync.pushed() && self.timers.ack == Time::NEVER {
-            // Wait a little before asking for an acknowledgement, so that one covers many requests.
+            // Wait a little before asking, so that a single acknowledgement covers many requests.
             self.timers.ack = self.now + self.config.batch_ops;
         }
     }

@@ -25,10 +25,12 @@ pub(crate) struct Ask {
     /// [`Lane`](super::batching::Lane).
     pub(crate) has_room: bool,
     again: bool,
-    /// True if a retry must wait for the retry timer, even if the name's owner changes. Set if
-    /// nests have different species or labels. Until the timer fires, the old owner may execute the
-    /// first attempt without asking this nest. An earlier retry could thus execute the request
-    /// twice.
+    /// True if a change of the name's owner must not trigger an immediate retry. Set if nests have
+    /// different species or labels.
+    ///
+    /// Until the retry timer fires, the old owner may still execute the first attempt without
+    /// asking for permission. If the new owner got a retry in that time, both could execute the
+    /// request.
     waits_for_timer: bool,
     /// The only nest that is permitted to execute the request. Other nests may have duplicates, but
     /// their answers are ignored.
@@ -197,11 +199,13 @@ impl Nest {
     }
 
     /// Handles an answer. Returns `false` if the answer depends on a registry operation that hasn't
-    /// arrived yet. Such an answer may be ignored, and comes again when the request is repeated.
+    /// arrived yet. Such an answer is either buffered or dropped. Dropping is safe, because a retry
+    /// of the request gets the answer again.
     pub(crate) fn on_response(&mut self, from: NestId, response: Response) -> bool {
         let Some(ask) = self.requests.asks.get(response.id) else { return true };
-        // Accept answers only from `decider`, the nest with permission to execute the request.
-        // Exception: `decider` delegated the start to `from`, and permission was granted only once.
+        // Accept answers only from `decider`, the nest with permission to execute the request, or
+        // from a nest that `decider` delegated the start to. An answer doesn't say who delegated
+        // it. That is certain to be `decider` only if permission was granted just once.
         if ask.decider.is_some_and(|it| it != from) && !(response.delegated && ask.grants == 1) {
             return true;
         }

@@ -5,12 +5,17 @@
 //! a one-step stop, that owner could start a new bird while the old instance still runs. The mark
 //! is replicated, so another nest completes the stop if this nest dies.
 //!
-//! For a bird that starts on demand, calls made before the stop must fail, and later calls must
-//! start a new bird. So each call carries a timestamp from its nest's hybrid logical clock. All
-//! members acknowledge the mark, so the removal's timestamp is greater than that of every earlier
-//! call. They also acknowledge the removal, so calls made after the stop returns have greater
-//! timestamps. Each wait for acks times out after a second, so that a frozen member can't block the
-//! stop.
+//! A bird that starts on demand needs more care: calls made before the stop must fail, but later
+//! calls must start a new bird. To tell them apart, each call's timestamp is compared with the
+//! removal's. The timestamps come from hybrid logical clocks, and the stop synchronizes these
+//! clocks by waiting for acks twice:
+//!
+//! - All members acknowledge the mark. The removal then gets a greater timestamp than every earlier
+//!   call.
+//! - All members acknowledge the removal. Calls made after the stop returns then get greater
+//!   timestamps than the removal.
+//!
+//! Each wait times out after a second, so that a frozen member can't block the stop.
 
 use crate::bugs::{Bug, planted};
 use crate::nest::requests::owner::{Key, Stage};

@@ -2,7 +2,7 @@
 //!
 //! A *checkpoint* is the state of a running instance at some moment. It is sent to the *standby
 //! nest*, which would own the bird's name if this nest were gone. If a third nest becomes the owner
-//! instead, the standby nest hands the checkpoint over like a bird that moves.
+//! instead, the standby nest sends it the checkpoint in an ordinary hand-over.
 //!
 //! When a bird moves, the old nest keeps the bird's last state until another nest holds the first
 //! checkpoint of the new instance. So there is a copy at any time.
@@ -82,7 +82,8 @@ impl Standby {
         self.kept.get_or_insert_with(&name, new)
     }
 
-    /// Forgets that checkpoints of this bird are requested, queued or in transit.
+    /// Stops tracking this bird's pending checkpoints, whether still to be requested, queued or in
+    /// transit.
     fn withdraw(&mut self, name: &BirdName) {
         for (_, lane) in &mut self.lanes {
             lane.take(name);
@@ -347,8 +348,8 @@ impl Nest {
         }
     }
 
-    /// Resends checkpoints that weren't acknowledged in time, and asks birds again whose
-    /// checkpoints are overdue. Runs once a second.
+    /// Resends checkpoints that weren't acknowledged in time. If a bird hasn't delivered a
+    /// requested checkpoint in time, repeats the request. Runs once a second.
     pub(crate) fn retry_checkpoints(&mut self) {
         let now = self.now;
         let is_late = |lane: &Lane| lane.under_way.values().any(|s| s.at + ANSWER_WITHIN <= now);

@@ -224,8 +224,8 @@ impl Nest {
         (self.snapshots.copies.held.len(), self.snapshots.copies.bytes)
     }
 
-    /// The copies of birds whose nests aren't in `alive`, each with the registry operation that
-    /// started the bird.
+    /// The stored checkpoints of birds that ran on a nest outside `alive`. Each is paired with the
+    /// registry operation that started its bird.
     #[cfg(feature = "sim")]
     pub(crate) fn copies_of_lost(&self, alive: &BTreeSet<NestId>) -> Vec<(Dot, Bytes)> {
         let held = self.snapshots.copies.held.values().flatten();

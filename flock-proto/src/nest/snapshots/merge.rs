@@ -59,9 +59,9 @@ impl Nest {
 
     /// If an ended instance lost a name conflict, returns its snapshots for the winner to merge.
     ///
-    /// If this nest owns the name, it also keeps the snapshots for the next local instance. The
-    /// caller still sends them to later owners, because the winner may run on a nest that isn't
-    /// known here yet.
+    /// If this nest owns the name, the snapshots are also kept for the next local instance. Even
+    /// then, the caller must send them on if the name gets a new owner: the winner may run on a
+    /// nest that this nest hasn't met yet.
     pub(crate) fn left_by(
         &mut self,
         name: &BirdName,
@@ -171,9 +171,9 @@ impl Nest {
         self.snapshots.leftovers.retain(|_, leftovers| !leftovers.is_empty());
     }
 
-    /// The states that this nest holds for instances that haven't hatched yet, each with the
-    /// registry operation that started the bird. States that were offered to nest `dead` are left
-    /// out, because that nest may have accepted them.
+    /// The states on this nest that are waiting for an instance to hatch. Each is paired with the
+    /// registry operation that started its bird. Omits states offered to nest `dead`, which may
+    /// have accepted them.
     #[cfg(feature = "sim")]
     pub(crate) fn states_on_the_way(
         &self,

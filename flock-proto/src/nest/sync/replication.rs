@@ -47,7 +47,8 @@ impl Nest {
     }
 
     /// Pushes new registry operations at once if nests have different species or labels. In such a
-    /// flock, a start or stop can change a name's owner.
+    /// flock, a start or stop can change a name's owner, and peers need the operation to find the
+    /// new owner.
     pub(crate) fn flush_owner_changes(&mut self) {
         if !self.view.is_uniform() {
             self.flush();
@@ -164,9 +165,9 @@ impl Nest {
         self.maintain_demand();
     }
 
-    /// Chooses the next member for anti-entropy. Usually picks the link with the oldest
-    /// `last_sent`, because the digest also serves as a heartbeat. One time in four, picks a random
-    /// member, so that members without a link are checked too.
+    /// Chooses the next member for anti-entropy. The digest doubles as a heartbeat, so this usually
+    /// picks the link on which nothing was sent for the longest time. One time in four it picks a
+    /// random member, so that members without a link are checked too.
     fn next_to_look_at(&mut self) -> Option<NestId> {
         if self.rng.one_in(4) {
             return self.rng.pick(&self.view.others().collect::<Vec<_>>()).copied();
@@ -264,8 +265,8 @@ impl Nest {
                 true
             }
             Joined::Gap => {
-                // Request the missing operations only once, although all later operations of that
-                // nest will hit the same gap.
+                // Every later delta from that nest will hit the same gap. Request the missing
+                // operations only once.
                 if !self.is_catching_up() {
                     self.send_status(from, true);
                 }
@@ -289,8 +290,8 @@ impl Nest {
         let repairs = told.opening.as_ref().filter(|opening| opening.repair);
         if let Some(opening) = repairs {
             if told.known != self.registry.vector_digest() {
-                // The version vectors have changed since the repair was requested, which may
-                // explain why the records differ.
+                // Skip the repair. The two version vectors are no longer equal, so the records may
+                // differ simply because one nest is behind.
                 return;
             }
             self.report_divergence(from);
@@ -398,11 +399,11 @@ impl Nest {
         }
     }
 
-    /// Handles the change of a name that was found by comparing registries.
+    /// Handles a change that resulted from comparing registries.
     ///
-    /// In a repair, one side lacks a record, and no operation explains why. Either that side lost
-    /// the record, or the other side lost its removal. If the bird runs here, the record is
-    /// restored.
+    /// `is_repair` means that the two nests have the same operations but different records. If the
+    /// peer lacks a record, either the peer lost the record or this nest lost its removal. If the
+    /// bird still runs here, its record is restored.
     fn on_compared(&mut self, change: Change, is_repair: bool) {
         let lost = change.before.filter(|_| is_repair && change.after.is_none());
         let bird = self.ownership.bird(&change.name).filter(|bird| bird.is_alive());

@@ -2,9 +2,9 @@
 //! forever. Each run of a nest has its own ID, its *incarnation*. A live nest that was retired by
 //! mistake rejoins under a new incarnation.
 //!
-//! Each nest decides by itself which incarnations may be retired: those that have been gone for
-//! [`retire_after`](crate::Config::retire_after). Incarnations that can't come back are retired
-//! earlier, unless another missing nest may still come back.
+//! Each nest decides by itself when to retire an incarnation. Normally it waits until the
+//! incarnation has been gone for [`retire_after`](crate::Config::retire_after). It skips the wait
+//! if all missing incarnations are gone for good, because their nests left or were restarted.
 //!
 //! Before an incarnation is removed from the version vector, all members must have all its
 //! operations. Each of its remaining records must also have been rewritten by the owner of the
@@ -84,8 +84,8 @@ impl Nest {
     /// If a peer has pruned dead nests from its version vector, prunes the same IDs here. Returns
     /// `false` if that isn't possible yet, for example because operations are missing here.
     ///
-    /// A joining nest does this only when it becomes `Up`. At that moment it also rewrites the
-    /// records of its birds under its new incarnation.
+    /// A joining nest postpones this until it becomes `Up`. That is also when it rewrites its
+    /// birds' records under its new ID.
     pub(crate) fn try_follow(&mut self) -> bool {
         let Some(theirs) = self.vector_ahead() else { return true };
         let mine = self.registry.vector();
@@ -113,10 +113,11 @@ impl Nest {
         true
     }
 
-    /// The version vector of the peer that has pruned more dead nests than this nest has.
+    /// The version vector of a peer that is ahead of this nest in pruning dead nests.
     ///
-    /// `None` if that peer is gone, because its operations may never arrive here. Any other nest
-    /// that has these operations will report the same pruned IDs.
+    /// Returns `None` if that peer is gone, because this nest could wait forever for the peer's
+    /// operations. Nothing is lost: if another nest has those operations, it will report the same
+    /// pruned IDs.
     fn vector_ahead(&self) -> Option<&Vector> {
         let id = self.sync.retirement.ahead?;
         let is_here = self.connections.is_linked(id) || self.view.member(id).is_some();
@@ -143,9 +144,10 @@ impl Nest {
     /// Whether this nest can tell if a bird reported by nest `from` is alive or stopped. `birth` is
     /// the registry operation that started the bird.
     ///
-    /// If this nest has received `birth` but has no record, the bird was stopped. But once the
-    /// author of `birth` is pruned from the version vector, all its operations look received. The
-    /// conclusion then holds only if `from` has pruned the author too.
+    /// Normally, a bird was stopped if this nest has received `birth` but holds no record. This
+    /// test breaks once the nest that issued `birth` is pruned from the version vector, because all
+    /// its operations then count as received. The test is reliable again once `from` has pruned
+    /// that nest too.
     pub(crate) fn is_known(&self, name: &BirdName, birth: Dot, from: NestId) -> bool {
         self.registry.remembers(birth)
             || self.registry.is_alive(name, birth)
@@ -171,8 +173,8 @@ impl Nest {
         let vector = self.registry.vector();
         let members = || self.view.ids().chain(self.swim.alive().iter().copied());
         // Pruning an ID implicitly prunes every smaller ID that has no entry in the version vector.
-        // A live member has no entry until its first operation. To protect these members, prune
-        // only IDs below the smallest of their IDs.
+        // That could hit a live member, which has no entry until its first operation. So prune an
+        // ID only if it is smaller than the ID of every such member.
         let unheard = members().filter(|&id| vector.seq(id) == 0).min();
         let agree = |id: NestId| {
             let knows = |theirs: &Vector| theirs.seq(id) == vector.seq(id) || theirs.is_retired(id);
@@ -229,9 +231,9 @@ impl Nest {
         let is_old = |gone: &Gone| self.now >= gone.since + self.config.retire_after;
         let for_good = |id: NestId, gone: &Gone| self.is_gone_for_good(id, gone);
         let gone = &self.sync.retirement.gone;
-        // A returning nest may bring records that were removed while it was away. Peers recognize
-        // such a record as removed only while its author is in their version vectors. So prune no
-        // ID early while a missing nest may return.
+        // Prune early only if no missing nest can return. A returning nest may bring records that
+        // were removed while it was away. To recognize such a record as removed, peers need the
+        // record's author in their version vectors.
         let waits = gone.iter().any(|(&id, gone)| !is_old(gone) && !for_good(id, gone));
         let due = gone.iter().filter(|(id, gone)| is_old(gone) || (!waits && for_good(**id, gone)));
         due.map(|(id, _)| *id).collect()
@@ -241,9 +243,8 @@ impl Nest {
     /// Covers only names that this nest owns. The batch is limited because this is background work.
     fn rewrite_records_of(&mut self, dead: &[NestId]) {
         let from = self.sync.retirement.next;
-        // Rewrite fewer records at a time than the log holds, so that the other nests receive all
-        // of them. A nest that missed the new record of a bird would keep the old one, even after
-        // the bird was stopped.
+        // Keep the batch smaller than the log, so that every rewrite reaches the other nests. If a
+        // nest missed a rewrite, it would keep the old record even after the bird was stopped.
         let looks = self.config.retire_looks.min(self.config.registry.log_len / 2).max(1);
         let (found, next) = self.registry.written_by(|id| dead.contains(&id), from, looks);
         self.sync.retirement.next = next.unwrap_or(0);
@@ -292,8 +293,8 @@ impl Nest {
         self.forget_ring();
         self.swim = Swim::new(id, self.me.name.clone(), self.config.swim, self.rng.next_u64());
         self.connections.forget_links();
-        // Forget which nests have added this one to their views, because those views contain only
-        // the previous incarnation.
+        // Peers have confirmed that this nest is in their views, but only under its old ID. Drop
+        // those confirmations.
         self.joining.forget_held();
         self.out.push(Effect::Renamed { id });
         self.write_card();

@@ -277,7 +277,7 @@ fn a_repair_waits_until_both_know_the_same_operations() {
         panic!()
     };
     // Replica A removes a bird during the repair. Replica B must learn of this from the removal
-    // operation (below). The repair wouldn't tell it why the record is missing.
+    // operation (below), because only the operation carries the cause.
     a.remove(&name("bird-2"), Cause::Stopped).unwrap();
     let told = a.ranges(&wanted).unwrap();
     assert_eq!(b.compare(a.me, &told[0]), Compared::Stray);

@@ -313,8 +313,8 @@ impl World {
     }
 
     /// Returns the records that must survive synchronization. A record is excluded if any replica
-    /// has seen it but no longer holds it. During a comparison, "seen" includes what the peer has
-    /// seen in the finished hash ranges.
+    /// has seen it but no longer holds it. A replica in the middle of a comparison also counts as
+    /// having seen its peer's records, in the hash ranges that are done.
     fn joined(&self) -> BTreeSet<(BirdName, Dot)> {
         let lives: Vec<_> = self.nests.iter().map(live).collect();
         let lost = |record: &(BirdName, Dot)| {

@@ -133,8 +133,9 @@ fn a_copy_of_a_restored_record_survives_the_earlier_removal() {
     assert!(three.end(&name("robin"), Fence(9)).is_some());
     sync(&three, &mut one);
     let _change = one.re_add(&record, Hlc(7));
-    // Suppose that nest 1 is dead. Replica 5 then replaces the restored record by a copy, which
-    // replica 4 receives. Replica 4 knows neither the bird's end nor the restored record.
+    // Treat nest 1 as dead, so that replica 5 replaces the restored record by a copy. Replica 4
+    // receives the copy without having seen the bird's end or the restored record. The copy must
+    // still survive.
     let mut five = registry(5);
     sync(&one, &mut five);
     let (written, _) = five.written_by(|id| id == NestId(1), 0, usize::MAX);

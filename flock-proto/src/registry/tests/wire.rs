@@ -224,8 +224,9 @@ fn huge_lengths_and_counts_are_rejected_before_memory_is_reserved() {
     // A version, flags, and then a table of nests that claims to have a huge number of entries.
     let mut tables = vec![1, 0];
     tables.extend(huge);
-    // `head` contains one nest, no species, and a timestamp. `covers` adds an item that claims to
-    // replace the records of a huge number of operations. `spans` adds a huge number of spans.
+    // `head` is a valid start of a message: one nest, no species, and a timestamp. `covers`
+    // continues with an item that claims to replace a huge number of records. `spans` continues
+    // with a huge span count.
     let head = [&[1, 0, 1, 9, 0, 0, 0, 0, 0, 0, 0, 0][..], &[0; 8]].concat();
     let mut covers = head.clone();
     covers.extend([1, 0, 0, 1, 0b100_1001]);

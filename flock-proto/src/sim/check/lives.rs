@@ -147,7 +147,7 @@ impl Checks {
     }
 
     /// Checks invariant I1: a nest doesn't hatch a bird that one of its peers already runs.
-    /// `others` are the hosts that see this host and are in its view.
+    /// `others` lists these peers: each is in `host`'s view, and has `host` in its own view.
     pub(in crate::sim) fn check_meeting(
         &mut self,
         name: &BirdName,
@@ -243,7 +243,7 @@ impl Checks {
     /// Records a successful stop, which permanently ends every bird that has had this name.
     pub(in crate::sim) fn on_stopped(&mut self, name: &BirdName) {
         let of_name = self.births_of(name);
-        // Skip start operations that `births` now lists under another name.
+        // Skip a start operation if its ID has since been used to start a bird of another name.
         let births: Vec<Dot> =
             of_name.filter(|birth| self.births.get(birth) == Some(name)).collect();
         births.into_iter().for_each(|birth| self.on_end_for_good(birth));
