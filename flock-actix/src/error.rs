@@ -73,8 +73,8 @@ pub enum StartError {
         /// The address that the nest was to listen on.
         address: SocketAddr,
     },
-    /// Another nest of the flock has this name. It is alive, or it didn't disappear within
-    /// [`wait_for_name`](crate::Builder::wait_for_name).
+    /// Another nest of the flock has this name. Either that nest is alive, or it didn't disappear
+    /// within [`wait_for_name`](crate::Builder::wait_for_name).
     #[error("another nest of the flock is named {}; give each nest a name of its own", Shown(.0.as_str()))]
     NameTaken(NestName),
     /// Too few nests are up, so the flock's [policy](crate::Builder::policy) doesn't let this nest
@@ -96,7 +96,7 @@ pub enum StartError {
         why: &'static str,
     },
     /// No seed accepted this nest within [`form_after`](crate::Builder::form_after). The nest
-    /// didn't found a flock either, because a seed refused it or because
+    /// didn't form a new flock either: a seed refused it, or
     /// [`join_only`](crate::Builder::join_only) is set.
     #[error("this nest couldn't join a flock: {}", list(seeds))]
     NotJoined {
@@ -158,8 +158,8 @@ pub enum RequestError {
     /// No bird of this name exists. Nothing changed.
     #[error("no bird of this name exists")]
     NoSuchBird,
-    /// The bird couldn't hatch. If this was a start, the name is free again. If it was a revival,
-    /// the bird is grounded again.
+    /// The bird couldn't hatch. After a failed start, the name is free again. After a failed
+    /// `revive`, the bird is still grounded (stopped because it crashed too often).
     #[error("the bird couldn't hatch: {}", Shown(.0))]
     HatchFailed(String),
     /// No nest has the species and all labels that the bird needs. Nothing changed.
@@ -284,9 +284,12 @@ pub enum CallError {
     #[error("the deadline passed; the bird may have handled the call")]
     TimedOut,
     /// The bird couldn't hatch before the deadline passed, for example because its database was
-    /// down. The bird hasn't handled the call, and its nest keeps trying to hatch it. If this was
-    /// the first hatch of an [on-demand](crate::OnDemand) bird, the next call tries again. (Callers
-    /// with an earlier version of flock get [`TimedOut`](Self::TimedOut).)
+    /// down. The bird hasn't handled the call.
+    ///
+    /// The bird's nest keeps trying to hatch it. The exception is the first hatch of an
+    /// [on-demand](crate::OnDemand) bird, which is only retried by the next call.
+    ///
+    /// Callers that run an older Flock version get [`TimedOut`](Self::TimedOut) instead.
     #[error("the bird could not hatch; try again later: {}", Shown(reason))]
     NotHatched {
         /// Why the last hatch failed.
@@ -332,8 +335,8 @@ pub enum CallError {
         "no nest is eligible for the bird; start one with `.species::<B>()` and the labels that the bird needs"
     )]
     NoEligibleNest,
-    /// The nest that owns the name can't run this species. The bird can't be placed elsewhere while
-    /// a nest runs an older Flock version. Nothing was handled.
+    /// The nest that owns the name can't run this species. Normally another nest would take the
+    /// bird, but that is disabled while any nest runs an older Flock version. Nothing was handled.
     #[error(
         "the nest that owns the name doesn't know the bird's species; register it with `.species::<B>()` on every nest"
     )]
@@ -378,8 +381,8 @@ impl CallError {
             Self::Crashed => 4,
             Self::Grounded { .. } => 5,
             Self::Interrupted => 6,
-            // `NotHatched` shares its code with `TimedOut` and differs only in its text. Older
-            // versions ignore the text and see a timeout.
+            // Both errors have the same code; only the accompanying text tells them apart. Older
+            // versions ignore the text, so they see `NotHatched` as a timeout.
             Self::TimedOut | Self::NotHatched { .. } => 7,
             Self::OutcomeUnknown => 8,
             Self::Overloaded => 9,
@@ -429,15 +432,15 @@ impl CallError {
     }
 }
 
-/// Why a checkpoint failed. No other nest has confirmed that it holds a copy of the bird's new
-/// state. An older checkpoint may still exist.
+/// Why a checkpoint failed. After any of these errors, the bird's new state has no confirmed copy
+/// on another nest. An older checkpoint may still exist.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum CheckpointError {
     /// The species has no checkpoints: its [`STANDBY`](crate::Migrate::STANDBY) is `OFF`.
     #[error("the species has no checkpoints; `Migrate::STANDBY` turns them on")]
     Off,
-    /// No other nest of the flock can own birds.
+    /// The checkpoint must go to another nest that can own birds, but there is none.
     #[error("no other nest of the flock can own birds, so none can hold the checkpoint")]
     NoOtherNest,
     /// The checkpoint must go to [another zone](crate::Standby::spread), but no other zone has a

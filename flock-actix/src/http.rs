@@ -1,5 +1,5 @@
-//! Health probes, metrics, the JSON API and the live page as an actix-web scope. Uses `inspector`
-//! and `monitor`.
+//! An actix-web scope that serves health probes, metrics, the JSON API and the live page. Uses
+//! `inspector` and `monitor`.
 //!
 //! - `routes`: the paths, and the handlers that only read.
 //! - `access`: who may read and who may act.
@@ -49,9 +49,11 @@ struct Context {
 impl Flock {
     /// Returns an actix-web scope at `path`, for your own app.
     ///
-    /// `/alive`, `/ready` and `/metrics` are open to everybody. The live page and its API always need
-    /// the [token](crate::Builder::http_token) here, because behind a reverse proxy all requests
-    /// come from the loopback interface. The scope doesn't keep the nest running.
+    /// `/alive`, `/ready` and `/metrics` are open to everybody. In this scope, the live page and
+    /// its API always need the [token](crate::Builder::http_token), even for requests from the
+    /// loopback interface. Behind a reverse proxy, every request would look local.
+    ///
+    /// The scope doesn't keep the nest running.
     pub fn http_scope(&self, path: &str) -> Scope {
         self.scope(path, true)
     }

@@ -81,7 +81,8 @@ pub(crate) struct State {
     scans: Arc<Semaphore>,
     reporter: Arc<tokio::sync::Mutex<report::Reporter>>,
     reports: tokio::sync::Mutex<overview::Reports>,
-    /// The weight that `Query::Undrain` restores. 0 if the API hasn't drained this nest.
+    /// The nest's weight before the API drained it, or 0 if the API hasn't drained it.
+    /// `Query::Undrain` restores this weight.
     weight: AtomicU32,
 }
 
@@ -212,7 +213,7 @@ impl Inspector {
         })
     }
 
-    /// Runs work that goes through many birds on a separate thread.
+    /// Runs `work` on a separate thread, because it may iterate over many birds.
     async fn scan<T: Send + 'static>(
         &self,
         work: impl FnOnce(&Flock) -> Option<T> + Send + 'static,

@@ -23,8 +23,8 @@ pub(crate) fn are_on() -> bool {
 pub(crate) enum Parent {
     /// A call from this process. Its span stays open until the handler has finished.
     Local(Span),
-    /// A message from another nest, or a cast. A cast doesn't keep its span open, because an endless
-    /// chain of casts would then never release any span.
+    /// A message from another nest, or a cast. A cast's span is closed without waiting for the
+    /// handler. Otherwise an endless chain of casts would keep all of its spans open.
     Detached(TraceContext),
 }
 

@@ -18,8 +18,8 @@ use crate::runtime::lock;
 use crate::spans::Parent;
 use crate::transport::interface::{DataLink, DataSink};
 
-/// The nest-wide byte limit for queued messages from other nests, as a multiple of one inbox's
-/// limit.
+/// Limits the memory of all queued messages from other nests. Together they may take this many
+/// times the byte limit of one inbox.
 const FULL_INBOXES: usize = 16;
 
 /// The links' handle to the data plane. Weak to avoid a cycle: the data plane owns the links.
@@ -30,8 +30,8 @@ impl DataSink for FrameReceiver {
         self.0.upgrade().map(|plane| Arc::new(plane) as Arc<dyn DataSink>)
     }
 
-    /// Drops the frame. Links call this only after the data plane is gone; normally they call
-    /// `on_frame` on the result of `hold`.
+    /// Drops the frame, because the data plane is gone. While the data plane exists, links deliver
+    /// frames to the sink that `hold` returns instead.
     fn on_frame(&self, _: &Arc<dyn DataLink>, _: &[u8]) {}
 
     fn on_closed(&self, link: &Arc<dyn DataLink>, unwritten: &[u8]) {
@@ -76,7 +76,8 @@ impl DataSink for Arc<DataPlane> {
         };
         let kept: Vec<(NestId, CallId)> = again.iter().filter_map(call).collect();
         if lock(&self.parted).iter().any(|(parted, _)| *parted == link.id()) {
-            // The peer has left the flock. It has answered or forwarded every call that it received.
+            // The peer has left the flock, so no call fails here: the peer has answered or
+            // forwarded every call that it received.
             lock(&self.forwarded).remove(&link.id());
         } else {
             self.pending.fail_sent_over(link.id(), |id| {
@@ -200,8 +201,9 @@ impl DataPlane {
         }
     }
 
-    /// Creates the message for a received frame. If the waiting messages from other nests already
-    /// take too much memory, fails the message and returns `None`.
+    /// Creates the message for a received frame. Returns `None` if the queued messages from other
+    /// nests already take too much memory. A call then fails with `Overloaded`, and a cast is
+    /// counted as lost.
     pub(super) fn envelope(
         self: &Arc<Self>,
         link: Option<&Arc<dyn DataLink>>,

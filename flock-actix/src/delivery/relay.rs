@@ -25,9 +25,9 @@ pub(super) const REPORT_WITHIN: Duration = Duration::from_secs(5);
 /// the forwarded call is unknown.
 const NOBODY: NestId = NestId(0);
 
-/// The calls that this nest forwarded, by outgoing link. Each item holds the call's deadline, and
-/// the header for notifying the caller's nest if the link breaks. Some calls may already be
-/// answered, because replies can bypass this nest.
+/// The calls that this nest forwarded, grouped by outgoing link. Each item holds a call's deadline
+/// and a report header. If the link breaks, the header is used to notify the caller's nest. Some of
+/// these calls may already be answered, because replies can bypass this nest.
 pub(super) type Forwarded = BTreeMap<LinkId, VecDeque<(Time, ReplyHead)>>;
 
 impl DataPlane {
@@ -85,8 +85,8 @@ impl DataPlane {
     /// Records that another nest's call arrived over `back` and was forwarded over `link`. Reports
     /// the new destination to the caller's nest.
     ///
-    /// From then on, the caller's nest watches its link to that destination instead of its link to
-    /// this nest. This lets the call survive if this nest leaves. It fails if the watched link
+    /// The caller's nest then watches its link to that destination instead of its link to this
+    /// nest. So the call survives if this nest leaves, and fails if the link to the destination
     /// breaks.
     pub(super) fn record_forward(
         &self,
@@ -118,8 +118,8 @@ impl DataPlane {
         } else if to == NOBODY {
             self.pending.lost(head.id, head.code);
         } else {
-            // Doesn't dial a new link, because a dial error would abort a call that may still
-            // succeed. For example, `to` may be reachable only through a relay.
+            // Tie the call to an existing link to `to`, if there is one. Don't dial: a failed dial
+            // would abort a call that may still succeed, for example through a relay.
             let link = self.links.get().and_then(|links| links.dialled_to(to));
             self.pending.forwarded(head.id, head.code, link.map(|link| link.id()));
         }
@@ -129,8 +129,8 @@ impl DataPlane {
     /// unknown. Skips the calls in `kept`, which were never sent.
     pub(super) fn report_lost_calls(&self, link: LinkId, kept: &[(NestId, CallId)]) {
         if self.is_closed() {
-            // The links close because this nest is shutting down. The forwarded calls will still be
-            // answered.
+            // The link didn't break: this nest closed it to shut down. The forwarded calls will
+            // still be answered.
             return;
         }
         let now = self.now();

@@ -64,8 +64,10 @@ impl<R> Drop for Caller<R> {
     }
 }
 
-/// Where to send the answer to an encoded call. The caller is usually remote, but is local if its
-/// call came back undelivered. Dropping this value without an answer fails the call with `Crashed`.
+/// Where to send the answer to an encoded call. The caller is usually on another nest. It can also
+/// be on this nest, if an outgoing call was returned undelivered.
+///
+/// Dropping this value without an answer fails the call with `Crashed`.
 pub(crate) struct ReplyTo {
     pub(crate) plane: Arc<DataPlane>,
     /// The link that the call arrived over. If this link leads to the caller, the answer is sent
@@ -74,8 +76,8 @@ pub(crate) struct ReplyTo {
     pub(crate) origin: NestId,
     pub(crate) id: CallId,
     pub(crate) redirected: bool,
-    /// Set if the call was the only frame in its read. Its answer is then flushed immediately,
-    /// because there are probably no others to batch it with.
+    /// Set if a socket read returned only this call. The answer is then flushed immediately,
+    /// because there are probably no other answers to batch it with.
     pub(crate) alone: bool,
     /// Whether a reply must still be sent. Never set for a cast.
     pub(crate) armed: bool,
@@ -189,9 +191,11 @@ impl DataPlane {
         lock(&self.lost_replies).append(&mut lost);
     }
 
-    /// Sends a small status frame about a call to the caller's nest. The frame must arrive before
-    /// the call's link closes, or the call fails. It is therefore sent over every link dialled by
-    /// that nest. If there are none, another link is used.
+    /// Sends a small status frame about a call to the caller's nest.
+    ///
+    /// That nest fails the call when the call's link closes, so the frame must arrive first. The
+    /// call may have used any link that the caller's nest dialled, so the frame is sent over all of
+    /// them. If there are none, it is routed like a reply.
     pub(super) fn notify(
         &self,
         back: Option<&Arc<dyn DataLink>>,
@@ -223,8 +227,8 @@ impl DataPlane {
                 return sent;
             }
         }
-        // `hop` includes the hop about to be made, but `pass_on` expects only the completed hops.
-        // `hop` is 0 if this nest created the frame.
+        // `pass_on` expects the number of completed hops, but `hop` already counts the next one.
+        // The subtraction saturates because `hop` is 0 in a frame that this nest created.
         match pass_on(&self.view.load(), dest, hop.saturating_sub(1)) {
             Step::Forward { link, .. } => {
                 let link = self.link(link, None).ok_or(LinkError::Closed)?;

@@ -48,7 +48,8 @@ pub(crate) enum Full {
     Inbox(Arc<Entry>),
     /// The link's send buffer.
     Link(Arc<dyn DataLink>),
-    /// One of two queues: messages that wait for a bird lookup, or messages that wait for a retry.
+    /// The queue of messages waiting for a bird lookup, or the queue of messages waiting for a
+    /// retry.
     Queues,
 }
 
@@ -76,7 +77,8 @@ pub(crate) struct NamedBird {
     home: Option<Arc<DataPlane>>,
 }
 
-/// A new pending call: the slot for its outcome, and whether its message was sent.
+/// The result of adding a pending call: the `Completion` that receives its outcome, and whether its
+/// message was sent.
 type AddedCall<R> = (Arc<Completion<R>>, Result<bool, CallError>);
 
 impl Target {
@@ -245,8 +247,8 @@ impl DataPlane {
         self.dispatch_by(name, hash, Local::Unknown, envelope)
     }
 
-    /// Like [`DataPlane::dispatch`]. `hint` says where the bird is if the table has no entry for
-    /// it.
+    /// Like [`DataPlane::dispatch`]. If the bird table has no entry for the name, `hint` is used as
+    /// the bird's location.
     pub(super) fn dispatch_by(
         self: &Arc<Self>,
         name: &str,
@@ -342,8 +344,8 @@ impl DataPlane {
         }
         let fingerprint = self.view.load().fingerprint();
         let mut head = self.head(&info, name.as_str(), dest, fingerprint, self.remaining(&info));
-        // Marks the call as possibly out of order: later calls may take a direct route and overtake
-        // it.
+        // Later calls may take a direct route and overtake this one, so mark it as possibly out of
+        // order.
         head.redirected = true;
         if own {
             // The link is recorded before the frame is sent, because the link may break at once.
@@ -384,9 +386,11 @@ impl DataPlane {
         Ok(())
     }
 
-    /// The newest format in which a message may be forwarded to `dest`. `self.format()` falls back
-    /// to `Plain` while any member's version is unknown. But if `dest` has sent a `Profile`, it is
-    /// new enough to read `Extended`.
+    /// Returns the newest payload format that may be used to send this message to `dest`.
+    ///
+    /// `self.format()` falls back to the old format, `Plain`, while any member's version is
+    /// unknown. But a message that is already encoded may stay in the `Extended` format if `dest`
+    /// can read it. That is true of every nest that has announced its capabilities in a `Profile`.
     fn format_for(&self, envelope: &Envelope, dest: NestId) -> Format {
         let has_profile = || self.view.load().member(dest).is_some_and(|it| it.profile.is_some());
         match envelope {

@@ -11,8 +11,9 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use crate::delivery::effects::InstanceOrder;
 use crate::runtime::lock;
 
-/// If no bird has joined an outage for this long, the next bird that fails to hatch starts a new
-/// one. Otherwise one bird that can never hatch would hide all later outages of its species.
+/// Separates one `Outage` from the next. If a bird starts failing to hatch this long after the
+/// previous bird did, a new outage begins. Otherwise one bird that can never hatch would hide all
+/// later outages of its species.
 const NEW_AFTER: Duration = Duration::from_secs(60);
 
 /// Derives the encoded arguments of an on-demand bird from its name. Returns `None` if the species
@@ -95,7 +96,7 @@ impl Outage {
     }
 }
 
-/// How many hatches of one species may hold a permit at the same time.
+/// The maximum number of concurrent hatches per species. Each hatch needs one permit.
 const PERMITS: usize = 256;
 
 /// A hatch returns its permit after this time even if it hasn't finished. This keeps a hatch from
@@ -107,8 +108,9 @@ const HELD_FOR: Duration = Duration::from_millis(250);
 /// same database together.
 #[derive(Debug)]
 pub(crate) struct HatchLimit {
-    /// Whether a hatch of this species has ever returned `Pending`. Until then no permits are
-    /// needed, because hatches that finish in one poll run one after the other anyway.
+    /// Whether the limit is on. It is turned on the first time that a hatch of this species has to
+    /// wait (returns `Pending`). Hatches that finish in one poll need no limit, because they run
+    /// one after the other anyway.
     applies: AtomicBool,
     permits: Arc<Semaphore>,
 }

@@ -29,13 +29,14 @@ pub(crate) struct InFlight {
     pub(crate) touched: Cell<bool>,
     /// Whether a snapshot of the bird's state is to be taken.
     pub(crate) wanted: Cell<bool>,
-    /// Wakes the code that is ending the instance whenever an answer or the snapshot is ready.
+    /// Notified when an answer or the snapshot is ready. An instance waits for this while it shuts
+    /// down.
     news: Notify,
     cut_short: Notify,
     /// The task to wake when an answer is finished.
     pub(crate) on_answer: Cell<Option<Waker>>,
-    /// Snapshots from other instances of this bird, to be merged before the next message is
-    /// handled.
+    /// Snapshots from duplicate instances of this bird, such as one that ran across a partition.
+    /// They are merged before the next message is handled.
     pub(crate) merges: RefCell<Vec<Bytes>>,
     /// The snapshot, or why it could not be taken.
     pub(crate) taken: Cell<Option<Result<Bytes, String>>>,

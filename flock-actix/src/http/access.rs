@@ -89,7 +89,8 @@ fn refusal(context: &Context, request: &HttpRequest) -> Option<HttpResponse> {
 /// allow all origins through CORS.
 fn is_cross_origin(request: &HttpRequest) -> bool {
     let value = |name| request.headers().get(name).map(|it| it.to_str().unwrap_or_default());
-    // Browsers send `Sec-Fetch-Site` only to localhost and over HTTPS.
+    // Browsers send `Sec-Fetch-Site` only over HTTPS or to localhost. If it is missing, compare
+    // `Origin` with `Host` instead.
     value("origin").is_some_and(|origin| match value("sec-fetch-site") {
         Some(site) => site != "same-origin",
         None => origin.split_once("://").map(|(_, host)| host) != value("host"),

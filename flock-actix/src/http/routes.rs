@@ -94,9 +94,9 @@ fn probe(what: &str, holds: bool, problems: &str) -> HttpResponse {
 }
 
 async fn metrics(state: State) -> HttpResponse {
-    // This endpoint is unauthenticated, and a scrape is costly because it counts all birds.
-    // Requests that arrive during a scrape therefore wait and share the next one. The scrape runs
-    // in its own task, so that a client can't release the lock early by disconnecting.
+    // Only one scrape runs at a time, because this endpoint is unauthenticated and counting all
+    // birds is costly. Requests that arrive during a scrape wait, and then share a single new
+    // scrape. The scrape has its own task, so it keeps the lock even if the client disconnects.
     let asked = Instant::now();
     let scrape = actix_rt::spawn(async move {
         match &mut *state.site.scrape.lock().await {

@@ -56,7 +56,7 @@ impl Search {
         self.limit.unwrap_or(50).clamp(1, 1000)
     }
 
-    /// Searches the names that `owner` owns. Blocks the calling thread.
+    /// Searches the birds that belong to the nest `owner`. Blocks the calling thread.
     pub(super) fn run(&self, flock: &Flock, view: &View, owner: NestId) -> Option<Found> {
         let (plane, nest) = (flock.plane(), &view.member(owner)?.name);
         if !self.nest.is_empty() && self.nest != nest.as_str() {
@@ -123,7 +123,7 @@ pub(super) struct Details {
 struct Instance {
     nest: NestName,
     state: String,
-    /// A text, because JavaScript can't represent every 64-bit number.
+    /// The fencing token. It is a string, because JavaScript can't represent every 64-bit number.
     fence: String,
     queued: usize,
     restarts: u32,

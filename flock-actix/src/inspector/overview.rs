@@ -35,8 +35,8 @@ struct Known {
     /// Set if the nest is a member but didn't report.
     absent: Option<Absent>,
     owned: usize,
-    /// The membership hash and the time when this nest last computed `owned` itself. It does so
-    /// only for peers that send no report.
+    /// If a peer sends no report, this nest computes `owned` for it. This field holds the
+    /// membership hash and the time of the last such count.
     counted: Option<(Fingerprint, Instant)>,
 }
 

@@ -10,11 +10,11 @@ use serde::{Deserialize, Serialize};
 use crate::flock::Flock;
 use crate::monitor::census::{Calls, Census};
 
-/// A report is reused for at least this long, however many pages ask for it.
+/// The minimum time for which a report is cached, regardless of the number of requests.
 const REUSED_FOR: Duration = Duration::from_millis(800);
 
-/// A report is cached for this multiple of the time it took to compute, up to [`WINDOW`]. This
-/// limits the cost on nests with very many birds.
+/// Slow reports are cached for longer, to limit the cost on nests with very many birds. The cache
+/// time is the computation time multiplied by this factor, up to [`WINDOW`].
 const REUSED_FOR_TIMES: u32 = 100;
 
 /// The period over which the p99 time of calls is computed.

@@ -18,8 +18,8 @@ const STUCK_AFTER: Duration = Duration::from_secs(15);
 pub struct Health {
     /// False if the nest is shut down or its control thread is stuck. Other nests never affect this.
     pub alive: bool,
-    /// Becomes true once all members have acknowledged this nest, and false when it begins to
-    /// leave. See also [`Builder::ready_when_alone`](crate::Builder::ready_when_alone).
+    /// Becomes true once all members have acknowledged this nest. Becomes false again when the nest
+    /// begins to leave. See also [`Builder::ready_when_alone`](crate::Builder::ready_when_alone).
     pub ready: bool,
     /// What is wrong at the moment. A nest can be ready even if it has problems.
     pub problems: Vec<Problem>,
@@ -48,8 +48,8 @@ pub enum Problem {
     /// Too few nests are up for the flock's [policy](crate::Policy).
     NoQuorum,
     /// The flock has birds of a species that this nest doesn't know. If the hash ring assigns such
-    /// a bird to this nest, the bird doesn't run. It can't be placed elsewhere while a nest runs an
-    /// older Flock version.
+    /// a bird to this nest, the bird doesn't run. Normally another nest would take the bird, but
+    /// that is disabled while any nest runs an older Flock version.
     UnknownSpecies,
     /// No nest has the species and the labels that some birds need.
     NoEligibleNest {

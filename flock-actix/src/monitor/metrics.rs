@@ -27,8 +27,8 @@ impl Flock {
     /// Returns the metrics of this nest as OpenMetrics text, which Prometheus reads.
     pub async fn metrics(&self) -> String {
         let text = self.unblock(|flock| Some(flock.encode_metrics())).await;
-        // After shutdown the nest has no threads, so encode on this one. That doesn't block,
-        // because there are no birds to count.
+        // After shutdown the nest has no threads, so encode on the caller's thread. This doesn't
+        // block, because there are no birds to count.
         text.unwrap_or_else(|| self.encode_metrics())
     }
 

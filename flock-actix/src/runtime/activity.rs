@@ -41,8 +41,8 @@ impl Activity {
         ACTIVITY.with(|activity| _ = activity.set(self));
     }
 
-    /// Not atomic: the worker may write while the fields are read. A snapshot can be trusted if two
-    /// consecutive reads match.
+    /// Copies the record. The copy isn't atomic, because the worker may write at the same time.
+    /// Trust it only if two consecutive copies are equal.
     pub(crate) fn snapshot(&self) -> Snapshot {
         Snapshot {
             steps: self.steps.load(Relaxed),

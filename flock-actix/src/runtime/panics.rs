@@ -16,8 +16,8 @@ fn text_of(panic: Box<dyn Any + Send>) -> String {
         .copied()
         .or_else(|| panic.downcast_ref::<String>().map(String::as_str));
     let text = format!("panicked: {}", text.unwrap_or("(no text)"));
-    // The payload may be of any type, and its `Drop` may panic, too. The payload of that second
-    // panic is leaked, because dropping it might panic again.
+    // A panic's payload can be of any type, so dropping it may cause a second panic. Leak the
+    // second payload, because dropping that one could panic as well.
     if let Err(another) = catch_unwind(AssertUnwindSafe(|| drop(panic))) {
         std::mem::forget(another);
     }

@@ -3,9 +3,9 @@
 //! A nest has a control thread, worker threads and a data thread. Only the nest's own code runs on
 //! the control thread. Birds run on the workers, each of which is an actix `Arbiter`.
 //!
-//! Each worker reads and writes the data links for calls from and to its own birds. The data thread
-//! handles all other data links. So a bird that blocks its worker delays neither membership nor
-//! calls to birds on other workers.
+//! Each worker has its own data links, which carry its birds' incoming and outgoing calls. The data
+//! thread handles all other data links. So if a bird blocks its worker, membership traffic and
+//! calls to birds on other workers aren't delayed.
 //!
 //! - `os`: starts and ends the threads of a nest on this machine.
 //! - `turmoil` (feature): the single thread of a simulated nest.
@@ -47,8 +47,9 @@ pub(crate) struct Executors {
 /// runs no birds.
 pub(crate) type WorkerIndex = Option<u8>;
 
-/// The most workers that can have their own data links. With more, a link per pair of workers would
-/// need too many connections, so the data thread handles all data links.
+/// Workers have their own data links only if the nest has at most this many workers. Otherwise the
+/// data thread handles all data links, because one link per pair of workers would be too many
+/// connections.
 const MAX_LINK_WORKERS: usize = 8;
 
 /// The capacity of an actor's mailbox, equal to actix's default.
@@ -132,8 +133,9 @@ impl Executors {
         self.workers.len() as u8
     }
 
-    /// Returns the thread that reads replies to calls made from this thread. A worker with its own
-    /// data links reads them itself. All other threads rely on the data thread (`None`).
+    /// Returns the current thread's worker index, if it is a worker with its own data links. Such a
+    /// worker reads the replies to its calls itself. Returns `None` on any other thread, whose
+    /// replies are read by the data thread.
     pub(crate) fn current_worker(&self) -> WorkerIndex {
         WORKER.get().filter(|(nest, _)| *nest == self.number).map(|(_, index)| index)
     }
@@ -171,11 +173,11 @@ impl Executor {
 }
 
 impl TaskQueue {
-    /// Chooses a task queue for the current thread, and passes it to `begin`. A worker that reads
-    /// data links gets `Actors`, because waking an actor from its own queue is cheaper. Other
-    /// threads get `Others`.
+    /// Chooses the queue for tasks on the current thread, and calls `begin` with it. The queue is
+    /// `Actors` on a worker that reads data links, and `Others` on any other thread. `Actors` is
+    /// used because a task wakes an actor more cheaply if both are in the same queue.
     ///
-    /// With `Actors`, `begin` runs after this function has returned.
+    /// If the queue is `Actors`, `begin` is only called after this function has returned.
     pub(crate) fn begin(begin: impl FnOnce(Self) + Send + 'static) {
         match WORKER.get().and_then(|_| Arbiter::try_current()) {
             // If the worker has ended, `begin` never runs.
@@ -239,7 +241,7 @@ impl Threads {
         run: impl FnOnce() -> T + Send + 'static,
     ) -> io::Result<T> {
         let (answer, answered) = oneshot::channel();
-        // The send fails if the caller no longer waits for the result.
+        // Ignore a send error: it only means that the caller has stopped waiting.
         let run = move || _ = answer.send(run());
         match &self.control {
             Control::Systems { control, .. } => _ = control.arbiter().spawn_fn(run),

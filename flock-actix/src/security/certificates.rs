@@ -120,9 +120,11 @@ impl Tls {
     /// Reads all files again. New links use the new certificates, and open links stay open.
     ///
     /// # Errors
-    /// Every error of [`from_pem_files`](Self::from_pem_files) is possible. [`TlsError::NameGone`]:
-    /// the new certificate lacks a name that the current certificate has, and other nests may know
-    /// this nest by that name. After an error, the current certificates stay in use.
+    /// - Every error of [`from_pem_files`](Self::from_pem_files) is possible.
+    /// - [`TlsError::NameGone`]: a name in the current certificate is missing from the new one.
+    ///   This is an error because other nests may know this nest by that name.
+    ///
+    /// After an error, the current certificates stay in use.
     pub fn reload(&self) -> Result<(), TlsError> {
         let fresh = Ready::read(&self.files)?;
         let missing =

@@ -19,9 +19,9 @@ const BYTES: usize = 32;
 /// Maximum length of a key's text in bytes, including whitespace around it.
 const MAX_TEXT: u64 = 1024;
 
-/// Minimum number of distinct bytes in a key. The differences between adjacent bytes must be
-/// equally varied, which rules out keys like 1, 2, 3, …. A random key fails this check less than
-/// once in 10¹⁵ tries.
+/// A key must contain at least this many distinct byte values. The same minimum applies to the
+/// differences between adjacent bytes, which rules out keys like 1, 2, 3, …. A random key fails
+/// this check less than once in 10¹⁵ tries.
 const DIFFERENT: usize = 16;
 
 /// The secret that the nests of a flock share: 32 random bytes.
@@ -57,8 +57,8 @@ impl ClusterKey {
 
     /// Reads a key from a file that contains nothing else.
     ///
-    /// On Unix, the permissions of the file must let only its owner read and write it. If the owner
-    /// is root, they may also let a group read it.
+    /// On Unix, only the file's owner may have access to it. As an exception, a file owned by root
+    /// may be group-readable.
     ///
     /// # Errors
     /// [`KeyError::File`] if the file can't be read, and [`KeyError::OpenToOthers`] if its

@@ -44,8 +44,8 @@ pub(crate) enum HandshakeError {
 }
 
 impl HandshakeError {
-    /// The error for a length prefix beyond the limit. These four bytes are usually the beginning
-    /// of another protocol.
+    /// Returns the error for a length prefix that exceeds the limit. Such a prefix usually isn't a
+    /// length at all, but the first four bytes of another protocol.
     pub(crate) fn of_length(length: usize) -> Self {
         match &(length as u32).to_le_bytes() {
             // The type and version of a TLS handshake record.

@@ -53,9 +53,8 @@ impl Keyring {
         Ok((Initiator(state), first))
     }
 
-    /// Answers a peer's first message. This doesn't authenticate the peer yet, because the message
-    /// may be a replay. Only the first record that can be decrypted proves that the peer has the
-    /// key.
+    /// Answers a peer's first message. This doesn't authenticate the peer, because the message may
+    /// be a replay. The peer proves that it has the key later, by sending a valid encrypted record.
     pub(crate) fn respond(
         &self,
         flock: &str,

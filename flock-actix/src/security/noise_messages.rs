@@ -1,10 +1,10 @@
-//! The frames of the key exchange, and the refusal of a peer whose key or certificate doesn't
-//! match. If the flock has a key, the exchange comes before the `Hello` frame.
+//! The frames of the key exchange, and the frame that refuses a peer with the wrong key or
+//! certificate. If the flock has a key, the exchange comes before the `Hello` frame.
 //!
 //! The dialling nest sends `First`, the first message of the Noise handshake (see `noise`). The
-//! other nest answers with `Second`, and everything after that is encrypted. If it refuses the
-//! peer, it answers with `Refusal` and a one-byte reason instead. Until a peer has proved that it
-//! has the key, no other frames are sent to it or accepted from it.
+//! accepting nest answers with `Second`, and everything after that is encrypted. To refuse the
+//! connection, the accepting nest answers with `Refusal` and a one-byte reason instead. A peer must
+//! prove that it has the key before any other frames are exchanged.
 
 use std::fmt;
 

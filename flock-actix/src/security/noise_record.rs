@@ -25,8 +25,8 @@ const MAX_RECORD: usize = 65_535;
 /// Maximum number of plaintext bytes in one record.
 const MAX_PLAIN: usize = MAX_RECORD - TAG;
 
-/// Returns the initial encryption state of a link. Each end may use it only once: a second state
-/// with the same ciphers would reuse nonces, which breaks the encryption.
+/// Creates the initial encryption state of a link. Call this only once for each end of the link. A
+/// second state with the same ciphers would reuse nonces, which breaks the encryption.
 pub(crate) fn session(ciphers: Ciphers) -> Session {
     let limit = PREFIX + MAX_HELLO + TAG;
     Session::new(Records { ciphers, sent: 0, received: 0, limit }, BytesMut::new())

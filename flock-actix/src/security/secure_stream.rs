@@ -27,7 +27,8 @@ pub(crate) trait Cipher: Send {
     /// written to `into`, and no later record can be decrypted.
     fn decrypt(&mut self, sealed: &mut BytesMut, into: &mut BytesMut) -> io::Result<Option<usize>>;
 
-    /// Allows longer records. Must only be called after the peer's hello has been accepted.
+    /// Lifts the limit on record length that applies during the handshake, if there is one. Call
+    /// this only after the peer's hello has been accepted.
     fn trust(&mut self) {}
 
     /// Checks that the peer's certificate allows this nest name. A peer authenticated by a shared
@@ -198,7 +199,8 @@ impl Incoming {
         }
     }
 
-    /// Allows larger reads. Must only be called after the peer's hello has been accepted.
+    /// Lifts the limit on record length that applies during the handshake, if there is one. Call
+    /// this only after the peer's hello has been accepted.
     pub(crate) fn trust(&mut self) {
         if let Some(opener) = &mut self.opener {
             opener.trust();
@@ -222,8 +224,8 @@ impl Outgoing {
         self.stream.expect_acks_within(patience);
     }
 
-    /// Writes without waiting, and returns how many bytes were sent. The caller must offer the
-    /// remaining bytes again before any others, because some of them may already be encrypted.
+    /// Writes without waiting, and returns how many bytes were sent. The next call must start with
+    /// the unsent bytes, because some of them may already be encrypted.
     pub(crate) fn try_write(&self, bytes: &[u8]) -> io::Result<usize> {
         match &self.sealer {
             None => self.stream.try_write(bytes),

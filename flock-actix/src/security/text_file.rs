@@ -8,8 +8,8 @@ use std::path::Path;
 use zeroize::Zeroizing;
 
 /// Reads a file that contains a secret. Returns at most `most + 1` bytes, so that the caller can
-/// detect a file that is too long. If users other than the file's owner can read or write it, the
-/// inner error holds its Unix mode bits.
+/// detect a file that is too long. Returns `Ok(Err(mode))`, with the file's Unix mode bits, if its
+/// permissions are too wide.
 pub(super) fn read_secret(path: &Path, most: u64) -> io::Result<Result<Zeroizing<Vec<u8>>, u32>> {
     let file = File::open(path)?;
     // Checks the open file and not its path, because the path may lead to another file by now.
@@ -134,7 +134,7 @@ pub(crate) mod tests {
         for mode in [0o644, 0o604, 0o602, 0o620, 0o660, 0o666, 0o777] {
             assert!(!opens(mode), "{mode:o}");
         }
-        // A group may only read the file if root owns it.
+        // A group-readable file is accepted only if root owns it.
         assert_eq!(opens(0o640), root);
         if root {
             chown(&path, Some(1), None).unwrap();

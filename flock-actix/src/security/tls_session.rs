@@ -20,9 +20,9 @@ const MAX_HANDSHAKE: usize = 16 * 1024;
 const SMALL: usize = 4 * 1024;
 const LARGE: usize = 64 * 1024;
 
-/// Maximum plaintext bytes per write: one TLS record, so the peer receives all of them or none. If
-/// a link ends during a write, all frames of that write are resent over another link. A partial
-/// delivery would duplicate some of them.
+/// Maximum plaintext bytes per write. They fit into one TLS record, so the peer receives all of
+/// them or none. This matters if a link ends during a write, because all frames of that write are
+/// then resent over another link. After a partial delivery, some frames would arrive twice.
 const MAX_PLAIN: usize = 16 * 1024;
 
 /// Performs the TLS handshake. Both nests must show a valid certificate.
@@ -78,8 +78,8 @@ fn is_tls(received: &[u8]) -> Result<bool, HandshakeError> {
     if let e @ HandshakeError::Http = HandshakeError::of_length(length) {
         return Err(e);
     }
-    // A TLS record starts with its type and version. Read as a length prefix, they exceed 64 KiB,
-    // so TLS can't be mistaken for an unencrypted frame.
+    // TLS can't be mistaken for an unencrypted frame. A TLS record starts with its type and
+    // version, and these bytes read as a length prefix of more than 64 KiB.
     if length > MAX_HANDSHAKE || *first != WIRE {
         return Ok(true);
     }

@@ -34,8 +34,8 @@ pub(super) fn run<B: Bird>(order: InstanceOrder) {
 
 /// The task of a bird, which exists as long as the bird is on this nest.
 ///
-/// A hand-written future in a single allocation, because every call to the bird accesses this
-/// memory. An `async` block would take a fifth more memory per bird.
+/// This is a hand-written future in a single allocation, because every call to the bird accesses
+/// this memory. An `async` block would take 20 % more memory per bird.
 #[expect(clippy::large_enum_variant, reason = "a running bird is the usual state")]
 enum BirdTask<B: Bird> {
     New(Restarter),
@@ -117,7 +117,7 @@ pub(super) struct Restarter {
     pub(super) rare: Option<Box<Rare>>,
 }
 
-/// Data that most birds never have.
+/// Rarely needed fields of a `Restarter`. They are allocated only for birds that use them.
 #[derive(Default)]
 pub(super) struct Rare {
     crashes: Option<CrashLog>,
@@ -125,7 +125,8 @@ pub(super) struct Rare {
     failures: Option<Failures>,
     /// The state to restore the first instance from.
     pub(super) snapshot: Option<Bytes>,
-    /// States of other instances. The next instance on this nest merges them into its own.
+    /// Snapshots from duplicate instances of the bird, such as one that ran across a partition.
+    /// They are merged into the next instance on this nest.
     merges: Vec<Bytes>,
 }
 
@@ -311,8 +312,8 @@ impl Restarter {
             Poll::Ready(Err(panic)) => return Err(InstanceEnd::Crashed(panic)),
             polled => polled.is_ready(),
         };
-        // The phase must change before the nest's core gets the report. The core then tells other
-        // nests that the bird runs, and calls may arrive at once.
+        // Set the phase to `Running` before reporting the hatch. Once the nest's core has the
+        // report, it tells other nests that the bird is running, and calls may arrive at once.
         if !ended {
             self.entry().run();
         }
@@ -366,8 +367,8 @@ impl Restarter {
         }
     }
 
-    /// Passes the states from pending `Merge` commands to `instance`, which merges them into its
-    /// own.
+    /// Passes the snapshots from pending `Merge` commands to `instance`, which merges them into the
+    /// bird's state.
     #[inline]
     fn merge_into<B: Bird>(&mut self, instance: &Instance<B>) {
         if let Some(rare) = &mut self.rare {
@@ -454,7 +455,8 @@ impl Restarter {
         self.unless_ended(sleep(backoff)).await
     }
 
-    /// Ends an instance at the request of the nest's core. Adds the bird's state to `end`.
+    /// Ends an instance at the request of the nest's core. Returns how it ended, including a
+    /// snapshot of the bird's state if one was taken.
     async fn wind_down<B: Bird>(
         &mut self,
         mut instance: Instance<B>,
@@ -468,7 +470,8 @@ impl Restarter {
         let running = RunningBird::of::<B>(self.entry());
         let (ended, state) = instance.wind_down(running, self.plane(), !is_final).await;
         match ended {
-            // The bird stopped itself, so there is nothing to move to another nest.
+            // The bird was about to move, but stopped itself first. So there is nothing left to
+            // move.
             Some(Ok(())) if matches!(end, InstanceEnd::Departed(_)) => return InstanceEnd::Itself,
             Some(Err(reason)) => _ = self.record_crash(reason),
             Some(Ok(())) | None => {}

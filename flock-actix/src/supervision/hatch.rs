@@ -17,8 +17,10 @@ use crate::supervision::watchdog::RunningBird;
 type HatchFuture<B> = Pin<Box<dyn Future<Output = Result<B, InstanceEnd>>>>;
 
 /// A future that yields the new actor, usually by running the application's `hatch`. It is ready at
-/// once if the bird was restored from a snapshot, or the setup failed. A panic in the application's
-/// code becomes an error; a panic in the future's `Drop` is ignored.
+/// once if the bird was restored from a snapshot, or if its arguments can't be decoded.
+///
+/// A panic in the application's code becomes an error. A panic while the future is being dropped is
+/// ignored.
 pub(super) struct Hatch<B> {
     future: Option<HatchFuture<B>>,
     /// Tells the watchdog which bird's code runs on this thread.
@@ -49,9 +51,9 @@ impl<B: Bird> Hatch<B> {
                 Ok(args) => Box::pin(async move {
                     B::hatch(args, &hatching).await.map_err(|error| failed(&error, is_first))
                 }),
-                // Undecodable arguments don't count against the restart limit. An existing bird
-                // retries its hatch, because another build may be able to decode them after a move
-                // or an upgrade.
+                // This is a failed hatch and not a crash, so it doesn't count against the restart
+                // limit. Unless the bird is new, the hatch is retried. After a move or an upgrade,
+                // another build may be able to decode the arguments.
                 Err(error) => {
                     let reason = format!("its arguments are {error}");
                     Box::pin(ready(Err(InstanceEnd::NotHatched(reason))))

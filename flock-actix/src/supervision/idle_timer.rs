@@ -14,8 +14,8 @@ use crate::bird::Bird;
 use crate::delivery::bird_entry::Entry;
 use crate::delivery::unanswered_calls::LazyInFlight;
 
-/// Timer ticks per idle timeout. Counting ticks saves reading the clock for each message. An idle
-/// bird ends up to one tick late.
+/// The idle timeout is divided into this many timer ticks. Counting ticks avoids reading the clock
+/// for each message. In return, an idle bird may be stopped up to one tick late.
 const TICKS: u32 = 4;
 
 pub(super) struct IdleTimer {
@@ -57,8 +57,9 @@ impl IdleTimer {
         if Pin::new(&mut next).poll(task).is_ready() {
             task.waker().wake_by_ref();
         }
-        // If `has_profiles` is false, a nest may be running version 0.1.0. Calls then can't restart
-        // an idle bird, so treat the bird as busy to keep it running.
+        // The bird also counts as busy while any nest might be running version 0.1.0
+        // (`has_profiles` is false). In such a flock, a call can't restart an idle bird, so the
+        // bird must keep running.
         let is_busy =
             !entry.may_sleep() || has_work(in_flight) || !entry.home.view().has_profiles();
         let is_idle = !is_busy && self.quiet_ticks > TICKS;
@@ -88,8 +89,8 @@ pub(super) fn end_idle<B: Bird>(
         let saved = timeout(limit, save).await;
         drop(saving);
         match saved.unwrap_or_else(|_| Err(anyhow::anyhow!("it took longer than {limit:?}"))) {
-            // Another instance's state arrived during the save. Keep running, because that state
-            // isn't merged and saved yet.
+            // A snapshot from a duplicate instance arrived during the save. Keep running, because
+            // that snapshot still has to be merged and saved.
             Ok(()) if has_work(&in_flight) => {}
             Ok(()) => entry.end_idle(),
             Err(error) => entry

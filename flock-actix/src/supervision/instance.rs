@@ -1,9 +1,9 @@
 //! One instance of a bird: its actor, and the pump that passes messages from the bird's inbox to
 //! the actor.
 //!
-//! After a panic, the actor's context is terminated before it is dropped. Otherwise actix would run
-//! `stopping()` and `stopped()` on the broken actor, and a second panic there would abort the
-//! process.
+//! After a panic, this module calls `terminate()` on the actor's context before dropping it.
+//! Otherwise actix would run `stopping()` and `stopped()` on the broken actor, and a second panic
+//! there would abort the process.
 
 use std::future::{Future, poll_fn};
 use std::pin::Pin;
@@ -34,7 +34,8 @@ use crate::supervision::watchdog::RunningBird;
 /// tasks.
 const MESSAGES_PER_POLL: usize = 64;
 
-/// How an instance ended by itself: it stopped, or its code panicked.
+/// How an instance ended: `Ok` if the actor stopped itself, or `Err` with the message if it
+/// panicked.
 type Ended = Result<(), String>;
 
 pub(super) struct Instance<B: Bird> {
@@ -106,9 +107,9 @@ impl<B: Bird> Instance<B> {
         .await
     }
 
-    /// Stops the instance, whatever its `stopping()` returns. First waits a limited time for calls
-    /// in progress, and interrupts those that take longer. If the instance stops itself meanwhile,
-    /// or panics, returns how it ended.
+    /// Stops the instance, even if the actor's `stopping()` refuses. Calls in progress get a
+    /// limited time to finish, and are then interrupted. If the instance stops itself or panics in
+    /// the meantime, returns how it ended.
     ///
     /// `continues` means that another instance will take over. If the species supports migration, a
     /// snapshot is then taken before the actor stops.
@@ -148,8 +149,8 @@ impl<B: Bird> Instance<B> {
         (ended, state)
     }
 
-    /// Requests a snapshot of the bird's state, and waits until it is taken. An `AtomicResponse`
-    /// may delay it. If the instance ends before that, returns how it ended.
+    /// Requests a snapshot of the bird's state, and waits until it is taken. A running
+    /// `AtomicResponse` may delay the snapshot. If the instance ends first, returns how it ended.
     async fn take_snapshot(
         &mut self,
         running: RunningBird,
@@ -158,8 +159,8 @@ impl<B: Bird> Instance<B> {
     ) -> Option<Ended> {
         let in_flight = self.in_flight.get_or_init(Rc::default).clone();
         in_flight.wanted.set(true);
-        // The instance is polled once even if the deadline has passed, because that is usually
-        // enough to take the snapshot.
+        // Poll once even if the deadline has passed. One poll is usually enough to take the
+        // snapshot.
         let ended = self.poll_once(running).await;
         if ended.is_some() || !in_flight.wanted.get() {
             return ended;
@@ -222,8 +223,9 @@ impl<B: Bird> ActorFuture<B> for Pump {
             end_idle(bird, ctx, this.entry.clone(), this.in_flight.clone());
         }
         if let Some(checkpointer) = &mut this.checkpointer {
-            // Runs even if a handler has just called `ctx.wait`. The handler may have requested a
-            // checkpoint, and actix doesn't poll this future again until the wait ends.
+            // Poll the checkpointer even if a handler has just called `ctx.wait`. That handler may
+            // have requested a checkpoint, and actix won't poll this future again until the wait
+            // ends.
             checkpointer.poll(bird, &this.entry, this.in_flight.get_or_init(Rc::default), task);
         }
         Poll::Pending
@@ -251,8 +253,8 @@ impl Pump {
             }
             let (envelope, more) = self.entry.pop(task.waker());
             let Some(envelope) = envelope else {
-                // `more` without a message means that messages are queued, but the phase isn't
-                // `Running` yet. They may wait a long time, so the next poll must check their
+                // If `more` is set here, messages are queued but the bird's phase isn't `Running`
+                // yet. These messages may wait a long time, so the next poll must check their
                 // deadlines.
                 self.may_have_waited = more;
                 return;

@@ -49,7 +49,7 @@ impl CrashLog {
         (crashes <= self.limit).then(|| self.backoff(crashes as u32, first))
     }
 
-    /// How long ago each crash within the window was.
+    /// Returns the age of each crash in the window.
     pub(super) fn ages(&self, now: Time) -> Vec<Duration> {
         self.times.iter().map(|&at| now.since(at)).filter(|age| *age < self.window).collect()
     }

@@ -27,8 +27,8 @@ const CHECK_INTERVAL: Duration = Duration::from_millis(500);
 /// logged each time the blocked time has doubled.
 const FIRST_WARNING: Duration = Duration::from_secs(1);
 
-/// The most that a single check can add to a worker's measured blocking time. It is less than
-/// [`FIRST_WARNING`], so that a suspension of the whole process isn't reported as a blocked worker.
+/// One check adds at most this much to a worker's measured blocking time. The cap is below
+/// [`FIRST_WARNING`], so that suspending the whole process doesn't cause a false warning.
 const MAX_PER_CHECK: Duration = Duration::from_millis(750);
 
 impl RunningBird {

@@ -19,8 +19,8 @@ pub fn word(frame: &[u8]) -> Option<Vec<u8>> {
     without_prefix(&HandshakeFrame::decode(frame).ok()?.encode())
 }
 
-/// Decodes a frame that sets up the encryption before the handshake, and encodes it again. Input
-/// and output have no length prefix.
+/// Decodes a frame of the key exchange, and encodes it again. Input and output have no length
+/// prefix.
 pub fn knock(frame: &[u8]) -> Option<Vec<u8>> {
     without_prefix(&SecurityFrame::decode(frame)?.encode())
 }
@@ -32,8 +32,8 @@ fn without_prefix(frame: &[u8]) -> Option<Vec<u8>> {
 /// The maximum length of a frame in bytes: during the handshake, and after it.
 pub const LIMITS: [usize; 2] = [MAX_HELLO, MAX_FRAME];
 
-/// Splits a stream, received in these pieces, into frames. The second value is the length of the
-/// first frame that exceeds `limit`; parsing stops there.
+/// Splits a stream into frames. The stream arrives in the given pieces. Parsing stops at the first
+/// frame that exceeds `limit`, and that frame's length is returned as the second value.
 pub fn frames<'a>(
     limit: usize,
     pieces: impl Iterator<Item = &'a [u8]>,

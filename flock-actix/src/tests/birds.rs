@@ -151,8 +151,8 @@ pub(super) struct Add(pub(super) u64);
 #[derive(Debug, Message, Serialize, Deserialize)]
 #[rtype(result = "u64")]
 pub(super) struct Later(pub(super) String);
-/// A message that adds 1 in an actor future, once the test has opened the gate with this name.
-/// Until then, the bird handles other messages.
+/// Adds 1 once the test opens the named gate. The handler waits in an actor future, so the bird
+/// handles other messages meanwhile.
 #[derive(Debug, Message, Serialize, Deserialize)]
 #[rtype(result = "u64")]
 pub(super) struct ActLater(pub(super) String);
@@ -187,7 +187,7 @@ pub(super) struct ReadFence;
 #[derive(Debug, Message, Serialize, Deserialize)]
 #[rtype(result = "()")]
 pub(super) struct Note(pub(super) u64);
-/// Makes the bird send `Add(1)` to the given bird, and return the reference to that bird.
+/// Makes the bird send `Add(1)` to the given `BirdRef`. The answer is that same `BirdRef`.
 #[derive(Debug, Message, Serialize, Deserialize)]
 #[rtype(result = "BirdRef<Probe>")]
 pub(super) struct Echo(pub(super) BirdRef<Probe>);

@@ -97,7 +97,8 @@ pub(super) fn settings() -> Settings {
     Settings {
         restarts: 2,
         drain_timeout: Duration::from_millis(300),
-        // Long, so that no test fails if the machine is suspended for a few seconds.
+        // The deadline is long, so that tests still pass if the machine is suspended for a few
+        // seconds.
         call_deadline: PATIENCE,
         ..Settings::default()
     }
@@ -181,7 +182,7 @@ fn plane(me: NestId, nests: &[NestId], net: &Arc<MemNet>, settings: Settings) ->
     Plane { plane, core, links, worker }
 }
 
-/// Finds a bird name that the nest `owner` owns.
+/// Finds a bird name that hashes to the nest `owner`.
 pub(super) fn name_of(plane: &Plane, owner: u64, stem: &str) -> BirdName {
     let view = plane.plane.view();
     (0..)

@@ -335,7 +335,7 @@ async fn a_dropped_call_whose_message_panics_does_no_harm() {
     let wren = nest.start::<Probe>("near-dropped-flaw", Plan::default()).await;
     let made = nest.on_bird_thread(async move {
         drop(wren.send(Flawed(Flaw::DropPanic, 0)).at_once());
-        // Lets the bird's task run while the dropped message is the only one in its inbox.
+        // Lets the bird's task run while its inbox contains only the abandoned call.
         tokio::task::yield_now().await;
         tokio::task::yield_now().await;
         wren.send(Add(1)).await

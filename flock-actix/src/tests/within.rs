@@ -172,8 +172,8 @@ async fn a_bird_that_was_told_to_end_while_it_worked_handles_no_later_call() {
         runner.do_send(Hook);
         let last = runner.send(Peck).at_once();
         one_turn().await;
-        // The bird has handled both messages. It was told to end, but ends only in its next poll.
-        // The call below is sent before that poll.
+        // By now the bird has handled `Hook` and `Peck`. The hook told the bird to end, but that
+        // only takes effect in the bird's next poll. The second `Peck` is sent before that poll.
         (poll_once(last).await, runner.send(Peck).await)
     });
     assert_eq!(made.await, (Poll::Ready(Ok(1)), Err(CallError::NoSuchBird)));

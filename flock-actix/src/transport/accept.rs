@@ -93,9 +93,9 @@ impl Links {
         let named = named.map_err(|why| Refusal::new(Reason::OTHER_NAME, why));
         if let Err(refusal) = named.and_then(|()| self.admit(&hello)) {
             if refusal.code == Reason::CLOCK && has_hung_up(&mut connection) {
-                // The peer gave up before it got an answer: this process was probably suspended
-                // while the hello waited in the socket's buffer. So the old timestamp says nothing
-                // about the peer's clock.
+                // Don't report clock skew if the peer has already hung up. This process was
+                // probably suspended while the hello waited in the socket's buffer. That makes the
+                // hello's timestamp look old even if the peer's clock is correct.
                 return;
             }
             self.report_refused(&hello, &refusal);
@@ -110,9 +110,9 @@ impl Links {
         if hello.link == LinkKind::Control {
             return self.open_control(&link, None, connection);
         }
-        // Moves the connection to the thread that `hello.worker` asks for: the worker of the called
-        // birds, or the data thread. Reading calls on the control thread would delay membership
-        // traffic.
+        // Move the connection off the control thread, where reading calls would delay membership
+        // traffic. `hello.worker` selects the new thread: either the worker that runs the called
+        // birds, or the data thread.
         let NewConnection { incoming, outgoing, frames } = connection;
         let attach = secure_stream::detach(incoming, outgoing);
         self.executors.clone().at(hello.worker).spawn(async move {

@@ -9,14 +9,14 @@ use crate::transport::frame::WIRE;
 use crate::transport::hello::{Hello, LinkKind, Reason, Refusal};
 use crate::transport::links::{Links, OpenLinks};
 
-/// The wall clocks that this nest may use in a handshake, as offsets in microseconds from its
-/// monotonic [`Time`](flock_proto::Time).
+/// Offsets that convert the nest's monotonic [`Time`](flock_proto::Time) to wall-clock time for
+/// handshakes, in microseconds.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct ClockOffsets {
-    /// The wall clock that this nest uses for its timestamps.
+    /// The offset that this nest uses for its timestamps.
     pub(super) ahead: i64,
-    /// The operating system's clock, if it has jumped since the nest started. After a jump, either
-    /// `system` or `ahead` may be the correct time.
+    /// The offset of the operating system's clock. Only set if that clock has jumped since the nest
+    /// started. After a jump, either offset may be the correct one.
     pub(super) system: Option<i64>,
 }
 
@@ -84,9 +84,9 @@ impl Links {
         taken(hello, state, Some(Duration::ZERO))
     }
 
-    /// Returns a refusal if another running nest holds the peer's name. A nest with a direct link
-    /// counts as running until its heartbeats time out. A nest without one counts as running while
-    /// a relay can reach it.
+    /// Returns a refusal if another running nest already has the peer's name. If there is a direct
+    /// link to that nest, it counts as running until its heartbeats time out. Otherwise it counts
+    /// as running while it is reachable through a relay.
     fn name_holder(&self, hello: &Hello, open: &OpenLinks) -> Option<Refusal> {
         let view = self.view.load();
         let member = view.members().iter().find(|it| it.name == hello.nest && it.id != hello.id);

@@ -16,8 +16,8 @@ use crate::transport::interface::LinkId;
 use crate::transport::partition::Partition;
 use crate::transport::send_buffer::SendBuffer;
 
-/// Upper limit for `frames_per_read`, which determines how many replies are sent in one write. A
-/// larger number would make no difference, because the size of a write is limited, too.
+/// Upper limit for `frames_per_read`. That average determines how many replies are batched into one
+/// write. A higher limit would have no effect, because batches are also limited in bytes.
 const MANY: usize = 256;
 
 /// One connection to a peer. Frames can be appended before the connection is open, but not after it
@@ -114,8 +114,8 @@ impl Connection {
         unwritten
     }
 
-    /// Logs a connection that the network dropped silently, so that operators can look for a
-    /// firewall that drops idle connections.
+    /// Logs the error if it is a timeout, which means that the network silently dropped the
+    /// connection. Operators can then look for a firewall that drops idle connections.
     pub(super) fn log_loss(&self, error: &io::Error) {
         if error.kind() == io::ErrorKind::TimedOut {
             let peer = &self.peer.name;

@@ -21,8 +21,8 @@ use crate::transport::link_choice::ThreadPair;
 use crate::transport::links::Links;
 
 /// The pause before the first check of the seeds. It doubles with each check, up to [`LAST_PAUSE`].
-/// It starts short so that flocks merge quickly if nests started together and founded separate
-/// ones.
+/// Nests that start at the same time may form separate flocks, and a short first pause lets these
+/// merge quickly.
 const FIRST_PAUSE: Duration = Duration::from_secs(2);
 const LAST_PAUSE: Duration = Duration::from_secs(60);
 
@@ -55,8 +55,8 @@ impl Links {
             Ok(found) => found,
             Err(e) => return vec![(address.to_owned(), Err(e.into()))],
         };
-        // If the name has several addresses, some of them may belong to nests that already have a
-        // link to this nest.
+        // If the host name has several addresses, this nest may already be linked to some of them.
+        // `dial_one` then checks for an existing link first.
         let may_be_linked = found.len() > 1 && !lock(&self.open).control.is_empty();
         let mut dials = JoinSet::new();
         for at in found {
@@ -90,8 +90,9 @@ impl Links {
         Ok(())
     }
 
-    /// Returns the name of the nest at this address, if a control link to it is already open.
-    /// Probes with a data link handshake, because a second control link would replace the first.
+    /// Returns the name of the nest at this address, if this nest already has a control link to it.
+    /// The handshake that identifies the peer asks for a data link, because a second control link
+    /// would replace the first.
     pub(super) async fn linked_at(&self, at: SocketAddr) -> Result<Option<NestName>, DialFailed> {
         let (by, _) = self.handshake_with(at, LinkKind::Data, None).await?;
         Ok(lock(&self.open).control.get(&by.id).map(|link| link.peer.name.clone()))
@@ -119,7 +120,8 @@ impl Links {
     /// Successive calls rotate through the addresses.
     pub(super) async fn check_seed(&self, seed: &str, check: usize) {
         if lock(&self.open).control.is_empty() {
-            // Without any link, the protocol core itself dials all seeds.
+            // No check is needed: while this nest has no links, the protocol core dials all seeds
+            // itself.
             return;
         }
         let found = self.find(seed).await.unwrap_or_default();
@@ -174,7 +176,8 @@ impl Links {
                     self.refused("credentials", peer, why.clone())
                 }
                 DialFailed::Refused(Refusal { code: Reason::CROWDED, .. }) => {}
-                // A clock may stay wrong for days, so this refusal is reported once per address.
+                // Report a refusal for clock skew only once per address, because a clock may stay
+                // wrong for days.
                 DialFailed::Refused(Refusal { code: Reason::CLOCK, .. })
                     if !lock(&self.open).refused_for_clock.insert(address.clone()) => {}
                 _ if failed.how() == DialFailure::Barred => {

@@ -6,9 +6,9 @@ use std::net::{IpAddr, Ipv6Addr};
 
 use tokio::task::AbortHandle;
 
-/// The unauthenticated connections of this nest. If there are too many, the address with the most
-/// connections loses its oldest one. Nests complete their handshake quickly, so a connection that
-/// has been pending for a long time is unlikely to come from a nest.
+/// The unauthenticated connections of this nest. If there are too many, the oldest connection from
+/// the busiest address is closed. An old connection is unlikely to come from a nest, because nests
+/// complete their handshake quickly.
 #[derive(Debug)]
 pub(super) struct HalfOpen {
     most: usize,

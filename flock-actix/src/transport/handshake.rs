@@ -28,9 +28,9 @@ impl Links {
     /// Encrypts a new connection if this nest uses a key or a certificate. `dialled` says whether
     /// this nest opened the connection.
     ///
-    /// With a key, the peer of an incoming connection isn't authenticated yet when this returns:
-    /// its first message may be a replay. Only the first record that can be decrypted proves that
-    /// the peer has the key.
+    /// If the flock uses a key, this doesn't authenticate the peer of an incoming connection,
+    /// because the peer's first message may be a replay. The peer proves that it has the key later,
+    /// by sending a valid encrypted record.
     #[cfg_attr(
         not(any(feature = "noise", feature = "tls")),
         expect(unused_variables, clippy::unused_async, reason = "there is no encryption")

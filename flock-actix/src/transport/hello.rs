@@ -27,8 +27,8 @@ pub(crate) enum LinkKind {
 }
 
 impl LinkKind {
-    /// Returns the kind of link on which this frame is allowed. The frame's second byte determines
-    /// the kind. `None`: the frame is from a later version, or not allowed after the handshake.
+    /// Returns the kind of link on which this frame is allowed, judging by the frame's second byte.
+    /// Returns `None` if the frame is from a later version, or isn't allowed after the handshake.
     pub(crate) fn of(frame: &[u8]) -> Option<Self> {
         match frame {
             [WIRE, 10..=99, ..] => Some(Self::Control),
@@ -131,7 +131,7 @@ impl Refusal {
         Self { code, why: why.into(), above: NestId(0), soon_free: false, silent_ms: None }
     }
 
-    /// The refusal of a nest whose incarnation isn't higher than `above`.
+    /// Creates a refusal that tells the peer to choose an incarnation higher than `above`.
     pub(crate) fn outdated(why: impl Into<String>, above: NestId) -> Self {
         Self { above, ..Self::new(Reason::OUTDATED, why) }
     }
@@ -193,8 +193,8 @@ fn hello(body: &[u8]) -> Result<Hello, HandshakeError> {
     if hello.magic != MAGIC {
         return Err(HandshakeError::Foreign);
     }
-    // The address will be dialled and logged, so apply the rules for nest names, which reject
-    // control characters among other things.
+    // The address is untrusted, and will be dialled and logged. Validate it like a nest name, which
+    // rules out control characters, among other things.
     NestName::new(&hello.address).map_err(|e| HandshakeError::Malformed(e.to_string()))?;
     Ok(hello)
 }

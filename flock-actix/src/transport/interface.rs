@@ -37,10 +37,10 @@ pub(crate) trait DataLink: Debug + Send + Sync {
     /// Appends one frame: `head` followed by `body`. The link adds the length prefix. This never
     /// blocks and never calls user code. After an error, no part of the frame is in the buffer.
     ///
-    /// `among` is a hint for batching: the number of calls that the sender has in progress, or 0 if
-    /// there is no hint. The sender may wait for a reply before it makes another call, so the link
-    /// must not wait for more than `among` frames before it sends them. If `among` is 1, the frame
-    /// is sent at once.
+    /// `among` is a hint for batching: the number of calls that the sender has in progress, or 0
+    /// for no hint. The link must not hold out for a batch of more than `among` frames, because the
+    /// sender may make no further call until it gets a reply. If `among` is 1, the frame is sent at
+    /// once.
     fn append_one_of(&self, among: u32, head: &[u8], body: &[u8]) -> Result<(), LinkError>;
 
     /// Appends one frame, like [`append_one_of`](Self::append_one_of), without a hint.
@@ -60,8 +60,8 @@ pub(crate) trait DataLink: Debug + Send + Sync {
         self.append_one_of(among, head, body)
     }
 
-    /// Whether the current frame was the only one in its read. Only valid while a received frame is
-    /// being handled, on the thread that reads the link.
+    /// Whether the last socket read returned only the current frame. Only valid while a received
+    /// frame is being handled, on the thread that reads the link.
     fn came_alone(&self) -> bool {
         false
     }
@@ -95,8 +95,8 @@ pub(crate) trait Links: Send + Sync {
         self.data(to, None)
     }
 
-    /// Returns the links that the peer dialled for its own calls. A frame sent over one of these
-    /// links arrives before the peer sees that link close.
+    /// Returns the links that the peer dialled for its own calls. Each link is ordered, so the peer
+    /// receives all frames on it before seeing it close.
     fn dialled_by(&self, _peer: NestId) -> Vec<Arc<dyn DataLink>> {
         Vec::new()
     }
@@ -104,9 +104,9 @@ pub(crate) trait Links: Send + Sync {
 
 /// How the links report to the data plane.
 pub(crate) trait DataSink: Send + Sync {
-    /// Upgrades this sink's weak reference to the data plane. Callers do this once per batch of
-    /// frames instead of once per frame. `None` if the data plane is gone, or if this sink needs no
-    /// upgrade.
+    /// Returns a sink that holds a strong reference to the data plane. Links call this once per
+    /// batch of frames, to avoid upgrading a weak reference for each frame. Returns `None` if the
+    /// data plane is gone, or if this sink can be used directly.
     fn hold(&self) -> Option<Arc<dyn DataSink>> {
         None
     }

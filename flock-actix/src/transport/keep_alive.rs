@@ -1,9 +1,9 @@
 //! Keep-alive frames for idle data links.
 //!
 //! A firewall or NAT may forget an idle connection and then drop its packets, while both ends still
-//! consider it open. Keep-alive frames usually prevent this. If it happens anyway, the frames stay
-//! unacknowledged, and the operating system reports that the connection failed (`TCP_USER_TIMEOUT`,
-//! set in `Links::run`).
+//! consider it open. Keep-alive frames usually prevent this. They also detect a forgotten
+//! connection: the frames stay unacknowledged, so the operating system reports an error
+//! (`TCP_USER_TIMEOUT`, set in `Links::run`).
 //!
 //! The peer process doesn't have to answer the frames. A bird may be blocking the thread that reads
 //! the link, but the link is still healthy and its calls will be answered later.
@@ -37,8 +37,8 @@ impl Links {
         });
     }
 
-    /// Sends a keep-alive frame over each data link whose turn it is, if the link has received
-    /// nothing for [`CHECK_INTERVAL`].
+    /// Sends keep-alive frames over idle data links. The links take turns, and `turn` selects which
+    /// ones are checked. A link is idle if it has received nothing for [`CHECK_INTERVAL`].
     fn probe_idle(&self, turn: u64) {
         let turns = self.config.keep_alive.as_secs().max(1);
         let (outgoing, now) = (self.outgoing.load(), self.now());

@@ -23,9 +23,9 @@ use crate::transport::links::Links;
 /// How long to wait before redialling a peer after a data link fails to connect.
 const REDIAL_DELAY: Duration = Duration::from_millis(50);
 
-/// Maximum number of data links that this nest dials. After that, each new peer gets a single link,
-/// which all threads share. Otherwise many workers on many nests would exceed the process's open
-/// file limit.
+/// Once this nest has dialled this many data links, threads share the existing links, and each new
+/// peer gets only one. Otherwise a flock with many nests and workers would exceed the process's
+/// limit on open files.
 const MAX_LINKS: usize = 256;
 
 /// The threads at the two ends of a data link. `None` stands for the data thread.
@@ -97,7 +97,8 @@ impl LinkTable {
 /// to relay.
 pub(super) fn threads(workers: u8, here: WorkerIndex, bird: Option<u64>) -> ThreadPair {
     let there = bird.and_then(|hash| hash.checked_rem(u64::from(workers))).map(|index| index as u8);
-    // Relayed messages use the data thread (`None`) at both ends, because no bird can block it.
+    // Relayed messages use the data thread (`None`) at both ends, because birds can't block that
+    // thread.
     ThreadPair { here: here.filter(|_| bird.is_some()), there }
 }
 

@@ -23,8 +23,8 @@ use crate::transport::log_limiter::LogLimiter;
 use crate::transport::partition::Partition;
 use crate::transport::send_buffer::{SendBuffer, WriteCounts};
 
-/// How long a leaving nest must be quiet before it shuts down: no incoming links and no unfinished
-/// work. It waits because a peer may still be opening a link.
+/// A leaving nest shuts down only after it has been ready to do so for this many milliseconds in a
+/// row (see `wait_to_leave`). The delay allows for a peer that is still opening a link.
 const QUIET_MS: u32 = 20;
 
 /// Maximum number of nest names whose latest incarnation is remembered.
@@ -64,8 +64,9 @@ pub(super) struct OpenLinks {
     /// The latest known incarnation of each nest name.
     pub(super) known: BTreeMap<NestName, NestId>,
     pub(super) failed: BTreeMap<NestId, Time>,
-    /// Peers that have left but are still in the published view. They must not be dialled. A new
-    /// link would break when the peer exits, failing calls that the peer had already forwarded.
+    /// Peers that have left but are still in the published view. They must not be dialled, because
+    /// the new link would break when the peer exits. That would fail calls that the peer has
+    /// already forwarded to other nests.
     pub(super) departed: BTreeSet<NestId>,
     /// Addresses at which this nest was refused because of its clock. Each address is reported
     /// once.
@@ -144,7 +145,8 @@ impl Links {
         open.others.extend(released.iter().cloned());
         drop(open);
         for link in released {
-            // Reported before draining, because a draining link may close at once on another thread.
+            // Tell the data plane before calling `drain`. Once draining starts, another thread may
+            // close the link at any moment.
             if link.kind == LinkKind::Data {
                 self.data.on_parted(&(link.clone() as Arc<dyn DataLink>));
             }
@@ -164,9 +166,9 @@ impl Links {
         self.close_all(true);
     }
 
-    /// Waits until a leaving nest can safely shut down, or until `within` has elapsed. That
-    /// requires empty send buffers, no control links, no incoming data links, and `busy` returning
-    /// `false`.
+    /// Waits until a leaving nest can safely shut down, but for at most `within`. Shutting down is
+    /// safe when all send buffers are empty, all control links and incoming data links are closed,
+    /// and `busy` returns `false`.
     ///
     /// The wait ensures that the nest's goodbye is its last frame, and that calls in transit to the
     /// nest are still forwarded.
@@ -181,7 +183,8 @@ impl Links {
 
     fn may_leave(&self) -> bool {
         let open = lock(&self.open);
-        // Peers close the data links that they dialled once they learn that this nest has left.
+        // Wait for the peers to close their data links to this nest. Each peer does so when it
+        // learns that this nest has left.
         if !open.control.is_empty() || open.others.iter().any(|link| link.serves_calls()) {
             return false;
         }
@@ -389,8 +392,8 @@ impl Links {
         removed
     }
 
-    /// Closes a link gracefully: its buffered frames are still sent. Frames from the peer are read
-    /// until the handshake timeout has passed.
+    /// Closes a link gracefully: its buffered frames are still sent, and incoming frames are still
+    /// read for a grace period. The grace period is as long as the handshake timeout.
     fn drain(&self, link: Arc<Connection>) {
         link.buffer.finish();
         let Some(links) = self.this.upgrade() else { return };

@@ -10,7 +10,7 @@ use crate::runtime::lock;
 /// How many reports [`LogLimiter::new`] lets through in a burst.
 const BURST: u32 = 16;
 
-/// After a burst, [`LogLimiter::new`] lets one report through per this interval.
+/// The refill interval of [`LogLimiter::new`]: after a burst, one report passes per interval.
 const EVERY: Duration = Duration::from_secs(1);
 
 /// A token bucket for reports. Reports beyond the limit are only counted.

@@ -28,8 +28,8 @@ use crate::transport::interface::{DataLink, LinkError, LinkId};
 /// Once this many bytes are buffered, `append` flushes without waiting for the writer task.
 const MAX_BATCH: usize = 12 * 1024;
 
-/// While more frames are expected, `append` flushes only once this many bytes are buffered. A
-/// socket write costs as much as appending a dozen frames.
+/// The smallest batch that `append` flushes while more frames are expected, in bytes. Smaller
+/// batches don't pay off, because a socket write costs as much as appending a dozen frames.
 const MIN_BATCH: usize = 1400;
 
 impl DataLink for Connection {
@@ -49,17 +49,17 @@ impl DataLink for Connection {
         let size_of = |frames: usize| frames.saturating_mul(PREFIX + length);
         let flush_at = match among {
             _ if self.partition.is_cut(self.peer.name.as_str()) => usize::MAX,
-            // Flushes once two thirds of a typical read's calls have replies, for example after 20
-            // replies if reads average 30 calls. The peer can then send new calls while the
-            // remaining replies are computed.
+            // This link carries replies. Flush once two thirds of a typical batch of calls are
+            // answered: if reads average 30 calls, flush after 20 replies. The peer can then send
+            // new calls while this nest computes the remaining replies.
             0 if self.serves_calls() => {
                 let calls = self.frames_per_read.load(Ordering::Relaxed);
                 (size_of(calls) / 3 * 2).clamp(MIN_BATCH, MAX_BATCH)
             }
             0 => MAX_BATCH,
             1 => 0,
-            // Flushes once two fifths of the sender's outstanding calls are buffered, so that the
-            // peer can handle these while the sender makes the next ones.
+            // The sender has `among` calls in progress. Flush once 40 % of them are buffered, so
+            // that the peer can start on these while the sender makes the rest.
             _ => (size_of(among as usize) / 5 * 2).clamp(MIN_BATCH, MAX_BATCH),
         };
         self.buffer.append(head, body, flush_at)
@@ -155,8 +155,8 @@ impl SendBuffer {
         }
     }
 
-    /// Appends one frame, given in two pieces. If `flush_at` bytes are then buffered, the calling
-    /// thread also writes the buffer to the socket.
+    /// Appends one frame, given in two pieces. If the buffer reaches `flush_at` bytes, the calling
+    /// thread also writes it to the socket.
     fn append(&self, head: &[u8], body: &[u8], flush_at: usize) -> Result<(), LinkError> {
         self.append_after(None, head, body, flush_at)
     }
@@ -282,9 +282,9 @@ impl SendBuffer {
                 Ok(None) => {}
                 Ok(Some(Phase::Open)) => {
                     self.wake.notified().await;
-                    // Yields so that other tasks can add frames to this write. `TaskQueue::Actors`
-                    // needs no yield: it runs tasks in wake order, so the actors woken by the last
-                    // read have already run.
+                    // Yield, so that other tasks can add frames to this write. That isn't needed in
+                    // `TaskQueue::Actors`, which runs tasks in the order in which they were woken.
+                    // There, the actors that the last read woke up have already run.
                     if queue == TaskQueue::Others {
                         tokio::task::yield_now().await;
                     }
@@ -316,7 +316,7 @@ impl SendBuffer {
     }
 
     fn note_level(&self, state: &State) {
-        // Nobody needs to wait for a link that accepts no more frames.
+        // Report 0 if the link accepts no more frames, so that senders don't wait for it to drain.
         let level = if state.phase == Phase::Open { state.buffer.len() } else { 0 };
         self.level.store(level, Ordering::Relaxed);
     }

@@ -71,7 +71,7 @@ impl Resolver {
         std::thread::Builder::new().name("flock names".into()).spawn(move || {
             let found = (resolver.lookup)(&name).map_err(|e| (e.kind(), e.to_string()));
             for answer in lock(&resolver.waiting).remove(&name).unwrap_or_default() {
-                // The send fails if the caller has timed out.
+                // Ignore the error: it only means that the caller has timed out.
                 let _ = answer.send(found.clone());
             }
         })?;

@@ -48,9 +48,8 @@ const FIRST_FREE_PORT: u16 = 49_152;
 
 /// A simulated host: its network, and the source of randomness for the nests on it.
 ///
-/// The simulated network of the host works until turmoil crashes the host. Dropping a nest on the
-/// host is like killing its process: the nest's connections are closed, and its port refuses new
-/// ones.
+/// The network works until turmoil crashes the host. Dropping a nest is like killing a process on
+/// the host: the nest's connections are closed, and its port refuses new connections.
 #[derive(Clone)]
 pub struct Host(Arc<Inner>);
 
@@ -95,9 +94,8 @@ pub struct Traffic {
 }
 
 impl Host {
-    /// Starts the network of the current turmoil host. The host's future must call this once, each
-    /// time the host's software starts. The nests on the host take all of their randomness from
-    /// `seed`.
+    /// Starts the network of the current turmoil host. Call this exactly once each time the host
+    /// starts or restarts. The nests on the host take all of their randomness from `seed`.
     ///
     /// # Errors
     /// The host's UDP socket can't be opened, for example because this was already called.

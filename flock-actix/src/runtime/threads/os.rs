@@ -112,8 +112,8 @@ impl BirdThreads {
                 // When the thread exits, this task is dropped. Dropping `end` then sets
                 // `worker_ended`.
                 let _end = end;
-                // Also detect a stopped arbiter. The first worker's thread outlives its arbiter,
-                // because it runs the `System` too.
+                // Also end this task if the arbiter stops. That matters on the first worker: its
+                // thread runs the `System` too, and so keeps running without the arbiter.
                 while Arbiter::current().spawn_fn(|| {}) {
                     tokio::time::sleep(CHECK_EVERY).await;
                 }
@@ -129,12 +129,12 @@ impl BirdThreads {
         })
     }
 
-    /// Ends these threads, and waits for at most [`BLOCKED`]: a bird may block its thread for ever,
-    /// and the nest must still shut down. A blocked thread ends when the bird returns, or with the
-    /// process.
+    /// Ends these threads, and waits at most [`BLOCKED`] for them to exit. The wait is limited
+    /// because a bird may block its thread for ever. Such a thread lives on until the bird's code
+    /// returns or the process exits.
     fn end(self) {
-        // Stopping the `System` also ends the arbiters that birds have started. If the first worker
-        // is blocked, they end once the worker continues.
+        // Stopping the `System` also ends any arbiters that birds have started. The `System` runs
+        // on the first worker, so this is delayed while that worker is blocked.
         self.system.stop();
         let Self { first, other_workers, data, .. } = self;
         let (tell, all_ended) = mpsc::channel::<()>();
@@ -148,7 +148,7 @@ impl BirdThreads {
             }
             drop(tell);
         };
-        // If the system can't start this thread, the nest ends without waiting.
+        // If this helper thread can't be spawned, the nest ends without waiting.
         let waits = std::thread::Builder::new().name("flock end".into()).spawn(wait);
         if waits.is_ok() && all_ended.recv_timeout(BLOCKED) == Err(RecvTimeoutError::Timeout) {
             tracing::warn!(

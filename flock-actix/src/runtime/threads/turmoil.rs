@@ -1,8 +1,8 @@
 //! Stands in for a nest's threads in a simulation. All hosts of a simulation run on a single
 //! thread.
 //!
-//! The nest's actors run in a `LocalSet` of their own, which is a task of the host. Stopping the
-//! nest drops the `LocalSet` and all tasks in it, as if real threads had ended.
+//! Each nest runs its actors in its own `LocalSet`, which is driven by a task on the host. Stopping
+//! the nest drops the `LocalSet` and all tasks in it, as if real threads had ended.
 
 use std::sync::{Arc, Mutex};
 

@@ -156,8 +156,8 @@ fn bytes_count_as_sent_once_their_record_is_sent() {
     };
     let blocked = one.sealer.try_write(b"some", write).unwrap_err();
     assert_eq!(blocked.kind(), io::ErrorKind::WouldBlock);
-    // This call passes more bytes, but it only completes the record of the first call. So only the
-    // four bytes in that record count as sent.
+    // The first call left its record (`some`) unfinished. The next call only finishes that record,
+    // so it reports four bytes as sent although it is given more.
     room.set(1000);
     assert_eq!(one.sealer.try_write(b"some and more", write).unwrap(), 4);
     room.set(1000);

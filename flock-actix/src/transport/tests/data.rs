@@ -106,8 +106,8 @@ async fn calls_are_flushed_in_batches_of_two_fifths() {
         let writes = 1 + u64::from(n >= 20) + u64::from(n >= 40);
         assert_eq!(a.links.written.read()[0], writes, "with {n} of 50");
     }
-    // Frames without a batching hint are left to the writer task. It sends these 50 frames in one
-    // write, together with the last 10 of the earlier ones.
+    // These 50 frames have no batching hint, so `append` doesn't flush them. The writer task sends
+    // them in one write, together with the 10 frames left over from the loop above.
     (0..50).for_each(|_| link.append(&hundred(), &[]).unwrap());
     assert_eq!(a.links.written.read()[0], 3);
     until(|| lock(&b.heard.frames).len() == 101).await;
@@ -227,7 +227,8 @@ async fn beyond_the_limit_a_peers_oldest_data_link_is_closed() {
     for n in 1..=20 {
         let mut stream = TcpStream::connect(&a.address).await.unwrap();
         stream.write_all(&HandshakeFrame::Hello(hello.clone()).encode()).await.unwrap();
-        // When this frame has been received, the listener has registered the link.
+        // Send a frame and wait for it to arrive, which proves that the listener has registered the
+        // link.
         stream.write_all(&[&[3, 0, 0, 0], &data("x")[..]].concat()).await.unwrap();
         until(|| lock(&a.heard.frames).len() == n).await;
         open.push(stream);

@@ -174,9 +174,9 @@ pub(super) fn until(mut done: impl FnMut() -> bool) -> impl Future<Output = ()> 
     }
 }
 
-/// Links `a` to `b` through a relay that records all traffic, and sends `count` secret frames. No
-/// secret may be readable in the recording, which must have more than `least` bytes. If `meddle` is
-/// set, the relay flips a bit of the byte at that offset, and `b` must notice.
+/// Links `a` to `b` through a proxy that records the traffic from `a`, and sends `count` secret
+/// frames. Checks that the recording has more than `least` bytes and reveals no secret. If `meddle`
+/// is set, the proxy flips a bit in the byte at that offset, and `b` must notice.
 #[cfg(any(feature = "noise", feature = "tls"))]
 pub(super) async fn overheard(a: Body, b: Body, count: usize, meddle: Option<usize>, least: usize) {
     use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -248,8 +248,9 @@ pub(super) const FOREIGN: [(&[u8], &str); 5] = [
     (b"-ERR unknown command\r\n", "doesn't speak Flock's protocol"),
 ];
 
-/// Sends frames from `a` to `b` until the buffers are full, and closes the link. Checks that no
-/// frame returned as unsent has reached `b`, because a retry would deliver it twice.
+/// Sends frames from `a` to `b` until the buffers are full, and closes the link. The link then
+/// returns its unsent frames. Checks that `b` received none of these, because a retry would deliver
+/// them twice.
 pub(super) async fn no_frame_is_both_delivered_and_returned(a: Body, b: Body) {
     a.knows(&[&a, &b]);
     let link = a.links.data(b.id, None).unwrap();

@@ -201,7 +201,8 @@ async fn whoever_says_an_overheard_first_message_again_gets_no_further() {
         matches!(SecurityFrame::decode(&answer), Some(SecurityFrame::Second(_))),
         "the replay can't be detected yet"
     );
-    // Without the key the attacker can't create a record, so it sends one from another link.
+    // The attacker has no key and can't encrypt a record. So it replays a record that was encrypted
+    // for another link.
     let (mut elsewhere, mut honest) = session(&a, 1).await;
     let record = sealed(&mut honest, &hello(&b));
     replay.write_all(&record).await.unwrap();

@@ -76,8 +76,9 @@ struct Sent {
     unacked_since: Option<Instant>,
     /// The connection fails if nothing is acknowledged for this long.
     patience: Duration,
-    /// The value of `next` at the last retransmission timeout. All earlier segments may be lost, so
-    /// each ack below this position triggers a retransmission of the next segment.
+    /// The value of `next` at the last retransmission timeout. Any segment before this position may
+    /// have been lost. So until the acks reach this position, each new ack triggers a
+    /// retransmission of the first unacknowledged segment.
     doubtful: u64,
 }
 
