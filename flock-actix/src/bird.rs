@@ -82,8 +82,11 @@ pub use crate::bird::wire_name::{all_distinct, last_segment};
 /// handled by the next instance, and other birds on the thread aren't affected. After a panic,
 /// actix's hooks (`stopping`, `stopped`) don't run.
 ///
-/// Flock can't contain a panic in a build with `panic = "abort"`, a stack overflow, or a message
-/// whose `Drop` panics while its handler is panicking (Rust then aborts the process).
+/// Three kinds of crash abort the whole process, so Flock can't contain them:
+///
+/// - any panic in a build with `panic = "abort"`,
+/// - a stack overflow,
+/// - a panic in a message's `Drop` while the message's handler is already panicking.
 ///
 /// # Messages
 ///
@@ -105,11 +108,12 @@ pub use crate::bird::wire_name::{all_distinct, last_segment};
 /// them. If it blocks for a second, the nest logs a warning with the bird and the message. Run
 /// blocking code in `tokio::task::spawn_blocking`.
 ///
-/// A future spawned by `actix::spawn` runs on the bird's own thread. The birds of a nest have their
-/// own actix `System`: services from actix's registry (`SystemService`) run on its first thread,
-/// and an `Arbiter` that a bird starts ends with the nest. A bird that stops this `System`, or the
-/// `Arbiter` of its thread, shuts the whole nest down at once, as if the process had been killed.
-/// The nest logs an error, and the birds hatch on other nests.
+/// A future spawned by `actix::spawn` runs on the bird's own thread. The birds of a nest share a
+/// separate actix `System`. Services from actix's registry (`SystemService`) run on the first
+/// thread of that `System`. An `Arbiter` that a bird starts ends with the nest.
+///
+/// If a bird stops this `System` or its own thread's `Arbiter`, the whole nest shuts down at once,
+/// as if the process had been killed. The nest logs an error, and the birds hatch on other nests.
 ///
 /// # Timers
 ///
@@ -241,9 +245,10 @@ pub struct Chirp;
 /// An uninhabited message type that every species accepts. It exists only to improve compiler
 /// errors.
 ///
-/// Without `Never`, a species with an empty list would accept only [`Chirp`]. The compiler would
-/// then expect a `Chirp` in each call, and report a type mismatch instead of the message that is
-/// missing from the list.
+/// Without `Never`, a species with an empty message list would accept only [`Chirp`], and the
+/// compiler would infer that type for every call. Sending an unlisted message would then be
+/// reported as a type mismatch with `Chirp`, rather than as a message that the species doesn't
+/// accept.
 #[derive(Debug, Message, serde::Serialize, serde::Deserialize)]
 #[rtype(result = "()")]
 pub enum Never {}
@@ -256,9 +261,9 @@ pub enum Never {}
 /// to another nest: see [`Migrate`].
 ///
 /// `bird!(Ledger as "ledger", fenced { Post });` makes each new [fencing token](Hatching::fence) of
-/// a bird greater than all earlier ones, even if its previous nest crashed with a fast clock. The
-/// cost: after a nest dies, the restart of these birds is delayed by
-/// [`clock_skew`](crate::Builder::clock_skew).
+/// a bird greater than all earlier ones. This holds even if the bird's previous nest crashed and
+/// that nest's clock was running ahead. The cost: after a nest dies, the restart of these birds is
+/// delayed by [`clock_skew`](crate::Builder::clock_skew).
 ///
 /// Never change a wire name while nests of different builds share a flock: the builds would not
 /// recognize each other's messages. Without `as "…"` the wire name is the last segment of the

@@ -2,10 +2,10 @@
 //!
 //! Either a value arrives unchanged, or the sender gets an error:
 //!
-//! - Inside some types, serde can't decode `u128` and `i128`. The sender therefore test-decodes any
-//!   message or answer that contains such a number. Other messages aren't checked, because that
-//!   would double the cost of a call. `TestFlock` checks all messages to birds on the caller's own
-//!   nest.
+//! - serde can't decode `u128` and `i128` inside some types, such as untagged enums. So if a
+//!   message or answer contains such a number, the sender checks it by decoding it once. Other
+//!   messages aren't checked, because that would double the cost of a call. `TestFlock` also checks
+//!   every message to a local bird.
 //! - Values that nests store, such as arguments and states, are always checked in this way.
 //!
 //! The parts:

@@ -102,8 +102,8 @@ pub(crate) struct Settings {
     pub(crate) ready_when_alone: bool,
     /// The values that birds can read when they hatch.
     pub(crate) data: Vec<Arc<dyn std::any::Any + Send + Sync>>,
-    /// Also encodes messages to birds on the caller's own nest, so that tests find messages that
-    /// can't be sent to another nest.
+    /// Whether to encode messages even for local birds. This lets tests catch messages that
+    /// couldn't be sent to another nest.
     #[cfg(feature = "testing")]
     pub(crate) encodes_all: bool,
 }
@@ -159,16 +159,17 @@ pub(crate) struct DataPlane {
     parked: Mutex<VecDeque<Parked>>,
     /// The total size of queued messages from other nests. Only large messages are counted.
     waiting_bytes: WaitingBytes,
-    /// Entries without a running instance. They are checked periodically.
+    /// The entries of the bird table that have no running instance. A periodic check retries or
+    /// expires them.
     ageing: Mutex<Vec<Arc<Entry>>>,
     /// Approximate number of bird lookups that wait for the nest's core.
     waiting: AtomicUsize,
     /// Former ids of this nest. Calls made under these ids still get their answers.
     former: Mutex<Vec<NestId>>,
     forwarded: Mutex<Forwarded>,
-    /// Links to peers that have left the flock, each with a deadline. Calls sent over these links
-    /// don't fail when the link closes, because the peer may have forwarded them. They fail at the
-    /// deadline unless the peer has reported their new destination.
+    /// Links to peers that have left the flock, each with a deadline. Such a peer may have
+    /// forwarded our calls, so closing its link doesn't fail them. Instead, the peer has until the
+    /// deadline to report where each call went. Calls without a report then fail.
     parted: Mutex<Vec<(LinkId, Time)>>,
     /// Runs user code outside of birds, such as the `drop` of messages, so that this code can't
     /// block the control thread. Not set in simulations, which use the calling thread instead.
@@ -183,7 +184,8 @@ pub(crate) struct DataPlane {
     bad_frames: AtomicU64,
     lost_casts: AtomicU64,
     lost_answers: AtomicU64,
-    /// Error replies to retry, each with a deadline. They tell callers that their answer was lost.
+    /// Error replies that couldn't be sent yet, each with the time at which retrying stops. Each
+    /// reply tells a remote caller that the answer to its call was lost.
     lost_replies: Mutex<Vec<(Time, ReplyHead)>>,
 }
 
@@ -268,9 +270,10 @@ impl DataPlane {
         NestId(self.me.load(Ordering::Acquire))
     }
 
-    /// Whether `id` is the current or a former id of this nest. A former id doesn't count if
-    /// another member has it. That happens when two nests start with the same id, and one changes
-    /// its id.
+    /// Whether `id` is this nest's current id or one of its former ids.
+    ///
+    /// A former id doesn't count if it now belongs to another member. For example, two nests start
+    /// with the same id, this nest picks a new one, and the other nest keeps the old one.
     #[inline]
     fn is_me(&self, id: NestId) -> bool {
         id == self.me() || self.was_me(id)
@@ -330,8 +333,8 @@ impl DataPlane {
         envelope.fail(CallError::Overloaded);
     }
 
-    /// Resolves at the deadline, or earlier if this nest takes too long to leave the flock and ends
-    /// all its birds.
+    /// Resolves at `deadline`. Resolves earlier if this nest's leave times out, because all birds
+    /// must then end at once.
     pub(crate) async fn out_of_time(&self, deadline: tokio::time::Instant) {
         let mut cut_short = self.cut_short.subscribe();
         tokio::select! {
@@ -384,8 +387,9 @@ impl DataPlane {
         Hlc(self.hlc.load(Ordering::Relaxed))
     }
 
-    /// Returns the link for a call to a peer. `bird` is the hash of the called bird's name, or
-    /// `None` for a frame that the peer is to forward.
+    /// Returns the link to use for the peer `to`. If the peer is the call's destination, `bird` is
+    /// the hash of the bird's name, which selects the peer's worker thread. Otherwise, for example
+    /// if the peer only relays the frame, `bird` is `None`.
     fn link(&self, to: NestId, bird: Option<u64>) -> Option<Arc<dyn DataLink>> {
         self.links.get()?.data(to, bird)
     }

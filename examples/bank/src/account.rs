@@ -30,8 +30,9 @@ pub(crate) struct Account {
     funds: Option<Funds>,
 }
 
-/// A cached balance. While `fence` is the newest fencing token, the real balance is at least
-/// `cents`, because other birds only add money to this account.
+/// A cached balance, and the fencing token under which it was read. Other accounts' birds can only
+/// add money to this account. So the real balance is at least `cents`, as long as no newer token
+/// exists.
 struct Funds {
     cents: i64,
     fence: Fence,
@@ -48,7 +49,8 @@ impl Bird for Account {
 
     async fn hatch(id: i32, bird: &Hatching) -> Result<Self> {
         let (store, fence) = (bird.data::<Store>()?.clone(), bird.fence().now());
-        // `Gone` frees the name, so requests for unknown accounts leave no birds behind.
+        // If the account doesn't exist, return `Gone`. That ends the bird for good, so requests for
+        // unknown accounts leave no birds behind.
         let cents = store.claim(id, fence).await?.ok_or(Gone)?;
         Ok(Self { store, fence: bird.fence(), funds: Some(Funds { cents, fence }) })
     }
@@ -67,7 +69,8 @@ impl Handler<Transfer> for Account {
     type Result = AtomicResponse<Self, Result<Outcome, String>>;
 
     fn handle(&mut self, transfer: Transfer, _: &mut Context<Self>) -> Self::Result {
-        // After an error, `funds` stays empty, because the write may or may not have happened.
+        // Take the cached balance, and store a new one only on success. After an error the balance
+        // is unknown, because the write may or may not have happened.
         let payment = pay(self.store.clone(), transfer, self.fence.now(), self.funds.take());
         AtomicResponse::new(Box::pin(payment.into_actor(self).map(|result, account, _| {
             let (outcome, funds) = result.map_err(|error| format!("{error:#}"))?;

@@ -10,7 +10,7 @@ fn every_balance_is_right_to_the_cent_after_a_cut_and_a_kill() {
     if programs::find().is_none() {
         let required = std::env::var("FLOCK_TESTS_REQUIRE").unwrap_or_default();
         assert!(!required.contains("postgres"), "PostgreSQL is required, but isn't installed");
-        // Not `eprintln!`, whose output is hidden if the test passes.
+        // Write to stderr directly, because a passing test hides the output of `eprintln!`.
         let _ = writeln!(std::io::stderr(), "SKIPPED: PostgreSQL isn't installed");
         return;
     }

@@ -56,7 +56,7 @@ impl Cluster {
         self.wait_for_flock(&self.others(nest))
     }
 
-    /// Ends a cut, and waits until the nests form one flock again.
+    /// Heals the partition, and waits until the nests form one flock again.
     pub fn heal(&self) -> Result<()> {
         for nest in self.running() {
             self.ask(nest, "heal")?;

@@ -42,8 +42,8 @@ impl Limiter {
     }
 
     async fn rejection(&self, request: &ServiceRequest) -> Option<HttpResponse> {
-        // Never let a request through on an invalid key or a full inbox: a client could cause
-        // either one to bypass the limit.
+        // An invalid key or a full inbox rejects the request, even with `Fail::Open`. Otherwise a
+        // client could bypass the limit by causing these errors on purpose.
         let Some(bucket) = api_key(request).and_then(|key| self.flock.bird::<Bucket>(key).ok())
         else {
             return Some(HttpResponse::BadRequest().body("X-Api-Key is missing or invalid\n"));

@@ -15,7 +15,7 @@ pub struct Room {
     users: BTreeSet<String>,
 }
 
-// The species' name between nests, and the messages that it accepts.
+// Nests know this species as "room". Its birds accept the message `Join`.
 bird!(Room as "room", migrates { Join });
 
 impl Actor for Room {

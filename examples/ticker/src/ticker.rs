@@ -11,8 +11,9 @@ use crate::store::Store;
 /// A ticker ends this long after its last client has disconnected.
 pub(crate) const IDLE_AFTER: Duration = Duration::from_secs(30);
 
-/// Requests the price that follows position `after`, or a new price if `after` is `None`. A
-/// repeated call with the same position gets the same price, so callers can retry.
+/// Requests the price that follows position `after`. If `after` is `None`, requests a new price.
+///
+/// Callers can safely retry with the same position, because they get the same price again.
 #[derive(Clone, Copy, Message, Serialize, Deserialize)]
 #[rtype(result = "Result<Tick, String>")]
 pub(crate) struct Next {

@@ -40,7 +40,7 @@ pub struct Stage {
     pub show: Progress,
     /// Whether a person is watching. If so, the tour pauses between steps.
     pub is_watched: bool,
-    // Declared last, so dropped last: the nests use the folder until they are killed.
+    // Declared last, so that the folder is removed only after the nests have been killed.
     folder: Folder,
 }
 
@@ -83,7 +83,7 @@ impl Stage {
         }
     }
 
-    /// Makes these nests call birds continuously. Does nothing unless a person is watching.
+    /// Tells these nests to keep calling birds. Does nothing unless a person is watching.
     pub async fn add_traffic(&self, nests: &[&str]) -> anyhow::Result<()> {
         for nest in self.side(nests).into_iter().filter(|_| self.is_watched) {
             nest.done(Command::KeepCalling(self.names.clone())).await?;
@@ -197,7 +197,7 @@ fn create_private(path: &Path) -> std::io::Result<()> {
 
 impl Drop for Folder {
     fn drop(&mut self) {
-        // Ignore errors: the folder may already be gone. Each nest also removes it when the nest's
+        // Ignore errors: a nest may have removed the folder already. Nests do that when their
         // standard input closes.
         let _ = std::fs::remove_dir_all(&self.0);
     }

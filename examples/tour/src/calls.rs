@@ -10,8 +10,8 @@ use tokio::task::JoinSet;
 
 use crate::ticker::{Next, Ticker, symbol};
 
-/// Maximum number of concurrent requests. [`Deed::CallUntil`] has no limit: it calls all birds at
-/// once.
+/// Maximum number of concurrent requests. The limit doesn't apply to [`Deed::CallUntil`], which
+/// calls all birds at once.
 pub const IN_FLIGHT: usize = 64;
 
 /// What to do with each bird.

@@ -31,7 +31,7 @@ impl Census {
         single.filter_map(|(bird, homes)| Some((bird.clone(), homes.first()?.clone()))).collect()
     }
 
-    /// The birds that run on more than one nest, with these nests.
+    /// The birds that run on more than one nest. Maps each such bird to its nests.
     fn doubled(&self) -> BTreeMap<String, BTreeSet<String>> {
         self.0
             .iter()
@@ -43,9 +43,9 @@ impl Census {
 
 /// The birds that run on two of these nests.
 ///
-/// The nests answer at slightly different times, so a moving bird may be reported by two of them.
-/// To rule this out, the nests are queried twice, and a duplicate counts only if both results
-/// agree.
+/// The nests answer at slightly different times, so a moving bird may be reported by both its old
+/// and its new nest. To rule this out, the nests are queried twice. A bird counts only if the same
+/// two nests report it both times.
 pub async fn doubled(nests: &[&Nest]) -> anyhow::Result<BTreeSet<String>> {
     let first = Census::take(nests).await?.doubled();
     if first.is_empty() {

@@ -68,7 +68,8 @@ pub struct Partition {
     pub side_b: usize,
     /// Birds that answered after the heal.
     pub after_heal: usize,
-    /// Birds that ran twice on the same side of the partition, or still ran twice after it healed.
+    /// Birds that had two instances on the same side of the partition, or still had two after the
+    /// heal.
     pub doubled: usize,
 }
 
@@ -77,7 +78,8 @@ impl Figures {
     pub fn broken_promises(&self) -> Vec<String> {
         let Self { kill, join, partition, birds, .. } = self;
         let shares: f64 = self.share.values().sum();
-        // With few birds, the hash ring may assign none of them to the nest that joins.
+        // In a flock with few birds, it's fine if none moved: the hash ring may assign none of them
+        // to the new nest.
         let moved_to_newcomer = join.moved > 0 || *birds < 30;
         let promises = [
             (self.calls_ok == *birds, "not every ticker answered its first call"),

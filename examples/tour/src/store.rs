@@ -1,8 +1,8 @@
 //! The store in which the tour's birds save their positions in the price stream: one file, shared
 //! by all nests on this machine. A real service would use its database instead.
 //!
-//! Each process accesses the file on a thread of its own, so that birds never block. That thread
-//! takes the file's lock once for all requests that are waiting.
+//! Each process accesses the file on a dedicated thread, so that birds never block. That thread
+//! handles requests in batches, and locks the file once per batch.
 
 mod file;
 

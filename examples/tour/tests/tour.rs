@@ -96,8 +96,8 @@ fn every_option_that_was_ever_released_is_accepted() {
         (BIRDS, "stop user-0001"),
     ] {
         for help in ["--help", "-h"] {
-            // Arguments are parsed in order, so `--help` is reached only if all arguments before it
-            // were accepted.
+            // Put the help flag last. Arguments are parsed in order, so the program prints its help
+            // and succeeds only if it has accepted all the other arguments.
             let words = options.split(' ').chain([help]);
             let Output { status, stderr, .. } = Command::new(program).args(words).output().unwrap();
             let told = String::from_utf8_lossy(&stderr);

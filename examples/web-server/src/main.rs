@@ -7,8 +7,9 @@
 //! curl http://127.0.0.1:8080/live                                    # a response that never ends
 //! ```
 //!
-//! Set the environment variable `FLOCK_KEY` (`openssl rand -hex 32`) to the same value for all
-//! servers to keep others out. Nests may then also use addresses that other machines can reach.
+//! To keep strangers out of the flock, give all servers the same key in the environment variable
+//! `FLOCK_KEY`. You can generate one with `openssl rand -hex 32`. With a key, nests may also use
+//! addresses that other machines can reach.
 //!
 //! Probes and metrics are at `/flock/ready` and `/flock/metrics`. With `FLOCK_TOKEN` set (`openssl
 //! rand -hex 16`), the live page is at `/flock/`.

@@ -48,8 +48,9 @@ use crate::supervision::bird_supervisor::{species, start_supervisors};
 use crate::supervision::watchdog::Watchdog;
 use crate::transport::{Identity, LinkConfig, Links};
 
-/// The upper limit of [`Builder::snapshot_bytes`]. A moving bird's state must fit in one frame,
-/// along with any snapshots still to be merged after a partition.
+/// The upper limit of [`Builder::snapshot_bytes`]. A moving bird's state must fit in one frame.
+/// After a partition, the same frame may also carry unmerged snapshots from the bird's other
+/// instances.
 const MAX_SNAPSHOT_BYTES: usize = 4 << 20;
 
 /// How long a nest without seeds waits before it founds a flock. This gives a restarted nest time
@@ -98,7 +99,7 @@ pub struct Builder {
     advertise: Option<String>,
     seeds: Vec<String>,
     species: SpeciesTable,
-    /// The idle times by wire name of the species.
+    /// The idle timeout of each species, keyed by the species' wire name.
     idle_times: Vec<(&'static str, Duration)>,
     hosting: flock_proto::Hosting,
     duplicate: Option<&'static str>,
@@ -173,8 +174,9 @@ impl Builder {
 
     /// Adds a species that this nest can run.
     pub fn species<B: Bird>(mut self) -> Self {
-        // Two species must not share a wire name. Adding the same species twice is harmless, but is
-        // also rejected: function pointers can't be compared reliably, so both cases look alike.
+        // Two species must not share a wire name, so the nest refuses to start if a name is added
+        // twice. That includes the harmless case of adding the same species twice. Telling the two
+        // cases apart would mean comparing function pointers, which is unreliable.
         let before = self.species.insert(SpeciesId::of(B::SPECIES), species::<B>());
         if B::IMPLEMENTS_MIGRATE && B::MIGRATION.is_none() {
             tracing::warn!(
@@ -212,7 +214,7 @@ impl Builder {
     }
 
     /// Sets a delay before this nest takes over its share of the birds. The delay restarts whenever
-    /// the share of another nest changes. Default: 0.
+    /// the hash ring changes, for example because another nest takes its share. Default: 0.
     ///
     /// The delay lets nests that join in quick succession take their shares together, so birds move
     /// less often. The nest doesn't wait when another nest leaves or dies, or when there are no
@@ -223,11 +225,12 @@ impl Builder {
     }
 
     /// Limits how many birds move from this nest to others at the same time. The minimum is 1.
-    /// Default: 256 to each other nest, which is also the upper limit.
+    /// Default: no overall limit. Whatever the setting, at most 256 birds move to any one nest at a
+    /// time.
     ///
-    /// The limit applies to rebalancing: moves caused by a nest taking its share or changing its
-    /// weight. There is no limit when this nest leaves, or when a partition has healed. A bird
-    /// keeps running and answering calls while it waits to move.
+    /// This setting applies to rebalancing: moves caused by a nest taking its share or changing its
+    /// weight. It is ignored when this nest leaves, or when a partition has healed. A bird keeps
+    /// running and answering calls while it waits to move.
     pub const fn moves_at_once(mut self, most: usize) -> Self {
         self.config.moves_at_once = most;
         self
@@ -284,10 +287,11 @@ impl Builder {
         self
     }
 
-    /// Limits the total size of messages from other nests in one bird's inbox. Further messages
-    /// fail with [`CallError::Overloaded`](crate::CallError::Overloaded), but an empty inbox
-    /// accepts a message of any size. All inboxes together may hold 16 times as much. Default:
-    /// 64 MiB.
+    /// Limits the total size of messages from other nests in one bird's inbox. Default: 64 MiB.
+    ///
+    /// Messages beyond the limit fail with [`CallError::Overloaded`](crate::CallError::Overloaded),
+    /// but an empty inbox accepts a message of any size. A second limit, 16 times this value,
+    /// applies to all inboxes of the nest together.
     ///
     /// Messages from this nest don't count, because they aren't encoded and so have no known size.
     pub const fn inbox_bytes(mut self, most: usize) -> Self {
@@ -326,22 +330,22 @@ impl Builder {
     /// On a side that isn't allowed to run birds, starts and stops fail with
     /// [`RequestError::NoQuorum`](crate::RequestError::NoQuorum). After
     /// [`stable_after`](Self::stable_after) the birds there stop, and calls fail with
-    /// [`CallError::NoQuorum`](crate::CallError::NoQuorum). Eight seconds later the other side
-    /// hatches these birds.
+    /// [`CallError::NoQuorum`](crate::CallError::NoQuorum). The other side waits eight seconds
+    /// longer than `stable_after`, and then hatches these birds.
     ///
-    /// The policy counts every member that this nest has ever known. It excludes nests that
-    /// [left](crate::Flock::leave), were [forgotten](crate::Flock::forget), or have been gone for
-    /// an hour.
+    /// The policy counts unreachable nests as members, too. A nest stops counting once it has
+    /// [left](crate::Flock::leave), has been [forgotten](crate::Flock::forget), or has been gone
+    /// for an hour.
     pub const fn policy(mut self, policy: Policy) -> Self {
         self.config.policy = policy;
         self
     }
 
-    /// Sets the minimum size of the flock for [`Policy::Majority`]: a side needs more than half of
-    /// this number, even if it knows fewer nests. Default: 0.
+    /// Sets the expected number of nests for [`Policy::Majority`]. A side of a partition needs more
+    /// than half of this number, even if it has never seen that many nests. Default: 0.
     ///
-    /// Without this setting, nests that start while they are cut off from each other don't know of
-    /// each other, and each considers itself the majority.
+    /// This matters if nests start during a partition. They have never seen the other side, so
+    /// without this setting each side considers itself the majority.
     pub const fn expect(mut self, nests: u32) -> Self {
         self.config.expected_nests = nests;
         self
@@ -351,23 +355,25 @@ impl Builder {
     /// [policy](Self::policy). Default: 2 s.
     pub const fn stable_after(mut self, wait: Duration) -> Self {
         self.config.stable_after = wait;
-        // One side may notice a partition up to 8 s before the other. The birds must have stopped
-        // on one side before the other side hatches them.
+        // The losing side of a partition must stop its birds before the winning side hatches them.
+        // The losing side may notice the partition up to 8 s later, so the winning side waits that
+        // much longer.
         self.config.take_over_after = wait.saturating_add(Duration::from_secs(8));
         self
     }
 
-    /// Sets the maximum expected clock skew between nests. After a nest has died, its birds of
-    /// [fenced](crate::bird!) species wait this long before they hatch elsewhere. This ensures that
-    /// their new [fencing tokens](crate::Hatching::fence) are greater than the old ones. Default:
-    /// 500 ms.
+    /// Sets the maximum expected clock skew between nests. Default: 500 ms.
+    ///
+    /// This matters for [fenced](crate::bird!) species. When a nest dies, such birds wait this long
+    /// before they hatch elsewhere. The wait ensures that their new
+    /// [fencing tokens](crate::Hatching::fence) are greater than the old ones.
     pub const fn clock_skew(mut self, most: Duration) -> Self {
         self.config.clock_skew = most;
         self
     }
 
-    /// Sets whether this nest reports [ready](crate::Health::ready) when it is the flock's only
-    /// member, even though its seeds list other nests. Default: true.
+    /// Sets whether this nest reports [ready](crate::Health::ready) while it is the flock's only
+    /// member. The setting matters only if the seeds list other nests. Default: true.
     pub const fn ready_when_alone(mut self, ready: bool) -> Self {
         self.settings.ready_when_alone = ready;
         self
@@ -386,8 +392,9 @@ impl Builder {
         self
     }
 
-    /// Starts the nest and joins the flock. The future resolves when the nest is up and owns its
-    /// share of the names, unless the nest [waits for its share](Self::rebalancing).
+    /// Starts the nest and joins the flock. The future resolves when the nest is up and has taken
+    /// its share of the bird names. If the nest is set to
+    /// [take its share later](Self::rebalancing), the future doesn't wait for that.
     ///
     /// If no seed answers within [`form_after`](Self::form_after), the nest founds a flock, because
     /// the first nest of a deployment has no other nest to join. It logs a warning
@@ -445,8 +452,8 @@ impl Builder {
         let threads = threads.map_err(StartError::Thread)?;
         let listener =
             if networked { Some(self.open_listener(&threads.executors).await?) } else { None };
-        // Only a nest with a fixed port waits for the other nests of its flock to dial it. With
-        // port 0 the nest gets a new port at each start, which the others don't know.
+        // Give former peers time to dial this nest, but only if its port is fixed. With port 0 the
+        // nest gets a new port at each start, so they can't find it.
         if networked && !self.bind.ends_with(":0") {
             self.config.listen_for = LISTEN_TIME.min(self.config.form_after);
         }

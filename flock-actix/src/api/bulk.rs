@@ -67,16 +67,17 @@ impl<T> List<T> {
     }
 }
 
-/// Maps the results of the requests (`ends`) back to the names. If a request succeeded, its name
-/// gets the result of `found`. Any duplicates of that name get the error from `repeated`.
+/// Builds the outcome for each name from the results of the requests (`ends`). For a request that
+/// succeeded, `found` supplies the outcome of the name's first occurrence, and `repeated` supplies
+/// the error for each duplicate.
 fn outcomes<T>(
     names: Vec<(String, Result<usize, RequestError>)>,
     ends: &[End],
     found: impl Fn(&str) -> Result<T, RequestError>,
     repeated: impl Fn(&str) -> RequestError,
 ) -> Outcomes<T> {
-    // Requests are ordered by the first occurrence of their names. So `at == next` means a first
-    // occurrence, and `at < next` a duplicate.
+    // A name's first occurrence refers to the next unseen request (`at == next`). A duplicate
+    // refers to an earlier request (`at < next`).
     let mut next = 0;
     let outcome = |(name, request): (String, Result<usize, RequestError>)| {
         let outcome = request.and_then(|at| {
@@ -150,8 +151,8 @@ impl<B: Bird> StartMany<B> {
 
     async fn run(self) -> Outcomes<BirdRef<B>> {
         let Self { flock, birds: List { names, requests }, within, roll_back, labels, .. } = self;
-        // A name has no request if it is invalid, is a duplicate, or has arguments that can't be
-        // encoded. With `roll_back`, any such name fails the whole batch, so no bird is started.
+        // There are fewer requests than names if a name is invalid or repeated, or if its arguments
+        // can't be encoded. With `roll_back`, this fails the whole batch, so no bird is started.
         let ends = if let Err(error) = labelled(Bytes::new(), &labels) {
             vec![End::unanswered(error); requests.len()]
         } else if roll_back && requests.len() < names.len() {
@@ -254,10 +255,11 @@ impl Flock {
     /// already started, and starts in progress may still succeed.
     ///
     /// # Errors
-    /// Each bird has an outcome of its own, with the errors of [`start`](Self::start). An
-    /// invalid name, or arguments that can't be encoded, affect only that bird. A name that is
-    /// given twice is started once, with the arguments given first. The second outcome is
-    /// [`AlreadyExists`](RequestError::AlreadyExists), or the error of the first start.
+    /// Each bird has an outcome of its own, with the errors of [`start`](Self::start). An invalid
+    /// name, or arguments that can't be encoded, affect only that bird. A name that is given twice
+    /// is started once, with the arguments given first. The duplicate gets
+    /// [`AlreadyExists`](RequestError::AlreadyExists) if that start succeeded, and the start's
+    /// error otherwise.
     pub fn start_many<B: Bird>(
         &self,
         birds: impl IntoIterator<Item = (impl Into<String>, B::Args)>,
@@ -268,9 +270,9 @@ impl Flock {
     /// Stops many birds, and returns the outcome of each. The requests are sent together.
     ///
     /// # Errors
-    /// Each bird has an outcome of its own, with the errors of [`stop`](Self::stop). A
-    /// name that is given twice is stopped once. The second outcome is
-    /// [`NoSuchBird`](RequestError::NoSuchBird), or the error of the first stop.
+    /// Each bird has an outcome of its own, with the errors of [`stop`](Self::stop). A name that is
+    /// given twice is stopped once. The duplicate gets [`NoSuchBird`](RequestError::NoSuchBird) if
+    /// that stop succeeded, and the stop's error otherwise.
     pub fn stop_many(&self, names: impl IntoIterator<Item = impl Into<String>>) -> StopMany {
         let flock = self.clone();
         let List { names, requests } =

@@ -86,14 +86,14 @@ impl Flock {
     /// small.
     ///
     /// # Errors
-    /// - [`AlreadyExists`](RequestError::AlreadyExists): a bird of this name exists, of this or
-    ///   another species.
+    /// - [`AlreadyExists`](RequestError::AlreadyExists): the name is taken by a bird of any
+    ///   species.
     /// - [`HatchFailed`](RequestError::HatchFailed): the first hatch failed. The name is free
     ///   again.
     /// - [`TimedOut`](RequestError::TimedOut): the deadline passed, 10 s unless set. The bird may
     ///   still start.
-    /// - [`UnknownSpecies`](RequestError::UnknownSpecies): no nest can run the bird, and the nest
-    ///   that handled the start doesn't know the species.
+    /// - [`UnknownSpecies`](RequestError::UnknownSpecies): the nest that owns the name doesn't know
+    ///   the species, and no other nest can take the bird.
     /// - [`NoEligibleNest`](RequestError::NoEligibleNest): no nest has the labels that the bird needs.
     ///
     /// See [`RequestError`] for the other errors. Except for [`Closed`](RequestError::Closed), they

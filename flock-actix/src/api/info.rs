@@ -57,8 +57,8 @@ pub struct NestInfo {
     /// The nest's [weight](crate::Builder::weight), which determines its share of the birds. 0
     /// until the nest takes its share.
     pub weight: u32,
-    /// The weight that the nest will have when it takes its share of the birds (see
-    /// [`Rebalancing`](crate::Rebalancing)). 0 if the nest already has its share.
+    /// The nest's pending weight, which takes effect when the nest takes its share of the birds
+    /// (see [`Rebalancing`](crate::Rebalancing)). Once the nest has its share, this is 0.
     pub due: u32,
     /// How many birds the nest owns.
     pub birds: usize,
@@ -163,7 +163,7 @@ impl Flock {
     /// Begin with `None`, and continue with the last name of each page until a page is empty. All
     /// nests use the same order.
     pub async fn birds(&self, after: Option<&str>, limit: usize) -> Vec<BirdInfo> {
-        // An invalid name can't be the last name of a page, so no page follows it.
+        // Return an empty page if `after` is an invalid name, because no bird can have that name.
         let Ok(after) = after.map(BirdName::new).transpose() else { return Vec::new() };
         let plane = self.plane().clone();
         let read = move |nest: &Nest| {

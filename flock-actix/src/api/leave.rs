@@ -37,14 +37,16 @@ impl Flock {
     /// A bird that can't be handed over within [30 s](crate::Builder::leave_timeout) ends here, and
     /// hatches on another nest as if this nest had died. [`Departure::left_behind`] lists these
     /// birds. The calls that they were handling fail with
-    /// [`Interrupted`](crate::CallError::Interrupted). A bird that blocks its thread can't be
-    /// ended: calls to the birds of that thread fail with
+    /// [`Interrupted`](crate::CallError::Interrupted).
+    ///
+    /// A bird that blocks its thread can't be ended. Calls to any bird on that thread fail with
     /// [`OutcomeUnknown`](crate::CallError::OutcomeUnknown), and the thread runs until the process
     /// ends. You should therefore exit the process after this call.
     ///
     /// Once begun, the leave continues even if this future is dropped, as long as a handle to the
-    /// nest exists. Further calls, even after the leave, return the same outcome. On one of the
-    /// nest's [own threads](Self::arbiters) the future resolves just before that thread ends.
+    /// nest exists. Further calls, even after the leave, return the same outcome. If you await the
+    /// future on one of the nest's [own threads](Self::arbiters), it resolves just before that
+    /// thread ends.
     ///
     /// # Errors
     /// [`RequestError::Closed`] if the nest was shut down before it had left.

@@ -9,8 +9,8 @@ use crate::api::request::DEADLINE;
 use crate::error::RequestError;
 use crate::flock::Flock;
 
-/// [`Flock::plan`] counts at most this many names at a time, so that other requests to this nest
-/// wait only a few milliseconds.
+/// How many bird names [`Flock::plan`] examines in one step. Short steps delay other requests to
+/// this nest by only a few milliseconds.
 const NAMES_PER_STEP: usize = 4096;
 
 /// A hypothetical change to the flock. Pass it to [`Flock::plan`] to see which birds would move.
@@ -26,8 +26,8 @@ pub enum Change {
         /// The nest's weight.
         weight: u32,
     },
-    /// The nest of this name leaves or dies. If it has a share of the birds, this also triggers a
-    /// rebalance: all nests that are waiting for a share get theirs.
+    /// The nest of this name leaves or dies. If that nest had a share of the birds, its departure
+    /// also triggers a rebalance: every nest still waiting for a share gets one.
     Leave(String),
     /// A nest gets another weight.
     Weight {
@@ -88,9 +88,9 @@ impl Flock {
     /// of those nests, as far as this nest knows them. Doesn't wait for the moves to finish. See
     /// [`Rebalancing`](crate::Rebalancing).
     ///
-    /// The request reaches every nest that is up and in contact, directly or through other nests,
-    /// even if this nest leaves right afterwards. A nest that comes up later waits for the next
-    /// call.
+    /// The request spreads to every nest that is up and reachable, directly or through other nests.
+    /// It keeps spreading even if this nest leaves right afterwards. A nest that comes up later
+    /// waits for the next call of `rebalance`.
     ///
     /// # Errors
     /// [`RequestError::Leaving`] or [`RequestError::Closed`] if this nest is leaving or shut down.

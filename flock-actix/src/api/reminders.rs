@@ -7,7 +7,8 @@ use flock_proto::{Answer, BirdName, Input, ReminderRequest, ReminderWish};
 use crate::api::request::{DEADLINE, Pending};
 use crate::{FenceHandle, Flock, Hatching, Reminder, RequestError};
 
-/// The shortest period of a reminder. Each firing sends a message to every nest.
+/// The shortest period of a reminder. Firing is expensive, because it sends a message to every
+/// nest.
 const MIN_PERIOD: Duration = Duration::from_millis(100);
 
 /// A handle that lets a bird set, cancel and list its reminders. Get it from

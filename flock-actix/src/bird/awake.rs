@@ -15,8 +15,8 @@ impl Awake {
     }
 }
 
-/// Keeps a bird awake until it is dropped: see [`Awake::keep`] and
-/// [`BirdRef::keep_awake`](crate::BirdRef::keep_awake).
+/// A guard that keeps a bird awake. Dropping the guard lets the bird become idle again. See
+/// [`Awake::keep`] and [`BirdRef::keep_awake`](crate::BirdRef::keep_awake).
 #[derive(Clone, Debug)]
 #[must_use = "the bird is kept awake only while this guard exists"]
 pub struct KeepAwake {

@@ -33,11 +33,11 @@ impl Standby {
     /// Checkpoints only when the bird requests them by [`Checkpoints::checkpoint`].
     pub const WHEN_ASKED: Self = Self { when: When::Asked, spread: false };
 
-    /// Checkpoints at most once per `period`, and whenever the bird requests one.
+    /// Takes a periodic checkpoint at most once per `period`. The bird can request more.
     ///
-    /// A periodic checkpoint is skipped unless the bird has received or answered a message since
-    /// the previous one. The effects of a call are checkpointed within one `period`. Other changes,
-    /// for example in `run_interval`, don't trigger a checkpoint. Request one after such a change.
+    /// A periodic checkpoint is taken only if the bird has received or answered a message since the
+    /// previous one. The effects of a call are checkpointed within one `period`. Other changes, for
+    /// example in `run_interval`, don't trigger a checkpoint. Request one after such a change.
     pub const fn every(period: Duration) -> Self {
         Self { when: When::Every(period), spread: false }
     }
@@ -80,10 +80,11 @@ impl Checkpoints {
     /// If the bird waits for this future before it answers a call, the effects of that call survive
     /// the death of this process.
     ///
-    /// Await the future on the bird's own thread, or on another tokio runtime. If a handler returns
-    /// an `AtomicResponse`, call `checkpoint` in the handler itself, not in the response future:
-    /// the bird's state can't be read while that future runs, and `checkpoint` would end as
-    /// [`TimedOut`](CheckpointError::TimedOut).
+    /// Await the future on the bird's own thread, or on another tokio runtime.
+    ///
+    /// With an `AtomicResponse`, call `checkpoint` in the handler's body, before returning the
+    /// response. The bird's state can't be read while an atomic response runs, so a checkpoint
+    /// requested inside the response would fail with [`TimedOut`](CheckpointError::TimedOut).
     ///
     /// # Errors
     /// Each [`CheckpointError`] means that no other nest is known to hold this state.

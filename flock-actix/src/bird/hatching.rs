@@ -68,8 +68,8 @@ impl From<Why> for HatchWhy {
 /// # fn main() {}
 /// ```
 pub struct Hatching {
-    /// Gives access to the bird's name, nest and flock. If each bird cloned the nest and the flock
-    /// instead, all threads would contend for their reference counts.
+    /// Gives access to the bird's name, nest and flock. Holding the entry avoids cloning the nest's
+    /// shared `Arc`s for each bird, which would make all threads contend for the reference counts.
     pub(crate) entry: Arc<Entry>,
     pub(crate) why: HatchWhy,
     pub(crate) attempt: u32,

@@ -15,10 +15,10 @@ use crate::runtime::panics::caught;
 
 /// A bird whose state moves with it to another nest.
 ///
-/// Declare it in [`bird!`](crate::bird!): `bird!(Counter as "counter", migrates { Add });`. A bird
-/// of any other species is built by [`hatch`](Bird::hatch) after each move. If a species implements
-/// `Migrate` and isn't declared with `migrates`, [`Builder::species`](crate::Builder::species) logs
-/// a warning.
+/// Declare the species with `migrates` in [`bird!`](crate::bird!):
+/// `bird!(Counter as "counter", migrates { Add });`. Without `migrates`, [`hatch`](Bird::hatch)
+/// builds the bird from scratch after each move. If you implement `Migrate` but omit `migrates`,
+/// [`Builder::species`](crate::Builder::species) logs a warning.
 ///
 /// The snapshot is taken after in-flight calls finish and before any later call begins, so it
 /// includes the effects of all answered calls. The state is lost if the bird crashes, and if its
@@ -104,7 +104,8 @@ pub trait Migrate: Bird {
     /// partition that has healed. By default the other state is dropped.
     ///
     /// It is called once for each such instance, before [`Event::Merged`](crate::Event::Merged).
-    /// Both instances may have started from the same state, which must not be counted twice.
+    /// Both instances may have started from the same state, so take care not to count that shared
+    /// part twice. For example, two counters that both started at 10 can't simply be added.
     fn merge(&mut self, other: Self::Snapshot) {
         drop(other);
     }
@@ -138,8 +139,8 @@ pub struct SnapshotError {
 }
 
 impl SnapshotError {
-    /// Returns the snapshot as it was received. It is plain MessagePack, unless it contains values
-    /// that MessagePack alone can't represent.
+    /// Returns the snapshot as it was received. This is normally plain MessagePack. Flock uses its
+    /// own extended format only for values that MessagePack can't represent, such as `Some(None)`.
     pub fn bytes(&self) -> &[u8] {
         &self.bytes
     }

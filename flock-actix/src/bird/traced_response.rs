@@ -7,9 +7,9 @@ use std::task::{Context, Poll};
 use actix::{Actor, ActorFuture, ResponseActFuture, ResponseFuture};
 use tracing::{Instrument, Span};
 
-/// Makes a handler's future run in the current span, and returns this span. `response` is an
-/// `Option` of the handler's result. An `AtomicResponse` stays unchanged, because its future is
-/// private.
+/// Attaches the current span to the future that a handler returned, and returns the span.
+/// `response` must be the handler's result, wrapped in an `Option`. An `AtomicResponse` doesn't get
+/// the span, because actix keeps its future private.
 #[cold]
 pub(super) fn instrument<B: Actor, R: 'static>(response: &mut dyn Any) -> Span {
     let span = Span::current();

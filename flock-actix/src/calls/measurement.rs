@@ -1,4 +1,5 @@
-//! Records metrics and spans for failed, sampled and traced calls. Other calls are only counted.
+//! Records metrics and spans for a call if it fails, is sampled or is traced. Other calls are only
+//! counted.
 
 use flock_proto::{CallId, Time};
 use tracing::Span;

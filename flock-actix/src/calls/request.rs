@@ -150,8 +150,8 @@ impl<B, M: Wire> Outgoing<B, M> {
     /// Sets how long to wait for the answer after the message was sent. The default is 5 s. After
     /// that time, or up to 40 ms later, the call fails with [`CallError::TimedOut`].
     ///
-    /// A message header can hold a deadline of at most 71 minutes. A remote call that hasn't
-    /// started by then is never handled, even if you set a longer deadline.
+    /// A call to another nest must reach its handler within 71 minutes, even if you set a longer
+    /// deadline. Otherwise it is never handled. The message header can't hold a longer time.
     pub fn deadline(mut self, within: Duration) -> Self {
         if let Deferred::Unsent(Some(call)) = &mut self.0 {
             call.deadline = Some(within);
@@ -159,8 +159,8 @@ impl<B, M: Wire> Outgoing<B, M> {
         self
     }
 
-    /// Waits for space if the bird's inbox or a send buffer is full, instead of failing with
-    /// [`CallError::Overloaded`]. A full inbox on another nest still fails the call.
+    /// Waits for space if a local bird's inbox or a send buffer is full, instead of failing with
+    /// [`CallError::Overloaded`]. The call still fails if a remote bird's inbox is full.
     pub fn wait_when_full(mut self) -> Self {
         if let Deferred::Unsent(Some(call)) = &mut self.0 {
             call.wait = true;
@@ -219,7 +219,7 @@ impl<T, R> Deferred<T, R> {
         send: impl FnOnce(T, &Waker) -> Reply<R>,
     ) -> Poll<Result<R, CallError>> {
         if let Self::Unsent(call) = self {
-            // After a panic in `send`, the call is `None`.
+            // `call` is `None` only if an earlier poll took it and then panicked in `send`.
             let Some(call) = call.take() else { return Poll::Ready(Err(CallError::Interrupted)) };
             let reply = send(call, cx.waker());
             let is_waiting = reply.room.is_none() && reply.completion.is_waiting();
@@ -368,8 +368,8 @@ struct CalledSpecies {
     on_demand: bool,
 }
 
-/// Works out why a call didn't start an `OnDemand` bird. The caller's nest does this, because the
-/// nest that replied may not know the species.
+/// Refines a `NoSuchBird` error for an `OnDemand` species: finds out why the bird wasn't started.
+/// This runs on the caller's nest, because the nest that replied may not know the species.
 fn why_not_started(plane: &DataPlane, hash: u64, species: SpeciesId) -> CallError {
     let view = plane.view();
     match view.runner(hash, Needs::new(species, &[])) {
@@ -413,8 +413,8 @@ impl<R> Future for Reply<R> {
         self.room = None;
         let Some(to) = self.to.take() else { return Poll::Ready(outcome) };
         let Some(plane) = to.home() else { return Poll::Ready(outcome) };
-        // If the answer came from another nest, the call was already removed from the pending
-        // calls.
+        // A reply from another nest removes the call from the pending calls. So a call that is
+        // still pending was completed locally, and must be removed here.
         let mut route = CallRoute::Remote;
         if self.completion.is_pending_call() {
             route = CallRoute::Local;

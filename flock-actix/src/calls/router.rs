@@ -3,8 +3,9 @@
 //! It accepts [`Call`] and [`Cast`] as ordinary actix messages, and sends them as
 //! [`BirdRef::send`] does, with the same limits. It has no state, so any number of routers can run.
 //!
-//! actix applies backpressure to each `Addr` clone separately, and `do_send` bypasses it. So this
-//! module adds a process-wide limit on the messages queued for routers.
+//! actix's backpressure can't bound a router's mailbox: it applies to each `Addr` clone separately,
+//! and `do_send` bypasses it. So this module adds a process-wide limit on the messages queued for
+//! routers.
 
 use std::sync::{Arc, LazyLock};
 

@@ -27,8 +27,8 @@ pub(super) const EXT: &str = rmp_serde::MSGPACK_EXT_STRUCT_NAME;
 /// How payloads are encoded.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Format {
-    /// MessagePack as rmp-serde writes it with field names. Nests of version 0.1.0 read nothing
-    /// else.
+    /// MessagePack as rmp-serde writes it, with structs encoded as maps of named fields. This is
+    /// the only format that nests of version 0.1.0 can read.
     Plain,
     /// MessagePack with escapes for values that `Plain` can't represent. Types are encoded in their
     /// human-readable form, as in JSON.
@@ -40,7 +40,7 @@ pub(crate) fn is_readable(format: Format, payload: &[u8]) -> bool {
     format == Format::Extended || !payload.starts_with(&[ESCAPE, EXTENDED])
 }
 
-/// How deep a value is nested in others.
+/// The nesting depth of a value.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Depth {
     /// The number of lists and maps around the value.

@@ -1,8 +1,8 @@
 //! Encodes the values that nests store: a bird's arguments (kept for its whole life) and its state.
 //!
 //! The plain format is used wherever it can represent the value, even if all nests read the
-//! extended one. This keeps the values readable after a rollback to version 0.1.0. Programs can
-//! also read the bytes of a [`SnapshotError`](crate::SnapshotError).
+//! extended one. This keeps the values readable after a rollback to version 0.1.0. It also lets
+//! programs parse the bytes of a [`SnapshotError`](crate::SnapshotError) as ordinary MessagePack.
 
 use bytes::Bytes;
 use serde::Serialize;
@@ -30,8 +30,9 @@ pub(crate) fn keep<T: Serialize + DeserializeOwned>(
     let plain = carried_by_plain(&notes, scratch)
         .and_then(|()| read_back::<T>(scratch, &notes))
         .and_then(|back| {
-            // A type that checks `is_human_readable` may not survive a round trip. For example, an
-            // `IpAddr` in an untagged enum may become a list.
+            // If a type called `is_human_readable`, the value may have changed in the round trip,
+            // so compare it with the original. For example, an `IpAddr` in an untagged enum may
+            // come back as a list.
             if !notes.asked_for_humans.get() || are_alike(value, &back)? {
                 return Ok(());
             }
@@ -51,8 +52,8 @@ pub(crate) fn keep<T: Serialize + DeserializeOwned>(
     Ok(Kept { bytes, flaw })
 }
 
-/// Whether two values encode to the same bytes. The bytes are sorted before the comparison, because
-/// a `HashMap` has no fixed order.
+/// Whether two values encode to the same bytes, in any order. The order is ignored because equal
+/// `HashMap`s may write their entries in different orders.
 fn are_alike<T: Serialize>(one: &T, other: &T) -> Result<bool, String> {
     let sorted = |value: &T| {
         let mut bytes = Vec::new();

@@ -1,7 +1,8 @@
 //! Decodes serde values.
 //!
-//! A list or map is rejected if its declared length exceeds the remaining bytes. This stops a small
-//! payload from causing a huge allocation, even with deeply nested lists.
+//! Each value takes at least one byte. So a list or map is rejected if it declares more values than
+//! there are bytes left. The check also counts the values that enclosing lists and maps still
+//! expect. This stops a small payload from causing a huge allocation, even by nesting lists.
 //!
 //! - This file decodes all values except enum variants.
 //! - `variant`: decodes enum variants.
@@ -24,7 +25,7 @@ use crate::runtime::panics::caught;
 /// Decodes a value. The error names the type of the value.
 pub(crate) fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, CallError> {
     let why = match caught(|| read(bytes)) {
-        // Returned directly, because moving a large value takes time.
+        // Return the value right here to avoid an extra move, which is slow for large values.
         Ok(Ok(value)) => return Ok(value),
         Ok(Err(error)) => error.to_string(),
         Err(panic) => panic,
@@ -166,7 +167,7 @@ fn text(bytes: &[u8]) -> Result<&str, Error> {
 struct Reader<'r, 'de> {
     input: &'r mut Input<'de>,
     depth: Depth,
-    /// How many values the enclosing lists and maps still expect after this value.
+    /// How many more values must follow this one to complete the enclosing lists and maps.
     owed: u32,
 }
 
@@ -197,7 +198,7 @@ impl<'de> Reader<'_, 'de> {
         }
     }
 
-    /// Decodes a number. The code for integers that aren't negative is inlined.
+    /// Decodes a number, with a fast path for unsigned integers of up to 32 bits.
     #[inline]
     fn number<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
         let (number, rest) = match self.input.rest {
@@ -213,7 +214,7 @@ impl<'de> Reader<'_, 'de> {
         visitor.visit_u64(number)
     }
 
-    /// Decodes a text. The code for short ones is inlined.
+    /// Decodes a string, with a fast path for strings of up to 31 bytes.
     #[inline]
     fn text<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
         if let [mark @ 0xa0..=0xbf, rest @ ..] = self.input.rest
@@ -393,7 +394,7 @@ struct Parts<'r, 'de> {
     input: &'r mut Input<'de>,
     /// The depth of the values.
     depth: Depth,
-    /// How many values must follow the list or map.
+    /// How many more values must follow this list or map to complete the enclosing ones.
     owed: u32,
     /// How many values of the list or map have not been decoded yet.
     left: u32,

@@ -188,7 +188,7 @@ fn borrowed_data_is_not_copied() {
 fn a_list_of_bytes_takes_a_byte_for_each() {
     let many: Vec<u8> = (0..100_000).map(|n| n as u8).collect();
     assert!(written(Extended, &many).0.len() < many.len() + 10);
-    // An untagged enum can have both `u8` and other elements in one list.
+    // With an untagged enum, one list can mix `u8` elements with elements of other types.
     #[derive(Serialize, Deserialize, PartialEq, Debug, Clone)]
     #[serde(untagged)]
     enum Mixed {
@@ -339,7 +339,8 @@ fn stored_values_are_plain_if_nests_of_the_first_release_can_read_them() {
         assert!(kept.flaw.is_some() || read::<Shape>(&kept.bytes).unwrap() == value, "{value:?}");
     }
     assert!(plain > 200 && extended > 40, "{plain}, {extended}");
-    // `Id` asks whether the format is human-readable, and can be decoded from either form.
+    // `Id` calls `is_human_readable`, but decodes from both bytes and text. So it survives the
+    // round trip, and the plain format must be used.
     #[derive(Serialize, Deserialize)]
     #[serde(tag = "kind")]
     enum Args {

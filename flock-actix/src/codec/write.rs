@@ -25,21 +25,22 @@ use crate::runtime::panics::caught;
 /// Maximum size of a payload, in bytes.
 const MAX_PAYLOAD: usize = 16 << 20;
 
-/// With its feature `arbitrary_precision`, serde_json serializes a number as a struct with one
-/// field, the digits. Both the struct and the field have this name.
+/// If serde_json's `arbitrary_precision` feature is on, a JSON number is serialized as a struct
+/// whose only field holds the digits. This is the name of both the struct and the field.
 const JSON_NUMBER: &str = "$serde_json::private::Number";
 
 thread_local! {
     static SCRATCH: Cell<Vec<u8>> = const { Cell::new(Vec::new()) };
 }
 
-/// An encoded value. The thread reuses the buffer after this is dropped.
+/// An encoded value. Dropping it returns the buffer to the thread for reuse.
 pub(crate) struct Encoded(pub(crate) Vec<u8>);
 
 impl Encoded {
     #[inline]
     pub(super) fn empty() -> Self {
-        // Takes the buffer instead of borrowing it, so that a nested call gets its own buffer.
+        // Take the thread's buffer instead of borrowing it. A user's `Serialize` may send a message
+        // itself, and that nested encoding needs its own buffer.
         let mut bytes = SCRATCH.take();
         bytes.clear();
         Self(bytes)
@@ -55,8 +56,8 @@ impl Drop for Encoded {
     }
 }
 
-/// Encodes a message for a bird of this species, or the bird's answer. The user's `Serialize` may
-/// fail, panic, or send messages itself.
+/// Encodes a message to a bird, or the bird's answer. `species` is used only in the error. This
+/// runs the user's `Serialize`, which may fail, panic, or send messages itself.
 pub(crate) fn encode_for<T: Serialize + DeserializeOwned>(
     species: &str,
     format: Format,
@@ -127,7 +128,8 @@ pub(super) fn read_back<T: DeserializeOwned>(bytes: &[u8], written: &Notes) -> R
     })
 }
 
-/// Observations made while encoding a value that indicate it might not decode correctly.
+/// Warning signs that the encoder collects while it writes a value. Each one means that the value
+/// might not decode correctly.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Notes {
     /// A `Some` will be decoded as `None`, because the plain format can't represent it.
@@ -215,9 +217,10 @@ impl<'w> Serializer for Writer<'w> {
     type SerializeStruct = Parts<'w>;
     type SerializeStructVariant = Parts<'w>;
 
-    /// `true` in the extended format. serde buffers untagged, internally tagged and flattened
-    /// types, and always decodes them as human-readable. The encoder must match, or an `IpAddr` in
-    /// such a type would fail to decode.
+    /// Returns `true` in the extended format, so that encoding agrees with decoding. serde decodes
+    /// untagged, internally tagged and flattened types from a buffer that always claims to be
+    /// human-readable. An `IpAddr` in such a type would fail to decode if it were written in
+    /// binary.
     fn is_human_readable(&self) -> bool {
         self.output.notes.asked_for_humans.set(true);
         self.output.format == Format::Extended
@@ -439,7 +442,8 @@ impl Output {
     /// without the feature can't decode these maps as numbers.
     #[cold]
     fn simplify_number(&mut self, start: usize) -> Result<(), Error> {
-        // Skips the key and three one-byte markers: for the map, the key and the digit string.
+        // The digits come after the map's marker, the key's marker, the key itself, and the marker
+        // of the digit string. Each marker is one byte.
         let digits = self.bytes.get(start + 3 + JSON_NUMBER.len()..).unwrap_or_default();
         let digits = String::from_utf8_lossy(digits).into_owned();
         let is_exact = |number: &dyn Debug| format!("{number:?}") == digits;

@@ -51,7 +51,8 @@ pub(crate) struct Core {
     /// The state of the `http` module. Type-erased, because `control` must not depend on `http`.
     #[cfg(feature = "http")]
     pub(crate) http: OnceLock<Arc<dyn std::any::Any + Send + Sync>>,
-    /// How long each step of a metrics scrape or a bird search blocked the core.
+    /// How long each call of `inspect_blocking` kept the core busy. Such calls come from metrics
+    /// scrapes and the live page, for example.
     #[cfg(feature = "metrics")]
     pub(crate) inspections: Mutex<flock_proto::Histogram>,
     /// Lets shutdown wait for the HTTP server, which drops its receiver after closing its port.
@@ -134,8 +135,8 @@ impl Core {
         self.parts.get()
     }
 
-    /// Sends a request to the nest's core and waits for the answer. `make` gets the id and the
-    /// deadline of the request.
+    /// Sends a request to the nest's core and waits for the answer. `make` builds the request from
+    /// its id and its deadline.
     pub(crate) async fn ask(
         &self,
         within: Duration,
@@ -242,7 +243,8 @@ impl Core {
         });
     }
 
-    /// Resolves when all threads have ended, except those that birds block.
+    /// Resolves when the nest's threads have ended. Doesn't wait for a thread that a bird is
+    /// blocking.
     pub(crate) async fn ended(&self) {
         if let Some(parts) = self.parts.get() {
             // An error means that the control thread has ended, too.
@@ -254,7 +256,7 @@ impl Core {
     fn send(&self, messages: impl IntoIterator<Item = CoreMessage>) {
         let mut inbox = lock(&self.inbox);
         if inbox.closed {
-            // Dropping the requests wakes the requesters, so the lock is released first.
+            // Release the lock before dropping the requests, because that wakes the requesters.
             drop(inbox);
             return drop(messages);
         }
@@ -285,9 +287,11 @@ impl Core {
         (messages, !inbox.messages.is_empty())
     }
 
-    /// Returns the time that the core should use: when the oldest queued input was sent, or the
-    /// real time if the queue is empty. If a slow core used the real time, it would declare peers
-    /// dead although their frames are waiting in the queue.
+    /// Returns the time that the core should treat as "now". This is the send time of the oldest
+    /// queued input, or the real time if the queue is empty.
+    ///
+    /// With the real time, a core that has fallen behind would declare peers dead while their
+    /// frames are still waiting in its queue.
     pub(crate) fn time(&self) -> Time {
         let now = self.clock.now();
         lock(&self.inbox).messages.front().map_or(now, |(sent, _)| now.min(*sent))

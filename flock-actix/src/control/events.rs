@@ -30,8 +30,8 @@ const MAX_REPORTED: usize = 1024;
 /// Distributes events to readers and to the log. After `close`, readers receive the remaining
 /// events and then `None`.
 ///
-/// tokio's broadcast channel isn't used, because it can't send in batches. A nest that learns a
-/// million names produces a million events at once.
+/// This doesn't use tokio's broadcast channel, which can't send in batches. Batches matter because
+/// a nest that learns a million bird names produces a million events at once.
 #[derive(Debug, Default)]
 pub(crate) struct Hub {
     recent: Mutex<Recent>,
@@ -54,8 +54,8 @@ struct RateLimits {
 }
 
 impl RateLimits {
-    /// Returns the event if the rate limits let it pass. `Event::Refused` isn't limited here,
-    /// because the links limit it before they report it.
+    /// Returns the event, or `None` if a rate limit suppresses it. `Event::Refused` always passes,
+    /// because the transport has already rate-limited these events.
     fn pass(&self, now: Time, event: Event) -> Option<Event> {
         match event {
             Event::BadFrame { from, why } => {

@@ -16,9 +16,10 @@ use crate::error::RequestError;
 /// earlier.
 const ANSWER_DEADLINE: Duration = Duration::from_secs(24 * 60 * 60);
 
-/// The timeout for each of the two shutdown steps after a nest has left. First the nest flushes its
-/// last frames and waits for incoming calls in flight. Then it waits until all callers of `leave`
-/// have the outcome.
+/// The timeout for each of the two shutdown steps after a nest has left:
+///
+/// 1. Flush the last frames, and wait for incoming calls that are still in flight.
+/// 2. Wait until all callers of `leave` have received the outcome.
 const CLOSING_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The outcome of [`Flock::leave`](crate::Flock::leave).
@@ -47,8 +48,10 @@ impl Leave {
         left.is_ok_and(|left| matches!(&*left, Some(Ok(_))))
     }
 
-    /// Returns a receiver for the outcome. The first call begins the leave. Drop the receiver as
-    /// soon as it has the outcome, because the nest waits for that before it stops its threads.
+    /// Returns a receiver for the outcome. The first call begins the leave.
+    ///
+    /// Drop the receiver right after reading the outcome. The nest delays stopping its threads
+    /// until all callers have dropped their receivers.
     pub(crate) fn outcome(
         &self,
         core: &Arc<Core>,
@@ -60,9 +63,10 @@ impl Leave {
             parts.threads.executors.control.spawn(async move {
                 let left = core.leave().await;
                 sender.send_replace(Some(left));
-                // Callers on the nest's own threads must receive the outcome before these threads
-                // end. Each caller then drops its receiver, and only the one in `Leave` remains.
-                // The timeout is for callers whose thread is blocked.
+                // Wait until all callers have read the outcome, because a caller may run on one of
+                // the threads that are about to stop. Callers drop their receivers after reading,
+                // so only the receiver stored in `Leave` remains. The timeout covers a caller whose
+                // thread is blocked.
                 let received = async {
                     while sender.receiver_count() > 1 {
                         tokio::time::sleep(Duration::from_millis(1)).await;

@@ -55,7 +55,8 @@ pub(crate) struct NestActor {
     timer: Option<(Time, SpawnHandle)>,
     /// Whether anybody receives events, as last reported to the core.
     audience: bool,
-    /// How many lost casts and answers have been logged, and when the next log line may be written.
+    /// The counts of lost casts and lost answers as of the last log line, and the earliest time for
+    /// the next log line.
     lost: ([u64; 2], Time),
     /// A copy of `Status::has_settled`, which can be read without the lock.
     has_settled: bool,
@@ -116,7 +117,8 @@ impl NestActor {
                     let first = self.requests.add(batch.count, batch.answers, batch.first_index);
                     (batch.make)(first, &mut inputs);
                 }
-                // `run` must see the state produced by exactly the inputs queued ahead of it.
+                // Process the inputs collected so far first. `run` must see the effects of all
+                // earlier inputs, and of no later ones.
                 CoreMessage::Run(run) => {
                     self.on_inputs(std::mem::take(&mut inputs), ctx);
                     run(self);
@@ -125,7 +127,7 @@ impl NestActor {
         }
         self.on_inputs(inputs, ctx);
         if more {
-            // Yields first, because links, handshakes and deadlines use this thread, too.
+            // Yield before continuing, because other tasks on this thread need to run, too.
             let turn = fut::wrap_future::<_, Self>(tokio::task::yield_now());
             ctx.spawn(turn.map(|(), actor, ctx| actor.process_queue(ctx)));
         }
@@ -351,7 +353,8 @@ impl Actor for NestActor {
 }
 
 impl Drop for NestActor {
-    // Also runs if the core panicked: a nest without its core must not appear alive to other nests.
+    // Close everything here, because `drop` also runs after a panic in the core. A nest whose core
+    // has died must not appear alive to other nests.
     fn drop(&mut self) {
         self.core.close_inbox();
         self.links.close();

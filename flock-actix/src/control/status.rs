@@ -9,7 +9,8 @@ use flock_proto::{LostNest, Nest, NestName, NestState, Time};
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Status {
     pub(crate) updated: Option<Instant>,
-    /// Set the first time that all members acknowledge this nest's member list. Never reset.
+    /// Becomes true once this nest is up and all members have acknowledged its member list. It then
+    /// stays true.
     pub(crate) has_settled: bool,
     pub(crate) lacks_quorum: bool,
     pub(crate) lacks_species: bool,

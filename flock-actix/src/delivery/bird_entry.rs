@@ -60,8 +60,9 @@ impl InstanceHandle {
 /// The state of one bird name. Every bird has an entry and every call reads it, so it is kept
 /// small: state that most birds never have is in `Rare`.
 pub(crate) struct Entry {
-    /// Tells the instance's task to lock `state`: commands may be queued, or the task must register
-    /// its waker.
+    /// Set when the instance's task needs to look at `state`, either to fetch commands or to
+    /// register its waker. While this is false, the task polls for commands without taking the
+    /// lock.
     news: AtomicBool,
     /// Set once the entry has been removed from the table.
     gone: AtomicBool,
@@ -76,7 +77,7 @@ pub(crate) struct Entry {
 
 #[derive(Default)]
 pub(crate) struct State {
-    /// Set when the instance's task has ended, so that further commands are refused.
+    /// Set when the instance's task has ended. Further commands are then refused.
     deaf: bool,
     /// Whether the instance has taken a message from the inbox.
     pub(crate) has_taken: bool,
@@ -221,7 +222,8 @@ impl Entry {
                 self.gone.store(state.phase == Phase::Gone, Ordering::Release);
             }
             let waker = if changed || state.has_news() {
-                // The waker is removed below. Setting `news` makes the task register a new one.
+                // Waking the task consumes its waker. Set `news`, so that the task registers a new
+                // one.
                 self.news.store(true, Ordering::Release);
                 self.asleep.store(false, Ordering::Relaxed);
                 state.waker.take()
@@ -285,8 +287,8 @@ impl Entry {
     /// Whether the instance's task has nothing to do until a message or a command wakes it.
     pub(crate) fn is_idle(&self) -> bool {
         let state = lock(&self.state);
-        // An empty inbox isn't enough. If `is_asleep` is false, the actor is still waiting for a
-        // future and hasn't polled the inbox yet.
+        // An empty inbox doesn't prove that the task is idle: the actor may be waiting for a
+        // future. `is_asleep` confirms that the actor is waiting for a message.
         self.is_asleep() && state.inbox.is_empty() && !state.has_news()
     }
 
@@ -364,7 +366,7 @@ pub(crate) struct Commands {
 
 impl Commands {
     pub(crate) fn new(entry: Arc<Entry>, fence: Arc<AtomicU64>) -> Self {
-        // Makes the instance check for commands before it waits for them.
+        // Set `news`, so that the first `poll` checks the queue and registers the waker.
         entry.news.store(true, Ordering::Release);
         Self { entry, fence }
     }
@@ -380,7 +382,8 @@ impl Commands {
 
     /// Polls for the next command. Returns `None` once the queue is closed. If the queue is empty,
     /// the task is woken when a command arrives.
-    // Only the bird's own task polls this, so the waker in the entry stays valid.
+    // An empty poll may skip registering the waker. That is safe because only the bird's own task
+    // polls, so the waker registered earlier is still the right one.
     pub(crate) fn poll(&mut self, cx: &Context<'_>) -> Poll<Option<Command>> {
         if !self.entry.news.load(Ordering::Acquire) {
             return Poll::Pending;
@@ -430,8 +433,8 @@ pub(crate) struct InboxLimits {
     pub(crate) bytes: usize,
 }
 
-/// Messages in order of arrival. A single waiting message, the usual case, is stored without an
-/// allocation, which saves cache misses for birds that are rarely called.
+/// Messages in order of arrival. Usually at most one message is waiting, so the first one is stored
+/// inline. This avoids an allocation, and saves cache misses for birds that are rarely called.
 #[derive(Default)]
 pub(crate) struct Inbox {
     first: Option<Envelope>,
@@ -449,8 +452,8 @@ struct Rest {
 impl Rest {
     fn pop(&mut self) -> Option<Envelope> {
         let envelope = self.envelopes.pop_front();
-        // Skips the memory access in `Envelope::bytes` in the common case: short messages aren't
-        // counted, so `self.bytes` is usually 0.
+        // `self.bytes` is usually 0, because short messages aren't counted. In that case, don't
+        // call `Envelope::bytes`, which costs a memory access.
         if self.bytes > 0 {
             self.bytes -= envelope.as_ref().map_or(0, Envelope::bytes);
         }

@@ -23,14 +23,14 @@ impl BirdTable {
         Self((0..SHARDS).map(|_| Mutex::default()).collect())
     }
 
-    // Bits from the middle of the hash select the shard, because the hash tables use the low and
-    // the top bits.
+    // Select the shard by the middle bits of the hash. The `HashTable` inside each shard already
+    // uses the low and the high bits.
     fn shard(&self, hash: u64) -> Option<&Mutex<HashTable<Arc<Entry>>>> {
         self.0.get((hash >> 32) as usize % SHARDS)
     }
 
-    /// Finds the entry of a name. Entries and the data plane keep each other alive until
-    /// `DataPlane::close` removes all entries.
+    /// Finds the entry of a name. Entries and the data plane form a reference cycle, which
+    /// `DataPlane::close` breaks by removing all entries.
     #[inline]
     pub(crate) fn find(&self, name: &str, hash: u64) -> Option<Arc<Entry>> {
         lock(self.shard(hash)?).find(hash, |entry| entry.name.as_str() == name).cloned()
@@ -55,9 +55,12 @@ impl BirdTable {
         }
     }
 
-    /// Sets an entry's phase if `applies` returns `true`. `Phase::Gone` also removes the entry.
-    /// Drains the inbox and returns its messages, except with `Phase::Departed`, which leaves them
-    /// queued. `applies` runs while the shard and the entry are locked.
+    /// Sets an entry's phase, then drains the inbox and returns its messages. Two phases are
+    /// special: `Phase::Gone` also removes the entry, and `Phase::Departed` leaves the messages
+    /// queued.
+    ///
+    /// Does nothing if `applies` returns `false`. `applies` runs while the shard and the entry are
+    /// locked.
     pub(super) fn enter(
         &self,
         entry: &Arc<Entry>,

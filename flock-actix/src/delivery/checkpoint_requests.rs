@@ -22,7 +22,7 @@ struct Asked {
     /// The number of the last checkpoint that was begun.
     taken: u64,
     pump: Option<Waker>,
-    /// The waiting tasks, each with the lowest checkpoint number that satisfies its request.
+    /// The waiting tasks. Each waits for the checkpoint with the stored number, or a later one.
     waiting: Vec<(u64, oneshot::Sender<Held>)>,
 }
 

@@ -14,8 +14,8 @@ use crate::delivery::send::Parked;
 use crate::error::CallError;
 use crate::runtime::lock;
 
-/// How often deadlines are checked. A call's timer starts at one check and expires at a later one,
-/// so the call may time out up to two intervals late.
+/// How often deadlines are checked. A call may time out up to two intervals late, because its timer
+/// only starts at the next check, and its expiry is only noticed at another check.
 const EVERY: Duration = Duration::from_millis(20);
 
 /// How often to retry a bird lookup while calls are waiting for its result.
@@ -26,8 +26,8 @@ const ASK_EVERY: Duration = Duration::from_secs(1);
 const WAY_BACK: Duration = Duration::from_millis(100);
 
 impl DataPlane {
-    /// Does the periodic work until the data plane is closed or dropped. The work may run user
-    /// code, but can't delay heartbeats, which another thread sends.
+    /// Runs the periodic checks until the data plane is closed or dropped. The checks may run user
+    /// code. Slow user code doesn't delay heartbeats, because they are sent from another thread.
     pub(crate) fn sweep_forever(self: &Arc<Self>) -> impl Future<Output = ()> + Send + 'static {
         let weak = Arc::downgrade(self);
         async move {
@@ -37,7 +37,7 @@ impl DataPlane {
                 let due = ticks.tick().await;
                 let Some(plane) = weak.upgrade() else { return };
                 if plane.is_closed() {
-                    // Each entry keeps the data plane alive, so the list must be emptied.
+                    // Break the reference cycle: these entries hold an `Arc` of the data plane.
                     lock(&plane.ageing).clear();
                     return;
                 }
@@ -112,7 +112,7 @@ impl DataPlane {
             Phase::Hatching | Phase::Running | Phase::Ending | Phase::Gone => return false,
         };
         if !is_valid {
-            // The waiting messages get new routes.
+            // Remove the expired entry, and reroute its queued messages.
             let left = self.table.enter(entry, Phase::Gone, |state| state.phase == phase);
             self.release(entry, left, None);
         }

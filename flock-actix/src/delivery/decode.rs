@@ -16,8 +16,9 @@ thread_local! {
 
 /// While `on` is set, each `BirdRef` decoded on this thread is bound to the nest `to`.
 ///
-/// `to` is kept between payloads, because it rarely changes. Setting it each time would make all
-/// threads contend for one reference count.
+/// `to` stays set after a payload is decoded, because the next payload is usually for the same
+/// nest. Cloning the `Weak` for each payload would make all threads contend for its reference
+/// count.
 struct Binding {
     to: Weak<DataPlane>,
     on: bool,

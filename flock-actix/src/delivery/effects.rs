@@ -46,8 +46,8 @@ pub(crate) struct InstanceOrder {
     pub(crate) commands: Commands,
 }
 
-/// Tells a worker thread to start these birds. They are batched, because thousands of birds may
-/// start together, and each message may have to wake the thread.
+/// Tells a worker thread to start a batch of birds. Thousands of birds may start together, and one
+/// message per bird could wake the thread thousands of times.
 #[derive(Message)]
 #[rtype(result = "()")]
 pub(crate) struct StartInstances(pub(crate) Vec<InstanceOrder>);
@@ -131,8 +131,9 @@ impl DataPlane {
         let workers = self.workers.get().map(Vec::as_slice).unwrap_or_default();
         let mut orders: Vec<Vec<_>> = workers.iter().map(|_| Vec::new()).collect();
         for instance in instances {
-            // The low bits of the name's hash choose the worker. The high bits place the name on
-            // the hash ring, so they hardly differ between birds of one nest.
+            // Choose the worker by the low bits of the name's hash. The high bits would spread
+            // birds badly: they determine the position on the hash ring, so they are similar for
+            // the birds of one nest.
             let worker = (instance.commands.entry.hash as usize).checked_rem(workers.len());
             if let Some(orders) = worker.and_then(|worker| orders.get_mut(worker)) {
                 orders.push(instance);
@@ -204,8 +205,8 @@ impl DataPlane {
         }
     }
 
-    /// Applies `Effect::SetFence`: replaces the fencing token of the running instance, if that is
-    /// still `old`.
+    /// Applies `Effect::SetFence`: changes the running instance's fencing token from `old` to
+    /// `new`. Does nothing if the instance has a different token.
     pub(crate) fn set_fence(&self, name: &BirdName, old: Fence, new: Fence) {
         if let Some(instance) = self.instance(name, old) {
             instance.fence.store(new.0, Ordering::Release);
@@ -260,9 +261,10 @@ impl DataPlane {
         if before.fingerprint() == view.fingerprint() {
             return;
         }
-        // This nest uses a `Moved` entry to forward calls when it owns a name but the bird runs
-        // elsewhere. Remove the entry if the owner may have changed or the new nest is no longer a
-        // member. Calls are then routed by the view.
+        // A `Moved` entry forwards calls to a bird that runs elsewhere although this nest owns its
+        // name. The new view makes such an entry stale if the name's owner may have changed, or if
+        // the bird's nest is no longer a member. Remove stale entries, so that the view routes the
+        // calls.
         let ageing = lock(&self.ageing).clone();
         for entry in ageing {
             let Phase::Moved(moved) = entry.phase() else { continue };
@@ -297,7 +299,7 @@ impl DataPlane {
         }
         let parked = std::mem::take(&mut *lock(&self.parked));
         waiting.extend(parked.into_iter().map(|parked| parked.envelope));
-        // Each entry keeps the data plane alive, so the list must be emptied.
+        // Break the reference cycle: these entries hold an `Arc` of the data plane.
         lock(&self.ageing).clear();
         // Fail the calls first. Their messages are then dropped on another thread, because dropping
         // a message runs user code.
@@ -305,11 +307,11 @@ impl DataPlane {
         self.aside(waiting, |_, waiting| fail_all(waiting, &CallError::Leaving));
     }
 
-    /// Handles the end of a bird's last instance on this nest. `crashes` says how long ago each
-    /// recent crash was.
+    /// Handles the end of a bird's last instance on this nest. `crashes` holds the age of each
+    /// recent crash.
     ///
-    /// Informs the nest's core before failing the queued calls, because a caller may react by
-    /// starting the bird again at once.
+    /// The nest's core is informed before the queued calls fail. A caller may react to the failure
+    /// by starting the bird again at once, and the core must know by then that the bird has ended.
     pub(crate) fn instance_ended(
         self: &Arc<Self>,
         entry: &Arc<Entry>,
@@ -320,8 +322,9 @@ impl DataPlane {
         let name = entry.name.clone();
         let no_such_bird = Some(CallError::NoSuchBird);
         let ended = |snapshot| Input::Ended { name: entry.name.clone(), fence, snapshot };
-        // Queued calls may restart the bird on demand only if it took at least one message.
-        // Otherwise the same calls could restart it forever.
+        // If a bird stopped itself, its queued calls may restart it on demand. Allow this only if
+        // the bird consumed at least one message. Otherwise the same calls would restart it
+        // forever.
         let may_restart = matches!(end, InstanceEnd::Itself) && entry.with(|state| state.has_taken);
         let (phase, input, error) = match end {
             InstanceEnd::Idle => return self.instance_idled(entry, fence),
@@ -390,8 +393,8 @@ impl DataPlane {
     ) -> (Vec<Envelope>, Option<EndWhy>) {
         let mut pending_end = None;
         let waiting = self.table.enter(entry, phase, |state| {
-            // Informs the core while holding the locks, so that the report and the phase change
-            // appear atomic. A thread that observes either one can rely on the other.
+            // Inform the core while holding the locks, so that the report and the phase change are
+            // one atomic step. No thread can then see one without the other.
             self.nest.tell(input);
             pending_end = state.let_go();
             state.next().is_none()

@@ -32,19 +32,21 @@ pub(crate) enum Envelope {
 pub(crate) struct CallInfo {
     /// The call's key in the calling nest's table of pending calls. A cast has the default id.
     pub(crate) id: CallId,
-    /// `Time::NEVER` for a local call that hasn't crossed a link. The table of pending calls
-    /// enforces the real deadline, which saves reading the clock for each call.
+    /// The call's deadline. It is `Time::NEVER` for a local call that hasn't crossed a link, which
+    /// avoids reading the clock for each call. Such a call still times out, because the table of
+    /// pending calls enforces its real deadline.
     pub(crate) deadline: Time,
     pub(crate) species: SpeciesId,
     pub(crate) message: MessageId,
     pub(crate) origin: NestId,
-    /// The calling nest's timestamp when the call was made. A call made before its bird was stopped
-    /// must not restart the bird on demand.
+    /// When the call was made, by the calling nest's clock. This prevents an old call from
+    /// restarting an on-demand bird that has been stopped since.
     pub(crate) made: flock_proto::Hlc,
     pub(crate) is_call: bool,
     pub(crate) hop: u8,
-    /// A batching hint: the number of pending calls from the sender's thread, including this call.
-    /// Threads that share a table of pending calls are counted together. 0 if unknown.
+    /// How many calls the sender's thread has pending, including this one; 0 if unknown. The link
+    /// uses this as a hint for batching writes. If several threads share a table of pending calls,
+    /// the number covers all of them.
     pub(crate) among: u32,
     /// The call's sample weight in the latency histogram. 0 if the call isn't sampled.
     pub(crate) weight: u8,
@@ -221,9 +223,9 @@ impl Envelope {
     ) -> Result<Appended, CallError> {
         match self {
             Self::Typed(message) => message.with_body(format, append),
-            // The call is in the extended format, but a 0.1.0 nest that can't read it has since
-            // joined. `Overloaded` tells the caller that the call wasn't handled and is safe to
-            // retry.
+            // The call was encoded in the extended format. Since then a nest of version 0.1.0 has
+            // joined, which can't read that format. Fail with `Overloaded`, which tells the caller
+            // that the call wasn't handled and is safe to retry.
             Self::Encoded(call) if !codec::is_readable(format, &call.body) => {
                 Err(CallError::Overloaded)
             }

@@ -14,8 +14,10 @@ use crate::runtime::panics::caught;
 pub(crate) const NEVER_STARTS: Hlc = Hlc(0);
 
 impl DataPlane {
-    /// Builds the request that starts this call's bird on demand. `Err` means that the call can't
-    /// start a bird; the caller gets this error unless the bird already exists. Runs user code.
+    /// Builds the request that starts this call's bird on demand. Runs user code.
+    ///
+    /// Returns an error if the call can't start the bird. The call fails with that error only if
+    /// the bird turns out not to exist.
     fn first_call(&self, name: &BirdName, info: &CallInfo) -> Result<FirstCall, CallError> {
         let &CallInfo { species, made, .. } = info;
         let args =
@@ -34,8 +36,9 @@ impl DataPlane {
             .tell(self.first_call(&name, info).map_or(Input::Wanted { name }, Input::FirstCall));
     }
 
-    /// Forwards messages to `owner`, the name's owner on the hash ring. Messages that can start the
-    /// bird on demand are routed from this nest instead, because `owner` may not know the species.
+    /// Forwards messages to `owner`, the name's owner on the hash ring. The exception is a message
+    /// that can start the bird on demand: this nest routes it afresh, because `owner` may not know
+    /// the species.
     pub(super) fn start_or_forward(
         self: &Arc<Self>,
         entry: &Entry,

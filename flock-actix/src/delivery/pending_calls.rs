@@ -21,8 +21,8 @@ use crate::transport::interface::LinkId;
 /// a lock.
 const TABLES: u32 = super::stats::SHARDS;
 
-/// How many calls are timed after each periodic deadline check before sampling begins. This lets a
-/// lightly loaded nest measure the latency of every call.
+/// After each periodic deadline check, this many calls are timed. Later calls are only sampled.
+/// This way, a lightly loaded nest measures the latency of every call.
 const TIMED_FIRST: u8 = 4;
 
 /// A busy nest measures the latency of only one in this many calls, because reading the clock is
@@ -152,8 +152,9 @@ impl PendingCalls {
         });
     }
 
-    /// Handles the report that a call was lost after it had been forwarded `forwards` times.
-    /// Ignores the report if the call has been forwarded again since then.
+    /// Fails a call that another nest has reported as lost. `forwards` is the call's forward count
+    /// in that report. If the call has been forwarded more often by now, the report is stale and
+    /// ignored.
     pub(super) fn lost(&self, id: CallId, forwards: u8) {
         let call = self.with_table(id, |table, id| {
             let is_lost = table.call_mut(id).is_some_and(|call| forwards >= call.forwards);

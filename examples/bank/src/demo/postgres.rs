@@ -54,7 +54,7 @@ impl Postgres {
 
 impl Drop for Postgres {
     fn drop(&mut self) {
-        // `pg_ctl` first, because SIGKILL would leave the server's shared memory behind.
+        // Try `pg_ctl stop` first, because SIGKILL would leak the server's shared memory.
         if let Ok(mut pg_ctl) = command(&self.dir, "pg_ctl") {
             let _ = output(pg_ctl.args(["stop", "--mode=immediate"]));
         }

@@ -29,8 +29,8 @@ pub async fn play(stage: &mut Stage) -> anyhow::Result<Partition> {
     stage.show.now("healing");
     let healed_at = Instant::now();
     try_join_all(stage.nests.iter().map(|nest| nest.done(Command::Heal))).await?;
-    // Ignore `settled.doubled`, because right after the heal each bird still runs on both sides.
-    // Count only birds that run on two nests after the flock has settled.
+    // Right after the heal, each bird still runs on both sides. `settled.doubled` includes these
+    // expected duplicates, so ignore it. Look for duplicates after the flock has settled instead.
     let settled = settle(&stage.all(), &stage.names, PATIENCE).await?;
     let seconds = healed_at.elapsed().as_secs_f64();
     stage.complain(settled.missing);

@@ -1,4 +1,4 @@
-//! Runs one nest of the tour's flock, started by hand. See `--help`.
+//! A program for starting one nest of the tour's flock by hand. See `--help`.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;

@@ -5,12 +5,13 @@
 //! 00000000000000000007    "robin"
 //! ```
 //!
-//! A line has a position and a name in JSON. Lines are appended and never move, and a position is
-//! overwritten in place. A process holds the file's lock while it reads or writes.
+//! A line holds a position, then the ticker's name as a JSON string. Lines are appended and never
+//! move, and a position is overwritten in place. A process holds the file's lock while it reads or
+//! writes.
 //!
-//! A killed process can't damage the file. The kernel releases its lock, the next process removes
-//! an unfinished last line, and a position is written completely or not at all (see [`ALIGN`]).
-//! There is no fsync, so a power cut may lose positions.
+//! A killed process can't damage the file. The kernel releases the process's lock, and the next
+//! process removes an unfinished last line. A position is written completely or not at all (see
+//! [`ALIGN`]). There is no fsync, so a power cut may lose positions.
 
 use std::collections::HashMap;
 use std::fs::{File, TryLockError};
@@ -27,8 +28,8 @@ const VERSION: &str = "1";
 /// The digits of a position: enough for any `u64`.
 const DIGITS: usize = 20;
 
-/// Lines are padded to a multiple of this length, so that a stored position never spans two pages.
-/// SIGKILL can interrupt a write between pages.
+/// Lines are padded to a multiple of this length, so that a position never crosses a page boundary.
+/// SIGKILL can interrupt a write at such a boundary, which would leave half a position in the file.
 const ALIGN: usize = 32;
 
 /// How long to wait for the file lock. A frozen process could hold it indefinitely.
@@ -119,12 +120,13 @@ impl Locked<'_> {
         parse_position(&digits).with_context(|| damaged(offset))
     }
 
-    /// Saves a position, unless a greater one is stored. So an outdated instance of a ticker can't
-    /// move the position back.
+    /// Saves a position, unless a greater one is stored. This keeps an outdated instance of a
+    /// ticker from moving the position back.
     ///
-    /// During a partition both sides run the ticker and write to this file. The tour wants both
-    /// sides to answer, so neither write fails. To let only one side write, store the bird's
-    /// fencing token with the position, and reject writes with a smaller token.
+    /// During a partition, both sides run the ticker and write to this file. The store accepts
+    /// writes from both, because the tour wants both sides to answer. To allow only one writer, you
+    /// would store the bird's fencing token with the position, and reject writes with a smaller
+    /// token.
     pub(super) fn save(&mut self, ticker: &str, position: u64) -> anyhow::Result<()> {
         let digits = format!("{:0DIGITS$}", position.max(self.load(ticker)?));
         let PositionFile { file, offsets, end } = &mut *self.0;
@@ -143,7 +145,7 @@ impl Locked<'_> {
 
 impl Drop for Locked<'_> {
     fn drop(&mut self) {
-        // If this fails, the other processes report a locked file.
+        // Ignore errors. If the file stays locked, the other processes time out and report it.
         let _ = self.0.file.unlock();
     }
 }

@@ -26,8 +26,10 @@ impl Builder {
     ///
     /// The next call or [reminder](crate::Reminders) hatches the bird again. Its state is lost,
     /// unless [`Bird::before_idle_end`] saves it. Timers and spawned futures don't keep a bird
-    /// awake, but [`Awake`](crate::Awake) does. When a nest dies, birds of this species restart
-    /// right away only if they have a checkpoint. The others hatch when they are next needed.
+    /// awake, but [`Awake`](crate::Awake) does.
+    ///
+    /// An idle timeout also changes what happens when a nest dies. A bird with a checkpoint
+    /// restarts right away. A bird without one hatches only when it is next needed.
     pub fn idle_after<B: Bird>(mut self, time: Duration) -> Self {
         self.idle_times.push((B::SPECIES, time));
         self

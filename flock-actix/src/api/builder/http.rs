@@ -13,7 +13,7 @@ use crate::http::access::Access;
 use crate::http::{Site, server};
 use crate::inspector::{self, Inspector};
 
-/// The minimum length of a token. Failed attempts aren't limited, so a token must not be guessable.
+/// The minimum length of a token. Logins aren't rate-limited, so a token must be too long to guess.
 const MIN_TOKEN: usize = 16;
 
 #[derive(Debug, Default)]

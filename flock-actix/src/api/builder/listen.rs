@@ -45,9 +45,9 @@ impl Builder {
     /// certificate from the same authority can connect. A nest with a certificate and a nest
     /// without one refuse each other.
     ///
-    /// The nest's [name](Self::name) must be in its certificate. If no name is set and the
-    /// certificate has exactly one, the nest uses that name. With both a key and certificates, the
-    /// start fails with `StartError::KeyAndCertificate`.
+    /// The nest's [name](Self::name) must be in its certificate. If you set no name and the
+    /// certificate contains exactly one name, the nest uses that one. With both a key and
+    /// certificates, the start fails with `StartError::KeyAndCertificate`.
     #[cfg(feature = "tls")]
     pub fn tls(mut self, certificates: Tls) -> Self {
         self.tls = Some(certificates);
@@ -73,8 +73,8 @@ impl Builder {
         Ok(())
     }
 
-    /// Checks that the nest's name is in its certificate, because other nests would refuse it
-    /// otherwise. If no name is set and the certificate has exactly one, uses that name.
+    /// Checks that the nest's name is in its certificate. Otherwise other nests would refuse this
+    /// nest. A nest without a name takes the name from its certificate, if there is exactly one.
     pub(super) fn check_certificate(&mut self) -> Result<(), StartError> {
         #[cfg(feature = "tls")]
         if let Some(tls) = &self.tls {

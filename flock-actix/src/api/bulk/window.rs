@@ -15,8 +15,8 @@ use crate::flock::Flock;
 /// The bytes charged against [`MAX_LOAD`] for each request, on top of its payload.
 const OVERHEAD: usize = 4096;
 
-/// Roughly how many bytes of requests the nest's core handles at the same time: 8 MiB, or 2048
-/// small requests. That is enough to keep all threads busy, and fits into a processor's caches.
+/// The approximate limit on the total size of requests in flight. 8 MiB allows 2048 small requests.
+/// That is enough to keep all threads busy, and still fits into a processor's caches.
 const MAX_LOAD: usize = 2048 * OVERHEAD;
 
 /// The size of the batches in which requests are sent to the nest's core, in bytes.

@@ -95,7 +95,7 @@ struct More {
 
 impl Shape {
     pub(super) fn random(dice: &mut Dice, deep: usize) -> Self {
-        // Cases from 15 on contain other shapes.
+        // Cases 15 and above are recursive, so exclude them once `deep` reaches 0.
         match dice.below(if deep == 0 { 15 } else { 21 }) {
             0 => Self::Unit,
             1 => Self::UnitStruct(Nothing),

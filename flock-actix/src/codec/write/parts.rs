@@ -131,8 +131,8 @@ impl<'w> Parts<'w> {
         value.serialize(Writer::new(self.output, self.depth))
     }
 
-    /// Converts a byte list that ends at `end` to an ordinary list, because the next element isn't
-    /// a `u8`.
+    /// Rewrites the byte list as an ordinary list. This is needed when an element turns out not to
+    /// be a `u8`. `end` is the offset in the output where the byte list ends.
     #[cold]
     fn unpack(&mut self, end: usize) -> Result<(), Error> {
         let bytes = self.output.bytes.get(self.body..end).unwrap_or_default();

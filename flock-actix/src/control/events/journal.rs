@@ -17,7 +17,7 @@ const KEPT: usize = 2048;
 /// The maximum number of entries that one read returns from each queue.
 const PER_READ: usize = 512;
 
-/// How many seconds to assume that the live page still wants events after it last read the journal.
+/// After each read of the journal, the live page counts as open for this many seconds.
 const WATCHED_FOR: u8 = 5;
 
 #[derive(Debug, Default)]
@@ -105,8 +105,8 @@ impl Journal {
         let _ = self.watched_for.fetch_update(Relaxed, Relaxed, |left| left.checked_sub(1));
     }
 
-    /// Returns the entries after the sequence number `after`. With `only_local`, leaves out the
-    /// events that every nest reports.
+    /// Returns the entries after the sequence number `after`. With `only_local`, omits flock-wide
+    /// events such as `NestUp`, which appear in every nest's journal.
     pub(crate) fn read(&self, after: u64, only_local: bool) -> Excerpt {
         self.watched_for.store(WATCHED_FOR, Relaxed);
         let (entries, last) = self.latest(PER_READ, |entry| entry.number > after);

@@ -33,7 +33,7 @@ struct Kind {
     /// The last suppressed event, and how many were suppressed since the last summary line.
     counted: Option<(Event, u64)>,
     last_seen: Time,
-    /// When the next summary of suppressed events is due. The one after it is due `pause` later.
+    /// When the next summary of suppressed events is due.
     next: Time,
     pause: Duration,
 }
