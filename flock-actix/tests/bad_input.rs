@@ -302,7 +302,8 @@ async fn a_nest_whose_clock_is_a_little_off_joins_and_loses_nothing() {
         assert!(counter(nest, "old").send(Add(1)).deadline(PATIENCE).await.is_ok());
         for name in names(&format!("by-{}", nest.name()), 12) {
             in_time(nest.start::<Counter>(&name, 5).into_future()).await.expect("it starts");
-            // A bird that moves loses its total, so the test only checks that the calls succeed.
+            // Check only that the calls succeed, not what they return: a counter loses its count if
+            // it moves to the other nest.
             assert!(counter(&right, &name).send(Add(1)).deadline(PATIENCE).await.is_ok());
             assert!(counter(&wrong, &name).send(Add(1)).deadline(PATIENCE).await.is_ok());
             in_time(right.stop(&name).into_future()).await.expect("it stops");

@@ -91,7 +91,8 @@ async fn a_call_is_interrupted_when_the_bird_ends_before_the_answer() {
     let flock = counters(2).await;
     let [here, there] = seen_from_both(&flock).await;
     let calls = [here.send(Ponder).at_once(), there.send(Ponder).at_once()];
-    // Once these two calls are answered, the earlier calls from both nests have arrived as well.
+    // Calls from one nest arrive in order. So once these two calls are answered, both `Ponder`
+    // calls have reached the bird.
     assert!(here.send(Add(1)).await.is_ok() && there.send(Add(1)).await.is_ok());
     assert_eq!(there.send(Retire).await, Ok(()));
     for call in calls {
@@ -255,7 +256,7 @@ impl Handler<AddText> for Newer {
 /// A bird that can be blocked by a message.
 struct Gate(u64);
 
-/// For each gate, whether a bird has begun to wait for it.
+/// One flag for each gate. A bird sets the flag when it starts waiting at that gate.
 static IS_SHUT: [AtomicBool; 2] = [const { AtomicBool::new(false) }; 2];
 
 /// One semaphore for each gate. The test adds a permit to open the gate.
@@ -345,9 +346,9 @@ impl<'de> Deserialize<'de> for Ink {
     }
 }
 
-/// Asks the bird to echo the second value. The first value triggers codec errors in the request,
-/// and the second in the reply. The request encodes the second value as a plain number, so that it
-/// can't fail early.
+/// `Copy(request, reply)` asks the bird to return `reply`. A bad `request` value causes a codec
+/// error in the request, and a bad `reply` value causes one in the reply. On the way to the bird,
+/// `reply` is encoded as a plain number, which can't fail.
 #[derive(Message)]
 #[rtype(result = "Result<Ink, ()>")]
 struct Copy(Ink, Ink);

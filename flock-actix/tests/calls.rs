@@ -49,7 +49,8 @@ async fn a_call_that_was_dropped_before_it_was_handled_is_not_handled_on_another
         let given_up: Vec<_> = (0..10).map(|_| bird.send(Work).at_once()).collect();
         drop(given_up);
         let last = bird.send(Begun).at_once();
-        // Once another bird on that nest has answered, the cancellations have arrived there, too.
+        // Wait for the cancellations to arrive. This call goes to the same nest and is sent after
+        // them, so its answer proves that they are there.
         other.send(Begun).await.expect("an answer");
         GATE.notify_one();
         assert_eq!(busy.await, Ok(()));
@@ -173,8 +174,8 @@ async fn a_reference_is_encoded_as_its_name_and_is_unbound_when_decoded_outside_
     assert_eq!(loose.send(Add(1)).await, Err(CallError::Unbound));
 }
 
-/// A nest must flush its buffered calls and replies before all callers are blocked. Otherwise the
-/// two nests would take turns instead of working in parallel.
+/// A nest must flush its buffered calls and replies early, while some callers still have work to
+/// do. If it flushed only when idle, the two nests would take turns instead of working in parallel.
 #[tokio::test]
 async fn many_callers_keep_both_nests_busy_at_the_same_time() {
     const CALLERS: usize = 256;

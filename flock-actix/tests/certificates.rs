@@ -268,7 +268,7 @@ async fn an_authority_is_replaced_without_a_restart_and_no_call_fails() {
     let late = late.join().await.expect("it forms its own flock");
     assert!(until(&mut told, why).await.contains("doesn't accept this nest's certificate"));
     assert_eq!(late.nests().await.len(), 1);
-    // Both nests accept a nest with a certificate of the new authority.
+    // A third nest can join with a certificate from the new CA.
     let third = lone("house").name("third").tls(new.tls(&["third"])).seeds([seed(&two)]);
     let third = third.form_after(PATIENCE).join().await.expect("up");
     assert_eq!(third.nests().await.len(), 3);

@@ -143,7 +143,7 @@ const LONG: Duration = Duration::from_secs(5);
 /// A duration that is longer than any test.
 const FOR_EVER: Duration = Duration::from_secs(3600);
 
-/// Starts two nests, with `finish` as their `drain_timeout` and `leave` as their `leave_timeout`.
+/// Starts two nests. `finish` sets their `drain_timeout`, and `leave` sets their `leave_timeout`.
 async fn two(finish: Duration, leave: Duration) -> TestFlock {
     let nest = move |nest: flock_actix::Builder| {
         nest.species::<Slow>().species::<Counter>().drain_timeout(finish).leave_timeout(leave)
@@ -155,7 +155,7 @@ fn slow(nest: &Flock, name: &str) -> BirdRef<Slow> {
     nest.bird(name).expect("a name")
 }
 
-/// Starts birds until one of them runs on nest 0 and `fits` accepts its name. Returns that name.
+/// Starts birds until one lands on nest 0 and its name passes the filter `fits`. Returns that name.
 async fn start(
     flock: &TestFlock,
     prefix: &str,

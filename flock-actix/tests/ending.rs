@@ -1,5 +1,5 @@
-//! Tests how birds end normally, either on their own or on request. A bird outlives the task,
-//! actor, bird or nest that started it.
+//! Tests how birds end normally, either on their own or on request. Also checks that a bird keeps
+//! running when its creator (a task, actor, bird or nest) is gone.
 
 use std::future::IntoFuture;
 use std::sync::atomic::{AtomicUsize, Ordering};

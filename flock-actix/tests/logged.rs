@@ -148,8 +148,8 @@ async fn text_from_unknown_peers_is_escaped_and_truncated_in_the_log_and_keys_ar
     say(&address, &frame(1, &Hello { nest: NASTY, ..good }));
     say(&address, &frame(1, &Hello { address: NASTY, ..good }));
     say(&address, &frame(1, &Hello { flock: NASTY, ..good }));
-    // These Unicode characters can reorder or break text in a terminal. They aren't control
-    // characters, so the nest name is still valid.
+    // These Unicode characters can reorder or break text in a terminal, so the log must escape
+    // them. Name validation lets them through, because they aren't control characters.
     say(&address, &frame(1, &Hello { nest: "\u{202e}yrollam\u{2028}", flock: "no", ..good }));
     log.wait_for("unknown variant");
     log.wait_for("yrollam");

@@ -98,8 +98,8 @@ async fn each_name_has_its_outcome_in_the_order_given() {
         assert_eq!(all[3].as_ref().err(), Some(&RequestError::BadName(NameError::Empty)));
         assert!(matches!(&all[5], Err(RequestError::NotEncodable(why)) if why.contains("lost")));
         assert_eq!(all[6].as_ref().err(), Some(&RequestError::BadName(NameError::TooLong(256))));
-        // A duplicate name gets `AlreadyExists`. If its first start failed, it gets the same error
-        // instead.
+        // The names "a" and "b" are listed twice. The second "a" gets `AlreadyExists`. The first
+        // "b" failed to hatch, so the second "b" gets `HatchFailed` too.
         assert!(all[8].as_ref().is_err_and(|e| taken(e, "chick")), "{:?}", all[8]);
         let home = nest.whereis("a").await.expect("a name").expect("it runs").nest;
         let owner = all[8].as_ref().err().and_then(|e| match e {

@@ -31,7 +31,8 @@ struct One;
 #[rtype(result = "()")]
 struct Grow(usize);
 
-/// Asks why the bird hatched, and how many instances have added to its total.
+/// Asks for the reason why the bird hatched, and for the number of per-instance counts that it
+/// holds.
 #[derive(Message, Serialize, Deserialize)]
 #[rtype(result = "(String, usize)")]
 struct Past;
@@ -205,8 +206,8 @@ async fn the_counts_from_both_sides_of_a_partition_add_up() {
         a.await.len() == 20 && b.await.len() == 20
     };
     flock.eventually(PATIENCE, both).await;
-    // The original instance continues from 1. The new one on the other side of the partition starts
-    // at 0.
+    // Each bird now has two instances. The original has already counted one message, and the new
+    // instance has counted none.
     let mut counts = BTreeMap::new();
     for name in &birds {
         for _ in 0..3 {

@@ -162,8 +162,8 @@ async fn d4_starting_does_not_slow_down_with_the_number_of_birds() {
     let first = time("first", 250).await;
     time("middle", 1500).await;
     let last = time("last", 250).await;
-    // The first measurement began with 100 birds, and the last one with 1,850. If the cost of a
-    // start grew with the number of birds, the last one would take almost nine times as long.
+    // On average, 225 birds existed during `first` and 1,975 during `last`. If the cost of a start
+    // were proportional to the number of birds, `last` would be almost nine times `first`.
     assert!(last < first * 5 + Duration::from_millis(500), "{first:?}, then {last:?}");
 }
 
@@ -283,7 +283,8 @@ async fn d9_a_connection_alone_does_not_enter_the_ring() {
 #[tokio::test]
 async fn d10_normal_operation_logs_no_warnings() {
     let (warned, begun) = (Warnings::install(), Instant::now());
-    // Other tests of this process do log warnings, so only lines with the name "quiet" are checked.
+    // Other tests in this process log warnings too. To filter those out, all names in this test
+    // contain "quiet", and only log lines with that word are checked.
     let nest = |name: &str| Flock::builder("quiet").name(name).species::<Counter>();
     let one = nest("quiet-1").form_after(Duration::ZERO).join().await.expect("up");
     let seed = one.address().expect("an address").to_string();

@@ -75,7 +75,8 @@ async fn nests_that_are_dead_for_good_can_be_forgotten() {
     quorum_lost(&mut events).await;
     let call = counter(flock.nest(0), &birds[0]).send(Add(1)).await;
     assert!(matches!(call, Err(CallError::NoQuorum)), "{call:?}");
-    // Forgetting just one of the two dead nests isn't enough: one out of two is not a majority.
+    // Forgetting one dead nest isn't enough. Two members remain and only one is up, which is not a
+    // majority.
     flock.nest(0).forget("nest-1").await.expect("it is dead");
     let call = counter(flock.nest(0), &birds[0]).send(Add(1)).await;
     assert!(matches!(call, Err(CallError::NoQuorum)), "{call:?}");

@@ -83,8 +83,8 @@ fn assert_planned(
     }
 }
 
-/// Returns (name, weight, pending weight) of each member, as `nest` sees them. The pending weight
-/// applies after the next rebalance, and is 0 if there is none.
+/// Returns `(name, weight, pending weight)` for each member, as seen by `nest`. The pending weight
+/// takes effect at the next rebalance. It is 0 if the member isn't waiting for a rebalance.
 async fn shares(nest: &Flock) -> Vec<(String, u32, u32)> {
     nest.nests().await.into_iter().map(|n| (n.name.to_string(), n.weight, n.due)).collect()
 }
@@ -120,8 +120,8 @@ async fn passive_joins_move_nothing() {
     let mut before = homes(&[flock.nest(0), flock.nest(1)], &birds).await;
     flock.start_nest("nest-2").await;
     flock.start_nest("nest-3").await;
-    // Wait until all nests see the new nests as up. After that, only passive rebalancing can
-    // explain why the new nests own no names.
+    // Wait until all nests see the new nests as up. A nest that is still joining owns no names
+    // anyway, so an earlier check would prove nothing.
     flock.agree().await;
     let nests: Vec<&Flock> = flock.nests().collect();
     let waiting = [("nest-0", 1, 0), ("nest-1", 1, 0), ("nest-2", 0, 1), ("nest-3", 0, 1)];
@@ -295,7 +295,8 @@ async fn birds_that_wait_to_move_can_be_called_and_a_leave_is_not_delayed() {
     assert!(waiting > 0, "at one bird per second, some birds must still wait");
     let (stopped, birds) = birds.split_last().expect("a bird");
     new.stop(stopped).await.expect("a bird that waits to move can be stopped");
-    // A leaving nest ignores the limit of one move per second. Otherwise it would time out.
+    // A leaving nest ignores the limit of one move per second. Otherwise this `leave` would time
+    // out.
     assert_eq!(old.leave().await.expect("it leaves").left_behind, []);
     assert_eq!(homes(&[new], birds).await.len(), 199);
 }

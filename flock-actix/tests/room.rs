@@ -143,7 +143,8 @@ impl Migrate for Room {
 
 bird!(Room as "room", migrates { Add, Retire, Work, RemindIn, Reminder });
 
-/// A call that stays pending until the test puts a total for room 0 into the `Store`.
+/// A call that stays pending until the test releases it. The test does that by inserting the key 0
+/// into the `Store`'s `totals`.
 #[derive(Message, Serialize, Deserialize)]
 #[rtype(result = "()")]
 pub(crate) struct Work;

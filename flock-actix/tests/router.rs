@@ -37,7 +37,8 @@ bird!(Porter as "porter" { Load });
 impl Handler<Load> for Porter {
     type Result = ();
     fn handle(&mut self, load: Load, _: &mut Context<Self>) {
-        // Leak the message: dropping it panics, and only the sender's nest should panic.
+        // Leak the message, because dropping it would panic. The test needs that panic only on the
+        // sending nest.
         std::mem::forget(load);
     }
 }

@@ -174,8 +174,8 @@ impl Handler<Add> for Diary {
 
     fn handle(&mut self, Add(n): Add, ctx: &mut Context<Self>) -> u64 {
         self.0 += n;
-        // Makes the context poll all of its futures once more. That must not cause another
-        // checkpoint.
+        // Spawning a future makes actix poll all of the bird's futures again. The test checks that
+        // this extra poll doesn't cause an extra checkpoint.
         ctx.spawn(async {}.into_actor(self));
         self.0
     }

@@ -70,8 +70,8 @@ fn core(criterion: &mut Criterion) {
     }
 }
 
-/// Builds a delta that starts this many birds. Each has a name of 24 bytes and arguments of 32
-/// bytes.
+/// Builds a delta (a batch of registry operations) that starts this many birds. Each bird has a
+/// 24-byte name and 32 bytes of arguments.
 fn delta(starts: u64) -> Delta {
     let mut registry = Registry::new(NestId(1), RegistryConfig::default());
     for n in 0..starts {

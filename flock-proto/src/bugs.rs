@@ -26,8 +26,8 @@ macro_rules! bugs {
             /// Bugs that random simulations detect.
             pub const ALL: &[Self] = &[$(Self::$bug,)+];
 
-            /// Bugs that need a particular scenario, or that break no invariant. Each has its own
-            /// test in `tests/`.
+            /// Bugs that have their own test in `tests/`. They either need a particular scenario,
+            /// or don't break any invariant.
             pub const MEMBERSHIP: &[Self] = &[$(Self::$other,)+];
 
             /// The bug's name on the command line.
@@ -50,7 +50,7 @@ bugs! {
     /// Bug: a bird's checkpoint may be stored in the bird's own zone, despite `spread`.
     SharedZones "shared-zones" "I20",
     /// Bug: after a view change, a nest waits for its peers only if its part of the hash ring grew.
-    /// But it can also gain birds because of its species or labels.
+    /// This overlooks birds that the nest gains because of its species or labels.
     RingGainsOnly "ring-gains-only" "I1",
     /// Bug: a nest ignores a peer's report of a running bird if the report arrives before the
     /// bird's registry record.
@@ -59,7 +59,8 @@ bugs! {
     OneStepStops "one-step-stops" "I1",
     /// Bug: a name is started on another nest while its old instance is still ending.
     EarlyRestarts "early-restarts" "I1",
-    /// Bug: the end of an instance isn't reported to the bird's former owner, which waits for it.
+    /// Bug: when an instance ends, only the bird's current owner is notified. A former owner keeps
+    /// waiting for the report.
     UntoldFormerOwners "untold-former-owners" "I5",
     /// Bug: a bird's state is dropped if no nest can run the bird.
     DroppedUnplaced "dropped-unplaced" "I15",
@@ -74,30 +75,32 @@ bugs! {
     NewBirth "new-birth" "I6",
     /// Bug: registry operations are applied though earlier ones are missing.
     NoMergeGuard "no-merge-guard" "I4",
-    /// Bug: a nest forgets a dead nest without rewriting the records that the dead nest wrote.
+    /// Bug: a dead nest is pruned from the version vector before live nests have rewritten its
+    /// registry records.
     UnwrittenHorizon "unwritten-horizon" "I4",
     /// Bug: the removal of a bird is lost if another nest rewrites its record at the same time.
     OutdoneRemovals "outdone-removals" "I6",
     /// Bug: during anti-entropy, a nest counts the peer's registry operations as received before
     /// the exchange is complete.
     EarlyVector "early-vector" "I4",
-    /// Bug: a nest starts and stops birds before its registry has caught up with the version
-    /// vectors in its peers' `Seal` messages.
+    /// Bug: a nest starts and stops birds as soon as its peers have confirmed the view. It doesn't
+    /// wait until its registry has caught up with theirs.
     BlindSettling "blind-settling" "I15",
-    /// Bug: a peer's `Seal` message confirms the current view even if it was sent for another view.
+    /// Bug: a peer's confirmation of a different view (a `Seal` message) counts for the current
+    /// view.
     ForeignSeals "foreign-seals" "I1",
-    /// Bug: a nest assumes that the sender of a `Seal` message has the same version vector, even if
-    /// the digests differ.
+    /// Bug: when a peer confirms a view, the receiver assumes that both have the same version
+    /// vector. It ignores that the digests of the vectors differ.
     BelievedSeals "believed-seals" "I15",
-    /// Bug: a nest doesn't wait for a new member to report which birds that member runs.
+    /// Bug: a nest doesn't wait for new members to report their running birds.
     UnsealedNewcomers "unsealed-newcomers" "I1",
-    /// Bug: when a nest reports its birds to their new owner, it omits the birds that it has
-    /// stopped but not handed over yet.
+    /// Bug: a nest's list of birds to hand over omits birds that are already stopped for the move.
     UnlistedSnaps "unlisted-snaps" "I15",
-    /// Bug: if a nest's list of birds for their new owner is split into several frames, only the
-    /// last frame is read.
+    /// Bug: if a list of birds to hand over spans several frames, the receiver reads only the last
+    /// frame.
     LostListings "lost-listings" "I15",
-    /// Bug: when a broken link opens again, the two nests don't resend their `Seal` messages.
+    /// Bug: when a broken link opens again, the two nests don't resend their view confirmations
+    /// (`Seal` messages).
     UnsealedLinks "unsealed-links" "L4",
     /// Bug: a bird stops on its old nest before the new owner is ready to take it over.
     EarlyDeparts "early-departs" "I15",
@@ -107,8 +110,8 @@ bugs! {
     IgnoredListings "ignored-listings" "I1",
     /// Bug: when a bird ends on a nest that doesn't own its name, the owner isn't notified.
     UntoldEnds "untold-ends" "L3",
-    /// Bug: a nest handles an `Ended` message before it has received the registry operation that
-    /// ended the bird.
+    /// Bug: a nest handles the report of a bird's end too early, before the registry operation that
+    /// ended the bird has arrived.
     EarlyEnds "early-ends" "I5",
     /// Bug: a nest that hands over a bird forgets the bird before the new owner has confirmed the
     /// hand-over.
@@ -122,8 +125,8 @@ bugs! {
     ForgottenCrashes "forgotten-crashes" "I12",
     /// Bug: a bird that moves may get a lower fencing token than it had.
     LowFences "low-fences" "I11",
-    /// Bug: if a bird had two instances, the one that continues keeps its fencing token instead of
-    /// getting a greater one.
+    /// Bug: when a duplicate instance ends, the surviving instance doesn't get a greater fencing
+    /// token.
     EqualFences "equal-fences" "I11",
     /// Bug: a bird whose record lost a conflict keeps running.
     LivingLosers "living-losers" "L3",
@@ -131,7 +134,7 @@ bugs! {
     LeakingWindow "leaking-window" "I13",
     /// Bug: a joining nest comes up before all other nests have it in their views.
     UnheldJoiner "unheld-joiner" "I16",
-    /// Bug: the quorum policy is ignored, so birds run however few nests are up.
+    /// Bug: the quorum policy is ignored, so birds keep running even if too few nests are up.
     NoQuorum "no-quorum" "I19",
     /// Bug: a nest hatches the birds of an unreachable nest too early, when that nest may still run
     /// them.
@@ -141,7 +144,7 @@ bugs! {
     HastyReturn "hasty-return" "I19",
     /// Bug: a bird that moves loses its state.
     ForgottenStates "forgotten-states" "I17",
-    /// Bug: a bird that moves before it has hatched loses the state from which it should start.
+    /// Bug: a bird loses its state if it has to move again before it has hatched.
     ForgottenUnborn "forgotten-unborn" "I17",
     /// Bug: a state is merged into a bird that already contains it.
     MergedTwice "merged-twice" "I17",
@@ -153,17 +156,16 @@ bugs! {
     ForgottenCopies "forgotten-copies" "I17",
     /// Bug: a nest deletes its copy of a checkpoint before another nest has a newer copy.
     EarlyForget "early-forget" "I17",
-    /// Bug: after a bird has merged a checkpoint of another instance, it ignores later states of
-    /// that instance.
+    /// Bug: a bird treats a merged checkpoint as the final state of the duplicate instance, and
+    /// ignores newer states from that duplicate.
     CheckpointsAsEnds "checkpoints-as-ends" "I17",
     /// Bug: the checkpoint of a stopped bird is restored into the next bird of that name.
     StoppedCopies "stopped-copies" "I17",
-    /// Bug: a nest leaves before the other nests have all registry operations that it has.
+    /// Bug: a nest leaves before the other nests have caught up with its registry.
     UntoldLeave "untold-leave" "I6",
     /// Bug: a nest leaves before it has handed over its birds.
     HastyLeave "hasty-leave" "I6",
-    /// Bug: a request is answered before a second nest has the registry operation that results from
-    /// the request.
+    /// Bug: a request is answered before its registry operation is replicated to a second nest.
     OneHolder "one-holder" "I6",
     /// Bug: a start is answered before the bird has hatched.
     EarlyStarted "early-started" "I6",
@@ -173,7 +175,8 @@ bugs! {
     IgnoredToken "ignored-token" "I6",
     /// Bug: a stop is answered before the bird's instance has ended.
     EarlyStopped "early-stopped" "I6",
-    /// Bug: a nest executes a delayed request without asking whether the requester still waits.
+    /// Bug: a nest executes a request that arrives late, without first checking that the requester
+    /// is still waiting for it.
     UnclaimedCopies "unclaimed-copies" "I6",
     /// Bug: the owner of a name executes requests before the other nests have reported which birds
     /// they run.
@@ -205,10 +208,10 @@ bugs! {
     UnansweredSuspicion "unanswered-suspicion" "I14",
     /// Bug: a joining nest takes over birds at once, though its settings tell it to wait.
     HastyShares "hasty-shares" "I18",
-    /// Bug: a new nest keeps waiting for a rebalance, with weight 0, even after a nest in the hash
-    /// ring has left or died.
+    /// Bug: a new nest keeps waiting for a rebalance even after another nest has left the hash ring
+    /// or died. It should take over its share of the birds at that point.
     ForgottenShares "forgotten-shares" "L6",
-    /// Bug: a nest that waits with weight 0 ignores rebalance requests made on other nests.
+    /// Bug: a nest that is waiting for a rebalance ignores rebalance requests made on other nests.
     DeafShares "deaf-shares" "L6",
     /// Bug: the id of a finished call is used again for another call.
     ReusedCallIds "reused-call-ids" "I8",
@@ -225,8 +228,8 @@ bugs! {
     SingleJoins "single-joins" "a mass join changes the ring a few times",
     /// Bug: each membership update is passed on only twice.
     FewTransmissions "few-transmissions" "all nests notice a silent host within seven seconds",
-    /// Bug: a nest whose address refuses connections is declared dead without asking other nests to
-    /// dial it as well.
+    /// Bug: a nest declares a peer dead when the peer refuses connections. It doesn't ask other
+    /// nests to double-check first.
     HastyVerdicts "hasty-verdicts" "a nest that others reach is not declared dead",
     /// Bug: a nest that doesn't answer pings isn't pinged through other nests.
     NoIndirectPings "no-indirect-pings" "a nest that others can reach is not suspected",
@@ -236,15 +239,15 @@ bugs! {
     BusyHeartbeats "busy-heartbeats" "an idle nest sends at most ten frames a second",
     /// Bug: a nest whose leave times out is gone from the flock while its birds still run.
     LivingLeavers "living-leavers" "a bird that couldn't be handed over ends before it hatches elsewhere",
-    /// Bug: a bird that moves twice without hatching in between counts as never having run. If its
-    /// next hatch fails, the bird is removed.
+    /// Bug: if a bird moves twice without hatching in between, its next hatch is mistaken for its
+    /// first. A failure of that hatch then removes the bird.
     ForgottenHatches "forgotten-hatches" "an unavailable database costs no bird",
     /// Bug: a joining nest forms its own flock if a leaving nest still has the same name.
     ImpatientSuccessors "impatient-successors" "a nest joins once the previous nest of its name has left",
     /// Bug: nests confirm each other's views even if they use different placement rules.
     UnsealedRule "unsealed-rule" "the ring becomes balanced at a rebalance",
-    /// Bug: nests with `Rebalancing::Passive` switch to the new placement rule without a rebalance,
-    /// as soon as the last nest of an old version has left.
+    /// Bug: the hash ring switches to the new placement rule as soon as the last nest of an old
+    /// version has left. With `Rebalancing::Passive`, the switch should wait for a rebalance.
     HastyRule "hasty-rule" "passive nests keep the plain ring until a rebalance",
     /// Bug: a delayed call starts a bird that was stopped after the call was made.
     ForgottenStops "forgotten-stops" "a call from before a stop starts no bird",

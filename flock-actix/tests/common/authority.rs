@@ -64,7 +64,8 @@ impl Authority {
         self.unusual(names, |_| {})
     }
 
-    /// Creates a certificate that `change` modifies before it is signed.
+    /// Creates a certificate for these names. The closure `change` can edit the certificate's
+    /// parameters before signing.
     pub(crate) fn unusual(
         &self,
         names: &[&str],

@@ -205,8 +205,8 @@ pub(crate) async fn homes(flock: &TestFlock) -> BTreeMap<String, String> {
     homes
 }
 
-/// Whether exactly this many birds run, each on one nest. May be wrong while a bird moves: both
-/// nests or neither may report it.
+/// Whether exactly this many birds are running, with no duplicates. The result is unreliable during
+/// a move, because the moving bird may be counted twice or not at all.
 pub(crate) async fn live_once(flock: &TestFlock, birds: usize) -> bool {
     let mut seen = Vec::new();
     for nest in flock.nests() {

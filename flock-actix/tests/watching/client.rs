@@ -65,7 +65,7 @@ pub(crate) fn is_installed(program: &str) -> bool {
     if !found {
         let required = std::env::var("FLOCK_TESTS_REQUIRE").unwrap_or_default();
         assert!(!required.contains(program), "{program} is required, but isn't installed");
-        // Written directly, because the test harness hides the output of `eprintln!`.
+        // Write to stderr directly, because the test harness hides the output of `eprintln!`.
         let line = format!("SKIPPED a test: {program} isn't installed\n");
         std::io::Write::write_all(&mut std::io::stderr(), line.as_bytes()).unwrap();
     }

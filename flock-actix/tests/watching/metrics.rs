@@ -1,4 +1,5 @@
-//! The values of metrics, and the files that name metrics.
+//! Tests the values of metrics. Also checks the metric names used in the documentation, the
+//! dashboard and the alerts.
 
 use std::collections::BTreeSet;
 use std::fs;

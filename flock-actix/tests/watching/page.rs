@@ -124,7 +124,8 @@ async fn shows_names_as_text(browser: &Browser, nest: &Flock) {
         browser.text("#busiest")
     };
     poll(is_busy, |text| text.contains(HOSTILE));
-    // The unfinished call delays the bird's move, so that the page lists the move.
+    // The bird never answers `Ponder`. That delays its move long enough for the page to show the
+    // move.
     bird.do_send(Ponder);
     let home = owner(nest, HOSTILE).await.unwrap();
     let act = |label: &str| {

@@ -16,7 +16,7 @@ pub enum Local {
     Unknown,
     /// The bird runs on this nest, or this nest queues the calls for it.
     Here,
-    /// The core reported that this other nest runs the bird.
+    /// The bird runs on the given nest, according to the core (this nest's state machine).
     Moved(NestId),
 }
 
@@ -26,7 +26,7 @@ pub enum Local {
 pub enum Step {
     /// Put the call into the bird's inbox.
     Deliver,
-    /// Keep the call here and send `Input::Wanted` to the core, which answers where the bird is.
+    /// Queue the call here, and ask the core where the bird is (`Input::Wanted`).
     Want,
     /// Send the call to `dest`, over the data link to `link`. The two differ if `link` is a relay.
     Forward {
@@ -60,12 +60,12 @@ pub fn route(view: &View, local: Local, callee: Callee, hop: u8) -> Step {
     let owner = view.owner_for(callee.hash, Needs::new(callee.species, &[]));
     let dest = match (local, owner) {
         (Local::Here, _) => return Step::Deliver,
-        // Not all nests can run the same birds, so `owner` is only a guess from the species. `to`
-        // comes from the core, which also knows the labels that the bird needs.
+        // Nests differ in their species or labels, so prefer `to` over `owner`. `owner` is only a
+        // guess based on the species. `to` comes from the core, which also knows the bird's labels.
         (Local::Moved(to), Some(_)) if !view.is_uniform() => to,
         (_, Some(_)) if !view.is_uniform() && (callee.received || hop > 0) => view.me(),
-        // Only the owner of a name knows whether the bird still runs on another nest. All other
-        // nests forward the call to the owner.
+        // Follow `Moved` only if this nest owns the name, because only the owner knows whether that
+        // route is still valid. All other nests forward the call to the owner.
         (Local::Moved(to), Some(owner)) if owner == view.me() => to,
         (_, Some(owner)) => owner,
         (_, None) => return Step::Wait,

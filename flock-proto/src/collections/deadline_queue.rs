@@ -50,8 +50,8 @@ impl DeadlineQueue {
         }
     }
 
-    /// Removes and returns the earliest due time and its sorted requests, if that time has passed.
-    /// Some of the requests may have been answered already.
+    /// If the earliest deadline has passed, removes it and returns it with its requests. The
+    /// requests are sorted, and some may have been answered already.
     pub(crate) fn pop(&mut self, now: Time) -> Option<(Time, Vec<ReqId>)> {
         let first = self.times.first_entry().filter(|first| *first.key() <= now)?;
         let (at, mut due) = first.remove_entry();

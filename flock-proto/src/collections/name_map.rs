@@ -13,7 +13,7 @@ use indexmap::IndexMap;
 use crate::BirdName;
 use crate::collections::walks::note_entry;
 
-/// A map that becomes empty frees its memory if it has room for more entries than this.
+/// A map with a greater capacity than this frees its memory when it becomes empty.
 const SMALL: usize = 1 << 12;
 
 /// A map from names to values, with the interface of [`IndexMap`]. For tests, it counts the entries

@@ -31,8 +31,8 @@ impl NameList {
         self.0.len()
     }
 
-    /// Removes the entries from index `others` on, but only if they all equal `name`. Returns
-    /// whether any entry was removed.
+    /// Truncates the list to its first `others` entries, but only if every later entry equals
+    /// `name`. Returns whether any entry was removed.
     pub(crate) fn take_after(&mut self, others: usize, hash: u64, name: &BirdName) -> bool {
         let came = self.0.get(others..).unwrap_or_default();
         let alone = !came.is_empty() && came.iter().all(|(at, came)| *at == hash && came == name);
@@ -50,7 +50,8 @@ impl NameList {
         names.into_iter().for_each(|name| self.insert(name));
     }
 
-    /// Reuses the memory of a list that [`take`](Self::take) returned, if this list is empty.
+    /// Recycles a vector returned by [`take`](Self::take) as this list's buffer. Does nothing
+    /// unless this list is empty.
     pub(crate) fn reuse(&mut self, mut taken: Vec<(u64, BirdName)>) {
         if self.0.is_empty() && taken.capacity() <= Self::REUSED {
             taken.clear();
@@ -58,7 +59,7 @@ impl NameList {
         }
     }
 
-    /// The maximum capacity of a list whose memory is reused. The memory of longer lists is freed.
+    /// `reuse` frees a vector instead of recycling it if its capacity is greater than this.
     const REUSED: usize = 1 << 12;
 
     /// Removes and returns all names with their hashes, sorted and without duplicates.

@@ -17,10 +17,11 @@ pub struct Me {
     pub weight: u32,
     /// The species that this nest can hatch.
     pub species: BTreeSet<SpeciesId>,
-    /// Species whose birds must get a greater [fencing token](crate::Fence) whenever they continue
-    /// on another nest, even after a crash. The tokens are timestamps. So after a crash, these
-    /// birds wait for [`Config::clock_skew`] before they hatch again. Must be a subset of
-    /// [`species`](Self::species).
+    /// Species whose [fencing tokens](crate::Fence) must grow whenever a bird continues on another
+    /// nest, even if the previous nest died. Must be a subset of [`species`](Self::species).
+    ///
+    /// Tokens are timestamps, and the dead nest's clock may have been ahead. So these birds wait
+    /// for [`Config::clock_skew`] before they hatch elsewhere.
     pub fenced: BTreeSet<SpeciesId>,
     /// The nest's labels and zone, and per-species settings for where and when birds run.
     pub hosting: crate::Hosting,
@@ -54,8 +55,10 @@ pub enum Rebalancing {
     Active,
     /// The nest joins with weight 0, so no birds move to it. It switches to its configured weight
     /// when a user requests a rebalance ([`Input::Rebalance`](crate::Input::Rebalance)), or when a
-    /// nest that owns names dies or leaves. It doesn't wait if no other nest owns names, or if the
-    /// flock has no birds that would have to move.
+    /// nest that owns names dies or leaves.
+    ///
+    /// The nest uses its configured weight right away in two cases: no other nest owns names, or no
+    /// birds would have to move.
     Passive,
 }
 
@@ -64,17 +67,16 @@ pub enum Rebalancing {
 pub struct Config {
     /// How long a nest looks for an existing flock before it forms one alone.
     pub form_after: Duration,
-    /// How long a nest without seeds waits before it forms a flock alone. After a restart, members
-    /// of its previous flock can reach it during this time, because they dial its address once a
-    /// second.
+    /// How long a nest without seeds waits before it forms a flock alone. The wait lets a restarted
+    /// nest rejoin its previous flock, whose members dial its address once a second.
     pub listen_for: Duration,
     /// How long a joining nest waits for its name if a leaving or unresponsive nest still has that
     /// name. Must be longer than a graceful leave takes.
     pub wait_for_name: Duration,
     /// How often a joining nest asks whether its name is free.
     pub ask_name_every: Duration,
-    /// Whether this nest may form a flock alone if it can't reach any other nest. Even if `false`,
-    /// nests that start together and reach each other form a flock.
+    /// Whether this nest may form a flock alone when it can't reach any other nest. This doesn't
+    /// affect nests that start together: if they reach each other, they form a flock either way.
     pub founds: bool,
     /// How long nests that start together wait for each other before one of them forms the flock.
     pub gather_for: Duration,
@@ -95,9 +97,8 @@ pub struct Config {
     /// For how long to keep dialling a nest whose link broke. After that, only the failure detector
     /// (SWIM) decides whether the nest is dead.
     pub probe_for: Duration,
-    /// A peer is declared dead after this many refused connections, if there is no third nest to
-    /// double-check. With the default, a process that restarts at once is listening again before
-    /// then.
+    /// How many refused connections it takes to declare a peer dead when no third nest can
+    /// double-check. The default leaves a process enough time for an immediate restart.
     pub lone_refusals: u32,
     /// If a peer refuses connections, this many other nests are asked to dial it too. The peer is
     /// declared dead only if it refuses them all, because a firewall may block only this nest.
@@ -130,29 +131,32 @@ pub struct Config {
     /// How long to batch updates of members' metadata before gossiping them. When many nests join
     /// at once, each nest then sends a few frames instead of one for each new member and neighbour.
     pub pass_cards_after: Duration,
-    /// The gossip fan-out for updates of a member's metadata. An update goes to this many random
-    /// neighbours that have a link to the member, and to as many that have none. With 4, it reaches
-    /// a hundred nests in four rounds. With 3, one nest in twenty misses it until the next
-    /// heartbeat.
+    /// The gossip fan-out for updates of a member's metadata. A nest forwards each update to this
+    /// many random neighbours in each of two groups: those linked to the member, and those not
+    /// linked to it.
+    ///
+    /// With a fan-out of 4, an update reaches a hundred nests in four rounds. With 3, one nest in
+    /// twenty misses the update until the next heartbeat.
     pub pass_cards_to: usize,
-    /// Rate limit for sending member metadata (one `Card` per member) to neighbours that are out of
-    /// sync. With the default, a joining nest gets a hundred cards within 20 ms. A seed isn't
-    /// overloaded even if a hundred nests dial it at once.
+    /// Rate limit for sending the metadata of all members to neighbours that are out of sync. The
+    /// unit is cards: a card is the metadata of one member. With the default, a joining nest gets a
+    /// hundred cards within 20 ms, and a seed copes with a hundred nests dialling it at once.
     pub cards_per_second: u32,
     /// How often a nest compares the digest of its registry with that of another nest. This finds
     /// every lost operation and costs a hundred bytes.
     pub sync_every: Duration,
-    /// How long to wait for requested registry operations before requesting them again. Should be
-    /// at least a few round trips. Otherwise, each batch that arrives before the missing operations
-    /// triggers another request.
+    /// How long to wait for missing registry operations before requesting them again. Should be at
+    /// least a few round trips. Otherwise the nest repeats its request for every newer batch of
+    /// operations that arrives in the meantime.
     pub ask_every: Duration,
-    /// A registry comparison without progress for this long is aborted, and may start again with
-    /// another peer. The default is longer than most freezes of a process, because a new comparison
-    /// transfers part of the data again.
+    /// A registry comparison is aborted if it makes no progress for this long. It may then start
+    /// again with another peer, which transfers some of the data twice. To avoid that cost, the
+    /// default is long enough to outlast most process freezes.
     pub compare_for: Duration,
-    /// If a nest's version vector has at most this many entries, it is sent with each periodic
-    /// `Status` message. That saves a round trip if the registries differ. A vector of a thousand
-    /// entries, sent every second, would exceed all membership traffic.
+    /// The periodic `Status` message includes the version vector if the vector has at most this
+    /// many entries. That saves a round trip if the registries differ. Long vectors are too
+    /// expensive: sending a thousand entries every second would cost more than all membership
+    /// traffic.
     pub short_vector: usize,
     /// How long to collect registry operations before sending them together.
     pub batch_ops: Duration,
@@ -162,12 +166,12 @@ pub struct Config {
     pub push_ops: u64,
     /// Settings of the registry, the replicated map of all birds.
     pub registry: RegistryConfig,
-    /// The maximum number of unknown names for which calls may wait on this nest. Calls for further
-    /// names aren't looked up, because so many unknown names suggest an attack or a bug.
+    /// Limits how many unknown names this nest looks up at a time for waiting calls. Further names
+    /// aren't looked up, because so many unknown names suggest an attack or a bug.
     pub wanted_cap: usize,
-    /// How long a nest remembers a duplicate instance of a bird after ending it, when a partition
-    /// heals. The surviving instance may have to merge the duplicate's state, and must exceed its
-    /// fencing token.
+    /// How long a nest remembers a duplicate instance that it ended after a partition. The nest
+    /// needs the duplicate's state and fencing token: the surviving instance may have to merge that
+    /// state, and must get a greater token.
     ///
     /// Other temporary data expires after the same time, such as tombstones of reminders.
     pub aftermath: Duration,
@@ -180,13 +184,16 @@ pub struct Config {
     /// nest. This time should be longer than most partitions. Until a nest is forgotten, it adds 14
     /// bytes to each version vector.
     pub retire_after: Duration,
-    /// How many dead nests are still dialled after `retire_after`, in case they are only behind a
-    /// partition. The most recent ones are chosen. Nests that left gracefully are never dialled.
+    /// A nest keeps dialling this many dead nests even after `retire_after`, in case they are only
+    /// cut off by a partition. It chooses the most recent ones. Nests that left gracefully are
+    /// never dialled.
     pub lost_nests: usize,
-    /// How many registry records a nest scans per [`sync_every`](Self::sync_every) to find records
-    /// written by dead nests. A dead nest stays in the version vectors until live nests have
-    /// rewritten its records. The default scans a million records in eight minutes. Limited to half
-    /// of [`log_len`](RegistryConfig::log_len).
+    /// How many registry records a nest scans per [`sync_every`](Self::sync_every). The scan finds
+    /// and rewrites records that were written by dead nests. A dead nest can be pruned from the
+    /// version vectors only after all its records are rewritten.
+    ///
+    /// The default scans a million records in eight minutes. The value is capped at half of
+    /// [`log_len`](RegistryConfig::log_len).
     pub retire_looks: usize,
     /// Whether this nest takes over its share of the birds when it joins, or later.
     pub rebalancing: Rebalancing,
@@ -203,19 +210,21 @@ pub struct Config {
     pub moves_per_second: Option<u32>,
     /// Which side of a partition continues to run birds. All nests of a flock need the same policy.
     pub policy: Policy,
-    /// The number of nests that the flock should have. A majority is computed from this number if
-    /// fewer nests are known.
+    /// The intended size of the flock. A majority means more than half of this number or more than
+    /// half of the known nests, whichever is greater.
     pub expected_nests: u32,
-    /// How long a joining nest keeps trying while other nests reject it because they have no
-    /// quorum. Some of the missing nests may be about to restart.
+    /// How long a nest keeps trying to join a flock that rejects it for lack of a quorum. The
+    /// quorum may return in that time, for example if the missing members are just restarting.
     pub wait_for_quorum: Duration,
     /// How long a nest may lack the quorum of its [`policy`](Self::policy) before it stops its
     /// birds.
     pub stable_after: Duration,
-    /// How long to wait before hatching the birds of a nest that disappeared. That nest may be
-    /// alive behind a partition, and then stops its birds after
-    /// [`stable_after`](Self::stable_after). It may notice the partition late, so this time must be
-    /// longer than `stable_after`. Not used with [`Policy::Available`].
+    /// How long to wait before hatching the birds of a nest that disappeared. Not used with
+    /// [`Policy::Available`].
+    ///
+    /// Must be longer than [`stable_after`](Self::stable_after). The missing nest may be alive
+    /// behind a partition. It needs some time to notice the partition, and stops its birds only
+    /// `stable_after` later.
     pub take_over_after: Duration,
     /// Maximum difference between the clocks of two nests. Birds of [fenced species](Me::fenced)
     /// wait this long after their nest died before they hatch elsewhere.
@@ -230,15 +239,18 @@ pub struct Config {
     /// [`Event::StateLost`](crate::Event::StateLost).
     pub carried_bytes: usize,
     /// Maximum bytes of checkpoints that this nest holds for birds on other nests. Beyond the
-    /// limit, new checkpoints are refused, and the previous ones are kept. The states of this
-    /// nest's own birds don't count, but usually take about as much memory again.
+    /// limit, new checkpoints are refused, and the previous ones are kept.
+    ///
+    /// The limit doesn't cover the states of this nest's own birds. Those usually take about as
+    /// much memory as the checkpoints.
     pub standby_bytes: usize,
     /// Maximum number of birds per frame when a nest lists the birds that it will hand over (frames
     /// `Seal` and `Listing`). With the longest names, the default gives frames of two megabytes.
     pub listed_at_once: usize,
-    /// After a ring change, this nest scans its new names for birds to take over, in batches of
-    /// this size. A joining nest may gain half a million names, and scanning them all at once would
-    /// delay heartbeats for a second. A default batch takes a few milliseconds.
+    /// After a ring change, this nest scans the names that it now owns for birds to take over. This
+    /// is the batch size of the scan. A joining nest may gain half a million names, and scanning
+    /// them all at once would delay heartbeats for a second. A default batch takes a few
+    /// milliseconds.
     pub gained_at_once: usize,
 }
 
@@ -248,8 +260,8 @@ impl Config {
     pub fn heartbeat_times(&self, nests: u32) -> (Duration, Duration) {
         let every = Duration::from_secs(1) * nests / self.heartbeats.max(1);
         let every = every.max(self.heartbeat_every);
-        // The timeout exceeds the interval, because a heartbeat may be delayed. Also, the peer may
-        // know more members, and then uses a longer interval.
+        // The timeout needs a margin above the interval, for two reasons. A heartbeat may be
+        // delayed. And a peer that knows more members sends its heartbeats less often.
         let silence = every + every / 2 + self.link_silence / 2;
         (every, silence.max(self.link_silence))
     }
@@ -334,21 +346,24 @@ pub struct SwimConfig {
     /// longer. With the default, all of a hundred nests learn about a silent host within seven
     /// seconds. A killed process is detected sooner, because its address refuses connections.
     pub suspect_for: Duration,
-    /// Scales the suspicion timeout in large flocks: the timeout is this value times
-    /// `log10(nests)`, but at least [`suspect_for`](Self::suspect_for). With the defaults, it grows
-    /// from 225 nests on.
+    /// Scales the suspicion timeout in large flocks. The timeout is this value times
+    /// `log10(nests)`, but at least [`suspect_for`](Self::suspect_for). With the defaults, only
+    /// flocks of about 225 nests or more get a longer timeout.
     pub suspect_for_tenfold: Duration,
-    /// How many times each membership update is passed on. With foca's default of 10, some of a
-    /// hundred nests miss an update when frames are delayed.
+    /// How many times each membership update is passed on. The SWIM library, foca, defaults to 10.
+    /// That is too few: in a flock of a hundred, some nests then miss updates when frames are
+    /// delayed.
     pub transmissions: u8,
     /// How often a nest announces itself to another one, which answers with all members that it
     /// knows. So a nest learns about members whose updates it missed.
     pub announce_every: Duration,
-    /// A nest announces itself at most once per `announce_for_each * members`, because each answer
-    /// lists all members. The answers then take two hundred bytes a second in a flock of any size.
+    /// Stretches the interval between announcements in large flocks: the interval is at least this
+    /// value times the number of members. Each answer lists all members, so this keeps the traffic
+    /// at two hundred bytes a second in a flock of any size.
     pub announce_for_each: Duration,
-    /// A nest that was wrongly declared dead gets a new SWIM identity. It announces the new
-    /// identity at most this often to a nest that still uses the old one.
+    /// A nest gets a new SWIM identity if it was wrongly declared dead. When a peer still addresses
+    /// the old identity, the nest announces the new one to that peer. This is the minimum interval
+    /// between such announcements.
     pub introduce_every: Duration,
 }
 
@@ -374,9 +389,9 @@ pub struct RegistryConfig {
     /// must compare registries instead. The default takes 10 MiB at most, and lasts for a minute at
     /// a thousand operations a second.
     pub log_len: usize,
-    /// Approximate maximum bytes of a batch of operations for a peer that lacks many operations.
-    /// The peer then requests the rest. Applying 256 KiB takes about three milliseconds, during
-    /// which the core does nothing else.
+    /// Approximate maximum bytes per batch of operations when a peer is catching up. The peer
+    /// requests the remaining operations afterwards. Applying a batch blocks the peer's core, for
+    /// about three milliseconds per 256 KiB.
     pub delta_bytes: usize,
     /// Approximate maximum bytes of a batch of this nest's own operations. All new operations
     /// should fit, because users' requests aren't answered until their operations are replicated.
@@ -394,13 +409,13 @@ pub struct RegistryConfig {
     /// More parts take fewer round trips, fewer parts take fewer bytes. With 16, ten different
     /// names in a million are found in five round trips and 7 KB.
     pub fan_out: u32,
-    /// A range of name hashes with at most this many records is compared record by record. That
-    /// saves a round trip, and costs little: the IDs of 64 records take 250 bytes, and digests of
-    /// 16 parts would take 160.
+    /// A range of name hashes with at most this many records is compared record by record instead
+    /// of being split again. That saves a round trip at little extra cost: listing 64 record IDs
+    /// takes 250 bytes, while splitting into 16 digests takes 160 bytes.
     pub leaf_records: u32,
-    /// A registry comparison fetches a whole hash range if `peer_records >= far_more * own_records`
-    /// in that range. That saves round trips, but also transfers records that this nest already
-    /// has.
+    /// During a registry comparison, this nest fetches a whole hash range if the peer has at least
+    /// this many times as many records in it. That saves round trips, but also transfers records
+    /// that this nest already has.
     pub far_more: u64,
 }
 

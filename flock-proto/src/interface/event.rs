@@ -25,8 +25,8 @@ pub enum Cause {
 
 /// Something that happened in the flock.
 ///
-/// Each nest reports what it observes. All nests observe changes of the registry and of the
-/// members, so all of them report these.
+/// Each nest reports what it observes. Registry changes and membership changes are visible
+/// everywhere, so every nest reports them.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Event {
@@ -109,7 +109,8 @@ pub enum Event {
         /// The nest that wrote the losing record, if known.
         loser: Option<NestName>,
     },
-    /// A bird lost its previous state, or the state of a duplicate instance before merging it.
+    /// Some of a bird's state was lost: either its previous state, or the unmerged state of a
+    /// duplicate instance.
     StateLost {
         /// The bird whose state was lost.
         bird: BirdName,
@@ -142,12 +143,13 @@ pub enum Event {
     },
     /// A reminder of this bird is due, but this build has no handler for it. The reminder is kept.
     ReminderNotHeard(BirdName),
-    /// This member runs an older version of Flock. Until it leaves, placement ignores species and
-    /// labels. Also, calls don't start birds, idle birds keep running, and no reminders can be set.
+    /// This member runs an older version of Flock. Until it leaves, newer features are off in the
+    /// whole flock: placement ignores species and labels, calls don't start birds, idle birds keep
+    /// running, and reminders can't be set.
     OldNest(NestName),
     /// A nest tried to join under the name of a nest that is alive, and was refused.
     NameTaken(NestName),
-    /// This nest refused a connection with a peer, or the peer refused it.
+    /// A connection between this nest and a peer was refused by one of the two.
     Refused {
         /// The peer's name or address.
         peer: String,
@@ -157,8 +159,9 @@ pub enum Event {
     /// No seed accepted this nest, and it has no link to any other nest. Dialling continues. This
     /// event is repeated at growing intervals.
     Alone {
-        /// Says whether this nest is still joining, has founded a flock of its own, or has lost its
-        /// flock. Then lists the seeds, each with the reason why the last dial failed.
+        /// A text in two parts. The first is this nest's situation: it is still joining, has
+        /// founded its own flock, or has lost its flock. The second lists the seeds with their last
+        /// dial errors.
         why: String,
     },
     /// A nest's clock is wrong by more than 10 s, and its time is ignored. If `nest` is this nest
@@ -170,8 +173,10 @@ pub enum Event {
         ahead_ms: i64,
     },
     /// The registries of this nest and another differ, though both nests applied the same
-    /// operations. That is a bug in Flock or a hardware fault. The registries are repaired: a
-    /// record that only one of them has is removed, unless its bird runs.
+    /// operations. The cause is a bug in Flock or a hardware fault.
+    ///
+    /// The nests repair their registries by removing each record that exists on only one side.
+    /// Records of running birds are kept.
     Diverged {
         /// The nest whose registry differs.
         nest: NestName,

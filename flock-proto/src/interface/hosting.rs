@@ -9,7 +9,8 @@ use crate::SpeciesId;
 /// A nest's labels and zone, and per-species settings for where and when birds run.
 #[derive(Clone, Debug, Default)]
 pub struct Hosting {
-    /// This nest's labels. A species or a start request can require labels to restrict placement.
+    /// This nest's labels. A bird runs only on nests that have all the labels required by its
+    /// species and by its start request.
     pub labels: BTreeSet<String>,
     /// The nest's failure domain, such as a rack or a data centre.
     pub zone: Option<String>,

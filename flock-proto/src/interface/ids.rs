@@ -26,8 +26,9 @@ pub enum NameError {
     Control(char),
 }
 
-/// Whether the bytes are a valid name of printable ASCII characters. This is a fast path, because
-/// nearly all names are like that, and a nest checks each name of its registry several times.
+/// Whether the bytes are a valid name that consists only of printable ASCII. Nearly all names do,
+/// so this is the fast path of name validation. Speed matters because a nest validates each name in
+/// its registry several times.
 pub(crate) fn is_plain(name: &[u8]) -> bool {
     // Visits every byte instead of stopping early, so that the compiler can check sixteen bytes at
     // a time.
@@ -199,8 +200,8 @@ impl NestId {
     /// partition had the same incarnation, the sides could never merge.
     const RANDOM_BITS: u32 = 22;
 
-    /// Generates the incarnation of a nest that starts now. The time in milliseconds fits until the
-    /// year 2109.
+    /// Generates the incarnation of a nest that starts now. The 42-bit millisecond timestamp
+    /// overflows in the year 2109.
     pub(crate) fn draw(rng: &mut Rng, now: Time) -> Self {
         Self((now.as_micros() / 1000) << Self::RANDOM_BITS | rng.below(1 << Self::RANDOM_BITS))
     }
@@ -215,18 +216,17 @@ number! {
     MessageId
 }
 number! {
-    /// A fencing token: send it with each write to an external store, so that the store can reject
-    /// writes from an old instance of the bird. It grows whenever the bird continues on another
-    /// nest. A restart after a crash on the same nest keeps it.
+    /// A fencing token. Send it with each write to an external store, so that the store can reject
+    /// writes from an old instance of the bird. The token grows whenever the bird continues on
+    /// another nest. It stays the same when a crashed bird restarts on the same nest.
     ///
-    /// The fencing token is a timestamp of the nest's hybrid logical clock. If a nest dies, its
-    /// birds hatch on other nests some time later. Their new fencing tokens could be smaller if the
-    /// clocks of the nests differed by more than that time. Birds of the species in
-    /// [`Me::fenced`](crate::Me::fenced) therefore wait until their new fencing tokens are certain
-    /// to be greater.
+    /// The token is a timestamp from the nest's hybrid logical clock, so clock skew matters when a
+    /// nest dies. If the dead nest's clock was far enough ahead, the next nest could issue a
+    /// smaller token. Birds of the species in [`Me::fenced`](crate::Me::fenced) therefore wait to
+    /// hatch until their new token is certain to be greater.
     ///
-    /// During a partition both sides assign fencing tokens. Afterwards, the instance that continues
-    /// gets a fencing token greater than both.
+    /// During a partition, each side issues its own token. Afterwards, the surviving instance gets
+    /// a token greater than both.
     Fence
 }
 number! {

@@ -68,8 +68,8 @@ pub enum Input {
         /// The error message.
         why: String,
     },
-    /// A peer's handshake showed that a nest of the same name has used a greater incarnation
-    /// (`NestId`). This nest must choose a new incarnation.
+    /// A handshake showed that the peer knows a greater incarnation (`NestId`) under this nest's
+    /// name. This nest must choose a new incarnation.
     Outdated {
         /// The incarnation that the new one must exceed.
         above: NestId,
@@ -118,8 +118,8 @@ pub enum Input {
         /// When the request times out.
         deadline: Time,
     },
-    /// A user cancels a start request, which may or may not have been executed. The bird is stopped
-    /// only if that request created it.
+    /// A user cancels a start request, which may or may not have been executed. If the start
+    /// request created a bird, that bird is stopped. Any other bird of the same name keeps running.
     ///
     /// After [`Answer::Stopped`] or [`Answer::NoSuchBird`], the start request has no effect, even
     /// if a delayed duplicate still arrives.
@@ -152,8 +152,8 @@ pub enum Input {
         /// The new weight. More than [`MAX_WEIGHT`](crate::MAX_WEIGHT) counts as `MAX_WEIGHT`.
         weight: u32,
     },
-    /// A user reports that a nest is gone for good. This nest then stops dialling it and counting
-    /// it for a [majority](crate::Policy::Majority).
+    /// A user reports that a member is gone for good. This nest no longer dials that member, and
+    /// leaves it out when computing a [majority](crate::Policy::Majority).
     Forget {
         /// The request's id, repeated in its answer.
         req: ReqId,
@@ -187,8 +187,8 @@ pub enum Input {
         /// Whether the bird's handler has returned. If not, the reminder fires again.
         handled: bool,
     },
-    /// A bird hatched as requested by [`Effect::Hatch`]. Sent once per request: the driver restarts
-    /// crashed birds by itself and doesn't report that.
+    /// A bird hatched as requested by [`Effect::Hatch`]. Sent only once per `Effect::Hatch`. The
+    /// driver restarts crashed birds by itself, and doesn't report those restarts.
     Hatched {
         /// The bird's name.
         name: BirdName,
@@ -211,8 +211,8 @@ pub enum Input {
         name: BirdName,
         /// The instance's fencing token.
         fence: Fence,
-        /// The bird's last state, if another instance continues and should merge it
-        /// ([`EndWhy::LostConflict`]).
+        /// The last state of the ended instance. Set if the surviving instance should merge this
+        /// state ([`EndWhy::LostConflict`]).
         snapshot: Option<Bytes>,
     },
     /// A bird crashed more often than its restart limit allows. The driver doesn't restart it.
@@ -245,8 +245,8 @@ pub enum Input {
         name: BirdName,
         /// The instance's fencing token.
         fence: Fence,
-        /// The checkpoint's sequence number. Starts at 1 for each instance, and continues across
-        /// restarts.
+        /// The checkpoint's sequence number. Each instance counts from 1. Restarting a crashed bird
+        /// doesn't reset the count.
         number: u64,
         /// The state; `None` if it could not be captured.
         snapshot: Option<Bytes>,
@@ -261,9 +261,9 @@ pub enum Input {
         /// How many microseconds the system clock is ahead of the nest's own [`Time`].
         ahead: i64,
     },
-    /// Whether anybody listens to [`Event::Started`] and [`Event::Hatching`]. Without listeners, a
-    /// nest that joins a flock of a million birds doesn't create a million events. Initially
-    /// `true`.
+    /// Whether anybody listens to [`Event::Started`] and [`Event::Hatching`]. Initially `true`. If
+    /// `false`, the nest skips these events. That saves a million events when the nest joins a
+    /// flock of a million birds.
     Audience(bool),
     /// Sends a message to the driver of another nest, which receives [`Effect::Posted`]. The message
     /// may be lost.
@@ -364,8 +364,8 @@ pub enum EndWhy {
     Stopped,
     /// Both sides of a partition started a bird of this name, and the other side's bird won.
     LostConflict,
-    /// After a partition, both this nest and the nest that owns the name run the bird. Only the
-    /// owner's instance continues.
+    /// A partition left the bird with two instances: one here, and one on the nest that owns the
+    /// name. Only the owner's instance continues.
     Duplicate,
     /// This nest leaves, and no other nest took over the bird in time. The instance must end at
     /// once, even in the middle of a call.
@@ -378,9 +378,11 @@ pub enum EndWhy {
 pub enum Route {
     /// To the nest with this ID, which runs the bird or will run it.
     To(NestId),
-    /// This nest has no record of the bird. Only the given nest can be sure, because it owns the
-    /// name on the hash ring. Forward the waiting calls there, but keep calls that may start the
-    /// bird on demand. Don't cache this route.
+    /// This nest has no record of the bird. The given nest owns the name on the hash ring, so only
+    /// it knows for sure whether the bird exists.
+    ///
+    /// Forward the waiting calls to that nest. Calls that may start the bird on demand are an
+    /// exception, and stay queued here. Don't cache this route.
     AskRingOwner(NestId),
     /// Nowhere: no bird of this name exists.
     NoSuchBird,
@@ -449,7 +451,8 @@ pub enum Answer {
     },
     /// The rebalance has begun: the nests that were waiting for it will now take over birds.
     Rebalancing {
-        /// The nests that still wait with weight 0, as far as this nest knows.
+        /// The nests that haven't switched from weight 0 to their configured weight yet, as far as
+        /// this nest knows.
         waiting: Vec<NestName>,
     },
     /// This nest has the new weight, and the other nests are being notified.
@@ -499,10 +502,11 @@ pub enum Effect {
         /// The address, as `host:port`.
         address: String,
     },
-    /// This nest found no flock within [`Config::form_after`](crate::Config::form_after). It
-    /// doesn't form one alone, because a seed rejected it or
-    /// [`Config::founds`](crate::Config::founds) is off. Sent once; the nest keeps dialling until
-    /// it is dropped.
+    /// This nest found no flock within [`Config::form_after`](crate::Config::form_after), and may
+    /// not form one alone. Either a seed rejected the nest, or
+    /// [`Config::founds`](crate::Config::founds) is off.
+    ///
+    /// Sent only once. The nest keeps dialling until the driver drops it.
     NotJoined {
         /// Each seed that failed, with the reason.
         seeds: BTreeMap<String, String>,
@@ -514,16 +518,16 @@ pub enum Effect {
         /// The reason, for the log.
         why: String,
     },
-    /// The nest `peer` has left the flock gracefully. Flush what is queued for `peer`, and read its
-    /// links until it closes them. Don't report [`Input::LinkClosed`] for these links.
+    /// A peer has left the flock gracefully. Flush the frames queued for the peer, and keep reading
+    /// until the peer closes its links. Don't report [`Input::LinkClosed`] for these links.
     Release {
         /// The nest that has left.
         peer: NestId,
     },
     /// This nest can't join, because a running nest has the same name. May be sent several times.
     NameTaken,
-    /// This nest can't join, because for some time fewer nests have been up than the flock's
-    /// [`Policy`](crate::Policy) requires. May be sent several times.
+    /// This nest can't join, because the flock has lacked the quorum of its
+    /// [`Policy`](crate::Policy) for too long. May be sent several times.
     KeptOut {
         /// How many nests are up.
         up: u32,
@@ -582,8 +586,8 @@ pub enum Effect {
         name: BirdName,
         /// The instance's fencing token.
         fence: Fence,
-        /// The sequence number of the checkpoint. The result also applies to all earlier
-        /// checkpoints of the instance.
+        /// The checkpoint's sequence number. The outcome in `by` also covers all earlier
+        /// checkpoints of this instance.
         number: u64,
         /// The nest that holds the checkpoint, or why none does at the moment.
         by: Result<NestName, Unheld>,
@@ -643,15 +647,17 @@ pub enum Effect {
     Publish(Arc<View>),
     /// Something happened that users may want to know. Send it to event listeners and the log.
     Tell(Event),
-    /// The nest's clocks have changed. The driver sends wall time in handshakes, and refuses peers
-    /// whose time differs too much.
+    /// The nest's wall time or system clock has changed. Wall time is the time used for timestamps.
+    /// The driver sends it in handshakes, and refuses peers whose time differs too much.
     WallClock {
         /// How many microseconds wall time is ahead of the nest's own [`Time`], which never jumps.
         ahead: i64,
-        /// How many microseconds the system clock is ahead of the nest's own [`Time`]. Set only
-        /// after a large clock jump, until a peer confirms it. Either clock may then be right, so
-        /// accept peers that agree with either. If a peer rejects this nest's wall time, redial
-        /// with the system time.
+        /// How many microseconds the system clock is ahead of the nest's own [`Time`]. `Some` only
+        /// while a large jump of the system clock waits for a peer's confirmation.
+        ///
+        /// During that wait, either wall time or the system clock may be right. Accept peers that
+        /// agree with one of the two. If a peer rejects this nest's wall time, redial with the
+        /// system time.
         system: Option<i64>,
     },
 }

@@ -8,9 +8,11 @@ use serde::{Deserialize, Serialize};
 
 /// A point in time, in microseconds since the Unix epoch.
 ///
-/// The driver computes a nest's time from the system clock at the start, plus a monotonic clock
-/// that also runs while the machine sleeps. So this time never jumps or goes backwards, and
-/// deadlines use it. Timestamps use wall time instead, which follows the system clock: see
+/// The driver reads the system clock once, when the nest starts. From then on it advances the time
+/// with a monotonic clock, which keeps counting while the machine sleeps. So this time never jumps
+/// or goes backwards, which makes it suitable for deadlines.
+///
+/// Timestamps use wall time instead, which follows the system clock: see
 /// [`Input::SystemClock`](crate::Input::SystemClock).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Time(u64);
@@ -100,9 +102,12 @@ impl Hlc {
         Time(self.0 >> COUNTER_BITS)
     }
 
-    /// Returns a low-priority timestamp, for a registry record that should lose conflicts. The
-    /// result lies before the year 2000, so any normal timestamp beats it. The mapping reverses the
-    /// order: of two low-priority records, the older one wins.
+    /// Converts this timestamp into a low-priority one, for a registry record that should lose
+    /// conflicts.
+    ///
+    /// The greater timestamp wins a conflict. The result lies before the year 2000, so it loses to
+    /// any normal timestamp. The conversion also reverses the order: of two low-priority records,
+    /// the older one wins.
     pub const fn yielding(self) -> Self {
         Self((u64::MAX - self.0) >> 2)
     }

@@ -5,21 +5,21 @@ use std::time::Duration;
 
 use crate::Time;
 
-/// Wall time: the nest's own [`Time`], corrected when the system clock is corrected.
+/// Wall time: the nest's own [`Time`], plus an offset that follows changes of the system clock.
 ///
-/// The system clock may be set while a nest runs, for example by NTP on a machine whose clock has
-/// no battery, or after a virtual machine was paused. Wall time follows steps of up to `max_step`
-/// at once.
+/// The system clock may jump while a nest runs. For example, NTP corrects it on a machine without a
+/// clock battery, or after a virtual machine was paused. Wall time follows jumps of up to
+/// `max_step` at once.
 ///
-/// A larger step is *disputed* until a peer confirms it, because a wrong step can't be undone.
-/// Fencing tokens contain wall time. After a write with a token from next year, a user's database
-/// would reject all writes until next year.
+/// A larger jump is *disputed*: wall time ignores it until a peer confirms it. Following a wrong
+/// jump would do lasting damage, because fencing tokens contain wall time. After one write with a
+/// token from next year, a user's database would reject all writes until next year.
 #[derive(Clone, Debug)]
 pub(crate) struct WallClock {
     /// How many microseconds wall time is ahead of the nest's own [`Time`], which never jumps.
     ahead: i64,
-    /// How many microseconds the system clock is ahead of the nest's own [`Time`]. `None` unless
-    /// the system clock was set to a very different time that no peer has confirmed yet.
+    /// How many microseconds the system clock is ahead of the nest's own [`Time`]. `Some` only
+    /// while a large jump of the system clock waits for a peer's confirmation.
     disputed: Option<i64>,
     max_step: Duration,
 }
@@ -53,8 +53,8 @@ impl WallClock {
         self.disputed
     }
 
-    /// Records that the system clock is this many microseconds ahead of the nest's own [`Time`].
-    /// Returns `true` if this is a new large step, which a peer must confirm.
+    /// Records that the system clock is `ahead` microseconds ahead of the nest's own [`Time`].
+    /// Returns `true` if this reading reveals a new large jump, which a peer must confirm.
     pub(crate) fn read(&mut self, ahead: i64) -> bool {
         if self.is_near(ahead, self.ahead) {
             (self.ahead, self.disputed) = (ahead, None);
@@ -64,13 +64,14 @@ impl WallClock {
         !before.is_some_and(|before| self.is_near(ahead, before))
     }
 
-    /// Whether a peer's time `peer` agrees with the system clock after an unconfirmed large step.
+    /// Whether the system clock has made a large, unconfirmed jump, and now agrees with the peer's
+    /// time.
     pub(crate) fn is_system(&self, now: Time, peer: Time) -> bool {
         self.disputed.is_some_and(|system| self.is_near(peer.ahead_of(now), system))
     }
 
-    /// Returns which local clock agrees with the time `peer`, or `None` if neither does. The system
-    /// clock is considered only after a large, unconfirmed step.
+    /// Returns which local clock agrees with the peer's time, or `None` if neither does. The system
+    /// clock is a candidate only after a large, unconfirmed jump.
     pub(crate) fn side(&self, now: Time, peer: Time) -> Option<Side> {
         let ahead = peer.ahead_of(now);
         if self.is_near(ahead, self.ahead) {

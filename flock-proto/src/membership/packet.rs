@@ -1,13 +1,16 @@
-//! The format of SWIM packets, which all versions of nests share. The codecs of foca, the SWIM
-//! library, can't be used, because they write numbers in a different format.
+//! The format of SWIM packets, shared by all versions of nests. The SWIM library, foca, has its own
+//! codecs, but they encode numbers differently and so can't be used.
 //!
-//! The header contains the sender (incarnation `u64`, number of identity renewals `u32`, length of
-//! the name `u8`, name), the sender's SWIM incarnation `u16`, the receiver (like the sender), and
-//! the kind `u8`. Some kinds add a third nest (like the sender) and the probe's sequence number
-//! `u8`. Numbers are little-endian.
+//! A nest is encoded as its incarnation (`u64`), its number of identity renewals (`u32`), the
+//! length of its name (`u8`), and the name. Numbers are little-endian unless noted. A packet
+//! contains, in order:
 //!
-//! The members follow, as foca writes them: their count `u16` (big-endian), and for each one the
-//! nest (like the sender), its SWIM incarnation `u16` and its state `u8`.
+//! - The sending nest and its SWIM incarnation (`u16`).
+//! - The receiving nest.
+//! - The kind of message (`u8`). Some kinds add a third nest and the probe's sequence number
+//!   (`u8`).
+//! - The number of members (`u16`), which foca writes in big-endian order.
+//! - For each member: the nest, its SWIM incarnation (`u16`) and its state (`u8`).
 
 use bytes::{Buf, BufMut};
 use foca::{Header, Identity, Member, Message, State};
@@ -80,8 +83,8 @@ pub(crate) fn reread(packet: &[u8]) -> Option<Vec<u8>> {
     let (header, members) = read(packet)?;
     let mut out = Vec::new();
     foca::Codec::encode_header(&mut Codec, &header, &mut out).ok()?;
-    // Copy the two bytes with the number of members from the packet, because foca writes them
-    // itself.
+    // Copy the two-byte member count from the packet. foca writes that count itself, so `Codec` has
+    // no method for it.
     out.extend(packet.iter().skip(out.len()).take(2));
     for member in members {
         foca::Codec::encode_member(&mut Codec, &member, &mut out).ok()?;

@@ -96,9 +96,9 @@ impl Roster {
         }
     }
 
-    /// Removes the metadata of former members, selected by `is_lost`. Of the members that didn't
-    /// leave gracefully, the newest `keep` stay: their addresses are needed to reconnect after a
-    /// partition.
+    /// Removes the metadata of the former members that match `is_lost`. Members that disappeared
+    /// without leaving may only be cut off by a partition. The newest `keep` of those are kept, so
+    /// that their addresses can still be dialled.
     pub(crate) fn forget_lost(&mut self, keep: usize, is_lost: impl Fn(NestId) -> bool) {
         let lost = self.cards.values().filter(|card| is_lost(card.id));
         let (left, lost): (Vec<_>, Vec<_>) = lost.partition(|card| card.left);

@@ -52,7 +52,8 @@ pub(crate) struct Swim {
     /// When `introduce` last sent this nest's current SWIM identity to each peer, for rate
     /// limiting.
     introduced: NestMap<Time>,
-    /// The peers that didn't answer a ping of this nest. Each stays here until its suspicion expires.
+    /// The peers that this nest suspects because they missed one of its pings. A peer is removed
+    /// from the set when its suspicion timer fires.
     suspected: BTreeSet<NestId>,
     out: SwimOut,
 }
@@ -119,12 +120,13 @@ impl Swim {
         read(packet).is_some_and(|(_, mut members)| members.any(suspects))
     }
 
-    /// If a packet is addressed to an old SWIM identity of this nest, announces the current
-    /// identity to the sender.
+    /// Announces this nest's current SWIM identity to the sender of `packet`, if the packet is
+    /// addressed to an old identity.
     ///
-    /// foca drops packets for old identities. So two nests that have both renewed their identities
-    /// would ignore each other until one declared the other dead. Announcements get through,
-    /// because foca accepts them for any identity.
+    /// foca drops packets that are addressed to an old identity. If two nests both renewed their
+    /// identities, they would drop each other's packets until one declared the other dead. An
+    /// announcement breaks this deadlock, because foca accepts announcements addressed to any
+    /// identity.
     fn introduce(&mut self, now: Time, packet: &[u8]) {
         let (me, Some((header, _))) = (self.foca.identity(), read(packet)) else { return };
         let (from, to) = (header.src, header.dst);
@@ -188,10 +190,10 @@ impl Swim {
             self.timers.entry(now + after).or_default().push(timer);
         }
         while let Some((to, packet)) = run.to_send() {
-            // foca 2.0 sends `TurnUndead` ("you are dead") when a suspicion times out, even if the
-            // suspect has refuted the suspicion. Drop this message if the receiver is still a
-            // member. Otherwise the receiver would renew its identity, and other nests would ignore
-            // it until they knew the new identity.
+            // foca 2.0 sends `TurnUndead` ("you are dead") to a suspect when the suspicion times
+            // out, even if the suspect has refuted it. Drop this message if the suspect is still a
+            // member. Otherwise the suspect would needlessly renew its identity, and other nests
+            // would ignore it until they learned the new one.
             let is_verdict = || read(&packet).is_some_and(|it| it.0.message == Message::TurnUndead);
             if !self.foca.iter_members().any(|m| *m.id() == to) || !is_verdict() {
                 self.out.packets.push((to.id, packet));

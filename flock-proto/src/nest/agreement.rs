@@ -3,8 +3,8 @@
 //!
 //! - `seals.rs`: the messages by which nests confirm a view and list the birds that they run.
 //! - `ended_instances.rs`: the messages by which nests report that an instance has ended.
-//! - `gained.rs`: the names that need the confirmation of all members.
-//! - `late_ops.rs`: operations of nests that were cut off.
+//! - `gained.rs`: newly owned names, which must wait until all members have confirmed the view.
+//! - `late_ops.rs`: registry operations that arrive late because of a partition.
 //! - `unreachable.rs`: nests that disappeared and may still be running.
 //! - `quorum.rs`: whether this nest has the quorum that it needs to keep its birds running.
 
@@ -40,20 +40,21 @@ pub(crate) struct Agreement {
     knowledge: NestMap<u64>,
     /// New members that haven't confirmed the view yet.
     newcomers: BTreeSet<NestId>,
-    /// Nests from the other side of a partition: they already belonged to a flock when this nest
-    /// first saw them. When such a nest enters the hash ring, the partition has healed and the
-    /// entry is removed.
+    /// Nests from the other side of a partition. They are recognized by already belonging to a
+    /// flock at first contact. When one of them enters the hash ring, the partition has healed, and
+    /// that nest is removed from this set.
     strangers: BTreeSet<NestId>,
     /// Newly owned names. This nest may hatch or stop their birds only after all other members have
     /// confirmed the view.
     gained: gained::Gained,
-    /// Peers that need a new `Seal` message from this nest. The last message is stale, for example
-    /// because it lists the wrong birds to hand over.
+    /// Peers that need a new `Seal` message from this nest because the previous one is out of date.
+    /// For example, the list of birds to hand over may have changed.
     outdated: BTreeSet<NestId>,
     /// Newly owned hash ranges that must still be scanned for birds to hatch.
     unchecked: VecDeque<(u64, u64)>,
-    /// The value of `seal_seq` when this nest entered the current view. Used to ignore stale
-    /// `Ready` replies, which carry this sequence number or a lower one.
+    /// The value of `seal_seq` when this nest entered the current view. A `Ready` message echoes
+    /// the sequence number of the `Seal` that it answers. If that number isn't above this value,
+    /// the `Ready` is stale and is ignored.
     entered: u64,
     /// The nests that have sent a `Ready` message in this view, and so can take over birds.
     ready: BTreeSet<NestId>,
@@ -89,8 +90,8 @@ impl Agreement {
         self.ready.contains(&owner)
     }
 
-    /// The version vectors from peers' `Seal` messages. Omits a vector if this nest already had all
-    /// its operations when the message arrived.
+    /// The version vectors from peers' `Seal` messages. Includes only peers whose message showed
+    /// that this nest was missing registry operations.
     pub(crate) fn sealed_vectors(&self) -> impl Iterator<Item = (NestId, &Vector)> {
         self.seals.iter().filter_map(|(id, seal)| Some((*id, seal.vector.as_ref()?)))
     }

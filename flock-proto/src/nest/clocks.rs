@@ -1,13 +1,12 @@
-//! Chooses the time for this nest's timestamps when the system clock is changed while the nest
-//! runs.
+//! Chooses the time for this nest's timestamps when the system clock jumps while the nest runs.
 //!
-//! Small changes are adopted at once ([`WallClock`]). After a large change the system clock is
-//! *disputed*: the nest keeps its old time until a peer's clock agrees with the new time and no
-//! member's clock supports the old one.
+//! Small jumps are adopted at once ([`WallClock`]). A large jump is *disputed*: the nest keeps its
+//! old time, and lets its peers' clocks vote. It adopts the new time once at least one peer votes
+//! for the new time and none votes for the old time.
 //!
-//! Nests on one machine share the system clock, and could keep confirming each other's old time. So
-//! each nest also reports its disputed system clock. A member doesn't count as support for the old
-//! time if its system clock shows the new time.
+//! Nests on one machine see the same jump, and could keep voting for each other's old time forever.
+//! To prevent that, each nest also tells its peers what its system clock shows. A vote for the old
+//! time is ignored if the voter's system clock shows the new time.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -27,8 +26,8 @@ const HEARD_FOR: Duration = Duration::from_secs(3);
 #[derive(Debug, Default)]
 pub(super) struct Dispute {
     since: Time,
-    /// For each peer: whether its clock matches the local time from before or after the system
-    /// clock jumped, and when its last frame arrived.
+    /// Each peer's vote, and when its last frame arrived. The vote says whether the peer's clock
+    /// matches this nest's old time or the new time of the system clock.
     sides: NestMap<(Side, Time)>,
     /// Peers whose system clocks jumped to the same time as the local system clock, each with the
     /// time of its last report.
@@ -112,8 +111,8 @@ impl Nest {
         self.dial_refusers();
     }
 
-    /// Advances this nest's clock beyond the timestamp of a control frame. Reports the author if
-    /// its clock is too far ahead.
+    /// Advances this nest's clock past the timestamp of a control frame. If the timestamp is too
+    /// far ahead, reports `ClockSkew` for the nest that wrote the frame instead.
     pub(crate) fn observe_peer(&mut self, author: NestId, stamp: Hlc) {
         if self.clocks.wall.disputed().is_some() {
             self.compare_clock(author, stamp.time());
@@ -134,8 +133,9 @@ impl Nest {
         }
     }
 
-    /// Checks a large jump of the local system clock against a peer's clock. Adopts the new time if
-    /// the peer agrees with it and no member's clock supports the old time.
+    /// Compares a peer's clock with this nest's after a large jump of the local system clock.
+    /// Adopts the new time if this peer agrees with it, unless another peer still votes for the old
+    /// time.
     pub(super) fn compare_clock(&mut self, author: NestId, clock: Time) {
         let Some(side) = self.clocks.wall.side(self.now, clock) else { return };
         self.clocks.dispute.sides.insert(author, (side, self.now));
@@ -155,8 +155,8 @@ impl Nest {
         }
     }
 
-    /// Whether a member's clock supports the old time, after the local system clock has jumped. A
-    /// member doesn't count if its own system clock shows the new time too.
+    /// Whether any peer's clock still shows the old time, from before the local system clock
+    /// jumped. Ignores peers whose own system clocks made the same jump.
     fn is_time_backed(&self) -> bool {
         let Dispute { sides, doubters, .. } = &self.clocks.dispute;
         let lately = |at: Time| self.now < at + HEARD_FOR;
@@ -164,14 +164,15 @@ impl Nest {
         sides.iter().any(|(id, (side, at))| *side == Side::Ours && lately(*at) && !doubts(id))
     }
 
-    /// Whether a jump of the system clock seems to be a mistake: `HEARD_FOR` has passed, and a
-    /// member's clock still shows the old time.
+    /// Whether the jump of the system clock seems to be a mistake. It does if a peer's clock still
+    /// shows the old time when the jump is `HEARD_FOR` old.
     fn is_system_clock_wrong(&self) -> bool {
         self.now >= self.clocks.dispute.since + HEARD_FOR && self.is_time_backed()
     }
 
-    /// Whether a peer's seemingly skewed `clock` may be right. True if the local system clock has
-    /// jumped to the same time, and peers haven't disproved that time.
+    /// Whether a peer's `clock` may be right although it looks skewed. That is possible if the
+    /// local system clock has jumped to the same time, unless other peers have shown the jump to be
+    /// wrong.
     pub(super) fn may_be_right(&self, clock: Time) -> bool {
         self.clocks.wall.is_system(self.now, clock) && !self.is_system_clock_wrong()
     }

@@ -30,8 +30,8 @@ pub(crate) struct Connections {
     /// The nest that answered at each seed's address. It may advertise itself under another
     /// address.
     found_at: BTreeMap<String, NestName>,
-    /// When [`Event::Alone`](crate::Event::Alone) may next be reported, and the backoff before the
-    /// following report.
+    /// Backoff for repeating [`Event::Alone`](crate::Event::Alone): the earliest time of the next
+    /// event, and the pause after that event.
     reminder: Option<(Time, Duration)>,
     /// True if [`Effect::NotJoined`](crate::Effect::NotJoined) has been sent, which happens only
     /// once.

@@ -26,8 +26,8 @@ pub(crate) struct Demand {
     /// True if removing idle birds from the registry was postponed, for example because a nest is
     /// unreachable.
     removals_wait: bool,
-    /// For each bird that recently ended as idle: the IDs of the snapshots that it had merged, and
-    /// the entry's expiry time. Prevents merging a snapshot twice.
+    /// Remembers which snapshots a bird had merged before it went to sleep, so that none is merged
+    /// twice. Each entry has the snapshots' IDs and an expiry time.
     merged: NameMap<(Vec<crate::wire::Moment>, Time)>,
     map: reminder_map::ReminderMap,
     sync: reminder_sync::ReminderSync,

@@ -46,9 +46,11 @@ impl Nest {
         }
     }
 
-    /// Chooses a relay for frames to nest `to`, for use when there is no direct link. Picks the
-    /// first linked peer whose metadata doesn't list `to` as `unlinked`. The choice is stable, so
-    /// frames stay in order.
+    /// Chooses a peer to relay frames to nest `to` when there is no direct link.
+    ///
+    /// Each nest publishes which members it has no link to (`unlinked`). The relay is the first
+    /// linked peer that doesn't list `to` there. Always choosing the first keeps the frames in
+    /// order.
     pub(super) fn relay_to(&self, to: NestId) -> Option<NestId> {
         if !self.swim.alive().contains(&to) {
             return None;
@@ -172,8 +174,9 @@ impl Nest {
     /// Informs nests that they are suspected to be dead, so that they can refute the suspicion.
     /// `which` selects the nests to inform.
     ///
-    /// This is necessary because SWIM announces a suspicion only a few times. A nest that missed
-    /// all these messages would be declared dead the next time it answers a ping late.
+    /// SWIM alone isn't enough, because it announces a suspicion only a few times. A nest that
+    /// misses all these announcements stays suspected. One late answer to a ping would then get it
+    /// declared dead.
     pub(super) fn notify_suspects(&mut self, which: impl Fn(NestId) -> bool) {
         for (id, incarnation) in self.swim.suspects().into_iter().filter(|(id, _)| which(*id)) {
             self.send(id, &Frame::Suspected(Suspected { incarnation }));

@@ -153,14 +153,16 @@ impl Nest {
         self.registry.page(after, limit).into_iter().map(|record| self.info(record)).collect()
     }
 
-    /// Lists about `limit` birds whose hashes lie in these inclusive ranges, and removes the listed
-    /// part from `ranges`. To list all birds, repeat the call until `ranges` is empty.
+    /// Lists the next batch of about `limit` birds. `ranges` holds inclusive ranges of name hashes
+    /// and serves as a cursor: each call removes the part that it has scanned. To list all birds,
+    /// repeat the call until `ranges` is empty.
     pub fn scan(&self, ranges: &mut Vec<(u64, u64)>, limit: usize) -> Vec<BirdSummary> {
         let (mut birds, mut previous) = (Vec::new(), None);
         while let Some((from, to)) = ranges.pop() {
             for (name, species, grounded) in self.registry.summaries_in(from..=to) {
                 let hash = name.hash64();
-                // The next call continues at a hash, so names with equal hashes must stay together.
+                // Never end a batch between two names with the same hash. The next batch resumes
+                // from a hash, and would list the first name again.
                 if previous.replace(hash) != Some(hash) && birds.len() >= limit.max(1) {
                     ranges.push((hash, to));
                     return birds;
@@ -224,8 +226,8 @@ impl Nest {
         shares
     }
 
-    /// Whether this nest has just started a bird although the name may be taken. The name may be
-    /// taken if a peer reports a running bird whose start operation hasn't arrived here.
+    /// Whether this nest has just started a bird under a name that may already be taken. The sign
+    /// of that is a peer's report of a running bird whose start operation hasn't arrived here yet.
     #[cfg(feature = "sim")]
     pub(crate) fn has_denied(&self, name: &BirdName) -> bool {
         let just_now = |record: crate::registry::Record| record.dot == self.registry.last_dot();
@@ -241,8 +243,8 @@ impl Nest {
         self.agreement.is_complete()
     }
 
-    /// The name, creation ID and fencing token of every bird instance on this nest. Includes
-    /// instances that are hatching, ending, or about to move.
+    /// Lists every bird instance on this nest: its name, the registry operation that started the
+    /// bird, and its fencing token. Includes instances that are hatching, ending, or about to move.
     pub fn lives(&self) -> impl Iterator<Item = (&BirdName, Dot, crate::Fence)> {
         self.ownership.birds().map(|(name, bird)| (name, bird.birth, bird.fence))
     }
@@ -305,8 +307,8 @@ impl Nest {
         self.roster.card(id).is_some()
     }
 
-    /// The number of entries in each table for work in progress, by a description of the table. All
-    /// are 0 when nothing is in progress.
+    /// The sizes of the internal tables that track work in progress, keyed by a description of each
+    /// table. All sizes are 0 when nothing is in progress.
     pub fn sizes(&self) -> BTreeMap<&'static str, usize> {
         let inbound = self.registry.comparing_with().into_iter().count();
         let sizes = [("registries being compared", inbound)].into_iter();

@@ -1,5 +1,5 @@
-//! Who belongs to the flock: how a nest joins and leaves, what nests publish about themselves, and
-//! the view that follows from it.
+//! Who belongs to the flock: how a nest joins and leaves, which metadata nests publish, and how the
+//! view is computed from that metadata.
 //!
 //! - `join.rs`: from `Joining` to `Up`.
 //! - `name_claim.rs`: how a joining nest waits while another nest has its name.
@@ -41,8 +41,8 @@ pub(crate) struct Membership {
     card_version: u64,
     /// Members without a link to this nest at the last check, sorted.
     unlinked: Vec<NestId>,
-    /// The earliest time of the next full metadata exchange, under the rate limit
-    /// `Config::cards_per_second`.
+    /// The state of the rate limiter for `Config::cards_per_second`: the time at which the metadata
+    /// sent so far stops counting against the limit.
     cards_free_at: Time,
     /// The protocol features of each linked peer and each other member of the view.
     features: NestMap<Features>,

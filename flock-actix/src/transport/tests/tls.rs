@@ -257,7 +257,8 @@ async fn another_authority_is_refused_by_both_and_both_say_so() {
         "{:?}",
         refusals(&a)
     );
-    // `c` trusts both authorities, but `a` rejects its certificate. `c` must report that.
+    // `c` trusts both authorities, so it accepts `a`. But `a` rejects the certificate of `c`, and
+    // `c` must report this refusal.
     let both = here.at("both.pem");
     std::fs::write(&both, format!("{}{}", here.pem, there.pem)).unwrap();
     let Papers { certificate, key, .. } = there.papers(&["c"]);

@@ -1,5 +1,5 @@
-//! Reports instances that have ended to the owners of their names, and handles such reports. Until
-//! a report arrives, the owner assumes that the instance still runs.
+//! Sends and handles `Ended` messages, which tell a bird's owner that an instance on another nest
+//! has ended. Until the message arrives, the owner assumes that the instance still runs.
 
 use crate::bugs::{Bug, planted};
 use crate::nest::Nest;
@@ -12,8 +12,8 @@ impl Nest {
     pub(crate) fn report_ended(&mut self, life: Life, left: Vec<Snapshot>) {
         let Life { name, birth, fence } = life;
         let owner = self.owner_of(&name).filter(|&owner| owner != self.id);
-        // Notify former owners too. Removing the bird's record can change the name's owner, and the
-        // former owner still waits for this report.
+        // Notify former owners too, because they may still be waiting for this instance to end. The
+        // owner can have changed just now, when the bird's record was removed.
         let mut waiting = self.ownership.unlist_except(&name, owner);
         waiting.retain(|_| !planted(Bug::UntoldFormerOwners));
         if (owner.is_none() && waiting.is_empty()) || planted(Bug::UntoldEnds) {
@@ -62,8 +62,8 @@ impl Nest {
         }
         self.ensure_fence_above(&name, fence);
         if let Some(left) = left
-            // If nests have different species or labels, the owner depends on the bird's record. A
-            // record still in transit may make this nest the owner.
+            // If nests have different species or labels, keep the state even if this nest isn't the
+            // owner. A registry record still in transit may make it the owner.
 && (self.owns_name(&name) || !self.view.is_uniform()) && self.registry.winner_birth(&name).is_some()
         {
             self.merge(&name, left);

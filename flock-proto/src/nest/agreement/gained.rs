@@ -19,7 +19,8 @@ pub(crate) struct Gained {
     /// True if newly owned names may lie outside this nest's ranges of the hash ring. That happens
     /// when nests have different species or labels.
     anywhere: bool,
-    /// Earlier views. A name counts as newly owned unless this nest owned it in all these views.
+    /// Earlier views. A name is newly owned if, in any of these views, it didn't belong to this
+    /// nest.
     since: Vec<Arc<View>>,
 }
 
@@ -44,7 +45,7 @@ impl Gained {
         !self.all && self.since.is_empty()
     }
 
-    /// Whether this nest became the owner of `name` after all members last confirmed its view.
+    /// Whether `name` is newly owned: this nest has gained it since the last fully confirmed view.
     /// Assumes that this nest owns `name` now.
     pub(super) fn contains(&self, registry: &Registry, name: &BirdName, hash: u64) -> bool {
         self.all

@@ -12,8 +12,9 @@ use crate::{Nest, NestId, NestState, Policy, Vector};
 
 #[derive(Debug, Default)]
 pub(crate) struct LateOps {
-    /// How many registry operations from non-members this nest had at the last check. If the count
-    /// changes or is `None`, all members must confirm the view again.
+    /// The number of registry operations from non-members, as of the last check. A different number
+    /// at the next check means that late operations have arrived, so all members must confirm the
+    /// view again. `None` forces that confirmation.
     pub(super) seen: Option<u64>,
     /// A peer must reach this version vector before its confirmation of the view (`Seal`) counts.
     pub(super) required: Option<Vector>,
@@ -32,14 +33,14 @@ impl Nest {
             self.agreement.late_ops.required = Some(self.registry.vector().clone());
             self.agreement.gained.add_all();
             self.agreement.seals.iter_mut().for_each(|(_, seal)| seal.is_informed = false);
-            // Schedule the `Seal` messages for the end of `round`. They list the birds to hand
-            // over, and the late operations may still change these lists.
+            // Queue the `Seal` messages instead of sending them now. They list the birds to hand
+            // over, and these lists may still change while the current input is processed.
             self.agreement.outdated.extend(self.agreement.seals.keys());
         }
     }
 
-    /// Whether `member` must confirm the view again, because its last `Seal` message shows that it
-    /// lacked operations in `late_ops.required`.
+    /// Whether `member` must confirm the view again. That is the case until the member sends a
+    /// `Seal` message after catching up with `late_ops.required`.
     pub(super) fn is_uninformed(&self, member: NestId) -> bool {
         self.agreement.late_ops.required.is_some()
             && self.agreement.seals.get(&member).is_none_or(|seal| !seal.is_informed)

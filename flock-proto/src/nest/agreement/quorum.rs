@@ -1,10 +1,13 @@
 //! Decides whether this nest's side of a partition may keep its birds running.
 //!
-//! A nest has a quorum if a majority or a fixed number of nests, as configured, is up in its view.
-//! Nests that have left don't count. A nest without a quorum starts no birds, and after a while
-//! suspends its own birds. It keeps their states, fails their calls, and writes nothing to the
-//! registry. Nests with a quorum hatch the birds of [missing nests](super::unreachable), after
-//! waiting long enough for the missing nests to suspend these birds.
+//! A nest has a quorum if enough nests are up in its view. The policy defines "enough" as a
+//! majority or as a fixed number. Nests that have left don't count.
+//!
+//! A nest without a quorum starts no birds, and after a while suspends its own birds. It keeps
+//! their states, fails their calls, and writes nothing to the registry.
+//!
+//! The side with a quorum takes over the birds of the [missing nests](super::unreachable). It first
+//! waits long enough for those nests to suspend their birds.
 //!
 //! This isn't a lock. If a process was frozen and continues, its birds run for a moment before it
 //! notices that other nests have taken over. Only fencing tokens protect a database from the writes
@@ -17,8 +20,9 @@ use crate::nest::Nest;
 use crate::wire::KeptOut;
 use crate::{Answer, Effect, Event, NestId, NestName, NestState, Policy, ReqId, Time};
 
-/// Added to the version of a nest's metadata when a user declares the nest dead. The nest may still
-/// be updating its metadata behind a partition, and the declaration must win over these updates.
+/// When a user declares a nest dead, the version of that nest's metadata is raised by this much.
+/// The nest may be alive behind a partition and keep publishing new versions. The large jump makes
+/// sure that the declaration wins over them.
 const VERSION_LEAP: u64 = 1 << 32;
 
 /// Tracks whether this nest has the quorum that it needs to keep its birds running.
@@ -28,8 +32,9 @@ pub(crate) struct Quorum {
     lost: Option<Time>,
     /// True if this nest has suspended its birds, after `stable_after` without a quorum.
     stopped: bool,
-    /// The names of all nests that were up once and didn't leave, even if they are down now. Names
-    /// instead of IDs, because a restarted nest gets a new ID and must not be counted twice.
+    /// The nests from which a majority is computed: all that have been up and haven't left, even if
+    /// they are down now. The set holds names, because a restarted nest gets a new ID and would be
+    /// counted twice.
     counted: BTreeSet<NestName>,
     /// The cache key of `counted`: digests of the data from which the set was computed.
     computed_from: Option<(u64, u64, NestId)>,
@@ -76,9 +81,9 @@ impl Nest {
         }
     }
 
-    /// Whether a joining nest may become `Up`. Without a majority, only nests that were members
-    /// before may do so. Otherwise a minority could turn itself into a majority by admitting new
-    /// nests.
+    /// Whether a joining nest may become `Up`. Under the majority policy, the minority side of a
+    /// partition admits only former members. If it admitted new nests, it could turn itself into a
+    /// second majority.
     pub(crate) fn may_admit(&mut self, joiner: NestId) -> bool {
         if self.config.policy != Policy::Majority || self.state == NestState::Joining {
             return true;

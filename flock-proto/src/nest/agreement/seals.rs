@@ -1,20 +1,21 @@
 //! Seals: how nests confirm a view and report which birds they run.
 //!
-//! A *seal* is the message that a nest sends to every other member when it enters a view. The seal
-//! contains the sender's version vector, or its digest. It also lists the birds that the sender
+//! When a nest enters a view, it sends a *seal* to every other member. The seal contains the
+//! sender's version vector, or just a digest of the vector. It also lists the birds that the sender
 //! must hand over to the receiver.
 //!
-//! A nest is *settled* when it has every other member's seal for its view, and has caught up with
-//! their version vectors. It then knows every instance of the birds that it owns.
+//! A nest is *settled* once it has a seal for its view from every other member, and its registry
+//! has caught up with their version vectors. A settled nest knows where every instance of its birds
+//! runs.
 //!
-//! When the view changes, a nest may gain ranges (*arcs*) of the hash ring. It can't hatch or stop
-//! birds in these ranges until it has the seals of all members. A frozen member delays this for
-//! about 6 seconds, until it is declared dead. For a nest that has just come up, the wait applies
-//! to all its birds.
+//! When the view changes, a nest may gain ranges of the hash ring. It can't hatch or stop birds in
+//! these ranges until it is settled. A nest that has just come up has gained all its ranges, so all
+//! its birds wait. A frozen member prolongs the wait until it is declared dead, which takes about 6
+//! seconds.
 //!
-//! It isn't enough to ask the previous owner of an arc. If two nests join at the same time, each
-//! may believe that it owns the arc. If each asked only the previous owner, both could hatch the
-//! same bird.
+//! Asking only the previous owner of a range wouldn't be enough. If two nests join at the same
+//! time, each may believe that it owns the range. Neither would hear of the other, and both could
+//! hatch the same bird.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -40,22 +41,22 @@ pub(crate) struct Parts {
     listing: Vec<Listed>,
 }
 
-/// The stored part of a peer's last `Seal` message, which confirms a view.
+/// What this nest remembers of a peer's last `Seal` message (the message that confirms a view).
 #[derive(Debug)]
 pub(crate) struct Sealed {
-    /// True if the other nest has confirmed the current view since this nest entered it. An earlier
-    /// confirmation doesn't count, even if the view had the same members: the other nest may run
-    /// different birds now.
+    /// True if the peer has confirmed the current view. Only a confirmation received after this
+    /// nest entered the view counts. An older one may name the same members, but its list of birds
+    /// may be out of date.
     pub(crate) is_current: bool,
     seq: u64,
-    /// The peer's version vector. This nest must catch up with the vector before the peer's `Seal`
-    /// message counts. `None` if no operations were missing when the message arrived.
+    /// The peer's version vector, if the peer was ahead of this nest when the message arrived. The
+    /// confirmation counts only after this nest has caught up with the vector.
     pub(crate) vector: Option<Vector>,
     /// True if the other nest runs birds that it must hand over to this nest, and waits for a
     /// `Ready` message before it does so.
     awaits_ready: bool,
-    /// Whether the peer had all registry operations in `LateOps::required` when it sent the
-    /// message.
+    /// Whether the peer had caught up with the version vector `LateOps::required` when it confirmed
+    /// the view.
     pub(super) is_informed: bool,
 }
 
@@ -158,17 +159,20 @@ impl Nest {
         listing
     }
 
-    /// Resends the `Seal` message to each member that hasn't confirmed the view. The message may
-    /// have been lost in either direction.
+    /// Resends this nest's `Seal` message to each member that hasn't confirmed the view, and asks
+    /// for a reply. That recovers from the loss of either nest's message.
     pub(crate) fn ask_missing_seals(&mut self) {
         for id in self.sealing().filter(|&id| self.is_seal_wanted(id)).collect::<Vec<_>>() {
             self.send_seal(id);
         }
     }
 
-    /// Whether this nest needs another `Seal` message from nest `of`. Either the peer hasn't
-    /// confirmed this view, or this nest is waiting for the peer to prune dead nests from its
-    /// version vector.
+    /// Whether this nest needs another `Seal` message from the peer `of`. There are three possible
+    /// reasons:
+    ///
+    /// - The peer hasn't confirmed this view.
+    /// - This nest is waiting for the peer to prune dead nests from its version vector.
+    /// - The peer's last confirmation predates some late registry operations (see `late_ops.rs`).
     fn is_seal_wanted(&self, of: NestId) -> bool {
         let settled = self.is_settled_everywhere();
         let seal = self.agreement.seals.get(&of);
@@ -225,8 +229,8 @@ impl Nest {
         self.agreement.knowledge.insert(from, seal.known);
         let same = seal.known == self.registry.vector_digest() || planted(Bug::BelievedSeals);
         if !same && seal.vector.is_none() {
-            // The sender omitted its version vector, wrongly assuming that it equals this nest's.
-            // Request another `Seal` message that includes the vector.
+            // The sender sent only a digest, because it assumed that both version vectors are
+            // equal. They aren't, so request another `Seal` message with the full vector.
             return self.send_seal_and(from, true);
         }
         self.note_known(from, seal.vector.as_ref().filter(|_| !same));
@@ -255,15 +259,17 @@ impl Nest {
         }
     }
 
-    /// Replaces the list of birds that nest `from` runs. Birds missing from the new list have
-    /// ended, and the sender's registry operations show why. So these birds are handled only after
-    /// the operations up to sequence number `after` have arrived.
+    /// Replaces the list of birds that nest `from` runs.
+    ///
+    /// A bird that has dropped off the list has ended. Its end is handled only after the sender's
+    /// registry operations up to sequence number `after` have arrived, because those operations say
+    /// why the bird ended.
     fn apply_listing(&mut self, from: NestId, mut listing: Vec<Listed>, after: u64) {
         // The new list replaces earlier reports of ended birds from the same nest. Reports that
         // contain a bird's state are kept, because each state is sent only once.
         self.agreement.early_ends.retain(|(by, ended)| *by != from || ended.left.is_some());
-        // If nests have different species or labels, keep entries for other owners too. A registry
-        // record still in transit may make this nest the owner.
+        // If nests have different species or labels, also keep birds that this nest doesn't own. A
+        // registry record still in transit may make this nest their owner.
         let may_own = !self.view.is_uniform() && !planted(Bug::FilteredListings);
         listing.retain(|entry| {
             (may_own || self.owns_name(&entry.name))
@@ -285,8 +291,8 @@ impl Nest {
     }
 
     /// Checks whether all other members have confirmed the view. If so, this nest may hatch and
-    /// stop the birds whose names it has gained. It then also asks the nests that still run such
-    /// birds to hand them over (`Ready`).
+    /// stop its newly owned birds. It then sends `Ready` to the nests that still run any of these
+    /// birds, which starts the hand-over.
     pub(crate) fn check_settled(&mut self) {
         if self.agreement.newcomers.iter().any(|id| self.is_waited_for(*id)) {
             return;
@@ -306,14 +312,15 @@ impl Nest {
         self.send_ready();
     }
 
-    /// Whether this nest still waits for nest `id` to confirm the view, or for registry operations
-    /// that `id` had at that time. Meanwhile, newly owned birds can't be hatched or stopped.
+    /// Whether this nest is still waiting for nest `id`. It needs that nest's confirmation of the
+    /// view, and all registry operations that the nest had when it confirmed. Until then, newly
+    /// owned birds can't be hatched or stopped.
     fn is_waited_for(&self, id: NestId) -> bool {
         self.agreement.seals.get(&id).is_none_or(|seal| {
             (!seal.is_current && !planted(Bug::ForeignSeals))
                 || (!self.knows_all(seal) && !planted(Bug::BlindSettling))
-                // This nest has pruned dead nests from its version vector. Wait until nest `id` has
-                // pruned them too, and has rewritten their registry records.
+                // Nest `id` hasn't yet pruned dead nests that this nest has pruned. Wait until it
+                // has done so, and has rewritten the dead nests' registry records.
                 || self.is_behind(id)
         })
     }
@@ -408,8 +415,8 @@ impl Nest {
         }
     }
 
-    /// Invalidates the last `Seal` message of nest `from` and requests a new one. That nest has
-    /// refused a hand-over, which shows that its view differs from this nest's.
+    /// Discards the view confirmation of nest `from`, and requests a new one. Called when that nest
+    /// refuses a hand-over, because the refusal shows that the two nests have different views.
     pub(crate) fn void_seal(&mut self, from: NestId) {
         if self.agreement.ready.remove(&from)
             && let Some(seal) = self.agreement.seals.get_mut(&from)

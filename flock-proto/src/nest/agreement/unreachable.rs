@@ -1,7 +1,7 @@
 //! Nests that disappeared and may still be running.
 //!
-//! Usually a nest that disappears from the view is dead, and other nests hatch its birds at once.
-//! In two cases they must wait:
+//! A nest that disappears from the view is usually dead, so its birds hatch elsewhere at once. In
+//! two cases the take-over must wait:
 //!
 //! - The configuration allows only one side of a partition to [keep its birds
 //!   running](super::quorum). Then the other nests wait long enough for the missing nest to stop
@@ -86,8 +86,8 @@ impl Nest {
         let (now, roster, members) = (self.now, &self.roster, self.view.members());
         let before = self.agreement.missing.len();
         self.agreement.missing.retain(|it| {
-            // A nest that is back reports the birds that it runs. Compare names, because a
-            // restarted nest has a new ID.
+            // Stop waiting for a nest that is back, because it now reports its running birds
+            // itself. Match it by name, because a restarted nest has a new ID.
             let is_back = |nest: &Member| nest.state != NestState::Joining && nest.name == it.name;
             let left = || roster.named(&it.name).is_none_or(|card| card.id == it.id && card.left);
             now < it.until && !members.iter().any(is_back) && !left()

@@ -163,9 +163,9 @@ impl Nest {
         self.send_to_all(probers, &Frame::Probed(Probed { target, refused }));
     }
 
-    /// Handles a refused connection to nest `id` by asking some other members to dial the nest too:
-    /// its listener may be unreachable only from here. If all of them are refused, the nest is
-    /// declared dead. If there are no other members, several refusals in a row are enough.
+    /// Handles a refused connection to nest `id`. The nest may be unreachable only from here, so a
+    /// few other members (witnesses) are asked to dial it too. The nest is declared dead if it
+    /// refuses every witness. If no witness is available, several refusals in a row are enough.
     fn on_refusal(&mut self, id: NestId) {
         let is_witness = |other: &NestId| *other != id && self.swim.alive().contains(other);
         let witnesses: Vec<NestId> = self.connections.linked().filter(is_witness).collect();
@@ -198,8 +198,8 @@ impl Nest {
     }
 
     pub(crate) fn on_probed(&mut self, from: NestId, target: NestId, refused: bool) {
-        // The target is dead once all members that were asked to dial it have been refused. A
-        // member that can reach the target stays in `witnesses`.
+        // A witness is a member that was asked to dial the target. The target is declared dead only
+        // after it has refused every witness.
         if refused
             && let Some(death) = self.connections.broken.get_mut(&target)
             && death.witnesses.remove(&from)
@@ -282,9 +282,12 @@ impl Nest {
         self.forget_aftermath();
     }
 
-    /// Resends messages to members that have no link to this nest, because a relay may lose frames
-    /// silently. Members with a link don't need this: important messages are resent whenever a link
-    /// opens. The resent `Seal` message also makes up for lost `Ended` and `Ready` messages.
+    /// Resends important messages to members without a direct link. Their frames go through a
+    /// relay, which may lose them silently. Resending `Seal` also recovers from lost `Ended` and
+    /// `Ready` messages.
+    ///
+    /// Directly linked members don't need this, because the same messages are resent whenever a
+    /// link opens.
     fn repeat_over_relays(&mut self) {
         let view = self.view.clone();
         for id in without(view.others(), self.connections.linked()).collect::<Vec<_>>() {
@@ -313,15 +316,17 @@ impl Nest {
         let links = self.connections.links.values();
         let next =
             links.map(|link| (link.last_sent + every).min(link.last_received + silence)).min();
-        // Check the links again soon enough even if the flock shrinks, because smaller flocks need
-        // more frequent heartbeats.
+        // Cap the time until the next check. The flock may shrink in the meantime, and heartbeats
+        // are due sooner in a smaller flock.
         let latest = now + self.config.link_silence / 2;
         self.timers.heartbeat = next.map_or(latest, |next| next.min(latest));
     }
 
-    /// Returns a link's heartbeat interval and its silence timeout. Both ends of a link must use
-    /// similar values. So the values depend mainly on the number of members, which is about the
-    /// same at both ends, unlike the number of links.
+    /// Returns a link's heartbeat interval and its silence timeout.
+    ///
+    /// Both ends of a link must compute similar values. The values therefore depend mainly on the
+    /// number of members, which is about the same on every nest. The number of links can differ
+    /// widely.
     fn heartbeat_times(&self) -> (Duration, Duration) {
         let nests = self.connections.links.len().max(self.swim.alive().len()) as u32;
         let nests = if planted(Bug::BusyHeartbeats) { nests.min(1) } else { nests };

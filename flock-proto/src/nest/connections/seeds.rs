@@ -80,7 +80,8 @@ impl Nest {
         others.collect()
     }
 
-    /// Whether every seed has answered or refused a connection.
+    /// Whether every seed has given a definite result: a nest answered, the port is closed, or the
+    /// address leads back to this nest.
     pub(crate) fn have_seeds_answered(&self) -> bool {
         let refused =
             |failure: &Failure| matches!(failure.how, DialFailure::Closed | DialFailure::Myself);
@@ -118,8 +119,8 @@ impl Nest {
         }
     }
 
-    /// Sends [`Event::Alone`] if no link is open and dials of seeds have failed. In the first
-    /// seconds, it waits until all seeds have failed.
+    /// Reports [`Event::Alone`] if this nest has no open link and dialling a seed has failed. In
+    /// the first seconds after startup, the event is held back until all seeds have failed.
     fn remind_of_seeds(&mut self) {
         let (at, pause) = self.connections.reminder.unwrap_or((self.now, FIRST_REMINDER));
         let early = self.now < self.joining.since() + self.config.form_after.min(GRACE);

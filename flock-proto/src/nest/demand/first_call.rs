@@ -12,8 +12,8 @@ use crate::bugs::{Bug, planted};
 use crate::wire::Frame;
 use crate::{BirdName, FirstCall, Hlc, Needs, Nest, Record, Route};
 
-/// The idempotency key for every bird that a call starts on demand. Because the key is shared, two
-/// on-demand starts of one name don't count as a conflict.
+/// The idempotency key shared by all on-demand starts. If two nests start the same name on demand,
+/// the equal keys make this count as one start instead of a conflict.
 pub(crate) const ON_DEMAND: u64 = u64::from_le_bytes(*b"ondemand");
 
 /// How long a request to start a bird on demand is kept. The driver resends the request every
@@ -47,9 +47,10 @@ impl Nest {
     /// The timestamp of this bird's recent stop, if any. Only calls with a later timestamp may
     /// restart the bird.
     fn stopped_at(&self, name: &BirdName) -> Option<Hlc> {
-        // Reject all calls until the stop is answered. Skip this if nests have different species or
-        // labels. The name may then have a new owner, which may already have answered a retry of
-        // the stop.
+        // While a stop is still unanswered, no call may restart the bird.
+        //
+        // This rule is off if nests have different species or labels. There, the name may have a
+        // new owner by now, and that owner may already have answered a retry of the stop.
         if self.is_stop_unanswered(name) && self.view.is_uniform() {
             return Some(Hlc(u64::MAX));
         }

@@ -117,7 +117,7 @@ impl ReminderMap {
             .map(|(_, it)| &it.entry)
     }
 
-    /// Changes when this nest fires a reminder.
+    /// Sets this nest's local timer for a reminder to `until`.
     pub(super) fn postpone(&mut self, entry: &ReminderEntry, until: Time) {
         let id = id_of(&entry.bird, &entry.key);
         if let Some(stored) = self.entries.get_mut(&id) {
@@ -134,7 +134,8 @@ impl ReminderMap {
     pub(super) fn pop_due(&mut self, now: Time) -> Option<BirdName> {
         let (_, id) = (self.next_timer() <= now).then(|| self.timers.pop_first())??;
         let stored = self.entries.get_mut(&id)?;
-        // The reminder stays due even if the clock is set back.
+        // Use the earliest possible time, so that the reminder stays due even if the clock is set
+        // back.
         stored.fire_at = Time::default();
         Some(stored.entry.bird.clone())
     }

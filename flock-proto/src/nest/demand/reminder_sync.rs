@@ -39,8 +39,9 @@ impl Nest {
         self.view.members().iter().filter(|it| it.id != self.id && it.profile.is_some())
     }
 
-    /// Whether this nest's replica of the reminders is up to date: no urgent pull from a member is
-    /// pending. Pulls are urgent when birds have changed owners, for example.
+    /// Whether this nest's replica of the reminders is up to date. It counts as stale while an
+    /// urgent pull from a member is pending. For example, a pull is urgent after birds have changed
+    /// owners.
     pub(super) fn knows_all_reminders(&self) -> bool {
         !self
             .demand
@@ -110,9 +111,10 @@ impl Nest {
         }
     }
 
-    /// Makes all peers pull a bird's reminders, after this nest has restored the bird's record.
-    /// Call this before pushing the record. Otherwise the owner could see an idle bird without
-    /// reminders, and remove the record again.
+    /// Asks all linked peers to catch up with this nest's reminders, if this bird has any.
+    ///
+    /// Call this after restoring a bird's record, and before sending the record to peers. Otherwise
+    /// the owner could receive the record without the reminders, and remove the idle bird again.
     pub(crate) fn announce_reminders(&mut self, name: &crate::BirdName) {
         if self.has_reminders(name) {
             for peer in self.connections.linked().collect::<Vec<_>>() {

@@ -27,7 +27,8 @@ pub(super) struct OpenRequests {
     waiting: Vec<ReminderRequest>,
     /// Birds with overdue reminders, which can't fire until the local replica is up to date.
     delayed: NameSet,
-    /// Reminder changes that must still be sent to a peer for an ack.
+    /// Reminder changes that haven't been sent for confirmation yet. A peer must acknowledge each
+    /// change.
     unsent: Vec<Unconfirmed>,
     /// Batches of reminder changes that wait for an ack: `(frame number, retry time, changes)`.
     sent: Vec<(u64, Time, Vec<Unconfirmed>)>,
@@ -214,11 +215,11 @@ impl Nest {
         self.write_reminder(ReminderEntry { due, ..fired });
     }
 
-    /// Cleans up the reminders of former birds of this name.
+    /// Deletes or transfers the reminders left behind by earlier birds of this name.
     ///
-    /// `ended` identifies a bird that was stopped or ended itself. Its reminders are deleted. Other
-    /// former birds, such as the loser of a name conflict, pass their reminders to the current bird
-    /// if the species matches.
+    /// If `ended` is set, it identifies a bird that was stopped or ended itself. That bird's
+    /// reminders are deleted. An earlier bird may also be gone for another reason, such as losing a
+    /// name conflict. The current bird then inherits the reminders, if it has the same species.
     pub(crate) fn prune_reminders(&mut self, name: &BirdName, ended: Option<Dot>) {
         if self.demand.map.count() == 0 {
             return;

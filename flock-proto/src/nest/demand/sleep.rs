@@ -12,8 +12,8 @@ use crate::{BirdName, Cause, Fence, Nest, Record, Time, Why};
 
 #[derive(Debug)]
 pub(super) struct Sleeper {
-    /// A backup of the bird's registry record. The other side of a partition may not know the
-    /// bird's reminders, and may remove the record as idle.
+    /// A backup of the bird's registry record, used to restore the record after a partition. The
+    /// other side may have removed the idle bird because it didn't know about the bird's reminders.
     record: Record,
     /// When the entry expires. [`Time::NEVER`] while this nest owns the bird.
     until: Time,

@@ -68,16 +68,16 @@ impl Nest {
     pub(crate) fn on_roster(&mut self, roster: Roster) {
         let mut of_lost = false;
         for card in roster.cards {
-            // Never store a peer's version of this nest's own metadata. Such a version matters only
-            // if it belongs to another incarnation, or says that this nest was declared dead.
+            // This card is about this nest itself, so never store it. React only if it shows a
+            // newer incarnation of this name, or says that this nest was declared dead.
             if card.name == self.me.name {
                 let is_forgotten = card.id == self.id && card.left && !self.has_left();
                 if card.id > self.id && self.is_rival(&card) {
                     self.give_way_to_rival(&card);
                 } else if card.id > self.id || is_forgotten {
-                    // This nest needs a new ID: a user declared it dead, or an earlier run had a
-                    // greater ID. IDs contain a timestamp, and the earlier run's clock may have
-                    // been ahead.
+                    // This nest needs a new ID. Either a user declared it dead, or an earlier run
+                    // of this nest had a greater ID. The latter happens if that run's clock was
+                    // ahead, because IDs contain a timestamp.
                     self.on_outdated(card.id);
                 }
                 continue;
@@ -130,8 +130,9 @@ impl Nest {
         let differs = heartbeat.cards != self.roster.digest() && !planted(Bug::NoFullExchange);
         let Some(link) = self.connections.link_mut(from).filter(|_| differs) else { return };
         let (now, free_at) = (self.now, self.membership.cards_free_at);
-        // Full metadata exchanges are rate-limited. A later heartbeat triggers a skipped exchange,
-        // but gossip has usually delivered the missing entries by then.
+        // Skip the full metadata exchange if it would exceed a rate limit. A later heartbeat
+        // triggers it again, unless gossip has delivered the missing entries by then, as it usually
+        // does.
         if link.cards_at.is_some_and(|at| now < at + AGAIN_AFTER) || now + BURST < free_at {
             return;
         }

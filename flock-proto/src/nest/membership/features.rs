@@ -1,8 +1,8 @@
 //! Which protocol features each nest supports. A nest sends its features when a link opens.
 //!
-//! Features have their own frame instead of a field in the gossiped `Card`, because nests of the
-//! first release strip unknown fields from the cards that they forward. A nest that received the
-//! stripped card first would ignore the complete one.
+//! Features have their own frame, because they can't safely be part of the gossiped metadata
+//! (`Card`). Nests of the first release strip unknown fields when they forward a card. If the
+//! stripped copy arrived first, the receiver would ignore the complete copy as a duplicate.
 
 use crate::nest::Nest;
 use crate::wire::{Frame, Knows};
@@ -25,8 +25,8 @@ impl Nest {
         }
     }
 
-    /// Forgets a nest's features, unless the nest is linked or in the view. Linked nests and
-    /// members might never resend their features.
+    /// Forgets a nest's features, unless the nest is still linked or still in the view. Such a nest
+    /// might never send its features again.
     pub(crate) fn forget_features(&mut self, of: NestId) {
         if !self.connections.is_linked(of) && self.view.member(of).is_none() {
             self.membership.features.remove(&of);

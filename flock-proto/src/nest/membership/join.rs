@@ -34,11 +34,12 @@ impl Nest {
         self.membership.changed = true;
     }
 
-    /// Publishes which members this nest has no link to, so that peers don't relay frames to these
-    /// members through this nest.
+    /// Publishes the list of members to which this nest has no link. Peers then don't choose this
+    /// nest as a relay to those members.
     ///
-    /// A link must be missing at two checks in a row, which leaves time to dial. Otherwise, while
-    /// many nests join, each nest would list nearly all others at first.
+    /// A member is listed only if its link is missing at two checks in a row, which leaves time to
+    /// dial it. Otherwise, when many nests join at once, each would start by listing nearly all
+    /// others.
     pub(crate) fn note_unlinked(&mut self) {
         let alive = self.swim.alive().iter().copied();
         let known = |id: &NestId| self.roster.card(*id).is_some();
@@ -92,9 +93,9 @@ impl Nest {
         }
     }
 
-    /// Sends the `Held` message, which confirms to a joining nest that it is in this nest's view.
-    /// The message contains what the receiver needs to become `Up`: this nest's version vector, and
-    /// the nests that are up.
+    /// Sends `Held` to a joining nest, to confirm that this nest has added it to the view. The
+    /// message carries this nest's version vector and the list of nests that are up. The joining
+    /// nest needs both to become `Up`.
     pub(crate) fn send_held(&mut self, to: NestId) {
         let joining = self.view.member(to).is_some_and(|m| m.state == NestState::Joining);
         if !joining || (self.state == NestState::Joining && !self.may_form()) {
@@ -105,8 +106,8 @@ impl Nest {
             return self.send(to, &Frame::KeptOut(kept_out));
         }
         let vector = self.registry.vector().clone();
-        // Read the states from the gossiped metadata, because the view lags. It may show nests as
-        // joining that are already up, even this nest.
+        // Read the states from the gossiped metadata, because the view lags behind. The view may
+        // still show a nest as joining after it has come up. That includes this nest.
         let is_up =
             |id: &NestId| self.roster.card(*id).is_some_and(|card| card.state == NestState::Up);
         let others = self.swim.alive().iter().copied().filter(is_up);
@@ -178,8 +179,8 @@ impl Nest {
         let ups: Vec<NestId> =
             cards.iter().filter(|card| card.state == NestState::Up).map(|card| card.id).collect();
         if !ups.is_empty() {
-            // This nest may know only some of the nests that are up. Their `Held` messages list the
-            // others, which must confirm the join too.
+            // Every nest that is up must confirm the join, but this nest may not know all of them
+            // yet. So also wait for the nests listed in the `Held` messages received so far.
             let held = ups.iter().filter_map(|id| self.joining.held.get(id));
             let needed = ups.iter().chain(held.flat_map(|held| &held.up));
             return planted(Bug::UnheldJoiner)
@@ -215,8 +216,9 @@ impl Nest {
     /// Whether `at`, the earliest time to form a flock, has been reached. If not, schedules the
     /// next check.
     ///
-    /// A nest that was rejected because its name is taken must wait longer, because a flock exists
-    /// already. Otherwise it could form a second flock with other nests that were rejected too.
+    /// If this nest was rejected because its name is taken, it waits beyond `at`. The rejection
+    /// proves that a flock exists. Without the extra wait, several rejected nests could form a
+    /// second flock together.
     fn is_time_to_form(&mut self, at: Time) -> bool {
         let at = at.max(self.refused_until());
         if self.now < at {
