@@ -1,7 +1,7 @@
 //! Birds that start on their first call, shut down when idle, and set reminders.
 //!
-//! Each scenario runs with identical nests, and with one nest that lacks the bird's species. It
-//! must fail when one of its deliberate bugs (`Bug`) is switched on.
+//! Each scenario runs in two flocks: one of identical nests, and one in which a nest lacks the
+//! bird's species. A scenario must fail when one of its planted bugs (`Bug`) is switched on.
 
 use std::collections::BTreeSet;
 use std::time::Duration;

@@ -10,9 +10,9 @@ use crate::direct::{Direct, SPECIES};
 /// How far the crashed nest's clock is ahead of the other nests' clocks.
 const AHEAD: Duration = Duration::from_secs(3);
 
-/// Lets a bird hatch on a nest whose clock is ahead, and kills that nest before other nests learn
-/// about the hatch. Returns the bird's fencing tokens on the killed nest and on the nest where it
-/// hatches again.
+/// Hatches a bird on a nest whose clock is ahead, and kills that nest before the others learn of
+/// the hatch. The bird then hatches on another nest. Returns its fencing tokens from before and
+/// after the crash.
 fn fences_before_and_after_a_crash(fenced: bool) -> (Fence, Fence) {
     let tune = move |me: &mut Me, config: &mut Config| {
         me.fenced.extend(fenced.then_some(SPECIES));

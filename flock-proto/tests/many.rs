@@ -18,8 +18,8 @@ fn ends(world: &World, reqs: &[ReqId], names: &[BirdName]) -> BTreeMap<BirdName,
     reqs.iter().zip(names).map(end).collect()
 }
 
-/// Whether a request to start a bird was executed. If the bird failed to hatch, that counts too,
-/// because the simulator makes some birds fail at first.
+/// Whether a start request was executed. A failed hatch counts as executed, because the simulator
+/// makes some first hatches fail.
 fn started_or_unhatched(answer: Option<&Answer>) -> bool {
     matches!(answer, Some(Answer::Started { fresh: true, .. } | Answer::HatchFailed { .. }))
 }
@@ -170,8 +170,8 @@ fn a_name_in_two_bulks_is_started_once() {
             );
             let refused = |end: &Option<&Answer>| matches!(end, Some(Answer::AlreadyExists { .. }));
             if both.iter().any(refused) && starts == 0 {
-                // One start was refused because of the other, but no bird runs. That is correct
-                // only if the bird failed to hatch.
+                // One start was refused with `AlreadyExists`, yet neither start succeeded. That is
+                // correct only if the other start failed to hatch the bird.
                 let unhatched = both.iter().any(|e| matches!(e, Some(Answer::HatchFailed { .. })));
                 assert!(unhatched, "seed {seed}: {name} {both:?}");
             }
@@ -351,9 +351,9 @@ fn a_delayed_duplicate_starts_nothing() {
         flock.bring();
         assert_eq!(flock.hatching, [], "round {round}");
         assert_eq!(flock.nest(1).count(), 1, "round {round}");
-        // In round 0, the owner detects the duplicates by its cached answers. The next request
-        // acknowledges these answers, so the owner evicts them. In round 1, the owner detects the
-        // duplicates by their old request IDs.
+        // Each round tests a different way to detect duplicates. In round 0, the owner still has
+        // the cached answers. The next request acknowledges them, so the owner evicts them. In
+        // round 1, the owner can only tell from the request IDs that the requests are old.
         assert_eq!(flock.nest(1).remembered_answers(), if round == 0 { 3 } else { 1 });
         let next = flock.names_of(1, "next", 1);
         let start = flock.start(&next[0], 0);
@@ -375,8 +375,8 @@ fn a_delayed_duplicate_starts_nothing() {
 fn an_undo_that_overtakes_its_start_cancels_it() {
     let mut flock = Direct::of(2);
     let birds = flock.names_of(1, "bird", 2);
-    // Keep an older request open. Otherwise the owner would discard the late start as a duplicate,
-    // because its ID would be below that of every open request.
+    // Keep an older request open. The owner discards any request that is older than all open ones,
+    // so without this it would drop the late start as a duplicate.
     let older = flock.start(&birds[0], 0);
     flock.feed(0, older);
     flock.bring();
@@ -421,8 +421,8 @@ fn starts_are_reported_only_while_somebody_listens() {
         nests.hatch();
     }
     assert_eq!(nests.nest(1).count(), 3);
-    // Nobody listens to the events of nest 1, so it reports no started birds. It must still hatch
-    // the bird whose name it owns.
+    // Nest 1 has no event subscriber, so it emits no `Started` events. It must hatch its birds all
+    // the same.
     let start = nests.start(&theirs[0], 4);
     nests.feed(0, start);
     nests.pass(Duration::from_millis(100));

@@ -1,5 +1,5 @@
-//! Rules that Flock adds to SWIM. Each test runs a scenario that must succeed, and that must fail
-//! if a planted bug disables the rule.
+//! Rules that Flock adds to SWIM. Each test runs its scenario twice: it must succeed with the rule,
+//! and fail when a planted bug disables the rule.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -171,8 +171,8 @@ fn a_mass_join_sends_each_nest_a_bounded_number_of_member_updates() {
 #[test]
 fn a_mass_join_does_not_publish_links_that_are_still_being_opened() {
     let world = crowd(1, 80, 0);
-    // Each nest receives each other nest's metadata about 24 times. The metadata is shorter than
-    // 120 bytes, unless it lists missing links.
+    // Each nest receives about 24 copies of every other nest's metadata. A copy takes under 120
+    // bytes unless it lists missing links, so the limit is just above 24 * 120 bytes.
     let each = frames(&world, ROSTER).1 / (80 * 79);
     assert!(each < 3000, "{each} bytes of cards for each pair");
 }
@@ -275,8 +275,8 @@ fn a_restarted_nest_replaces_its_previous_incarnation_at_once() {
     });
 }
 
-/// Invariant L5: after a partition, a bird moves at most once. Here, each bird runs on both sides.
-/// After the heal, one of its two instances is on the wrong nest and must move.
+/// Invariant L5: when a partition heals, a bird moves at most once. In this test, both sides run an
+/// instance of every bird. After the heal, one of the two is on the wrong nest and must move.
 #[test]
 fn a_heal_moves_no_bird_twice() {
     let birds = names(300);
@@ -343,8 +343,8 @@ fn a_bird_that_could_not_be_handed_over_ends_before_it_hatches_elsewhere() {
 fn one_of_several_nests_with_the_same_name_joins_after_the_previous_one_left() {
     without(Bug::ImpatientSuccessors, 1..=5, |seed| {
         let mut world = slow_leaver(seed, Duration::from_secs(30));
-        // No bird can move while one nest is frozen. So the leave takes longer than the time for
-        // which a joining nest searches for a flock.
+        // Freeze a nest to slow down the leave: no bird can move meanwhile. The leave then outlasts
+        // the time that a joining nest normally spends searching for a flock.
         world.freeze(1, Duration::from_secs(4));
         world.leave(2);
         let successors = [world.add_successor(2), world.add_successor(2)];
@@ -365,7 +365,8 @@ fn nests_that_wait_for_their_names_form_no_second_flock() {
             world.leave(host);
             world.add_successor(host)
         });
-        // Whether a new nest is up and doesn't know nest 0, which stays in the flock.
+        // Whether a new nest has formed a separate flock: it is up, but doesn't know nest 0. Nest 0
+        // never leaves the original flock.
         let is_apart = |world: &World| {
             let stays = world.nest(0).map(|nest| nest.id());
             let knows = |host: &usize| {

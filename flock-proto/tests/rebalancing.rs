@@ -214,8 +214,8 @@ fn a_cool_down_lets_nests_that_join_one_by_one_take_their_shares_together() {
             }
         }
         assert_eq!(weights(&world), 8, "seed {seed}");
-        // Ring changes may follow each other a little faster than `COOL`, because a nest learns of
-        // a change only after a round trip.
+        // Two ring changes can be slightly less than `COOL` apart, because a nest learns of a
+        // change one round trip late. So only require half of `COOL`.
         let rushed = rings.windows(2).skip(1).find(|w| w[1].0 - w[0].0 < COOL / 2);
         assert_eq!(rushed, None, "seed {seed}: {rings:?}");
         assert!(rings.len() <= 4, "seed {seed}: {rings:?}");
@@ -242,8 +242,8 @@ fn moves_keep_to_the_rate_limit_and_waiting_birds_answer_calls() {
         }
         assert!(most <= 2, "seed {seed}: {most} birds moved at a time");
         let fastest = (1_000..departed.len()).map(|at| departed[at] - departed[at - 1_000]).max();
-        // Moves are counted on arrival, so allow for two birds that departed in the previous
-        // second.
+        // The limit is 5 departures per second, but this test counts arrivals. So allow 2 more, for
+        // birds that departed in the previous second.
         assert!(fastest <= Some(5 + 2), "seed {seed}: {fastest:?} moves in a second");
         assert!(moved(&world) > 20, "seed {seed}: {}", moved(&world));
         world.run(Duration::from_secs(5));

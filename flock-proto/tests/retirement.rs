@@ -35,7 +35,7 @@ fn incarnations(world: &World) -> Vec<usize> {
     nests.map(flock_proto::Nest::incarnations).collect()
 }
 
-/// Lets time pass until no nest's registry refers to more than this many incarnations of nests.
+/// Runs the simulation until each registry mentions at most `most` nest incarnations.
 fn run_until_few(world: &mut World, most: usize, seed: u64) {
     for _ in 0..120 {
         if incarnations(world).into_iter().all(|count| count <= most) {
@@ -126,7 +126,8 @@ fn a_live_nest_that_a_user_declared_dead_rejoins() {
         start_all(&mut world, 0, &birds);
         world.run(Duration::from_secs(2));
         world.cut(&[2], &[0, 1]);
-        // Nest 2 now updates its metadata several times, because the metadata lists its lost links.
+        // Nest 2's metadata lists the peers that it has no link to. So the cut makes it update its
+        // metadata several times.
         world.run(Duration::from_secs(7));
         let req = world.forget(0, 2);
         assert_eq!(world.answers.get(&req), Some(&Answer::Forgotten), "seed {seed}");

@@ -1,4 +1,4 @@
-//! Two flocks that have started birds with the same names merge.
+//! The merge of two flocks that have each started birds under the same names.
 
 use std::time::Duration;
 
@@ -13,8 +13,8 @@ fn state_of(name: &BirdName) -> Bytes {
     Bytes::copy_from_slice(name.as_str().as_bytes())
 }
 
-/// Nest 0 receives nest 1's registry before it sees nest 1 as `Up`. Nest 1's birds win the name
-/// conflicts, so nest 0 ends its own birds while it still owns their names.
+/// Nest 0 receives nest 1's registry, and finds that nest 1's birds win the name conflicts. So it
+/// ends its own birds. At that point it doesn't see nest 1 as `Up` yet, so it still owns the names.
 #[test]
 fn states_of_instances_that_end_while_two_flocks_meet_are_merged() {
     let mut flocks = Direct::none();

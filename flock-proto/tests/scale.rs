@@ -1,5 +1,5 @@
-//! The work for each bird must not grow with the number of birds. These tests count the entries
-//! that loops visit, for few and for many birds.
+//! The work per bird must not grow with the number of birds. These tests measure work as loop
+//! iterations, and compare a few birds with many.
 
 use std::time::Duration;
 
@@ -32,8 +32,8 @@ fn flock_with(birds: usize, depart_window: usize) -> Direct {
     flock
 }
 
-/// Lets birds move until no bird has to move any more. Each bird takes this state along. Returns
-/// the number of moves.
+/// Completes pending moves until none are left. Each bird moves with `state` as its snapshot.
+/// Returns the number of moves.
 fn let_move(flock: &mut Direct, state: Option<&Bytes>) -> u64 {
     let mut moved = 0;
     while !flock.departing.is_empty() {

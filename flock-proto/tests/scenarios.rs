@@ -80,7 +80,7 @@ fn i2_a_leave_moves_only_birds_of_the_leaving_nest() {
 fn states_waiting_for_one_nest_delay_no_bird_that_moves_to_another() {
     let birds = names(90);
     for seed in 1..=60 {
-        // With this limit, the state of only one bird at a time is in transit to each nest.
+        // With a limit of one byte, a nest sends each peer only one bird's state at a time.
         let config = Config { depart_bytes: 1, ..Config::default() };
         let mut world = flock_on(World::with(seed, config), 4, &birds);
         call_all(&mut world, &birds, &[0], seed);
@@ -138,8 +138,8 @@ fn all_names_of_a_gained_arc_are_checked_in_small_steps() {
         let config = Config { gained_at_once: 3, ..Config::default() };
         let mut world = flock_on(World::with(seed, config), 3, &birds);
         world.kill(1);
-        // The remaining nests check the dead nest's birds in steps of three names, but without
-        // pauses. So all birds must run again soon.
+        // The remaining nests take over the dead nest's birds in batches of three. There is no
+        // pause between batches, so all birds must still be back quickly.
         let all_back = |w: &World| {
             w.hosts_by_bird().len() == 300 && w.hosts_by_bird().values().all(|at| at.len() == 1)
         };

@@ -42,9 +42,8 @@ fn done(world: &World, asked: &[(ReqId, BirdName)]) -> BTreeSet<BirdName> {
     asked.iter().filter(|(req, _)| is_done(req)).map(|(_, name)| name.clone()).collect()
 }
 
-/// Lets a nest join two others that run many birds, while users start and stop birds. The bug is
-/// switched on when the nest joins. Returns an error if the registries or birds are wrong at the
-/// end.
+/// Adds a third nest to a flock with many birds, while users start and stop birds. `bug`, if given,
+/// is active from the join on. Returns an error if the registries or birds are wrong at the end.
 fn tell(seed: u64, bug: Option<Bug>) -> Result<(), String> {
     let mut world = World::with(seed, slow_streams());
     for _ in 0..2 {

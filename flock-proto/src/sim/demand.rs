@@ -20,8 +20,9 @@ impl World {
         self.variety.on_demand = true;
     }
 
-    /// Builds the request that starts a message's bird on demand. Returns `None` if that isn't
-    /// allowed, for example because the message predates the stop at time `stopped`.
+    /// Builds a request to start the message's recipient on demand. Returns `None` if the message
+    /// must not start the bird. For example, the message may be older than `stopped`, the time at
+    /// which the bird was stopped.
     pub(super) fn first_call(
         &self,
         host: usize,
@@ -81,7 +82,7 @@ impl World {
         self.ask_about_reminders(host, name, ReminderWish::Set { key: key.clone(), due, every })
     }
 
-    /// The bird on this host sets, cancels or lists reminders.
+    /// Makes the bird on this host set, cancel or list reminders.
     pub fn ask_about_reminders(
         &mut self,
         host: usize,

@@ -127,8 +127,8 @@ impl World {
                 self.check_up(host, before.as_deref(), &view);
                 self.check_share(host, before.as_deref(), &view);
                 self.on_met(host, before.as_deref(), &view);
-                // In large simulations, skip the hundreds of views that add only joining nests.
-                // They make no difference, because `hosts_seen_by` ignores joining nests.
+                // A large simulation has hundreds of view changes that only add a joining nest.
+                // Skip them, because `hosts_seen_by` ignores joining nests anyway.
                 let same = before.as_ref().is_some_and(|it| it.fingerprint() == view.fingerprint());
                 if !same || self.hosts.len() <= FEW {
                     let seen = self.hosts_seen_by(host);
@@ -260,8 +260,8 @@ impl World {
         self.facts.on_gone(host, |name, alive| {
             let mut others = nests.iter().filter_map(|host| host.nest.as_ref());
             let known = others.any(|nest| nest.find(name).is_some());
-            // `alive` is whether the bird exists, according to the last answer to a user. The
-            // checks keep relying on that answer only if the surviving registries agree.
+            // `alive` is what a user was last told: that the bird exists, or that it doesn't. The
+            // checks keep trusting that answer only if the surviving registries agree.
             known == alive
         });
     }
@@ -269,8 +269,8 @@ impl World {
     fn on_renamed(&mut self, host: usize, id: NestId) {
         let former = self.by_id.iter().filter(|(_, at)| **at == host).map(|(id, _)| *id);
         self.hosts[host].body.former.extend(former);
-        // Rebuild the map instead of removing the old ID. If two nests had the same ID, its entry
-        // may belong to the other nest.
+        // Rebuild the map instead of removing the old ID. Two nests may have shared that ID, and
+        // the other nest still needs its entry.
         let ids = self.hosts.iter().zip(0..).filter_map(|(host, at)| Some((host.id()?, at)));
         self.by_id = ids.collect();
         debug_assert_eq!(self.hosts[host].id(), Some(id));
@@ -278,7 +278,8 @@ impl World {
         self.close_links_of(host, Duration::ZERO);
     }
 
-    /// Sets the state of an instance, and returns the fencing token that identifies the instance.
+    /// Sets the state of an instance. Returns the instance's first fencing token, which serves as
+    /// its ID.
     fn turn(&mut self, host: usize, name: &BirdName, state: State) -> Option<Fence> {
         let entry = self.hosts[host].body.table.get_mut(name)?;
         entry.state = state;

@@ -46,7 +46,8 @@ struct About {
     fresh: bool,
     /// When the bird last ended by itself. Other nests may learn of the end later.
     ended: Option<Time>,
-    /// Until when the name's owner may be unaware that the bird ended on another nest.
+    /// Set if the bird ended on a nest other than its owner: the time by which the owner should
+    /// have learned of the end.
     unheard: Option<Time>,
     /// Incremented at every request and event for this name. If the counter changes during a call,
     /// the bird may have been stopped or replaced meanwhile.
@@ -97,8 +98,8 @@ impl Facts {
         about.open.insert(req);
     }
 
-    /// Records what an answer proves about the bird's existence. `heard(name)` returns whether the
-    /// requesting nest has received all start operations for the name.
+    /// Records what an answer proves about the bird's existence. The callback `heard` tells whether
+    /// the requesting nest has received every registry operation that started a bird of this name.
     pub(super) fn on_answer(
         &mut self,
         req: ReqId,
@@ -124,9 +125,9 @@ impl Facts {
             // During a partition, the nest that answered may not know the other side's bird.
             Answer::NoSuchBird | Answer::HatchFailed { .. } if self.torn => about.certain = None,
             Answer::Stopped if about.fresh => about.certain = None,
-            // If the nest that received a stop request dies, the request is repeated, and succeeds
-            // even if no bird is found. But the bird may still run on the other side of the
-            // partition.
+            // `Stopped` proves nothing here: the bird may still run on the other side of the
+            // partition. A stop request is retried if its receiver dies, and the retry succeeds
+            // even if it finds no bird.
             Answer::Stopped if self.torn && !heard(&asked.name) => about.certain = None,
             Answer::Stopped | Answer::NoSuchBird | Answer::HatchFailed { .. } if alone => {
                 about.certain = Some(false);
@@ -145,17 +146,18 @@ impl Facts {
         Some(Verdict { asked, before, alone })
     }
 
-    /// Marks a bird's existence as uncertain after a request to undo a start. The undo stops the
-    /// bird only if that start created it.
+    /// Handles a request to undo a start. The bird's existence becomes uncertain, because the undo
+    /// stops the bird only if the undone start created it.
     pub(super) fn on_undo(&mut self, name: &BirdName) {
         let about = self.names.entry(name.clone()).or_default();
         about.doubt();
         about.loose = true;
     }
 
-    /// Records that a bird ended by itself. After a fault (`rough`), another instance may continue
-    /// elsewhere. `at_home` is true if the bird ran on the owner of its name. Otherwise the owner
-    /// learns of the end later.
+    /// Records that a bird ended by itself.
+    ///
+    /// - `at_home`: the bird ran on the owner of its name, so the owner knows of the end at once.
+    /// - `rough`: a fault has occurred, so another instance may still run elsewhere.
     pub(super) fn on_own_end(&mut self, name: &BirdName, at_home: bool, rough: bool, now: Time) {
         let about = self.names.entry(name.clone()).or_default();
         about.ended = Some(now);
@@ -181,7 +183,8 @@ impl Facts {
     pub(super) fn on_torn(&mut self, now: Time) {
         self.torn = true;
         for about in self.names.values_mut() {
-            // An open request or a recent end of the bird may take effect on either side.
+            // If a request is open or the bird ended recently, the two sides may disagree on
+            // whether the bird exists.
             if !about.open.is_empty() || about.ended.is_some_and(|at| now < at + UNDER_WAY) {
                 about.doubt();
                 about.loose = true;
@@ -190,8 +193,8 @@ impl Facts {
     }
 
     /// Records that a nest rejoined after its incarnation was garbage-collected. Stopped birds may
-    /// now reappear: a stop on one side of a partition doesn't remove a record that the other side
-    /// has rewritten.
+    /// now reappear. If one side of a partition rewrote a bird's record, the new record survives a
+    /// stop on the other side.
     pub(super) fn on_renewed(&mut self) {
         for about in self.names.values_mut() {
             about.certain = about.certain.filter(|&lives| lives);
@@ -200,9 +203,9 @@ impl Facts {
         }
     }
 
-    /// Records that a nest is lost. Its pending requests become uncertain, and so does any fact
-    /// that only this nest knew. `known(name, alive)` returns whether the other nests agree with
-    /// `alive`.
+    /// Records that a nest is lost. The outcomes of its pending requests become uncertain, as do
+    /// facts that no other nest knew. `known(name, alive)` must return whether the surviving nests
+    /// agree that the bird is alive (or, with `false`, that it isn't).
     pub(super) fn on_gone(&mut self, host: usize, known: impl Fn(&BirdName, bool) -> bool) {
         let lost: Vec<ReqId> = self
             .asked
@@ -220,8 +223,8 @@ impl Facts {
             }
         }
         for (name, about) in &mut self.names {
-            // If the bird was started during a partition, a record on another nest proves nothing:
-            // it may belong to another bird with this name.
+            // Both sides of a partition may have started a bird with this name (`fresh`). A record
+            // on a surviving nest then proves nothing, because it may be the other bird's.
             let fresh = about.fresh;
             let lost = |alive: bool| fresh || !known(name, alive);
             if about.certain.is_some_and(lost) {

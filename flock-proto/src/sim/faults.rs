@@ -21,8 +21,8 @@ impl World {
         self.vacate(host);
     }
 
-    /// Closes the sockets of a host. Its peers notice this after the delay `after`. If that is
-    /// zero, they notice it once the frames in transit to them have arrived.
+    /// Closes the sockets of a host. Its peers notice after the delay `after`. With a zero delay,
+    /// each peer notices as soon as it has received the frames still in transit.
     pub(super) fn close_links_of(&mut self, host: usize, after: Duration) {
         for id in self.net.links_of(host) {
             let Some(link) = self.net.link_mut(id) else { continue };
@@ -107,8 +107,8 @@ impl World {
         }
     }
 
-    /// Delays all frames in transit to one end of a link by `span`. Overdue frames arrive after the
-    /// usual latency.
+    /// Delays all frames in transit to one end of a link by `span`. Each frame arrives at least one
+    /// network latency from now, even if it is already overdue.
     fn reschedule(&mut self, id: LinkId, side: usize, span: Duration) {
         let delay = self.latency();
         let soonest = self.now + delay;
@@ -192,8 +192,8 @@ impl World {
         }
     }
 
-    /// Freezes a process for a while, unless it was frozen less than six seconds ago. Otherwise
-    /// several short freezes could add up, and the other nests would declare the nest dead.
+    /// Freezes a process for a while. Does nothing within six seconds of the previous freeze,
+    /// because back-to-back freezes could get the nest declared dead.
     pub fn freeze(&mut self, host: usize, span: Duration) {
         if self.now.since(self.hosts[host].frozen_until) > Duration::from_secs(6) {
             self.freeze_hard(host, span);

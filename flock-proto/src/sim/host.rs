@@ -24,8 +24,9 @@ pub(super) struct Host {
     pub(super) skew: i64,
     /// How many microseconds the host's system clock is ahead of simulated time.
     pub(super) error: i64,
-    /// The part of the clock error that peers ignore when this nest connects. Otherwise they would
-    /// reject the nest, and scenarios with wrong clocks would only test partitions.
+    /// The part of the clock error that is hidden from the handshake's clock check. If peers saw
+    /// the whole error, they would refuse to connect, and a wrong clock would be just another
+    /// partition.
     pub(super) tolerated: i64,
     /// The offsets of the wall clock and the system clock from the nest's monotonic clock, in
     /// microseconds. Copied from the last `Effect::WallClock`.
@@ -41,7 +42,7 @@ pub(super) struct Host {
     pub(super) timers: BTreeSet<Time>,
     /// The control links that this host regards as open, by peer.
     pub(super) control: NestMap<LinkId>,
-    /// For each other host, the ID that its nest had when this process last linked to it.
+    /// The nest ID last seen on each other host, recorded whenever a link to that host opens.
     pub(super) known: BTreeMap<usize, NestId>,
 }
 
@@ -70,8 +71,9 @@ impl Host {
         self.nest.as_ref().map(Nest::id)
     }
 
-    /// Whether the clocks of two nests are close enough for a link. Each nest offers its wall clock
-    /// and possibly its system clock. One pair that differs by at most `most` is enough.
+    /// Whether the clocks of two nests are close enough for a link. Each nest has a wall clock and
+    /// possibly a system clock. The check passes if any clock of one nest is within `most` of any
+    /// clock of the other.
     pub(super) fn agrees_with(&self, other: &Self, most: Duration) -> bool {
         let clocks = |it: &Self| {
             let (wall, system) = it.wall;
@@ -182,8 +184,8 @@ pub(super) enum State {
     Running,
     Ending,
     Departing,
-    /// The instance has ended because the bird moves to another nest. Messages that wait for the
-    /// bird are kept.
+    /// The instance has ended, because the bird is moving or was idle. The entry remains so that
+    /// queued messages aren't lost.
     Kept,
     Moved(NestId),
 }
@@ -201,8 +203,8 @@ pub(super) struct Entry {
     pub(super) state: State,
     pub(super) birth: Option<Dot>,
     pub(super) fence: Fence,
-    /// The fencing token with which the instance hatched. It identifies the instance, because
-    /// `fence` can change.
+    /// The fencing token with which the instance hatched. Unlike `fence`, it never changes, so it
+    /// serves as the instance's ID.
     pub(super) first_fence: Fence,
     pub(super) crashes: Vec<Time>,
     pub(super) queue: VecDeque<Envelope>,
@@ -211,7 +213,7 @@ pub(super) struct Entry {
     pub(super) ran: bool,
     /// The number of checkpoints that this instance has taken.
     pub(super) checkpoints: u64,
-    /// The calls that the latest checkpoints contain, by checkpoint number.
+    /// Maps the number of each recent checkpoint to the calls that the checkpoint contains.
     pub(super) taken: BTreeMap<u64, BTreeSet<u64>>,
 }
 
@@ -253,8 +255,11 @@ pub(super) struct Body {
 
 impl Body {
     /// Switches to a new membership view, and removes outdated `State::Moved` entries. An entry
-    /// stays only if the bird's new nest is still a member and this nest still owns the bird's
-    /// name.
+    /// stays only if all of these hold:
+    ///
+    /// - The bird's new nest is still a member.
+    /// - This nest owns the bird's name in both the old and the new view.
+    /// - In both views, all nests can run the same birds.
     pub(super) fn enter(&mut self, view: Arc<View>) {
         let before = self.view.replace(view.clone());
         if before.as_ref().is_some_and(|old| old.fingerprint() == view.fingerprint()) {

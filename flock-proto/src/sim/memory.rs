@@ -24,8 +24,8 @@ pub(super) struct Memory {
 /// The part of a bird's state that one instance contributed.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 struct Known {
-    /// How much of the instance's state was restored or merged: the number of the latest
-    /// checkpoint, or `u64::MAX` for the final state.
+    /// The latest state of this instance that was restored or merged: a checkpoint number, or
+    /// `u64::MAX` for the final state.
     reach: u64,
     numbers: BTreeSet<u64>,
 }
@@ -43,7 +43,7 @@ pub(super) enum Taken {
     Fresh,
     /// The two states overlapped, because both descend from the same checkpoint.
     Partly,
-    /// This state, or a later one of the same instance, had already been merged.
+    /// A duplicate: the same state had already been merged, or a later state of the same instance.
     Twice,
 }
 
@@ -89,7 +89,7 @@ impl Memory {
         Self { life, lives, number: None }
     }
 
-    /// Merges the state that another instance left into this state.
+    /// Merges another instance's state into this one.
     pub(super) fn merge(&mut self, other: Self) -> Taken {
         let known = self.lives.get(&other.life).map(|known| known.reach);
         let twice =

@@ -18,7 +18,7 @@ pub(super) enum LinkKind {
     Data,
 }
 
-/// One end of a link: the host, and the incarnation of its nest that opened the link.
+/// One end of a link: the host, and the ID that its nest had when the link was opened.
 pub(super) type End = (usize, NestId);
 
 /// A link between two hosts. End 0 is the host that dialled.

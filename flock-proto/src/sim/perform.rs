@@ -148,9 +148,10 @@ const fn is_seed(host: usize) -> bool {
     host < 2
 }
 
-/// Returns the nests' configuration for a script. A short operation log often forces nests to
-/// compare whole registries. Scripts with a short log also get small messages, so that even a few
-/// birds span many messages.
+/// Returns the nests' configuration for a script.
+///
+/// Scripts with a short operation log exercise the comparison of whole registries. They also get a
+/// small message size, so that even a few birds need many messages.
 fn config(script: &Script) -> Config {
     let log_len = script.log_len;
     let mut config = Config::default();
@@ -491,9 +492,10 @@ impl<'a> ScriptRunner<'a> {
         }
     }
 
-    /// Cuts the connection between two hosts that other hosts can still reach. A `smooth` scenario
-    /// must not become partitioned, so it skips this step while another connection is cut or a nest
-    /// joins or leaves.
+    /// Cuts the connection between two hosts. Other hosts can still reach both.
+    ///
+    /// A `smooth` scenario must never have a partition. So it cuts only while all other connections
+    /// work and no nest is joining or leaving.
     fn cut_pair(&mut self, a: u32, b: u32) {
         let all_up = self.world.up().len() == self.world.running().len();
         let strict = self.script.smooth;
@@ -564,8 +566,8 @@ impl<'a> ScriptRunner<'a> {
             self.boot(1);
         }
         if self.script.majority {
-            // Dead nests still count as members, so the live nests may have no majority. Restart
-            // the dead nests, because the others would wait for a majority forever.
+            // Restart the dead nests. They still count as members, so without them the live nests
+            // might never regain a majority.
             for host in 0..self.world.len() {
                 self.boot(host);
             }

@@ -44,13 +44,13 @@ impl World {
         self.variety.builds.get(&host).copied().unwrap_or_default()
     }
 
-    /// The timeout of requests: normally 5 s, half of Flock's default. It is 10 s if nests have
-    /// random species and labels, because a request then crosses twice as many links.
+    /// The timeout of requests: normally 5 s, half of Flock's default. If nests have random species
+    /// and labels, a request needs twice as many hops, so the timeout is 10 s.
     pub(super) const fn patience(&self) -> std::time::Duration {
         std::time::Duration::from_secs(if self.variety.random { 10 } else { 5 })
     }
 
-    /// After a fault, skips the check for lost state if no nest can run the bird.
+    /// After a fault, exempts birds from the check for lost state if no nest can run them.
     pub(super) fn excuse_unplaced(&mut self) {
         let nest = self
             .running()

@@ -60,8 +60,8 @@ pub fn plan(story: Story) -> Script {
 /// requests conflict.
 const FEW_NAMES: u32 = 8;
 
-/// The number of birds that users start when a frozen nest resumes. They start about one per
-/// millisecond, so the starts last until the views have merged.
+/// The number of birds that users start when a frozen nest resumes. At about one start per
+/// millisecond, this is enough to keep users busy until the views have merged.
 const THAW_NAMES: u32 = 300;
 
 struct Planner {
@@ -97,8 +97,8 @@ impl Planner {
         let balance = !steady && story.kind != Kind::Thawing;
         let one_in = |n: u64, of: u64| balance && story.seed % n == of;
         let passive = if one_in(5, 0) { 1 + (story.seed / 5 % 2) as u32 } else { 0 };
-        // Combine slow hatches with checkpoints only in `Rough` scenarios. The combination can make
-        // requests time out, which most other kinds of scenario forbid.
+        // Combine slow hatches with checkpoints only in `Rough` scenarios. Together they can make
+        // requests time out, and most other kinds of scenario treat a timeout as a failure.
         let forgiving = slow_hatches == 0 || story.kind == Kind::Rough;
         let standby = if !steady && story.seed % 3 == 1 && forgiving { 2 } else { 0 };
         let script = Script {
@@ -215,9 +215,9 @@ impl Planner {
         self.script.lines.push(Line { deed, then });
     }
 
-    /// Sometimes makes a link drop all frames silently, in a fifth of the scenarios. Not used for
-    /// `Restless` scenarios: with their other delays, requests would time out before the nests
-    /// detect the dead link.
+    /// Occasionally makes a link drop all frames silently. Only a fifth of the scenarios do this.
+    /// `Restless` scenarios never do: they already have so many delays that requests would time out
+    /// before the dead link is detected.
     fn deafen_some_link(&mut self) {
         let forgets = self.story.seed % 5 == 3 && self.story.kind != Kind::Steady;
         if forgets && self.firewalls.one_in(20) {
@@ -361,8 +361,8 @@ impl Planner {
         self.then(Deed::Rest {}, 100);
     }
 
-    /// Adds a scene in which calls wait for birds that hatch, while the links that carry the
-    /// replies break.
+    /// Adds a scene in which calls wait for their birds to hatch. Meanwhile, the links needed for
+    /// the replies break.
     fn hatching_scene(&mut self) {
         let host = self.host();
         for _ in 0..12 {

@@ -160,8 +160,9 @@ impl Wheel {
         }
         let start = Self::list(self.from);
         let (word, bit) = (start / 64, start % 64);
-        // Search the bit set `full` once around the wheel. The first word is searched in two parts:
-        // first the bits from the start on, and at the end the bits before the start.
+        // Find the first set bit in `full`, beginning at `start` and wrapping around. The word that
+        // contains `start` is visited twice: first for the bits from `start` on, and last for the
+        // bits before it.
         let words = (0..=self.full.len()).map(|i| {
             let at = (word + i) % self.full.len();
             let seen = match i {

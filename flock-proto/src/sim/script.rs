@@ -94,14 +94,14 @@ deeds! {
     Kill = "kill" (host),
     /// The nest's process on the host is killed, and restarted after `ms` milliseconds.
     Restart = "restart" (host, ms),
-    /// The nests on the first two hosts, which are the seeds, are killed, unless no other nest is
-    /// running.
+    /// The seed nests, on the first two hosts, are killed. Skipped if they are the only running
+    /// nests.
     KillSeeds = "kill-seeds" (),
-    /// The host's process is frozen for `ms` milliseconds. That is too short for other nests to
-    /// declare it dead.
+    /// The host's process is frozen for `ms` milliseconds, too briefly for its nest to be declared
+    /// dead.
     Freeze = "freeze" (host, ms),
-    /// The host's process is frozen for `ms` milliseconds. That may be so long that other nests
-    /// declare it dead.
+    /// The host's process is frozen for `ms` milliseconds, possibly long enough for its nest to be
+    /// declared dead.
     FreezeLong = "freeze-long" (host, ms),
     /// The host's machine is suspended for `ms` milliseconds. Its clocks stop during this time.
     Sleep = "sleep" (host, ms),

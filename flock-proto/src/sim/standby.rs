@@ -43,8 +43,8 @@ impl World {
         self.feed(host, Input::Checkpoint { name, fence, number, snapshot });
     }
 
-    /// Records which host stores a checkpoint, for the checks of lost state. `by` is the nest that
-    /// stored the checkpoint, or the reason why none did.
+    /// Records which host stores a checkpoint, so that the checks know which state must survive a
+    /// crash. `by` names the nest that stored the checkpoint, or says why storing it failed.
     pub(super) fn on_checkpointed(
         &mut self,
         host: usize,

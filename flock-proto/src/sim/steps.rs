@@ -66,8 +66,8 @@ impl World {
         true
     }
 
-    /// Schedules the nest's next timer event. If an earlier one is already scheduled, that event
-    /// will schedule the next one.
+    /// Schedules a timer event for the nest's next deadline. Does nothing if an earlier event is
+    /// pending, because the timer is re-armed when that event fires.
     pub(super) fn arm(&mut self, host: usize) {
         let it = &mut self.hosts[host];
         let Some(nest) = &it.nest else { return };
@@ -143,8 +143,8 @@ impl World {
         let (sender, from) = link.ends[1 - side];
         let Some(&(at, _)) = link.lanes[side].frames.front() else { return };
         let frozen = self.hosts[host].frozen_until;
-        // Do nothing if the frame can't arrive yet. Another event will deliver it after its delay,
-        // or when the cut ends or the link opens.
+        // Do nothing if the frame is delayed, the connection is cut, or the link is still opening.
+        // A later event will deliver the frame.
         let opening = link.greeting && link.kind == LinkKind::Data;
         if at > self.now || opening || self.net.is_cut(sender, host) {
             return;

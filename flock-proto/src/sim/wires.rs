@@ -114,9 +114,11 @@ impl World {
         self.feed(target, Input::LinkOpened { peer, dialled: None });
     }
 
-    /// Checks whether `target` sees another nest with the same name as the nest on `host`. Returns
-    /// `None` if not. `Some(true)` means that the other nest is joining or leaving, so the name may
-    /// soon be free.
+    /// Checks whether the name of the nest on `host` is already taken in the view of `target`.
+    ///
+    /// - `None`: the name is free.
+    /// - `Some(true)`: a joining or leaving nest has the name, so it may soon be free.
+    /// - `Some(false)`: a nest that is up has the name.
     fn namesake_seen(&self, host: usize, target: usize) -> Option<bool> {
         let name = &self.hosts[host].name;
         let mut others =

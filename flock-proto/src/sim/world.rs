@@ -49,8 +49,8 @@ pub struct World {
     /// Whether `Rebalancing::Passive` applies only to every second host. With that setting, new
     /// nests take over birds only when a user asks for a rebalance.
     pub(super) passive_by_halves: bool,
-    /// The seeds of new nests, besides the first two hosts. If `None`, each new nest uses a random
-    /// running nest instead.
+    /// Extra seeds for new nests, which always use the first two hosts as well. If `None`, the
+    /// extra seed is a random running nest.
     pub(super) seeds: Option<Vec<usize>>,
     pub(super) variety: super::placement::Variety,
     pub(super) next_number: u64,
@@ -60,12 +60,12 @@ pub struct World {
     pub answers: BTreeMap<ReqId, Answer>,
     /// The outcomes of calls, by call number.
     pub ended: BTreeMap<u64, CallEnd>,
-    /// The bird and the key of each reminder whose handler has returned.
+    /// The reminders that have fired and been handled, as `(bird, key)`.
     pub reminded: Vec<(BirdName, BirdName)>,
     pub(super) checks: Checks,
     /// How often each kind of event occurred. The key is a short name of the kind.
     pub events: BTreeMap<&'static str, u64>,
-    /// Each nest that was declared dead, with the host whose nest declared it.
+    /// Every time a nest was declared dead: the host that declared it, and the dead nest's name.
     pub downs: Vec<(usize, NestName)>,
     /// The number and the total bytes of frames that arrived over control links.
     pub frames: (u64, u64),

@@ -12,8 +12,8 @@ use crate::{Fence, NestId, SpeciesId};
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct LifeId(pub NestId, pub Fence);
 
-/// Identifies a snapshot by its instance and checkpoint number. `None` instead of a number means
-/// the instance's final state.
+/// Identifies a snapshot by its instance and checkpoint number. The number is `None` for the
+/// instance's final state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Moment(pub LifeId, pub Option<u64>);
 
@@ -50,8 +50,8 @@ pub struct Snapshot {
 }
 
 impl Snapshot {
-    /// The maximum length of `past`. Each move of the bird adds an entry and may evict the oldest.
-    /// So a duplicate snapshot can be merged twice only if it arrives `PAST` moves late.
+    /// The maximum length of `past`. Each move of the bird adds an entry, and a full list drops its
+    /// oldest. So a duplicate snapshot is detected unless the bird has since moved `PAST` times.
     pub const PAST: usize = 32;
 
     /// The identifier of this state.
@@ -78,8 +78,8 @@ pub struct Carried {
     /// Whether another nest should always hold a checkpoint of the bird.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub standby: bool,
-    /// Whether `snapshot` is a checkpoint, used because the bird's nest was declared dead. It isn't
-    /// a final state: the old instance may have kept running.
+    /// Whether `snapshot` is a checkpoint rather than a final state. A checkpoint is used when the
+    /// bird's nest was declared dead. The old instance may have kept running after the checkpoint.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub copy: bool,
 }

@@ -124,8 +124,8 @@ frames! {
     14 Probed(Probed),
     /// The sender has left the flock for good.
     15 Goodbye(()),
-    /// Confirms that a joining nest is in the sender's member list. Also says what that nest needs
-    /// to become `Up`: which registry operations, and whose confirmations.
+    /// Confirms that a joining nest is in the sender's member list. Also lists what the joining
+    /// nest needs before it becomes `Up`: registry operations, and confirmations from other nests.
     16 Held(Held),
     /// Tells the receiver that the sender suspects it to be dead, so that the receiver can refute
     /// the suspicion.
@@ -156,8 +156,8 @@ frames! {
     31 Ready(Ready),
     /// Hands over a bird to the receiver. The sender has already stopped the bird.
     32 Depart(Depart),
-    /// The answer to `Depart`: the sender has taken over the bird, or already runs an instance that
-    /// takes precedence.
+    /// The answer to `Depart`: the sender has taken over the bird. Also sent if the sender already
+    /// runs an instance that takes precedence over the offered one.
     33 Hatched(Life),
     /// The answer to `Depart`: the sender doesn't own the name in its view.
     34 Refused(Refused),
@@ -176,8 +176,8 @@ frames! {
     42 Requests(Requests),
     /// The answers to `Requests`.
     43 Responses(Responses),
-    /// Asks the requesting nest for the exclusive right to execute its requests. A retried request
-    /// may have reached several nests, and only one may execute it.
+    /// Asks the nest that made some requests for the exclusive right to execute them. A retried
+    /// request may have reached several nests, and only one may execute it.
     44 Claims(Claims),
     /// The answer to `Claims`.
     45 Claimed(Claimed),
@@ -188,8 +188,8 @@ frames! {
     47 Post(Bytes),
     /// The species, labels and zone of the sender.
     48 Profile(crate::Profile),
-    /// Hands over a start request after the sender has registered the bird. The receiver hatches
-    /// the bird and answers the request.
+    /// Passes a start request on to the nest that will run the bird. The sender has already
+    /// registered the bird. The receiver hatches it and answers the request.
     49 Delegated(super::Delegated),
     /// Asks the name's owner on the hash ring to start a bird on demand. The call itself stays
     /// queued at the sender.
@@ -257,8 +257,8 @@ impl Header {
 /// The body of [`Frame::Heartbeat`], which keeps an idle link open.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Heartbeat {
-    /// A digest of all member metadata that the sender has. A receiver whose digest differs replies
-    /// with a `Roster` message.
+    /// A digest of the sender's metadata about all members. If the receiver's own digest differs,
+    /// it replies with a `Roster` message.
     pub cards: u64,
 }
 
@@ -272,8 +272,8 @@ pub struct Swim {
     pub clock: Option<u64>,
 }
 
-/// The metadata that a member publishes about itself. Of two cards of the same incarnation, the one
-/// with the greater `version` wins.
+/// The metadata that a member publishes about itself. If a nest receives two versions for the same
+/// incarnation, it keeps the one with the greater `version`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Card {
     /// The nest's incarnation.
@@ -296,8 +296,9 @@ pub struct Card {
     /// that the flock forgot its previous incarnation.
     #[serde(default)]
     pub renewed: bool,
-    /// The weight that the nest will get at the next rebalance; 0 if it isn't waiting for one.
-    /// Until then `weight` is 0, so older releases can safely ignore this field.
+    /// The weight that the nest will get at the next rebalance, or 0 if it isn't waiting for one. A
+    /// waiting nest publishes a `weight` of 0. So older releases, which ignore this field, still
+    /// compute the same ring.
     #[serde(default, skip_serializing_if = "is_default")]
     pub due: u32,
     /// How many rebalances users have requested on this nest. An increase signals all waiting nests
@@ -431,12 +432,13 @@ pub struct Seal {
     pub seq: u64,
     /// A digest of the sender's version vector.
     pub known: u64,
-    /// The sender's version vector. Omitted if the receiver's is probably equal. That saves
-    /// traffic, because after each change of the ring, every nest sends a `Seal` message to every
-    /// other nest.
+    /// The sender's version vector. Omitted if the receiver probably has the same vector. This
+    /// saves a lot of traffic, because every ring change makes each nest send a `Seal` message to
+    /// every other nest.
     pub vector: Option<Vector>,
     /// Asks the receiver to reply with its own `Seal` for this member list. The sender may have
-    /// missed that frame while it considered the receiver dead, without the receiver's knowledge.
+    /// missed that `Seal` while it considered the receiver dead. The receiver can't know this, so
+    /// it must be asked.
     pub wanted: bool,
     /// The birds that must move from the sender to the receiver under this member list. Includes
     /// birds that are already stopped but not yet handed over.
@@ -445,8 +447,9 @@ pub struct Seal {
     /// How many [`Listing`] frames preceded this frame. They carry the overflow of `listing`.
     #[serde(default)]
     pub parts: u32,
-    /// The sender's placement [`Rule`](crate::Rule) as a number, or 0 if its release predates
-    /// `Profile`. The rule and all members' profiles are also hashed into `view`.
+    /// The sender's placement [`Rule`](crate::Rule) as a number. 0 if the sender runs an old
+    /// release without `Profile` frames. The hash in `view` covers this rule too, as well as all
+    /// members' profiles.
     #[serde(default, skip_serializing_if = "is_default")]
     pub rule: u8,
 }
@@ -468,7 +471,8 @@ pub struct Listing {
 pub struct Ready {
     /// The hash of the sender's member list. All members have confirmed this list.
     pub view: Fingerprint,
-    /// Identifies the list of birds to hand over: the `seq` of the receiver's [`Seal`] frame.
+    /// The `seq` of the [`Seal`] frame that this frame answers. That `Seal` listed the birds to
+    /// hand over.
     pub seal: u64,
 }
 
@@ -523,8 +527,8 @@ pub struct Ended {
     /// must apply that operation before it handles this frame, or it would hatch the bird again.
     #[serde(default)]
     pub after: u64,
-    /// The final state of an instance that ended as a duplicate, for the surviving instance to
-    /// merge.
+    /// The instance's final state, if it was ended as a duplicate. The surviving instance merges
+    /// this state.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub left: Option<Snapshot>,
 }
@@ -555,9 +559,9 @@ pub struct Checkpointed {
 /// The body of [`Frame::Forget`], which deletes a checkpoint.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Forget {
-    /// An instance of the bird. All checkpoints of earlier instances are deleted.
+    /// An instance of the bird. The receiver deletes all checkpoints of earlier instances.
     pub life: Life,
-    /// The checkpoints of the instance `life` are deleted up to this sequence number.
+    /// The receiver also deletes the checkpoints of `life` itself, up to this sequence number.
     pub number: u64,
 }
 

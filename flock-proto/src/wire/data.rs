@@ -18,8 +18,9 @@
 //! 64 u8  length of the name, the name, the payload
 //! ```
 //!
-//! `Passed` has the layout of a reply. Its code is the call's hop count, and its payload is the
-//! nest to which the call was forwarded. `Cancelled` has the layout of a call without a payload.
+//! A `Passed` frame has the layout of a reply. The `code` field holds the call's hop count, and the
+//! payload is the ID of the nest that the call was forwarded to. A `Cancelled` frame has the layout
+//! of a call without a payload.
 
 use std::time::Duration;
 
@@ -126,14 +127,14 @@ pub enum DataFrame<'a> {
     Call(CallHead<'a>, &'a [u8]),
     /// A reply and its payload.
     Reply(ReplyHead, &'a [u8]),
-    /// Notifies the calling nest that the sender has forwarded its call to the given nest. If the
-    /// link to the sender breaks afterwards, the caller knows that the call isn't lost.
+    /// Tells the calling nest that the sender has forwarded the call to the given nest. From then
+    /// on, the caller doesn't treat the call as lost if its link to the sender breaks.
     ///
-    /// The header's code is the call's hop count. It shows which of several such frames is the
-    /// latest.
+    /// The header's `code` holds the call's hop count. If a call is forwarded several times, the
+    /// highest count marks the latest notification.
     ///
-    /// The nest ID 0 means that the call's outcome is unknown, because the link on which the sender
-    /// forwarded the call has broken.
+    /// A nest ID of 0 is special: the sender forwarded the call, but that link then broke. The
+    /// call's outcome is unknown.
     Passed(ReplyHead, NestId),
     /// The caller has stopped waiting for this call. If the call still waits for the bird, it
     /// needn't be handled. Only the fields that identify the call and its destination are valid.
@@ -192,7 +193,8 @@ impl<'a> DataFrame<'a> {
     /// Encodes the frame in two pieces, the header and the payload, and passes them to `send`.
     #[inline(always)]
     pub fn write<R>(&self, send: impl FnOnce(&[u8], &[u8]) -> R) -> R {
-        // Most headers are short, and clearing a buffer for the longest name takes time.
+        // Use a small buffer unless the name is long. Most names are short, and zeroing the large
+        // buffer takes time.
         let room: &mut [u8] = match self {
             Self::Call(head, _) | Self::Cancelled(head) if head.name.len() > SHORT_NAME => {
                 &mut [0; CALL_HEAD + 255]
@@ -234,7 +236,8 @@ impl CallHead<'_> {
         self.write_as(CANCELLED, out);
     }
 
-    // Inlined into `DataFrame::write`, where the size of the buffer is known and needs no checks.
+    // Inlining this into `DataFrame::write` lets the compiler see the buffer's size and remove the
+    // bounds checks.
     #[inline(always)]
     fn write_as(&self, kind: u8, out: &mut impl BufMut) {
         out.put_u8(WIRE_VERSION);

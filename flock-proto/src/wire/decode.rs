@@ -1,8 +1,8 @@
 //! Decodes the bodies of control frames with serde.
 //!
-//! The decoder of rmp-serde would take half of this crate's build time, because for each type it
-//! compiles code for every kind of MessagePack value. This decoder accepts lists and maps only
-//! where the type's definition asks for them, so each type adds little code.
+//! This decoder exists to save build time. rmp-serde generates code for every combination of Rust
+//! type and MessagePack value, which would double this crate's build time. This decoder accepts a
+//! list or map only where the type expects one, so each type adds little code.
 
 use serde::de::value::Error;
 use serde::de::{

@@ -55,8 +55,8 @@ pub struct Reminders {
 pub struct RemindersDigest {
     /// A digest of the sender's reminders.
     pub digest: u64,
-    /// If set and the digests differ, the receiver must fetch the differences before it uses its
-    /// reminders. Set when birds have changed owners, for example.
+    /// Whether the receiver must resolve any difference before it uses its reminders again. Set,
+    /// for example, after birds have changed owners.
     pub urgent: bool,
 }
 

@@ -73,8 +73,8 @@ pub enum Wish {
     },
 }
 
-/// The body of [`Frame::Claims`](super::Frame::Claims). Asks the requesting nest for the exclusive
-/// right to execute its requests, so that a retried request isn't executed twice.
+/// The body of [`Frame::Claims`](super::Frame::Claims). Asks the nest that made some requests for
+/// the exclusive right to execute them, so that a retried request isn't executed twice.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Claims {
     /// The requests that the sender wants to execute, by the ids that the receiver assigned.
@@ -89,16 +89,16 @@ pub struct Claims {
 /// may execute.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Claimed {
-    /// Ids of requests that the receiver may execute immediately. Answers to these requests from
-    /// any other nest are ignored.
+    /// Ids of requests that the receiver may execute immediately. From now on, only the receiver
+    /// may answer them, unless it delegates a request to another nest.
     #[serde(deserialize_with = "sparing")]
     pub granted: Vec<u64>,
     /// Ids of requests that have already been answered or have timed out. The receiver drops these
     /// requests.
     #[serde(deserialize_with = "sparing")]
     pub closed: Vec<u64>,
-    /// The time at which each granted request was made, by the sender's clock and in the order of
-    /// `granted`. Empty if the sender runs an earlier release.
+    /// For each request in `granted`: when it was made, by the sender's clock. Empty if the sender
+    /// runs an earlier release.
     #[serde(default, deserialize_with = "sparing", skip_serializing_if = "Vec::is_empty")]
     pub made: Vec<Hlc>,
     /// The number of the `Claims` message that this message answers.
@@ -176,7 +176,8 @@ pub struct Delegated {
     pub origin: NestId,
     /// The start request, without the bird's arguments.
     pub request: Request,
-    /// The registry operation that started the bird. It arrives after this frame.
+    /// The registry operation that started the bird. The operation itself is sent separately, and
+    /// arrives after this frame.
     pub birth: Dot,
     /// Whether `origin` had granted the sender the exclusive right to execute the request.
     pub claimed: bool,

@@ -3,33 +3,35 @@
 
 use crate::wire::decode::{Decoder, Value};
 
-/// Maximum nesting depth of values in control frames, and in payloads that nests of release 0.1.0
-/// can read. With rmp-serde's own limit of 1024, a few kilobytes can make the decoder allocate a
-/// gigabyte.
+/// Maximum nesting depth of a control frame. Release 0.1.0 applies the same limit to payloads.
+/// rmp-serde's own limit of 1024 is too high: a few kilobytes of input could make the decoder
+/// allocate a gigabyte.
 pub const MAX_DEPTH: usize = 32;
 
 /// Maximum number of values in a payload that nests of release 0.1.0 can read. Each element of a
 /// list counts.
 const MAX_VALUES: usize = 4 << 20;
 
-/// Maximum number of values in a control frame's body: `FEW`, plus one for each `BYTES_EACH` bytes
-/// of the body. Field names don't count. Valid frames are far below this limit, because most of
-/// their numbers take nine bytes.
+/// A control frame's body may contain `FEW + length / BYTES_EACH` values, not counting field names.
+/// Valid frames stay far below this limit, because most of their values are numbers that take nine
+/// bytes each.
 const FEW: usize = 2048;
 const BYTES_EACH: usize = 5;
 
 /// Checks whether nests of release 0.1.0 can read a payload.
 ///
 /// # Errors
-/// The text says what is wrong: the bytes must be exactly one complete MessagePack value, which
-/// isn't nested too deeply, contains at most 4 Mi values, and claims no more elements than it has
-/// bytes.
+/// Returns a description of the problem unless all of these hold:
+///
+/// - The bytes are exactly one complete MessagePack value.
+/// - The value isn't nested too deeply, and contains at most 4 Mi values.
+/// - No list or map claims more elements than there are bytes.
 pub fn check_payload(bytes: &[u8]) -> Result<(), &'static str> {
     walk(bytes, MAX_VALUES, false)
 }
 
-/// Checks the body of a control frame like [`check_payload`], but with a stricter limit on the
-/// number of values, because a number may take one byte in the frame and eight in memory.
+/// Like [`check_payload`], but for the body of a control frame. The limit on the number of values
+/// is stricter, because a one-byte number in the frame can take eight bytes in memory.
 pub(super) fn check_body(bytes: &[u8]) -> Result<(), &'static str> {
     walk(bytes, FEW + bytes.len() / BYTES_EACH, true)
 }
@@ -66,9 +68,9 @@ impl Walk<'_> {
     }
 }
 
-/// Deserialises lists in frames: `#[serde(deserialize_with = "sparing")]`. serde's own function
-/// allocates for the claimed length, up to a megabyte, before it reads an element. Here, memory
-/// grows with the elements that were read.
+/// Deserialises a list without trusting its declared length. Use it with
+/// `#[serde(deserialize_with = "sparing")]`. By default, serde preallocates up to a megabyte based
+/// on that length. This function allocates only as it reads elements.
 pub(super) fn sparing<'de, T, D>(from: D) -> Result<Vec<T>, D::Error>
 where
     T: serde::Deserialize<'de>,
@@ -148,7 +150,8 @@ mod tests {
     #[test]
     fn a_value_is_valid_exactly_if_a_second_check_says_so() {
         let mut rng = crate::Rng::new(3);
-        // Mostly the first bytes of short lists and maps, so that many random inputs are valid.
+        // Most of these bytes are MessagePack markers for short values, such as small lists and
+        // maps. Drawing from them makes many random inputs valid.
         let marks = [0x81, 0x82, 0x91, 0x92, 0xa1, 0xc0, 0xc4, 0xdc, 0xde, 0xd4, 0xcd, 0, 1, 2];
         let (mut whole, mut too_many) = (0, 0);
         for _ in 0..100_000 {

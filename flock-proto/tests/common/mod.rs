@@ -1,6 +1,6 @@
 //! Creates flocks for tests in the simulator.
 
-// No test program uses all of these functions.
+// Each test program uses only some of these functions.
 #![allow(dead_code)]
 
 use std::time::Duration;

@@ -19,7 +19,7 @@ pub(crate) struct Direct {
     nests: Vec<Nest>,
     /// Frames in transit: sender, receiver, bytes.
     pub(crate) wire: VecDeque<(usize, usize, Bytes)>,
-    /// Birds that are to hatch, or to end, when the test calls [`Direct::hatch`] or
+    /// Pending hatches and pending ends. The test completes them with [`Direct::hatch`] and
     /// [`Direct::end`].
     pub(crate) hatching: Vec<(usize, BirdName, Fence)>,
     pub(crate) ending: Vec<(usize, BirdName, Fence)>,
@@ -32,7 +32,7 @@ pub(crate) struct Direct {
     pub(crate) started: Vec<(usize, BirdName)>,
     /// The reason of each bird's last hatch.
     pub(crate) why: BTreeMap<BirdName, Why>,
-    /// Birds that are to stop so that they can move.
+    /// Birds that their nests have told to stop for a move.
     pub(crate) departing: Vec<(usize, BirdName, Fence)>,
     /// The states that birds were told to merge, each from a duplicate instance.
     pub(crate) merged: Vec<(usize, BirdName, Bytes)>,
@@ -167,7 +167,7 @@ impl Direct {
         Input::Start { req, name: name.clone(), species: SPECIES, args, or_get: false, deadline }
     }
 
-    /// Creates names that this nest owns.
+    /// Generates `count` bird names that are owned by the nest `at`.
     pub(crate) fn names_of(&self, at: usize, prefix: &str, count: usize) -> Vec<BirdName> {
         let view = self.nests[at].view();
         let all = (0..).map(|n| BirdName::new(&format!("{prefix}-{n}")).expect("a valid name"));

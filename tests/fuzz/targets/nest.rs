@@ -1,5 +1,5 @@
-//! Fuzz target: a whole nest that receives frames from two others. This also tests how the nest
-//! handles valid frames.
+//! Fuzz target: a whole nest that receives frames from two others. This covers not only the
+//! decoding of frames, but also what the nest does with them.
 #![no_main]
 
 use std::collections::BTreeSet;

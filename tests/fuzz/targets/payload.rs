@@ -36,9 +36,9 @@ fuzz_target!(|bytes: &[u8]| {
     let mut feed = Feed(bytes);
     let shape = feed.byte();
     let bytes = feed.0;
-    // `check(bytes, n)` allows `4 + n` bytes of memory per input byte. For lists, `n` is twice the
-    // element size, because they grow by doubling. Maps need more: one small entry may allocate a
-    // whole tree node or hash table.
+    // `check(bytes, n)` allows `4 + n` bytes of memory per input byte. For a list, `n` is twice the
+    // element size, because a `Vec` grows by doubling. A map needs a larger `n`, because one small
+    // entry may allocate a whole tree node or hash table.
     match shape % 8 {
         0 => check::<ByteBuf>(bytes, 0),
         1 => check::<String>(bytes, 0),

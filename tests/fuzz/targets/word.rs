@@ -6,8 +6,8 @@ use flock_fuzz::within;
 use libfuzzer_sys::fuzz_target;
 
 fuzz_target!(|bytes: &[u8]| {
-    // Decoding reads at most 1 KiB, and may use 8 times as much memory. An error message may need 4
-    // KiB more, because it may quote the input.
+    // The decoder reads at most 1 KiB of input, and may allocate 8 bytes per byte read. Allow
+    // another 4 KiB for an error message, which may quote the input.
     let Some(written) = within(8 * bytes.len().min(1024) + (4 << 10), || word(bytes)) else {
         return;
     };

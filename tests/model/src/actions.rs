@@ -1,9 +1,12 @@
 //! All steps that are possible in a state of the model.
 //!
-//! A step that is *due* happens sooner or later, and due steps may happen in any order: frames
-//! arrive, nests learn about each other, ended birds are reported. A step by *chance* may never
-//! happen, and the configuration limits how often it does. The flock is at rest when no step is
-//! due.
+//! There are two kinds of step:
+//!
+//! - A *due* step happens sooner or later, in any order with the others. For example, a frame
+//!   arrives, or a nest learns about another nest.
+//! - A *chance* step, such as a crash, may never happen. The configuration limits how often it can.
+//!
+//! The flock is at rest when no step is due.
 
 use crate::config::Policy;
 use crate::register::Ops;
@@ -28,8 +31,8 @@ pub enum Action {
     ChangeRule,
     /// A nest learns the current placement rule.
     LearnRule { me: u8 },
-    /// A nest confirms its view again with a `Seal` message, because it has since received registry
-    /// operations that the receiver requires.
+    /// A nest sends a new `Seal` message to confirm its view again. The receiver couldn't accept
+    /// the previous one, because the sender still lacked some registry operations.
     Reseal { from: u8, to: u8 },
     /// A nest learns another nest's state: joining, up, leaving or left. The other nest may be in a
     /// later state by now.
@@ -112,8 +115,9 @@ impl Step<'_> {
         next
     }
 
-    /// Turns a `Gossip` step with several operations into a `Push` step. The `Push` delivers only
-    /// the next operation that the sender itself issued.
+    /// Returns a `Push` step that delivers just one of the operations of a `Gossip` step: the
+    /// oldest one issued by the sender itself. Returns `None` unless the `Gossip` step carries
+    /// several.
     fn push_instead_of(&self, due: Action) -> Option<Action> {
         let Action::Gossip { from, to } = due else { return None };
         let new = self.nest(from.into()).known & !self.nest(to.into()).known;

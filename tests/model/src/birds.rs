@@ -113,8 +113,8 @@ impl Step<'_> {
         self.is_settled(me, name) || !self.follows(Rule::DecideSettled)
     }
 
-    /// Whether peers have ended or handed over every instance of this bird that they reported.
-    /// Until then, this nest must not hatch the bird (rule 3 in `rules.rs`).
+    /// Whether every instance of this bird that a peer reported has since ended or been handed
+    /// over. Until then, this nest must not hatch the bird (rule 3 in `rules.rs`).
     fn is_accounted_for(&self, me: Id, name: Name) -> bool {
         let here = self.here(me, name);
         let winner = self.winner_birth(me, name);
@@ -178,8 +178,8 @@ impl Step<'_> {
         self.round(me);
     }
 
-    /// Reports to the name's owner that an instance has ended here. An instance that lost a
-    /// conflict is also recorded in `lost`, so that the report can be repeated.
+    /// Tells the name's owner that an instance has ended here. If the instance lost a conflict,
+    /// also records it in `lost`, so that the report can be repeated.
     fn follow_up(&mut self, me: Id, name: Name, bird: Bird) {
         let left = self.left_by(me, name, bird);
         self.report_ended(me, name, bird.life, left);
@@ -205,8 +205,8 @@ impl Step<'_> {
         }
     }
 
-    /// Applies an `Ended` message, or buffers it until this nest has all registry operations that
-    /// the sender issued before the message.
+    /// Applies an `Ended` message. If this nest lacks some of the sender's earlier registry
+    /// operations, buffers the message until they arrive.
     pub(crate) fn on_ended(&mut self, me: Id, from: Id, ended: Ended) {
         let known = ended.after & !self.nest(me).known == 0;
         if known || !self.follows(Rule::EndsInOrder) {
@@ -241,8 +241,9 @@ impl Step<'_> {
             && let Some(kept) = &mut self.nest_mut(me).seals[from]
             && is_that(kept.seal.listing[name])
         {
-            // Also remove the instance from the sender's stored `Seal` message. That message may be
-            // applied in a later view, and this nest would then wait for the instance again.
+            // Also remove the instance from the stored copy of the sender's `Seal` message.
+            // Otherwise, applying that message in a later view would make this nest wait for an
+            // instance that has already ended.
             kept.seal.listing[name] = None;
         }
         let goes_on = self.owns(me, name) && self.winner_birth(me, name).is_some();
@@ -278,8 +279,8 @@ impl Step<'_> {
         }
     }
 
-    /// Rewrites the registry record of a bird that still runs here, after another instance ended by
-    /// itself and removed the record. The local instance must keep running.
+    /// Restores the registry record of a bird that still runs here. Another instance ended by
+    /// itself and removed the record, but the local instance must keep running.
     pub(crate) fn outlive(&mut self, me: Id, name: Name) {
         let Some(bird) = self.here(me, name).bird.filter(|bird| bird.phase == Phase::Running)
         else {

@@ -35,8 +35,8 @@ impl Step<'_> {
         }
     }
 
-    /// Checks that no bird runs on two nests. Unless the policy is `Majority`, nests that may have
-    /// declared each other dead are exempt.
+    /// Checks that no bird runs on two nests. Two nests are exempt if they may have declared each
+    /// other dead. With the policy `Majority`, a partition alone doesn't exempt them.
     fn check_lives(&mut self, name: Name) {
         let lives: Vec<Id> =
             self.running().filter(|&id| self.here(id, name).bird.is_some()).collect();
@@ -98,8 +98,8 @@ impl Step<'_> {
         }
     }
 
-    /// Checks a bird that must end because its registry record was removed. A user must have
-    /// stopped the bird: the end of another instance isn't a sufficient reason.
+    /// Checks that a nest has a valid reason to end a bird whose registry record was removed. A
+    /// user's stop is valid. It isn't enough that another instance ended by itself.
     pub(crate) fn check_end(&mut self, me: Id, name: Name, birth: u8) {
         let known = self.nest(me).known;
         let ops = self
@@ -122,8 +122,8 @@ impl Step<'_> {
         }
     }
 
-    /// Checks that a nest is right to treat a name as free. No bird of this name may exist, and no
-    /// `Seal` message to this nest may list a live one.
+    /// Checks that a nest is right to treat a name as free. The nest is wrong if a bird of this
+    /// name exists, or if a peer has reported a live one in a `Seal` message.
     pub(crate) fn check_denial(&mut self, me: Id, name: Name) {
         if self.is_whole() && self.is_sure(name) {
             self.fail(
@@ -143,9 +143,9 @@ impl Step<'_> {
         }
     }
 
-    /// Checks a bird that hatches: it must not have been stopped before. If it wasn't handed over,
-    /// no other nest may run it or keep its state. Skipped if the configuration lets nests declare
-    /// each other dead.
+    /// Checks that a hatching bird hasn't been stopped. If the bird hatches without a hand-over,
+    /// also checks that no other nest runs it or holds its state. Both checks are skipped if the
+    /// configuration lets nests declare each other dead.
     pub(crate) fn check_hatch(&mut self, me: Id, name: Name, birth: u8, moves: bool) {
         if !self.config.is_smooth() {
             return;
@@ -191,8 +191,7 @@ impl Step<'_> {
         }
     }
 
-    /// Checks a start that is refused because the bird exists. The bird must not have been started
-    /// by the same request.
+    /// Checks that a start request isn't refused because of a bird that the request itself started.
     pub(crate) fn check_refusal(&mut self, request: usize, born: Option<u8>) {
         if born == Some(request as u8) {
             self.fail(
@@ -202,8 +201,8 @@ impl Step<'_> {
         }
     }
 
-    /// Checks that a start isn't executed twice. Registry operations that no running nest knows are
-    /// ignored.
+    /// Checks that a start isn't executed twice. An earlier execution counts only if a running nest
+    /// still knows its registry operation.
     pub(crate) fn check_start(&mut self, request: usize) {
         let parted = self.world.apart
             || self.config.budget.crashes > 0
@@ -255,8 +254,11 @@ impl Step<'_> {
         self.config.side == 0 && self.config.budget.misjudged == 0 && !self.world.apart
     }
 
-    /// Whether a bird of this name certainly exists. That requires an initial bird or an
-    /// acknowledged start. The bird must not have ended, and a running nest must know of it.
+    /// Whether a bird of this name certainly exists. All of these must hold:
+    ///
+    /// - The bird existed from the beginning, or its start was acknowledged.
+    /// - The bird hasn't ended.
+    /// - A running nest knows of it.
     fn is_sure(&self, name: Name) -> bool {
         let known = self.running().fold(0, |known, id| known | self.nest(id).known);
         let births = self.world.register.each(known).filter(|(_, op)| op.deed == Deed::Start);
@@ -303,8 +305,9 @@ impl Step<'_> {
         self.check_memories(first);
     }
 
-    /// Checks that every bird with a record runs exactly once, on the nest that owns its name, and
-    /// that no hand-over is unfinished. If no nest is eligible, the owner may keep the state.
+    /// Checks that every registered bird runs on the owner of its name and nowhere else, and that
+    /// all hand-overs are complete. If no nest can run the bird, the owner may store its state
+    /// instead.
     fn check_place(&mut self, running: &[Id], name: Name) {
         let Some(owner) = self.owner(running[0], name) else { return };
         let winner = self.winner_birth(owner, name);
@@ -390,8 +393,9 @@ impl Step<'_> {
                 let is_back = stopped
                     .map(|(_, op)| op.birth)
                     .any(|birth| self.is_alive(first, it.name, birth));
-                // A stopped bird may reappear if the other side of a partition rewrote its record
-                // to resolve a conflict. The stop doesn't remove that new record.
+                // A stopped bird may legitimately reappear after a partition. If the other side
+                // resolved a conflict, it wrote a new record for the bird, and the stop removed
+                // only the old one.
                 let register = &self.world.register;
                 let rewritten = register
                     .each(register.records(known, it.name))
@@ -423,8 +427,8 @@ impl Step<'_> {
             let over =
                 self.world.register.is_over(birth) || self.winner_birth(first, name).is_none();
             let excused = self.world.excused >> thing & 1 == 1;
-            // After a conflict, the loser's state belongs to the winning bird. So the state may be
-            // lost once the winner has ended.
+            // The winner of a conflict inherits the loser's state. So once the winner has ended,
+            // that state may be lost too.
             let register = &self.world.register;
             let winner_over = self.config.profiles
                 && register.each(self.nest(first).known).any(|(_, op)| {

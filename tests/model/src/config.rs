@@ -24,7 +24,8 @@ pub enum Wish {
 /// When a user may send a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum When {
-    /// The user may send the request at any time after the previous requests in the list.
+    /// The user may send the request at any time. Requests are sent in list order, except while the
+    /// network is cut.
     Ever,
     /// The user may send the request only while the network is cut.
     Cut,
@@ -70,8 +71,9 @@ pub struct Config {
     pub policy: Policy,
     /// Whether birds take their states along when they move.
     pub migrates: bool,
-    /// Whether nests announce which birds they can run. If not, any nest can run any bird, and a
-    /// stop removes the record at once. Real flocks behave so while a nest runs version 0.1.0.
+    /// Whether nests announce which birds they can run. If `false`, any nest can run any bird, and
+    /// a stop removes the record at once. That models a real flock in which some nest still runs
+    /// version 0.1.0.
     pub profiles: bool,
     /// For each bird that exists at the beginning: the nests that can't run it, one bit each.
     pub ineligible: [u8; NAMES],

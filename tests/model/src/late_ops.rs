@@ -1,8 +1,11 @@
 //! Registry operations that arrive after a partition, under the policy `Majority`.
 //!
-//! An isolated nest may start or stop a bird before it notices the partition. If not all nests can
-//! run the same birds, this operation may later change the name's owner. An instance may still run
-//! on the majority side. Its nest reports it to the new owner only after receiving the operation.
+//! An isolated nest may start or stop a bird before it notices the partition. Its registry
+//! operation reaches the majority side late. If nests differ in which birds they can run, that
+//! operation can change the name's owner.
+//!
+//! Meanwhile, a nest on the majority side may run an instance of the bird. That nest reports the
+//! instance to the new owner only after it has received the late operation.
 
 use crate::config::Policy;
 use crate::rules::Rule;
@@ -14,8 +17,8 @@ impl Step<'_> {
         self.config.profiles && self.config.policy == Policy::Majority
     }
 
-    /// Requires every member to confirm the view after receiving all registry operations that this
-    /// nest has now.
+    /// From now on, a member's confirmation of the view counts only if the member had all the
+    /// registry operations that this nest currently has.
     pub(crate) fn require_informed_seals(&mut self, me: Id, rule: Rule) {
         if self.minds_late_ops() && self.follows(rule) {
             let gained = if self.is_uniform(me) { 0 } else { (1 << NAMES) - 1 };

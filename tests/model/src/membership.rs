@@ -52,9 +52,9 @@ impl Step<'_> {
         self.round(joiner);
     }
 
-    /// Rule 5: whether a joining nest may become a full member. Every member must have confirmed
-    /// that the nest is in its view. The nest must also have all the members' registry operations.
-    /// Members that it knows only through other members count too.
+    /// Rule 5: whether a joining nest may become a full member. The joining nest needs two things
+    /// from every member: a confirmation that it is in the member's view, and the member's registry
+    /// operations. This includes members that it has only heard of through others.
     pub(crate) fn may_come_up(&self, me: Id) -> bool {
         let nest = self.nest(me);
         if nest.card(me) != Card::Joining {
@@ -108,9 +108,11 @@ impl Step<'_> {
         self.round(me);
     }
 
-    /// Rule 5: whether a leaving nest may disappear. It must have nothing left to hand over or to
-    /// answer. Every other nest must know all its registry operations, and must have confirmed its
-    /// current view.
+    /// Rule 5: whether a leaving nest may disappear. All of these must hold:
+    ///
+    /// - It has nothing left to hand over or to answer.
+    /// - Every other nest has all the registry operations that the leaving nest has.
+    /// - Every other nest has confirmed the leaving nest's current view.
     pub(crate) fn may_leave(&self, me: Id) -> bool {
         let nest = self.nest(me);
         if nest.card(me) != Card::Leaving {
@@ -157,8 +159,8 @@ impl Step<'_> {
     /// A nest crashes, and loses everything that no other nest has.
     pub(crate) fn crash(&mut self, me: Id) {
         self.world.budget.crashes -= 1;
-        // A bird that another nest was handing over to the crashed nest may be lost, too: the
-        // crashed nest may have taken it over.
+        // The sender's copy of a bird doesn't count as safe if the bird was being handed over to
+        // the crashed nest. The hand-over may have completed just before the crash.
         let safe = |snap: &Snap| snap.sent_to != Some(me as u8);
         let others = self.running().filter(|&id| id != me);
         let elsewhere = others.fold(0, |all, id| all | self.memory_of(id, safe));

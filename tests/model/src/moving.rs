@@ -1,7 +1,7 @@
-//! Moving a bird to another nest, on the old and on the new owner (rules 3 and 4 in `rules.rs`).
+//! Both sides of a bird's move from its old owner to its new owner (rules 3 and 4 in `rules.rs`).
 //!
-//! The old owner ends the instance, keeps its identity and state as a `Snap`, and sends both in a
-//! `Depart` message. The old owner drops the `Snap` once the new owner has acknowledged it.
+//! The old owner ends the instance and keeps its identity and state as a `Snap`. It sends both in a
+//! `Depart` message, and drops the `Snap` once the new owner has acknowledged the message.
 
 use crate::rules::Rule;
 use crate::state::{Carried, Frame, Id, Life, Name, Offer, Phase, Snap, View};
@@ -51,9 +51,10 @@ impl Step<'_> {
             self.drop_snap(me, name);
             return true;
         }
-        // Hand the bird over only to an owner with the same view. With another view, the receiver
-        // might regard this nest as the owner and send the bird back. With `config.profiles`,
-        // ownership also depends on the registry, so wait for the receiver's `Ready` message.
+        // Hand the bird over only if the owner has the same view. Otherwise the two nests might
+        // each regard the other as the owner, and the bird would be sent back. With
+        // `config.profiles`, the same view isn't enough, because ownership also depends on the
+        // registry. So wait for the owner's `Ready` message.
         let agrees = if self.config.profiles {
             nest.ready[owner] == nest.view
         } else {
@@ -93,8 +94,8 @@ impl Step<'_> {
         if let Some(snap) = self.here_mut(me, name).snap.take()
             && self.follows(Rule::TellEndedSnaps)
         {
-            // Another nest may own the name by now, and may still wait for this instance. So report
-            // to it that the instance has ended.
+            // The name may have a new owner by now, which may be waiting for this instance. Tell
+            // the current owner that the instance has ended.
             self.report_ended(me, name, snap.life, None);
         }
     }
@@ -174,8 +175,8 @@ impl Step<'_> {
         offers.insert(at, Offer { from: from as u8, life, carried });
     }
 
-    /// Allows the state updates in `memory` to be lost: unlike `flock-proto`, the model drops the
-    /// state of a moving bird whose record has lost a conflict.
+    /// Allows the state updates in `memory` to be lost. This covers a simplification: if a moving
+    /// bird loses a conflict, the model drops its state, whereas `flock-proto` keeps it.
     const fn excuse_conflict(&mut self, memory: u8) {
         self.world.excused |= memory;
     }
@@ -186,9 +187,9 @@ impl Step<'_> {
             && self.here(me, name).accepted & self.life_at(from, fence) != 0
     }
 
-    /// Accepts all pending hand-overs of this bird, and merges their states. If no instance runs
-    /// here yet, returns the state to hatch from. That state comes from the latest instance of the
-    /// bird `winner`.
+    /// Accepts all pending hand-overs for this name, and merges their states. If no instance runs
+    /// here yet, returns the state to hatch from. `winner` is the bird that holds the name, and its
+    /// latest instance supplies that state.
     pub(crate) fn take_offers(&mut self, me: Id, name: Name, winner: Option<u8>) -> Option<Before> {
         let mut best: Option<Offer> = None;
         let mut others = Vec::new();
@@ -236,8 +237,8 @@ impl Step<'_> {
         Some(Before { carried, fence: Some(best.life.fence) })
     }
 
-    /// Refuses birds that were handed over to this nest although it doesn't own their name. If the
-    /// sender is gone, this nest may have the only copy, so it keeps the bird's state.
+    /// Refuses the pending hand-overs for a name that this nest doesn't own. If a sender is gone,
+    /// this nest keeps the bird's state, because it may be the only copy.
     pub(crate) fn return_offers(&mut self, me: Id, name: Name) -> bool {
         if self.here(me, name).offers.is_empty() {
             return false;
@@ -248,7 +249,8 @@ impl Step<'_> {
             let here = self.here(me, name);
             let kept = here.snap.is_none() && here.bird.is_none() && !view.has(from);
             if self.config.profiles && view.has(from) && self.nest(from).dead {
-                // The sender has crashed unnoticed, so the state is lost with it.
+                // The sender has crashed, but this nest doesn't know yet. Refusing the bird drops
+                // the last copy of its state, so allow that loss.
                 carried.clone().into_all().for_each(|state| self.world.excused |= state.memory);
             }
             if view.has(from) || self.follows(Rule::RefuseAll) {

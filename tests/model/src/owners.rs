@@ -1,8 +1,9 @@
-//! Finds the owner of a name when not all nests can run the same birds.
+//! Finds the owner of a name when nests differ in which birds they can run.
 //!
-//! An unused name belongs to its first nest on the hash ring. An existing bird belongs to the first
-//! nest that can run it, according to its registry record. If no nest can, the first nest on the
-//! ring owns it. So a registry operation can change the owner without a view change.
+//! The hash ring gives each name an order of nests. An unused name belongs to the first nest in
+//! that order. An existing bird belongs to the first nest that can run it, or to the very first
+//! nest if none can. The bird's registry record says which nests can run it. So a registry
+//! operation can change the owner without a view change.
 
 use crate::register::Ops;
 use crate::rules::Rule;
@@ -34,8 +35,8 @@ impl Step<'_> {
         view.ring_owner(name)
     }
 
-    /// Returns the name's owner, if this nest must report a local instance to it. Always `None` if
-    /// all nests can run the same birds.
+    /// If this nest has an instance of a bird that another nest owns, returns that owner. The
+    /// instance must be reported there. Always `None` if all nests can run the same birds.
     pub(crate) fn destination(&self, me: Id, name: Name) -> Option<u8> {
         let lists = !self.is_uniform(me) && self.here(me, name).has_instance();
         self.owner(me, name).filter(|&owner| lists && owner != me).map(|owner| owner as u8)
@@ -64,8 +65,8 @@ impl Step<'_> {
         }
     }
 
-    /// If an instance lost a conflict here and the name's owner has changed since, passes the
-    /// instance's state to the new owner.
+    /// Passes the state of an instance that lost a conflict on to the name's new owner. Does
+    /// nothing if the owner hasn't changed since the last report.
     pub(crate) fn redirect_lost(&mut self, me: Id, name: Name) {
         let Some(lost @ Lost { left: Some(left), .. }) = self.here(me, name).lost else { return };
         let owner = self.owner(me, name).map(|id| id as u8);
@@ -80,8 +81,8 @@ impl Step<'_> {
         }
     }
 
-    /// Stores a bird's state until some nest can run the bird. `offer` is the state that this nest
-    /// has just taken over.
+    /// Stores a bird's state until some nest can run the bird. If the bird was just handed over to
+    /// this nest, `offer` holds the state that came with it.
     pub(crate) fn keep_unplaced(
         &mut self,
         me: Id,

@@ -26,8 +26,8 @@ impl Step<'_> {
         self.follows(Rule::MinorityIdle) && !self.sees_majority(me)
     }
 
-    /// Records the nests that are gone from the view but haven't left the flock. They have crashed,
-    /// or can't be reached.
+    /// Records nests that dropped out of the view because they crashed or became unreachable. Nests
+    /// that left gracefully are skipped.
     pub(crate) fn record_missing(&mut self, me: Id, before: View, gone: Set) {
         if self.config.policy == Policy::Available || !self.follows(Rule::MajorityWaits) {
             return;
@@ -60,8 +60,8 @@ impl Step<'_> {
             || (self.follows(Rule::AwaitMissingRunners) && nest.missing.iter().any(owned))
     }
 
-    /// Makes this nest also wait for the unreachable nests that a peer has reported, because they
-    /// may still run birds. This nest may never have seen them.
+    /// Adds the nests that a peer reported as unreachable. They may still run birds, so this nest
+    /// must wait for them too, even if it has never met them.
     pub(crate) fn add_missing(&mut self, me: Id, missing: Set) {
         let missing = Set(missing.0 & !self.nest(me).view.members().0);
         let known = if self.config.profiles { self.nest(me).missing.0 } else { 0 };
@@ -72,9 +72,9 @@ impl Step<'_> {
         }
     }
 
-    /// Whether this nest may hatch birds that ran on unreachable nests. It needs a quorum, and must
-    /// wait until those nests have had time to stop their birds. With `config.profiles`,
-    /// [`Self::may_run_on_missing`] enforces the wait for each name instead.
+    /// Whether this nest may hatch birds that ran on unreachable nests. This nest needs a quorum,
+    /// and the unreachable nests must have had time to stop their birds. With `config.profiles`,
+    /// the second condition is checked per name instead, by [`Self::may_run_on_missing`].
     pub(crate) fn may_take_over(&self, me: Id) -> bool {
         (self.config.profiles || self.nest(me).missing.is_empty()) && !self.must_stay_idle(me)
     }

@@ -1,9 +1,9 @@
 //! A simple registry: a list of operations, of which each nest knows some.
 //!
-//! An operation writes a record or removes one. In both cases it replaces the existing records that
-//! its author knew (they are *covered*). The operations that a nest knows determine which records
-//! exist for it. The model leaves out how nests exchange operations: a nest may get all operations
-//! of another nest at any moment.
+//! An operation writes a record or removes one. Either way, it supersedes (*covers*) the name's
+//! existing records, as far as its author knew them. Each nest derives its records from the
+//! operations that it knows. The model leaves out how nests exchange operations: a nest may get all
+//! operations of another nest at any moment.
 
 use crate::state::{Birth, Id, Name};
 
@@ -54,7 +54,7 @@ impl Op {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub(crate) struct Register {
     ops: Vec<Op>,
-    /// Low-priority records: they lose a conflict even against an older record.
+    /// Records that mark a bird as stopping. They lose a conflict even against an older record.
     pub(crate) yielding: Ops,
 }
 

@@ -39,8 +39,9 @@ impl Step<'_> {
         let view = self.nest(me).view;
         let ask = &mut self.world.asks[request];
         ask.repeated = true;
-        // If the nest that sent the pending answer is gone, the registry operation that the request
-        // caused may be lost. So discard the answer: the current owner must answer again.
+        // A buffered answer waits for its registry operation. If the answer's sender is gone, that
+        // operation may never arrive. So discard the answer, and let the current owner answer
+        // again.
         ask.pending.take_if(|(from, ..)| !view.has(usize::from(*from)));
         self.send_ask(request);
         self.round(me);
@@ -90,7 +91,7 @@ impl Step<'_> {
     }
 
     /// Queues an incoming request, forwards it to the name's owner, or resends its cached answer.
-    /// If `fresh` is false, several copies of the request may be in transit.
+    /// Pass `fresh = false` if other copies of the request may be in transit.
     pub(crate) fn on_request(
         &mut self,
         me: Id,
@@ -101,8 +102,8 @@ impl Step<'_> {
     ) {
         if let Some(served) = &mut self.nest_mut(me).served[request] {
             if served.stage == Stage::New {
-                // The request was retried, so this nest's `Claim` message or the reply may have
-                // been lost. Ask the requesting nest again for permission to execute the request.
+                // This is a retry. This nest may already have asked for permission to execute the
+                // request, but the `Claim` message or its reply may be lost. So ask again.
                 served.claim = Claim::Due;
             }
             return;
@@ -162,8 +163,8 @@ impl Step<'_> {
                 false
             }
             Stage::Hatching(op, birth) => self.check_hatched(me, request, op, birth),
-            // This nest no longer owns the name, so it isn't told when instances on other nests
-            // end. The request will be sent again to the new owner, which answers it.
+            // Only the name's owner is told when instances on other nests end, and this nest is no
+            // longer the owner. So drop the request. It will be resent to the new owner.
             Stage::Ending(_) | Stage::Stopping(_) if !self.owns(me, name) => {
                 self.forget(me, request)
             }
@@ -180,9 +181,11 @@ impl Step<'_> {
         }
     }
 
-    /// Whether this nest may execute requests for a name. It needs a quorum and a confirmed view.
-    /// If peers have reported instances for the name, their start operations must have arrived.
-    /// Earlier stops must be complete.
+    /// Whether this nest may execute requests for a name. All of these must hold:
+    ///
+    /// - The nest has a quorum, and the members have confirmed its view.
+    /// - The nest has the start operation of every instance that peers reported for the name.
+    /// - Earlier stops for the name are complete.
     pub(crate) fn may_decide(&self, me: Id, name: Name) -> bool {
         let listed = &self.here(me, name).listed;
         let known =
@@ -268,8 +271,9 @@ impl Step<'_> {
         self.send(me, from, Frame::Claimed { request: request as u8, number, granted: open });
     }
 
-    /// Handles a `Claimed` message: executes the request if the requesting nest permits it, and
-    /// drops it otherwise. A permission that can't be used at once must be requested again.
+    /// Handles the requesting nest's reply to a `Claim` message. Executes the request if permission
+    /// was granted, and drops it otherwise. If this nest can't execute the request right now, it
+    /// must ask again later.
     pub(crate) fn on_claimed(&mut self, me: Id, request: usize, number: u8, granted: bool) {
         if number != self.nest(me).claim_numbers[request] {
             return;
@@ -354,7 +358,8 @@ impl Step<'_> {
         if self.config.profiles {
             return another && self.answer_unhatched(me, request, birth);
         }
-        // If another user stopped the bird before it hatched, the start still succeeded.
+        // Another user may have stopped the bird before it hatched. The start then counts as
+        // successful.
         another
             && !self.is_alive(me, name, birth)
             && self.answer_held(me, request, op, Outcome::Started)

@@ -37,8 +37,8 @@ rules! {
     /// A `Seal` message for a view that the receiver hasn't entered yet is kept until the receiver
     /// enters that view.
     KeepSeals,
-    /// A `Seal` message asks for one in return if the sender has none from the receiver for the
-    /// current view.
+    /// If a nest lacks a peer's `Seal` message for the current view, it asks for that message when
+    /// it sends its own.
     AskForSeals,
     /// A `Seal` message lists not only running birds, but also birds that have stopped and wait to
     /// be handed over.
@@ -54,8 +54,8 @@ rules! {
     /// A `Seal` message confirms a view only once the receiver has all registry operations that the
     /// sender had.
     CoverSeals,
-    /// A nest starts and stops no birds until every new member has sent it a `Seal` message. This
-    /// applies even to names that the nest already owned.
+    /// While a new member's `Seal` message is outstanding, a nest doesn't start or stop any bird.
+    /// This applies even to names that the nest already owned.
     NewcomersSeal,
     /// A nest hatches birds, or takes them over, only after all members have confirmed its view
     /// with a `Seal` message.
@@ -75,8 +75,9 @@ rules! {
     /// If several peers report the same bird, the new owner waits for all of them, not only for the
     /// first hand-over.
     AwaitEveryListing,
-    /// A nest that refuses a hand-over remembers that the sender has the bird. If the nest becomes
-    /// the owner later, it waits for another hand-over instead of hatching the bird.
+    /// A nest that refuses a hand-over remembers that the sender still has the bird. If the
+    /// refusing nest later becomes the owner, it waits for a new hand-over instead of hatching the
+    /// bird.
     RefusalsEndNoWait,
     /// A nest that ends an instance of a bird reports this to the nest that owns the bird's name.
     TellEnds,
@@ -86,20 +87,19 @@ rules! {
     /// An `Ended` message is applied only once the receiver has all registry operations that the
     /// sender issued before the message.
     EndsInOrder,
-    /// An `Ended` message also removes the instance from the sender's `Seal` message, which the
-    /// receiver may have stored for a later view.
+    /// A nest may have stored a peer's `Seal` message for a later view. An `Ended` message from
+    /// that peer removes the ended instance from the stored message too.
     EndsReachSeals,
 
     // Rule 4: how a bird is handed over to its new owner.
     /// The old owner runs the bird until it receives the new owner's `Ready` message.
     AwaitReady,
-    /// The old owner ignores a stale `Ready` message: a reply to a `Seal` message from before its
-    /// last view change.
+    /// The old owner ignores a `Ready` message that answers a `Seal` message from an earlier view.
     FreshReady,
     /// A nest hands a bird over only to an owner that has confirmed the nest's current view.
     DepartToSealed,
-    /// Refusing a hand-over invalidates a nest's last `Seal` message, because the nest's view has
-    /// changed since. (No tested configuration fails without this rule: see
+    /// If a peer refuses a hand-over, its last `Seal` message becomes invalid. The refusal shows
+    /// that the peer's view has changed. (No tested configuration fails without this rule: see
     /// `docs/internals/model-checker.md`.)
     RefusalsUnseal,
     /// The old owner keeps a moving bird's state until the new owner has acknowledged the
@@ -162,9 +162,9 @@ rules! {
     /// If a request was sent several times, only one copy is executed. The requesting nest chooses
     /// which, by granting a `Claim` message.
     ClaimCopies,
-    /// Before a nest resends a cached answer, it sends a `Claim` message, so that the requesting
-    /// nest accepts the answer. Another nest may have owned the name in between, and may have
-    /// decided the request differently.
+    /// A nest sends a `Claim` message before it resends a cached answer. Otherwise the requesting
+    /// nest might ignore the answer, because another nest may have owned the name in the meantime
+    /// and claimed the request.
     ClaimAnswers,
     /// A nest remembers its answers, and doesn't execute an answered request again.
     RememberAnswers,
@@ -180,8 +180,9 @@ rules! {
     /// If a bird ended by itself on one side of a partition but still runs on the other side, it
     /// continues to run.
     LivesOutlive,
-    /// When a link opens or nests meet again, a nest repeats its reports of instances that lost a
-    /// conflict and ended. The first report may have gone to a nest that wasn't the owner.
+    /// When an instance loses a conflict and ends, its nest reports this to the owner. The nest
+    /// repeats the report whenever a link opens or nests meet again, because the first report may
+    /// have gone to the wrong nest.
     RepeatLost,
 
     // Rules for the states of birds, which must survive a move or a conflict.
@@ -206,35 +207,38 @@ rules! {
     /// A nest takes over the birds of unreachable nests only after those nests have had enough time
     /// to stop them.
     MajorityWaits,
-    /// A nest that stopped its birds for lack of a quorum starts none until all members have
-    /// confirmed its view again. Another nest may have declared it dead without its knowledge.
+    /// After stopping its birds for lack of a quorum, a nest restarts them only once all members
+    /// have confirmed its view again. The nest can't know whether it was declared dead meanwhile.
     SettleAnew,
-    /// A `Seal` message lists the unreachable nests that may still run birds. The receiver then
-    /// also waits for them to stop their birds. A new member might otherwise not know these nests.
+    /// A `Seal` message lists the unreachable nests that may still run birds, so that the receiver
+    /// waits for them too. A new member might otherwise never hear of these nests.
     TellMissing,
 
-    // Rules of placement. A view is *mixed* if the nests in its ring can't all run the same birds.
-    /// A bird belongs to the first nest on the ring that can run it. If the bird's records
-    /// conflict, the winning record decides which nests can.
+    // Rules of placement. A view is *mixed* if its nests differ in which birds they can run.
+    /// A bird belongs to the first nest on the ring that can run it. If the bird has conflicting
+    /// records, the placement constraints of the winning record apply.
     EligibleOwners,
-    /// The owner of a name hatches the bird only if it meets the bird's placement constraints.
+    /// An owner that doesn't meet a bird's placement constraints doesn't hatch the bird.
     HatchOnlyEligible,
     /// A `Seal` message confirms a view only if both nests follow the same placement rule.
     SealsNameRules,
     /// The placement rule has a version number. So if the rule changes from A to B and back,
     /// delayed `Seal` messages from the first A are ignored.
     VersionRules,
-    /// If not all nests in a new view can run the same birds, a nest uses the current records to
-    /// find its newly owned names. A name is new if it had another owner in any view since the last
-    /// confirmed one. For these names, the nest waits until all members have confirmed the view.
+    /// A nest doesn't use newly owned names until all members have confirmed its view. If nests
+    /// differ in which birds they can run, the ring alone doesn't tell which names are new. So the
+    /// nest checks each name's current record against every view since the last confirmed one. The
+    /// name is new if any of these views gives it another owner.
     GainInMixed,
-    /// `GainInMixed` also applies to the view change after which all nests can run the same birds
-    /// again.
+    /// `GainInMixed` also applies when the nests differed only in the previous view, and can all
+    /// run the same birds in the new one.
     GainAfterMixed,
-    /// If not all nests can run the same birds, a nest remembers peers' instances even for names
-    /// that it doesn't own. A later record may make it the owner.
+    /// A nest remembers the instances that peers report, even if another nest owns the name. A
+    /// later record may make this nest the owner. Applies if nests differ in which birds they can
+    /// run.
     KeepListings,
-    /// A nest also reports the end of an instance to the former owner, which may still wait for it.
+    /// When an instance ends, its nest also tells the name's former owner, which may still be
+    /// waiting for the instance.
     TellFormerOwners,
     /// If a name's owner changes without a view change, each nest reports its instance to the new
     /// owner in a new `Seal` message.
@@ -246,31 +250,33 @@ rules! {
     /// hand-overs. (No tested configuration fails without this rule: see
     /// `docs/internals/model-checker.md`.)
     FormerOwnersRefuse,
-    /// If not all nests can run the same birds, a nest keeps the state from an `Ended` message even
-    /// for names that it doesn't own. A later record may make it the owner.
+    /// A nest keeps the bird's state from an `Ended` message, even if another nest owns the name. A
+    /// later record may make this nest the owner. Applies if nests differ in which birds they can
+    /// run.
     KeepEarlyStates,
     /// The state of an instance that lost a conflict is passed to each new owner of the name.
     LostStatesFollowOwners,
-    /// Under the policy `Majority`, a take-over also waits for an unreachable nest that owned the
-    /// bird only because of placement constraints.
+    /// Under the policy `Majority`, a nest waits before it takes over a bird from an unreachable
+    /// nest. It also waits if the bird was on that nest because of placement constraints, rather
+    /// than because of the hash ring.
     AwaitMissingRunners,
-    /// When a registry operation from a non-member arrives, all members must receive it and then
-    /// confirm the view again. Applies under the policy `Majority`, if not all nests can run the
-    /// same birds.
+    /// When a nest receives a registry operation from a non-member, it needs new confirmations of
+    /// its view. Each member must have that operation before it confirms. Applies under the policy
+    /// `Majority`, if nests differ in which birds they can run.
     ResealAfterLateOps,
-    /// All members must receive a new member's registry operations before their confirmations of
-    /// the view count. Applies under the policy `Majority`, if not all nests can run the same
-    /// birds.
+    /// After a new member has appeared, a confirmation of the view counts only if its sender had
+    /// the new member's registry operations. Applies under the policy `Majority`, if nests differ
+    /// in which birds they can run.
     ResealAfterNewcomers,
 
     // Rules for *unplaced* birds, which no nest in the ring can run.
     /// If no nest can run a bird, the name's first nest on the hash ring stores the bird's state.
     KeepUnplaced,
-    /// If no nest can run a bird, its stored state gets a new fencing token. Otherwise a later
-    /// hand-over would look like a duplicate.
+    /// When a nest stores the state of a bird that no nest can run, it assigns a new fencing token.
+    /// With the old token, the next hand-over would be mistaken for a duplicate.
     RefenceUnplaced,
-    /// If no nest can run a bird, the unmerged states of its other instances are stored and handed
-    /// over with its own state.
+    /// A bird that no nest can run may have unmerged states from other instances. These states are
+    /// stored and handed over together with the bird's main state.
     UnplacedKeepLeftovers,
 
     // Rules for stops in two steps: the owner marks the record as stopping, and removes it once the
@@ -285,11 +291,11 @@ rules! {
     /// Requests for a name wait while its record is marked as stopping. (No tested configuration
     /// fails without this rule: see `docs/internals/model-checker.md`.)
     MarksDelayRequests,
-    /// After a bird's record is removed, requests for its name wait until all its instances have
-    /// ended. Applies if not all nests can run the same birds.
+    /// After a bird's record is removed, requests for its name wait until all instances of the bird
+    /// have ended. Applies if nests differ in which birds they can run.
     EndsDelayRequests,
-    /// `EndsDelayRequests` also applies if all nests can run the same birds, because that may
-    /// change with the next view.
+    /// `EndsDelayRequests` applies even while all nests can run the same birds, because the nests
+    /// in the next view may differ.
     EndsDelayUniformRequests,
 
     // Rules for delegated requests. The hash ring assigns a name to its *ring owner*. If that nest
@@ -302,21 +308,22 @@ rules! {
     /// If the requester permits nest A to execute a request and A delegates it to B, the requester
     /// accepts B's answer.
     RunnersAnswer,
-    /// The requester ignores the answer to a delegated request if it has granted another `Claim`
-    /// message since.
+    /// The requester accepts a delegated answer only if it has granted exactly one `Claim` message
+    /// for the request.
     RunnersAnswerFirstClaim,
-    /// A request may be forwarded back to the requester, which may not have known that it owns the
-    /// name. Applies if not all nests can run the same birds.
+    /// A request may be forwarded back to the requester. The requester may own the name without
+    /// having known it when it sent the request. Applies if nests differ in which birds they can
+    /// run.
     ForwardToRequesters,
-    /// A view change doesn't trigger a request's first retry, because the original may still be
-    /// executed without the requester's permission. Its receiver can lose and regain the name
-    /// without a `Seal` message. Applies to requests sent while not all nests could run the same
-    /// birds.
+    /// A request that was sent only once isn't resent on a view change. The first copy needs no
+    /// permission from the requester, so both copies could be executed: the first receiver can lose
+    /// the name and regain it without a `Seal` message. Applies if nests differed in which birds
+    /// they could run when the request was sent.
     PinFirstCopies,
     /// Once a nest stops owning a name, it ignores replies to its earlier `Claim` messages.
     FreshGrants,
-    /// The requester permits only the name's current owner to execute a request. Applies if not all
-    /// nests can run the same birds.
+    /// The requester permits only the name's current owner to execute a request. Applies if nests
+    /// differ in which birds they can run.
     GrantOnlyOwners,
     /// A nest remembers the start requests that it has delegated, and doesn't execute them again.
     RememberDelegations,

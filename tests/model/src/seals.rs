@@ -43,8 +43,9 @@ impl Step<'_> {
         let keep = self.follows(Rule::SealsKeepStates);
         let nest = self.nest_mut(me);
         nest.seals[from] = Some(Kept { seal, readied: false, knew });
-        // The `Seal` message lists the birds that the sender still has, so it supersedes the
-        // sender's buffered `Ended` messages. Keep those that carry a bird's state.
+        // Drop the sender's buffered `Ended` messages: the `Seal` message supersedes them, because
+        // it lists all the instances that the sender still has. But keep any `Ended` message that
+        // carries a bird's state.
         nest.early_ends
             .retain(|(by, ended)| usize::from(*by) != from || (keep && ended.left.is_some()));
         if fits {
@@ -71,9 +72,9 @@ impl Step<'_> {
                         self.here_mut(me, name).listed[from] = Some(life);
                     }
                 }
-                // The sender no longer has this instance, perhaps because of a stop that this nest
-                // doesn't know yet. Keep waiting until the sender's registry operations have
-                // arrived.
+                // The sender no longer has this instance. The bird may have been stopped by a
+                // registry operation that this nest hasn't received yet. So keep waiting until the
+                // sender's operations have arrived.
                 (Some(life), None) if behind && self.follows(Rule::EndsInOrder) => {
                     let after = self.world.register.of(seal.known, from);
                     let ended = Ended { name: name as u8, life, after, left: None };
@@ -99,8 +100,8 @@ impl Step<'_> {
         })
     }
 
-    /// Removes new members from `newcomers` once their `Seal` messages and registry operations have
-    /// arrived. They don't count as new in later views either.
+    /// Removes a member from `newcomers` once its `Seal` message and registry operations have
+    /// arrived. The member stays removed even if the view changes afterwards.
     pub(crate) fn drop_sealed_newcomers(&mut self, me: Id) {
         for id in self.nest(me).newcomers.iter() {
             if !self.is_waited_for(me, id) {
@@ -110,8 +111,9 @@ impl Step<'_> {
         }
     }
 
-    /// Rule 2: lets this nest start and stop birds of newly owned names once it has every member's
-    /// `Seal` message and registry operations. Then sends the `Ready` messages.
+    /// Rule 2: checks whether every member's `Seal` message and registry operations have arrived.
+    /// If so, this nest may start and stop birds under its newly owned names, and it sends the
+    /// `Ready` messages.
     pub(crate) fn check_settled(&mut self, me: Id) {
         self.drop_covered(me);
         self.drop_sealed_newcomers(me);
@@ -167,8 +169,9 @@ impl Step<'_> {
             if let Some(mut kept) = due {
                 kept.readied = true;
                 if self.config.profiles {
-                    // The `Ready` message also applies to birds that this nest gains later in the
-                    // same view.
+                    // Record that this nest is ready for the rest of this view. A registry change
+                    // may assign it more of the peer's birds, and those need no second `Ready`
+                    // message.
                     self.world.were_ready[id].insert(me);
                 }
                 self.nest_mut(me).seals[id] = Some(kept);

@@ -208,13 +208,14 @@ impl Model {
 
     /// Follows random runs for this many steps in total. A run ends when no step is possible.
     pub fn walk(&self, seed: u64, steps: u64) -> Walked {
-        /// Crashes and other steps that may never happen are taken only about every sixth time.
-        /// Otherwise, most of them would happen at the beginning of a run.
+        /// A run picks an optional step, such as a crash, only about one time in six. Otherwise it
+        /// would use up most of these steps right at its beginning.
         const CHANCES: u64 = 6;
         /// Maximum length of a run. A longer run counts as a livelock.
         const LONGEST: usize = 2000;
-        // With `config.profiles`, each run postpones a quarter of the steps, such as the deliveries
-        // on one link. Many races between owners occur only if a message is dozens of steps late.
+        // With `config.profiles`, each run picks a quarter of the possible actions and strongly
+        // delays them, for example all deliveries on one link. Many races between owners occur only
+        // if a message is dozens of steps late.
         let redraws = if self.config.profiles { 8 } else { 0 };
         let mut walked = Walked::default();
         let mut chance = seed.wrapping_mul(0x9E37_79B9_7F4A_7C15) | 1;

@@ -60,8 +60,8 @@ impl FromIterator<Id> for Set {
     }
 }
 
-/// A nest's membership state. Only the nest itself changes it, and only to a later one of these
-/// states.
+/// A nest's membership state. Only the nest itself changes it, and only forwards in the order of
+/// these variants.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Card {
     /// The nest isn't known.
@@ -133,9 +133,9 @@ impl View {
         self.first(name, Set::ALL)
     }
 
-    /// The first of these nests in the ring. Instead of a hash ring, each name has a fixed order of
-    /// nests for each placement rule. The orders differ, so a change of the view may move one name
-    /// but not the other.
+    /// Returns the first nest of `among` in the name's ring order. The model has no real hash ring:
+    /// each name has a hard-coded order of nests per placement rule. The two names have different
+    /// orders, so a view change can move one name without the other.
     pub(crate) fn first(self, name: Name, among: Set) -> Option<Id> {
         const PLAIN: [[Id; NESTS]; NAMES] = [[0, 1, 2, 3], [1, 2, 0, 3]];
         const BALANCED: [[Id; NESTS]; NAMES] = [[2, 1, 3, 0], [1, 3, 0, 2]];
@@ -247,8 +247,8 @@ pub(crate) struct Here {
     pub(crate) snap: Option<Snap>,
     /// Birds that other nests want to hand over.
     pub(crate) offers: Vec<Offer>,
-    /// For each other nest: the instance listed in its `Seal` message, until that nest hands the
-    /// bird over or reports its end.
+    /// For each peer: the instance that the peer listed in its `Seal` message. Cleared when the
+    /// peer hands the bird over or reports its end.
     pub(crate) listed: [Option<Life>; NESTS],
     /// States that other instances left, and that haven't been merged into an instance yet.
     pub(crate) leftovers: Vec<Snapshot>,
@@ -274,8 +274,8 @@ impl Here {
 pub(crate) struct Seal {
     /// The sender's view. The message counts only while the receiver is in the same view.
     pub(crate) view: View,
-    /// The sequence number of the sender's view. The `Ready` message echoes it, so that the sender
-    /// can ignore outdated answers.
+    /// How many views the sender has entered. A `Ready` message echoes this number, so that the
+    /// sender can recognise replies from an earlier view.
     pub(crate) entered: u8,
     /// Whether the sender asks for a `Seal` message in return.
     pub(crate) wanted: bool,
@@ -370,8 +370,8 @@ pub(crate) struct Served {
     pub(crate) again: bool,
     pub(crate) claim: Claim,
     pub(crate) stage: Stage,
-    /// Whether another nest executed the request with the requester's permission, and delegated the
-    /// answer to this nest.
+    /// Whether the request was delegated to this nest by a nest that had the requester's permission
+    /// to execute it.
     pub(crate) delegated: bool,
 }
 
@@ -396,12 +396,12 @@ pub(crate) struct Nest {
     pub(crate) view: View,
     /// While this nest joins: each member's confirmation that this nest is in the member's view.
     pub(crate) held: [Option<Held>; NESTS],
-    /// Names whose birds this nest may not start or stop yet, because another nest may still run
-    /// them. One bit each.
+    /// Newly owned names, one bit each. This nest may not start or stop their birds yet, because
+    /// the previous owner may still run them.
     pub(crate) gained: u8,
-    /// This nest's earlier views, kept until all members confirm its current view. If a name's
-    /// current record implies another owner in one of them, the name is treated as in `gained`. A
-    /// view change adds no entry if all nests can run the same birds both before and after it.
+    /// This nest's earlier views, kept until all members confirm the current one. A name counts as
+    /// newly owned (see `gained`) if any of these views would give it another owner. Views are
+    /// added only if nests differ in which birds they can run, before or after the change.
     pub(crate) since: Vec<View>,
     /// New members whose `Seal` messages this nest still waits for.
     pub(crate) newcomers: Set,
@@ -409,8 +409,8 @@ pub(crate) struct Nest {
     pub(crate) entered: u8,
     /// The last `Seal` message from each other nest.
     pub(crate) seals: [Option<Kept>; NESTS],
-    /// For each other nest: the view in which it last reported that it was ready to take over
-    /// birds.
+    /// For each peer: the view in which the peer last sent a `Ready` message, to say that it can
+    /// take over birds.
     pub(crate) ready: [View; NESTS],
     /// The registry operations that this nest knows.
     pub(crate) known: Ops,
@@ -420,8 +420,9 @@ pub(crate) struct Nest {
     pub(crate) names: [Here; NAMES],
     /// The requests that this nest has received and not yet answered.
     pub(crate) served: [Option<Served>; REQUESTS],
-    /// For each request: the number that a `Claimed` message must echo. It grows when this nest
-    /// passes the request to a new owner.
+    /// For each request: the number that this nest puts in its `Claim` messages. A reply must echo
+    /// it. The number grows when this nest passes the request to a new owner, which invalidates
+    /// earlier claims.
     pub(crate) claim_numbers: [u8; REQUESTS],
     /// For each start request that this nest has delegated to another nest: the new bird.
     pub(crate) delegated: [Option<Birth>; REQUESTS],
@@ -434,7 +435,7 @@ pub(crate) struct Nest {
     /// Names that the nests in `missing` owned, one bit each. This nest may not start or stop their
     /// birds yet.
     pub(crate) awaited: u8,
-    /// The registry operations that a member must have before its confirmation of the view counts.
+    /// A member's confirmation of the view counts only if the member had these registry operations.
     /// Ignored if all nests can run the same birds.
     pub(crate) must_know: Ops,
     /// For each nest in `missing`: the last view that contained it. Used only with
@@ -523,8 +524,8 @@ pub(crate) struct Ask {
     /// Whether the request was resent because no answer had arrived. If so, a receiver needs the
     /// requesting nest's permission to execute it.
     pub(crate) repeated: bool,
-    /// Whether a view change must not resend the request, because its first copy may still be
-    /// executed without permission.
+    /// If set, a view change doesn't resend the request. The first copy needs no permission to
+    /// execute, so a second copy could make the request execute twice.
     pub(crate) pinned: bool,
     /// The nest that has permission to execute the request. Answers from other nests are ignored.
     pub(crate) decider: Option<u8>,
@@ -595,14 +596,14 @@ pub(crate) struct World {
     /// All users' requests.
     pub(crate) asks: [Ask; REQUESTS],
     pub(crate) budget: Budget,
-    /// For each nest: the nests that have been ready to take over its birds since it entered its
+    /// For each nest: the peers that were ready to take over its birds at some point during its
     /// current view.
     pub(crate) were_ready: [Set; NESTS],
     /// The state updates that birds may lose, because of a crash or because the bird was stopped.
     /// One bit each.
     pub(crate) excused: u8,
-    /// The registry operations that may be lost, because the issuing nest left with no peer in its
-    /// view.
+    /// Registry operations that are allowed to be lost. Their author left the flock while it saw no
+    /// other nest, so it couldn't pass them on.
     pub(crate) abandoned: Ops,
     /// For each state update: the bird that received it.
     pub(crate) told: [Birth; 4],

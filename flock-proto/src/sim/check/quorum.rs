@@ -51,14 +51,14 @@ impl World {
         }
         let others: Vec<usize> = self.checks.hosts_of(name);
         let (met, nest) = (self.checks.met.get(&host), self.hosts[host].nest.as_ref());
-        // `met` also contains nests that only a peer has met. Count only those that this nest
-        // knows.
+        // `met` includes nests that were met only indirectly, through a peer. This nest may not
+        // know those yet, so check `knows_nest` too.
         let has_met = |id: NestId| {
             met.is_some_and(|met| met.contains(&id)) && nest.is_some_and(|nest| nest.knows_nest(id))
         };
         if !has_met(birth.origin) {
-            // The bird comes from another flock that is merging with this one. This nest may
-            // receive the bird's record before it knows the nests of that flock.
+            // Skip the check: the bird comes from another flock that is merging with this one. The
+            // bird's record can arrive before this nest knows that flock's nests.
             return;
         }
         let knows = |other: usize| self.hosts[other].id().is_some_and(has_met);

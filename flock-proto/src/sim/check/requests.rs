@@ -54,9 +54,9 @@ impl World {
         }
     }
 
-    /// Whether a request for this bird may time out without breaking an invariant. This is so if a
-    /// link was cut recently and, in addition, a nest was frozen or the bird hatches slowly.
-    /// Noticing the cut alone takes up to three of the request's five seconds.
+    /// Whether a request for this bird is allowed to time out. Detecting a cut link uses up to
+    /// three of the request's five seconds, so any further delay can exceed the deadline. A timeout
+    /// is therefore allowed if a recent cut coincides with a frozen nest or a slow hatch.
     fn is_held_up(&self, name: &BirdName) -> bool {
         let checks = &self.checks;
         let lately = |at: &Time| *at > Time::default() && self.now < *at + DEADLINE;
@@ -70,7 +70,8 @@ impl World {
         let Some(asker) = &self.hosts[verdict.asked.host].nest else { return };
         let staying =
             asker.view().members().iter().filter(|m| m.state != NestState::Leaving).count();
-        // A nest that had stored the change may have died since.
+        // Also skip the check shortly after a nest died, because that nest may have held one of the
+        // two copies.
         if staying < 2 || self.checks.now < self.checks.died + SETTLING {
             return;
         }
@@ -98,8 +99,8 @@ impl World {
         }
     }
 
-    /// Checks invariant I6: a nest doesn't start a bird if it knows that another bird has the same
-    /// name.
+    /// Checks invariant I6: a nest doesn't start a bird while a peer reports that the name is in
+    /// use.
     pub(in crate::sim) fn check_denied(&mut self, host: usize, name: &BirdName) {
         if self.hosts[host].nest.as_ref().is_some_and(|nest| nest.has_denied(name)) {
             let what = format!("host {host} started {name}, but knew another bird of this name");

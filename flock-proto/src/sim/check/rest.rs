@@ -108,9 +108,11 @@ impl World {
         Ok(())
     }
 
-    /// Checks invariants L3, I1 and I5. L3: each bird that isn't grounded runs on the owner of its
-    /// name. I1: it runs nowhere else. I5: no bird came back after every nest knew that it was
-    /// dead.
+    /// Checks three invariants:
+    ///
+    /// - L3: each bird that isn't grounded runs on the owner of its name.
+    /// - I1: no bird has a second instance.
+    /// - I5: once every nest knows that a bird is dead, the bird doesn't come back.
     fn one_life_each(&self) -> Check {
         let hosts_by_bird = self.hosts_by_bird();
         let Some(nest) = self.nests().next() else { return Ok(()) };
@@ -209,8 +211,8 @@ impl World {
     /// to be repaired.
     fn check_repairs(&mut self) {
         let repairs: u64 = self.nests().map(|nest| nest.counters().repairs).sum();
-        // With short operation logs, a nest may garbage-collect a dead nest's incarnation before it
-        // has received all removals that the dead nest issued. A repair is then expected.
+        // With short operation logs, a nest can miss some of a dead nest's removals and still
+        // garbage-collect that nest's incarnation. Its registry then needs a repair.
         let excused = self.checks.renewed && self.config.registry.log_len < 1000;
         if repairs > 0 && !excused {
             let what = format!("{repairs} registries differed although their vectors were equal");

@@ -15,8 +15,8 @@ const ON_ITS_WAY: Duration = Duration::from_secs(30);
 /// the birds.
 #[derive(Debug, Default)]
 pub(super) struct Due {
-    /// Whether the nest must take over its share of the birds. This is so if a user asked for a
-    /// rebalance, or if a nest that owned bird names has left since this nest came up.
+    /// Whether the nest must take over its share of the birds. Set when a user asks for a
+    /// rebalance, or when another nest leaves the ring while this nest is up.
     must: bool,
     /// When the nest's ring last changed.
     changed: Option<Time>,
@@ -47,8 +47,8 @@ impl Checks {
     /// their shares of the birds. Joining nests may do so too, but needn't.
     pub(in crate::sim) fn on_call_for_shares(&mut self, up: &[usize]) {
         self.called_at = Some(self.now);
-        // After a fault, no nest is obliged to react, because the requesting nest may die before
-        // any other nest receives the request.
+        // After a fault, don't require the rebalance to happen: the requesting nest may die before
+        // it has told any other nest.
         for host in up.iter().filter(|_| !self.rough) {
             self.shares.entry(*host).or_default().must = true;
         }

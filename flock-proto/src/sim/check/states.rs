@@ -20,8 +20,8 @@ pub(in crate::sim) struct Remembered {
     held: BTreeMap<Dot, Held>,
     /// For each instance, the operation that started its bird.
     births: BTreeMap<(BirdName, LifeKey), Dot>,
-    /// Instances that may have forked: one side of a partition restored their checkpoint while they
-    /// still ran on the other side.
+    /// Instances that may have forked. An instance forks if it keeps running on one side of a
+    /// partition while the other side restores its checkpoint.
     forked: BTreeSet<(BirdName, LifeKey)>,
 }
 
@@ -39,8 +39,8 @@ impl Remembered {
         }
     }
 
-    /// Stops tracking a bird that ended by itself. Its state is dropped, even if another instance
-    /// continues on the other side of a partition.
+    /// Stops tracking the state of a bird that ended by itself. The state may now be lost, even if
+    /// a second instance still runs on the other side of a partition.
     pub(in crate::sim) fn give_up(&mut self, birth: Dot) {
         self.numbers.remove(&birth);
         self.given_up.insert(birth);
@@ -77,9 +77,9 @@ impl Remembered {
         self.held.retain(|_, held| held.holder != host);
     }
 
-    /// Whether both states descend from the same instance in `forked`, and so may overlap. This can
-    /// happen long after a partition, because nests keep both checkpoints until the bird saves a
-    /// merged state.
+    /// Whether both states descend from the same forked instance, and so may overlap. Overlapping
+    /// states can turn up long after the partition, because nests keep the checkpoints of both
+    /// branches until the bird saves a merged state.
     fn share_a_fork(&self, name: &BirdName, one: &Memory, other: &Memory) -> bool {
         let mut both = one.known_lives().filter(|life| other.knows(*life));
         both.any(|life| self.forked.contains(&(name.clone(), life)))
@@ -201,8 +201,8 @@ impl World {
         }
         let torn = self.checks.torn;
         let Remembered { numbers, held: copies, .. } = &mut self.checks.remembered;
-        // A confirmed checkpoint is lost only if the nest that holds it dies too, or if nests may
-        // have declared live nests dead.
+        // An acknowledged checkpoint must survive, with two exceptions: the lost host stored it, or
+        // live nests may have been declared dead (`torn`).
         copies.retain(|_, copy| copy.holder != host && !torn);
         for (birth, numbers) in numbers {
             let copy = copies.get(birth).filter(|copy| copy.runner == host);

@@ -10,8 +10,8 @@ use crate::{BirdName, Fence, Fingerprint, NestId, NestName, NestState, Time, Vie
 /// The number of positions on the ring at which the checks compare owners.
 const PROBES: u64 = 16;
 
-/// How often the hand-over of one instance may be rejected. Each rejection requires a view change,
-/// so more rejections indicate an endless loop.
+/// The maximum number of times that an instance's hand-over may be rejected. A rejection requires a
+/// view change, so a higher count indicates an endless loop.
 const REFUSALS: u32 = 30;
 
 /// How long it may take until all joining nests know that another nest came up.
@@ -77,8 +77,8 @@ impl Checks {
         }
     }
 
-    /// Records that a nest found its incarnation garbage-collected by the other nests. Checks
-    /// invariant L1: this may happen only after a fault has kept the nest away.
+    /// Records that a nest has to rejoin, because the other nests garbage-collected its
+    /// incarnation. Checks invariant L1: this happens only after a fault.
     pub(in crate::sim) fn on_renewed(&mut self) {
         self.renewed = true;
         if !self.rough {
@@ -142,8 +142,9 @@ impl Checks {
 }
 
 impl World {
-    /// Checks invariant I16: a joining nest becomes `Up` only once it is in the view of every `Up`
-    /// nest. Nests that have only just become `Up` are exempt: they may not know it yet.
+    /// Checks invariant I16: when a joining nest becomes `Up`, every other `Up` nest already has it
+    /// in its view. Nests that only just became `Up` themselves are exempt, because they may not
+    /// have heard of the joining nest yet.
     pub(in crate::sim) fn check_up(&mut self, host: usize, before: Option<&View>, after: &View) {
         let me = after.me();
         let is_up =
@@ -180,8 +181,8 @@ impl World {
     }
 
     /// Checks invariant I14: a nest is declared dead only if its process is gone, or if it failed
-    /// to refute a suspicion. Until now, the host regarded the nests in `before` as alive, and
-    /// suspected the nests in `suspects`.
+    /// to refute a suspicion. `before` and `suspects` describe the host's previous state: the nests
+    /// that it considered alive, and those that it suspected.
     pub(in crate::sim) fn check_downs(
         &mut self,
         host: usize,

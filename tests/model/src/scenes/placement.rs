@@ -1,5 +1,5 @@
-//! Configurations in which not all nests can run the same birds, or the placement rule changes.
-//! Initially, the ring assigns name 0 to the nest with the lowest number.
+//! Configurations that test placement: nests differ in which birds they can run, or the placement
+//! rule changes. Initially, the ring assigns name 0 to the nest with the lowest number.
 
 use crate::config::Config;
 use crate::scenes::called;
