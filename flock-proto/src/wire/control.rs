@@ -359,6 +359,7 @@ pub struct KeptOut {
     pub up: u32,
     /// Known members of the flock that aren't up. The list contains only the first
     /// [`MAX_MISSING`](Self::MAX_MISSING) nests by name.
+    #[serde(deserialize_with = "sparing")]
     pub missing: Vec<NestName>,
 }
 
