@@ -245,11 +245,15 @@ impl Nest {
     /// Whether this nest may execute requests for this name. It must first know every instance of
     /// the name, and have the registry operation that started each one.
     pub(crate) fn may_decide(&self, name: &BirdName, hash: u64) -> bool {
+        // Wait until stopped instances have ended. A new bird may hatch on another nest, which
+        // wouldn't know that an old instance still runs.
+        let have_ended =
+            || !self.view.has_profiles() || self.is_over(name) || planted(Bug::EarlyRestarts);
         planted(Bug::UnsettledAnswers)
-            || (self.is_settled(name, hash) && self.knows_listed(name) && !self.registry.is_stopping(hash, name)
-// Wait until stopped instances have ended. A new bird may hatch on another nest, which wouldn't
-// know that an old instance still runs.
-&& (!self.view.has_profiles() || self.is_over(name) || planted(Bug::EarlyRestarts)))
+            || (self.is_settled(name, hash)
+                && self.knows_listed(name)
+                && !self.registry.is_stopping(hash, name)
+                && have_ended())
     }
 
     /// Whether all instances of stopped birds with this name have ended. A newer bird with the same
