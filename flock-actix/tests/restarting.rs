@@ -103,7 +103,16 @@ async fn a_nest_without_seeds_finds_its_flock_again_and_living_birds_keep_their_
     }
     let robin = kept.expect("nest-2 owns something");
     drop(one);
-    let one = first().await.expect("up again");
+    // Dropping a nest closes its port in the background.
+    let restart = async {
+        loop {
+            match first().await {
+                Err(StartError::Bind { .. }) => tokio::task::yield_now().await,
+                joined => break joined.expect("up again"),
+            }
+        }
+    };
+    let one = tokio::time::timeout(PATIENCE, restart).await.expect("the port becomes free");
     let (_, fresh) = one.start_or_get::<Counter>(&robin, 0).await.expect("the bird exists");
     assert!(!fresh, "the bird kept running");
     let total = counter(&one, &robin).send(Add(0)).deadline(PATIENCE).await;
