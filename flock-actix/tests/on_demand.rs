@@ -154,6 +154,21 @@ async fn work_a_guard_or_a_client_keeps_a_bird_awake() {
 }
 
 #[tokio::test]
+async fn a_guard_that_is_taken_during_the_save_keeps_the_instance() {
+    let (flock, store) = rooms(1, SOON).await;
+    let bird = room(flock.nest(0), 7);
+    store.get().is_slow = true;
+    bird.send(Add(1)).await.expect("it starts");
+    store.until(|it| it.saves_begun == 1).await;
+    let guard = store.keep_awake(7);
+    store.get().is_slow = false;
+    assert_eq!(bird.send(Add(1)).await, Ok(2));
+    assert_eq!(store.get().hatches, 1);
+    drop(guard);
+    store.until(|it| it.totals.get(&7) == Some(&2)).await;
+}
+
+#[tokio::test]
 async fn a_bird_that_cannot_save_stays_awake() {
     let (flock, store) = rooms(1, SOON).await;
     let (bird, mut events) = (room(flock.nest(0), 7), flock.nest(0).events());

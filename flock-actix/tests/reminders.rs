@@ -6,7 +6,7 @@ use std::time::{Duration, SystemTime};
 use flock_actix::RequestError;
 
 use crate::common::{Add, PATIENCE};
-use crate::room::{NEVER, RemindIn, SOON, room, rooms};
+use crate::room::{NEVER, RemindIn, SETS_A_REMINDER, SOON, room, rooms};
 
 #[tokio::test]
 async fn reminders_survive_idle_ends_moves_a_killed_nest_and_a_crash_of_their_handler() {
@@ -49,4 +49,12 @@ async fn reminders_repeat_can_be_listed_and_cancelled_and_end_with_their_bird() 
     flock.nest(1).stop("room-7").await.expect("it stops");
     assert_eq!(hatch().await.list().await, Ok(Vec::new()));
     assert_eq!(reminders.remind("late", far).await, Err(RequestError::NoSuchBird));
+}
+
+#[tokio::test]
+async fn a_bird_that_sets_its_reminder_in_hatch_receives_the_one_that_woke_it() {
+    let (flock, store) = rooms(2, SOON).await;
+    let bird = room(flock.nest(0), SETS_A_REMINDER);
+    bird.send(RemindIn(Duration::from_secs(1))).await.expect("it is set");
+    store.until(|it| !it.fired.is_empty()).await;
 }

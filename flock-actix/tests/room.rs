@@ -17,6 +17,8 @@ use crate::common::{Add, PATIENCE, Retire};
 
 pub(crate) const SOON: Duration = Duration::from_millis(40);
 pub(crate) const NEVER: Duration = Duration::MAX;
+/// The ID of the room that sets a reminder in `hatch`.
+pub(crate) const SETS_A_REMINDER: u32 = 9000;
 
 /// What the rooms of one test share.
 #[derive(Clone, Default)]
@@ -97,6 +99,10 @@ impl Bird for Room {
             stored.hatches += 1;
             stored.totals.get(&id).copied().unwrap_or(0)
         };
+        if id == SETS_A_REMINDER {
+            let tomorrow = SystemTime::now() + Duration::from_secs(86_400);
+            bird.reminders().remind(id.to_string(), tomorrow).await?;
+        }
         Self::restore(id, Ok(total), bird)
     }
 

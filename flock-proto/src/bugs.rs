@@ -268,6 +268,12 @@ bugs! {
     /// Bug: a bird is stopped during a partition, and the next bird of that name inherits its
     /// reminders.
     InheritedReminders "inherited-reminders" "a stop deletes the reminders on both sides",
+    /// Bug: a state is lost if it arrives for merging while the bird is shutting down as idle.
+    LateMerges "late-merges" "a state that meets an idle end is merged by the next instance",
+    /// Bug: the checkpoint of an idle bird is kept if the message to drop it is lost.
+    StaleCopies "stale-copies" "an idle end deletes the bird's checkpoint",
+    /// Bug: tombstones of reminders expire as soon as a partition has healed.
+    HastyTombstones "hasty-tombstones" "a reminder stays cancelled after a long partition",
     /// Bug: every nest forwards each update of member metadata to all its neighbours.
     FloodedCards "flooded-cards" "a mass join sends each nest only a few hundred member updates",
 }

@@ -134,6 +134,7 @@ impl Nest {
             Input::Wanted { name } => self.on_wanted(name),
             Input::FirstCall(call) => self.on_first_call(call),
             Input::Idled { name, fence, called } => self.on_idled(name, fence, called),
+            Input::MergeReceived { name, fence } => self.on_merge_received(&name, fence),
             Input::Reminder(request) => self.on_reminder_request(*request),
             Input::Reminded { fired, handled } => self.on_reminded(*fired, handled),
             Input::Hatched { name, fence } => self.on_hatched(name, fence),

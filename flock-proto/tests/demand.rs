@@ -37,6 +37,10 @@ fn name(text: &str) -> BirdName {
 }
 
 fn tell(bugs: &[Bug], story: fn(&mut Scene) -> Outcome) {
+    tell_often(24, bugs, story);
+}
+
+fn tell_often(times: u64, bugs: &[Bug], story: fn(&mut Scene) -> Outcome) {
     let run = |seed: u64| {
         let mut world = World::new(seed);
         world.set_on_demand();
@@ -49,8 +53,8 @@ fn tell(bugs: &[Bug], story: fn(&mut Scene) -> Outcome) {
         scene.world.verdict().map_or(outcome, |broken| Err(format!("{broken:?}")))
     };
     let number = |variable| std::env::var(variable).ok().and_then(|it| it.parse().ok());
-    let seeds =
-        number("FLOCK_SIM_SEED").map_or(1..=number("FLOCK_SIM_SEEDS").unwrap_or(24), |it| it..=it);
+    let seeds = number("FLOCK_SIM_SEED")
+        .map_or(1..=number("FLOCK_SIM_SEEDS").unwrap_or(times), |it| it..=it);
     let failed: Vec<_> = seeds.clone().filter_map(|seed| Some((seed, run(seed).err()?))).collect();
     assert_eq!(failed, []);
     for &bug in bugs {
@@ -189,6 +193,63 @@ fn the_next_instance_answers_a_call_that_meets_an_idle_end() {
 }
 
 #[test]
+fn a_first_hatch_that_fails_frees_the_name() {
+    tell(&[], |it| {
+        it.world.take_store_away(3 * SECOND);
+        for from in 0..4 {
+            let call = it.world.call(from, &it.bird);
+            ensure!(it.end(call) == Some(CallEnd::NoSuchBird));
+        }
+        it.world.run(3 * SECOND);
+        ensure!(it.is_forgotten());
+        it.call(3).map(drop)
+    });
+}
+
+#[test]
+fn a_state_that_meets_an_idle_end_is_merged_by_the_next_instance() {
+    tell(&[Bug::LateMerges], |it| {
+        let owner = it.call(0)?;
+        it.world.run(SECOND);
+        it.isolate(owner);
+        it.world.run(12 * SECOND);
+        let other_side = it.world.call((owner + 1) % 4, &it.bird);
+        ensure!(matches!(it.end(other_side), Some(CallEnd::Answered(_))));
+        it.world.heal();
+        // The owner's instance is shutting down most of the time while the other state travels.
+        for _ in 0..1600 {
+            it.world.idle(owner, &it.bird);
+            it.world.call(owner, &it.bird);
+            it.world.run(5 * MS);
+        }
+        ensure!(it.world.saved.contains(&other_side));
+        Ok(())
+    });
+}
+
+#[test]
+fn an_idle_end_deletes_the_checkpoint_even_if_a_link_breaks() {
+    tell(&[Bug::StaleCopies], |it| {
+        let holder = |it: &Scene| {
+            (0..4).find(|&at| it.world.nest(at).is_some_and(|nest| nest.copies().0 > 0))
+        };
+        it.world.set_standby(1);
+        let host = it.call(0)?;
+        it.call(0)?;
+        it.remind(host, "keeps-the-record", 600 * SECOND, ONCE)?;
+        it.world.run(SECOND);
+        let standby = holder(it).ok_or("no checkpoint")?;
+        it.world.slow(host, standby, 200 * MS);
+        it.world.idle(host, &it.bird);
+        it.world.run(50 * MS);
+        it.world.break_link(host, standby);
+        it.world.run(3 * SECOND);
+        ensure!(holder(it).is_none());
+        Ok(())
+    });
+}
+
+#[test]
 fn a_reminder_wakes_its_bird() {
     tell(&[Bug::IdleDeletes], |it| {
         let host = it.call(0)?;
@@ -296,6 +357,27 @@ fn a_stop_or_a_cancellation_across_a_cut_ends_a_periodic_reminder() {
 }
 
 #[test]
+fn a_reminder_stays_cancelled_if_a_long_cut_heals_over_slow_links() {
+    tell(&[Bug::HastyTombstones], |it| {
+        let host = it.call(0)?;
+        it.remind(host, "tick", SECOND, SECOND)?;
+        it.isolate(host);
+        it.world.run(12 * SECOND);
+        it.world.ask_about_reminders(host, &it.bird, ReminderWish::Cancel { key: name("tick") });
+        it.world.run(90 * SECOND);
+        it.world.heal();
+        for _ in 0..1000 {
+            (0..4).for_each(|other| it.world.slow(other, host, 300 * MS));
+            it.world.run(10 * MS);
+        }
+        (0..4).for_each(|other| it.world.slow(other, host, Duration::ZERO));
+        it.world.run(8 * SECOND);
+        ensure!(it.fired_in(5 * SECOND) == 0);
+        Ok(())
+    });
+}
+
+#[test]
 fn an_idle_end_across_a_cut_deletes_no_reminder() {
     tell(&[], |it| {
         let host = it.call(0)?;
@@ -333,7 +415,8 @@ fn with_an_old_nest_no_call_starts_a_bird_and_no_reminder_is_set() {
 
 #[test]
 fn no_confirmed_reminder_is_lost_among_random_idle_ends_joins_leaves_crashes_and_cuts() {
-    tell(&[], |it| {
+    // Only about one run in a hundred has an idle end at the moment when a partition heals.
+    tell_often(200, &[], |it| {
         let (birds, mut set) = (names(12), Vec::new());
         for _ in 0..4 {
             let (fault, victim) = (it.rng.below(5), 1 + it.rng.below(3) as usize);

@@ -170,6 +170,10 @@ impl State {
         self.rare.get_or_insert_default()
     }
 
+    fn is_kept_awake(&self) -> bool {
+        self.rare.as_ref().is_some_and(|rare| Arc::strong_count(&rare.awake) > 1)
+    }
+
     fn has_news(&self) -> bool {
         self.instance.is_none() || self.rare.as_ref().is_some_and(|rare| !rare.commands.is_empty())
     }
@@ -261,8 +265,13 @@ impl Entry {
     /// Whether the bird is running, its inbox is empty, and no guard from `Awake::keep` exists.
     pub(crate) fn may_sleep(&self) -> bool {
         let state = lock(&self.state);
-        let is_kept = state.rare.as_ref().is_some_and(|rare| Arc::strong_count(&rare.awake) > 1);
-        state.phase == Phase::Running && state.inbox.is_empty() && !is_kept
+        state.phase == Phase::Running && state.inbox.is_empty() && !state.is_kept_awake()
+    }
+
+    /// Cancels an idle end if a guard from `Awake::keep` was taken during the save. Returns whether
+    /// the instance continues.
+    pub(crate) fn cancel_idle_end(&self) -> bool {
+        self.with(|state| state.is_kept_awake() && !state.has_news() && state.enter(Phase::Running))
     }
 
     /// Tells a running instance to end because of its idle timeout, without handling further

@@ -356,9 +356,12 @@ impl Restarter {
             return Poll::Ready(match ready!(self.commands.poll(cx)) {
                 Some(Command::Merge(state)) => {
                     self.rare().merges.push(state);
+                    let (name, fence) = (self.name().clone(), self.commands.fence());
+                    self.plane().nest.tell(Input::MergeReceived { name, fence });
                     continue;
                 }
                 Some(Command::End(why)) => InstanceEnd::Stopped(why, None),
+                Some(Command::Idle) if self.entry().cancel_idle_end() => continue,
                 Some(Command::Idle) => InstanceEnd::Idle,
                 Some(Command::Depart) => InstanceEnd::Departed(None),
                 // No more commands can come, because the nest shuts down.

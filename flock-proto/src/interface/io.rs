@@ -178,6 +178,14 @@ pub enum Input {
         /// [`Effect::Hatch`] or [`Effect::Route`].
         called: bool,
     },
+    /// An instance has received the state of an [`Effect::Merge`]. If the instance ends as idle
+    /// without this report, the bird hatches again to merge the state.
+    MergeReceived {
+        /// The bird's name.
+        name: BirdName,
+        /// The instance's fencing token.
+        fence: Fence,
+    },
     /// A bird sets, cancels or lists its reminders.
     Reminder(Box<ReminderRequest>),
     /// The driver has carried out [`Effect::Remind`].
@@ -289,6 +297,7 @@ impl Input {
                 | Self::Wanted { .. }
                 | Self::FirstCall(_)
                 | Self::Idled { .. }
+                | Self::MergeReceived { .. }
                 | Self::Reminder(_)
                 | Self::Reminded { .. }
                 | Self::Hatched { .. }

@@ -26,10 +26,14 @@ pub(crate) struct Demand {
     /// True if removing idle birds from the registry was postponed, for example because a nest is
     /// unreachable.
     removals_wait: bool,
+    /// When the last partition counts as healed. No idle bird is removed from the registry before.
+    healed_at: Time,
     /// Remembers which snapshots a bird had merged before it went to sleep, so that none is merged
     /// twice. Each entry has the snapshots' IDs and an expiry time.
     merged: NameMap<(Vec<crate::wire::Moment>, Time)>,
     map: reminder_map::ReminderMap,
+    /// Until this time, a nest that was unreachable may still lack tombstones of reminders.
+    rejoined_by: Time,
     sync: reminder_sync::ReminderSync,
     requests: reminders::OpenRequests,
 }
@@ -46,6 +50,9 @@ impl Nest {
     /// Expires entries, and repeats messages that may have been lost. Runs once a second.
     pub(crate) fn maintain_demand(&mut self) {
         let now = self.now;
+        // Check the names of expired first calls, so that their callers get an answer.
+        let expired = self.demand.first_calls.iter().filter(|(_, (_, until))| *until <= now);
+        self.dirty.extend(expired.map(|(name, _)| name.clone()));
         self.demand.first_calls.retain(|_, (_, until)| now < *until);
         self.demand.stopped.retain(|_, (_, until)| now < *until);
         self.demand.merged.retain(|_, (_, until)| now < *until);

@@ -5,7 +5,7 @@ use std::time::Duration;
 use bytes::Bytes;
 
 use crate::sim::World;
-use crate::sim::host::{Envelope, Later, State};
+use crate::sim::host::{CallEnd, Envelope, Later, State};
 use crate::sim::world::SPECIES;
 use crate::wire::ReminderEntry;
 use crate::{BirdName, Fence, FirstCall, Hlc, Input, ReminderRequest, ReminderWish, ReqId};
@@ -40,11 +40,26 @@ impl World {
         })
     }
 
+    /// Decides whether a bird's first hatch fails at random. Birds on demand are exempt, because
+    /// their tests expect every call to be answered.
+    pub(super) fn fails_by_chance(&mut self) -> bool {
+        self.rng.one_in(50) && !self.variety.on_demand
+    }
+
+    /// Fails the calls that waited for an on-demand bird whose first hatch has failed.
+    pub(super) fn fail_first_calls(&mut self, host: usize, name: &BirdName) {
+        let entry = self.hosts[host].body.table.get_mut(name).filter(|_| self.variety.on_demand);
+        for envelope in entry.map(|it| std::mem::take(&mut it.queue)).unwrap_or_default() {
+            self.reply(host, &envelope, CallEnd::NoSuchBird);
+        }
+    }
+
     /// Begins to shut down a bird as if it were idle, if it runs on this host.
     pub fn idle(&mut self, host: usize, name: &BirdName) {
         let entry = self.hosts[host].body.table.get_mut(name);
         if let Some(entry) = entry.filter(|entry| entry.state == State::Running) {
-            entry.state = State::Ending;
+            (entry.state, entry.is_idle) = (State::Ending, true);
+            self.saved.extend(entry.memory.numbers());
             let idled = Later::Idled(name.clone(), entry.first_fence);
             self.later(BUSY_FOR, host, idled);
         }

@@ -319,7 +319,7 @@ impl World {
         };
         entry.crashes = crashes.iter().map(at).collect();
         let store_away = self.store_back.since(self.now);
-        let ok = why != Why::Start || (store_away.is_zero() && !self.rng.one_in(50));
+        let ok = why != Why::Start || (store_away.is_zero() && !self.fails_by_chance());
         let mut delay = Duration::from_millis(1 + self.rng.below(30));
         if why != Why::Start && !store_away.is_zero() {
             delay += store_away + Duration::from_millis(self.rng.below(2_000));
@@ -403,8 +403,15 @@ impl World {
             let what = format!("a state of {name} was to be merged without an instance");
             return self.checks.fail("I17", what);
         }
+        if entry.is_idle {
+            // Like a real instance, this one has already saved its state and accepts no other.
+            return;
+        }
         let mut memory = std::mem::take(&mut entry.memory);
         self.take_in(name, &mut memory, state);
+        if self.variety.on_demand {
+            self.later(Duration::ZERO, host, Later::MergeReceived(name.clone(), fence));
+        }
         if let Some(entry) = self.hosts[host].body.table.get_mut(name) {
             entry.memory = memory;
         }
@@ -422,6 +429,7 @@ impl World {
             return;
         }
         if !ok {
+            self.fail_first_calls(host, &name);
             self.drop_life(host, &name);
             let reason = "failed".to_owned();
             return self.feed(host, Input::HatchFailed { name, fence, reason });
@@ -457,7 +465,7 @@ impl World {
         let mut crashes = Vec::new();
         // Sometimes the bird moves without a snapshot of its state, as if the state were too large
         // or took too long to save.
-        let forgets = self.whims.one_in(32);
+        let forgets = self.whims.one_in(32) && !self.variety.on_demand;
         let mut snapshot = None;
         if let Some(entry) = self.hosts[host].body.table.get_mut(&name) {
             entry.state = State::Kept;

@@ -156,6 +156,7 @@ pub(super) enum Later {
     Ended(BirdName, Fence, EndWhy),
     Departed(BirdName, Fence),
     Idled(BirdName, Fence),
+    MergeReceived(BirdName, Fence),
     /// The handler of a reminder returns.
     Reminded(Box<crate::wire::ReminderEntry>),
     /// Take a snapshot of a bird's state, for storage on another nest.
@@ -211,6 +212,8 @@ pub(super) struct Entry {
     pub(super) memory: Memory,
     /// Whether the instance has finished hatching. Before that it has no state to save.
     pub(super) ran: bool,
+    /// Whether the instance has saved its state and is ending as idle.
+    pub(super) is_idle: bool,
     /// The number of checkpoints that this instance has taken.
     pub(super) checkpoints: u64,
     /// Maps the number of each recent checkpoint to the calls that the checkpoint contains.
@@ -228,6 +231,7 @@ impl Entry {
             queue: VecDeque::new(),
             memory: Memory::default(),
             ran: false,
+            is_idle: false,
             checkpoints: 0,
             taken: BTreeMap::new(),
         }

@@ -124,6 +124,9 @@ impl World {
             Later::Checkpoint(name, fence) => self.take_checkpoint(host, name, fence),
             Later::Resolve(envelope) => self.dispatch(host, envelope),
             Later::Idled(name, fence) => self.on_idled(host, name, fence),
+            Later::MergeReceived(name, fence) => {
+                self.feed(host, Input::MergeReceived { name, fence });
+            }
             Later::Reminded(fired) => self.finish_reminder(host, fired),
             Later::Sweep => self.sweep(host),
             Later::SystemClock => {

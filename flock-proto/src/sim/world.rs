@@ -62,6 +62,8 @@ pub struct World {
     pub ended: BTreeMap<u64, CallEnd>,
     /// The reminders that have fired and been handled, as `(bird, key)`.
     pub reminded: Vec<(BirdName, BirdName)>,
+    /// The calls whose effects birds have saved before they ended as idle.
+    pub saved: BTreeSet<u64>,
     pub(super) checks: Checks,
     /// How often each kind of event occurred. The key is a short name of the kind.
     pub events: BTreeMap<&'static str, u64>,
@@ -112,6 +114,7 @@ impl World {
             events: BTreeMap::new(),
             downs: Vec::new(),
             reminded: Vec::new(),
+            saved: BTreeSet::new(),
             frames: (0, 0),
             kinds: BTreeMap::new(),
             trace: std::env::var("FLOCK_SIM_TRACE").ok(),

@@ -104,6 +104,7 @@ impl Nest {
         }
         self.resend_departs(id);
         self.resend_checkpoints(id);
+        self.resend_forgets(id);
         self.report_lost(Some(id));
         self.resend_asks(Some(id));
     }

@@ -77,11 +77,24 @@ impl Nest {
             let (req, deadline) = (request.req, request.deadline);
             match self.entry_for(request) {
                 Ok(entry) => {
+                    self.fire_replaced(&entry);
                     self.write_reminder(entry.clone());
                     self.demand.requests.unsent.push(Unconfirmed { req, deadline, entry });
                 }
                 Err(answer) => self.out.push(Effect::Answer { req, answer }),
             }
+        }
+    }
+
+    /// Fires the reminder that `new` replaces, if that reminder is due and hasn't fired yet.
+    /// Otherwise a bird that sets its reminders in `hatch` would lose the one that woke it.
+    fn fire_replaced(&mut self, new: &ReminderEntry) {
+        let now = self.wall_time();
+        let old = self.demand.map.of(&new.bird).find(|it| {
+            it.entry.key == new.key && it.entry.due <= now.as_micros() && it.fire_at != Time::NEVER
+        });
+        if let Some(old) = old.filter(|old| new.is_live() && old.entry.birth == new.birth) {
+            self.out.push(Effect::Remind(Box::new(old.entry.clone())));
         }
     }
 
@@ -244,8 +257,13 @@ impl Nest {
         let late = self.demand.requests.waiting.extract_if(.., |it| it.deadline <= now);
         self.out.extend(late.map(|it| Effect::Answer { req: it.req, answer: Answer::TimedOut }));
         // Keep tombstones longer while a nest is missing: it could bring deleted reminders back.
-        let kept =
-            if self.may_any_come_back() { self.config.retire_after } else { self.config.aftermath };
+        // Once the nest has returned, it needs some time to pull the tombstones.
+        if self.may_any_come_back() {
+            self.demand.rejoined_by = now + self.config.aftermath;
+        }
+        let is_missing = now < self.demand.rejoined_by
+            && (self.may_any_come_back() || !planted(Bug::HastyTombstones));
+        let kept = if is_missing { self.config.retire_after } else { self.config.aftermath };
         self.demand.map.drop_tombstones(|arrived| arrived + kept <= now);
         if self.state == NestState::Leaving {
             self.lacking_reminders()

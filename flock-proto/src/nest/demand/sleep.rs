@@ -5,10 +5,16 @@
 //! birds only when needed: for a call, a request, a reminder, or a snapshot to restore. A sleeping
 //! bird is removed from the registry if it was started on demand and has no reminders.
 
+use std::time::Duration;
+
 use crate::bugs::{Bug, planted};
 use crate::nest::demand::first_call::ON_DEMAND;
 use crate::wire::Snapshot;
 use crate::{BirdName, Cause, Fence, Nest, Record, Time, Why};
+
+/// How long idle birds stay registered after a partition. Gossip reports a returning nest as alive
+/// before that nest has sent its reminders.
+const HEALS_WITHIN: Duration = Duration::from_secs(10);
 
 #[derive(Debug)]
 pub(super) struct Sleeper {
@@ -22,8 +28,17 @@ pub(super) struct Sleeper {
 impl Nest {
     /// Handles the end of an idle instance. `called` is true if calls have arrived meanwhile.
     pub(crate) fn on_idled(&mut self, name: BirdName, fence: Fence, called: bool) {
-        let Some(bird) = self.take_bird(&name, fence) else { return };
+        let Some(mut bird) = self.take_bird(&name, fence) else { return };
         self.counters.idle_ends += 1;
+        // These states arrived after the instance had saved. Keeping them wakes the bird again.
+        while let Some(state) = bird.lineage.dequeue().filter(|_| !planted(Bug::LateMerges)) {
+            self.add_leftover(&name, state);
+        }
+        self.repeat_forgets(&name);
+        if self.now < self.demand.healed_at {
+            // The bird may also run on the other side of a partition.
+            self.note_idled(bird.life(&name));
+        }
         if !bird.lineage.past().is_empty() {
             let (past, until) = self.demand.merged.get_or_insert_with(&name, Default::default);
             past.extend(bird.lineage.past());
@@ -79,8 +94,13 @@ impl Nest {
     /// Whether idle birds may be removed from the registry. False while this nest may be missing
     /// some of their reminders, for example during a partition.
     fn may_remove_sleepers(&self) -> bool {
-        let is_cut = self.may_any_come_back() && self.lost_nests().iter().any(|it| !it.has_ended);
-        self.view.has_profiles() && self.knows_all_reminders() && !is_cut
+        let is_healing = self.now < self.demand.healed_at;
+        self.view.has_profiles() && self.knows_all_reminders() && !is_healing && !self.is_cut()
+    }
+
+    /// Whether a former member is unreachable, but may still be running.
+    fn is_cut(&self) -> bool {
+        self.may_any_come_back() && self.lost_nests().iter().any(|it| !it.has_ended)
     }
 
     /// Updates a sleeping bird after its record or its owner may have changed.
@@ -102,6 +122,9 @@ impl Nest {
     pub(super) fn maintain_sleepers(&mut self) {
         let now = self.now;
         self.demand.asleep.retain(|_, sleeper| now < sleeper.until);
+        if self.is_cut() {
+            self.demand.healed_at = now + HEALS_WITHIN;
+        }
         if self.may_remove_sleepers() && std::mem::take(&mut self.demand.removals_wait) {
             self.check_sleepers();
         }

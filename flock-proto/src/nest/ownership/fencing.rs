@@ -47,6 +47,13 @@ impl Nest {
         }
     }
 
+    /// Like `note_lost`, for an instance that ended as idle. Keeps the snapshots of an earlier
+    /// instance, which another nest may still have to merge.
+    pub(crate) fn note_idled(&mut self, life: Life) {
+        let earlier = self.ownership.lost.remove(&life.name);
+        self.remember_lost(life, earlier.map(|it| it.left).unwrap_or_default());
+    }
+
     fn remember_lost(&mut self, life: Life, left: Vec<Snapshot>) {
         let until = self.now + self.config.aftermath;
         self.ownership.lost.insert(life.name.clone(), Lost { life, left, until });

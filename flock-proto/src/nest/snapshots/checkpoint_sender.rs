@@ -10,8 +10,10 @@
 //! This file sends the checkpoints of birds that run here. `checkpoint_store.rs` stores those of
 //! other nests' birds.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, VecDeque};
 use std::time::Duration;
+
+use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use bytes::Bytes;
 
@@ -23,7 +25,7 @@ use crate::nest::Nest;
 use crate::nest::ownership::bird_lifecycle::Phase;
 use crate::nest::snapshots::merge::snapshot_of;
 use crate::wire::{Checkpoint, Checkpointed, Forget, Frame, Life};
-use crate::{BirdName, Effect, Event, Fence, NestId, Time, Unheld};
+use crate::{BirdName, Effect, Event, Fence, NestId, NestState, Time, Unheld};
 
 /// How many birds are asked for a checkpoint at the same time. After a change of the ring, half of
 /// all birds may need a copy on another nest, and each checkpoint takes memory here until it is
@@ -46,6 +48,9 @@ pub(crate) struct Standby {
     lanes: NestMap<Lane>,
     asked: NameMap<Time>,
     to_ask: NameSet,
+    /// Instances that recently ended as idle: when to drop the entry, the instance, and the nests
+    /// that stored its checkpoints.
+    idled: VecDeque<(Time, Life, BTreeSet<NestId>)>,
 }
 
 /// A bird here that must have a copy on another nest.
@@ -119,8 +124,8 @@ impl Lane {
 
 impl Nest {
     /// The bird's standby nest, which would own the name if this nest were gone. For a species with
-    /// `spread`, only nests in other zones count. As a last resort, picks a nest that can't run the
-    /// bird but can store its state.
+    /// `spread`, only nests in other zones count. If there is no such nest, picks a nest that can't
+    /// run the bird, or one that is waiting for a rebalance.
     fn next_after_me(&self, name: &BirdName) -> Option<NestId> {
         let (needs, ring, hash) =
             (self.ownership.bird(name)?.needs(), self.view.ring(), name.hash64());
@@ -128,6 +133,13 @@ impl Nest {
         let may_hold = |nest| nest != self.id && (!spread || self.is_in_other_zone(nest));
         ring.first(hash, &|nest| may_hold(nest) && self.view.is_eligible(nest, needs))
             .or_else(|| ring.first(hash, &may_hold))
+            .or_else(|| {
+                let members = self.view.members().iter();
+                let waiting = members.filter(|it| it.state == NestState::Up && it.due > 0);
+                let holders = waiting.map(|it| it.id).filter(|&id| may_hold(id));
+                // Rendezvous hashing spreads the checkpoints over the waiting nests.
+                holders.max_by_key(|id| xxh3_64_with_seed(&id.0.to_le_bytes(), hash))
+            })
     }
 
     fn is_in_other_zone(&self, nest: NestId) -> bool {
@@ -328,6 +340,24 @@ impl Nest {
         self.request_queued();
     }
 
+    /// Arranges to repeat the `Forget` frames of an idle instance if a link breaks. A checkpoint
+    /// that outlived the instance could later replace the newer state that the bird has saved.
+    pub(crate) fn repeat_forgets(&mut self, name: &BirdName) {
+        let standby = &mut self.snapshots.standby;
+        if let Some(kept) = standby.kept.get(name).filter(|_| !planted(Bug::StaleCopies)) {
+            let until = self.now + self.config.aftermath;
+            standby.idled.push_back((until, kept.life.clone(), kept.holders.clone()));
+        }
+    }
+
+    /// Repeats the `Forget` frames that nest `to` may have missed. Called when a link to it opens.
+    pub(crate) fn resend_forgets(&mut self, to: NestId) {
+        let idled = self.snapshots.standby.idled.iter().filter(|(.., nests)| nests.contains(&to));
+        for life in idled.map(|(_, life, _)| life.clone()).collect::<Vec<_>>() {
+            self.send(to, &Frame::Forget(Forget { life, number: u64::MAX }));
+        }
+    }
+
     /// Replicates the local birds' checkpoints to their new standby nests, after a change of the
     /// hash ring.
     pub(crate) fn ensure_all_copies(&mut self) {
@@ -359,6 +389,7 @@ impl Nest {
         }
         self.forget_given();
         let standby = &mut self.snapshots.standby;
+        while standby.idled.pop_front_if(|(until, ..)| *until <= now).is_some() {}
         let silent = standby.asked.iter().filter(|(_, at)| **at + ASK_FOR <= now);
         for name in silent.map(|(name, _)| name.clone()).collect::<Vec<_>>() {
             self.snapshots.standby.asked.remove(&name);

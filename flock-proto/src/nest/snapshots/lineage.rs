@@ -21,6 +21,9 @@ struct More {
     /// The states from which this instance will hatch. They are kept until it has hatched, because
     /// the bird may have to move before that.
     unborn: Carried,
+    /// Snapshots that were passed to the driver, and that the instance hasn't received yet. The
+    /// oldest comes first.
+    queued: Vec<Snapshot>,
 }
 
 impl Lineage {
@@ -35,6 +38,17 @@ impl Lineage {
     /// The states from which this instance will hatch. Empty if it has hatched.
     pub(crate) fn unborn(&mut self) -> &mut Carried {
         &mut self.more.get_or_insert_default().unborn
+    }
+
+    /// Remembers a snapshot until the instance has received it.
+    pub(crate) fn queue(&mut self, snapshot: Snapshot) {
+        self.more.get_or_insert_default().queued.push(snapshot);
+    }
+
+    /// Removes and returns the oldest snapshot that the instance hasn't received yet.
+    pub(crate) fn dequeue(&mut self) -> Option<Snapshot> {
+        let queued = &mut self.more.as_mut()?.queued;
+        (!queued.is_empty()).then(|| queued.remove(0))
     }
 
     #[cfg(feature = "sim")]

@@ -135,11 +135,7 @@ impl Nest {
             return;
         }
         let alive = self.ownership.bird_mut(name).filter(|bird| bird.is_alive());
-        let Some(bird) = alive else {
-            let until = self.now + self.config.aftermath;
-            let leftovers = self.snapshots.leftovers.get_or_insert_with(name, Vec::new);
-            return leftovers.push(Leftover { snapshot, until });
-        };
+        let Some(bird) = alive else { return self.add_leftover(name, snapshot) };
         let known = bird.lineage.has(&snapshot);
         if snapshot.species != bird.species || (known && !planted(Bug::MergedTwice)) {
             return;
@@ -147,10 +143,23 @@ impl Nest {
         bird.lineage.take_in(&snapshot);
         let (fence, state) = (bird.fence, snapshot.state.clone());
         if !bird.born {
-            bird.lineage.unborn().others.push(snapshot);
+            bird.lineage.unborn().others.push(snapshot.clone());
         }
+        bird.lineage.queue(snapshot);
         self.out.push(Effect::Merge { name: name.clone(), fence, state });
         self.renew_checkpoint(name);
+    }
+
+    pub(crate) fn on_merge_received(&mut self, name: &BirdName, fence: Fence) {
+        if let Some(bird) = self.ownership.bird_mut(name).filter(|it| fence >= it.first_fence()) {
+            bird.lineage.dequeue();
+        }
+    }
+
+    /// Keeps a state for the next instance of this bird to merge.
+    pub(crate) fn add_leftover(&mut self, name: &BirdName, snapshot: Snapshot) {
+        let leftover = Leftover { snapshot, until: self.now + self.config.aftermath };
+        self.snapshots.leftovers.get_or_insert_with(name, Vec::new).push(leftover);
     }
 
     pub(crate) fn take_leftovers(
