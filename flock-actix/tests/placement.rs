@@ -102,7 +102,16 @@ async fn a_start_with_a_label_runs_on_the_predicted_nest_with_that_label() {
 
 #[tokio::test]
 async fn a_bird_without_an_eligible_nest_is_visible_and_continues_when_one_joins() {
-    let (flock, store) = (TestFlock::new(1).await, Store::default());
+    loses_its_only_eligible_nest(TestFlock::new(1).await).await;
+}
+
+#[tokio::test]
+async fn a_nest_without_species_keeps_unplaced_birds_even_with_weight_0() {
+    loses_its_only_eligible_nest(TestFlock::with(1, |nest| nest.weight(0)).await).await;
+}
+
+async fn loses_its_only_eligible_nest(flock: TestFlock) {
+    let store = Store::default();
     let (web, mut events) = (flock.nest(0), flock.nest(0).events());
     let first = join(&flock, "first", |nest| store.nest(nest)).await;
     assert_eq!(room(web, 7).send(Add(5)).await, Ok(5));
@@ -177,4 +186,19 @@ async fn a_bird_and_its_standby_never_share_a_zone() {
             .await;
     }
     assert_eq!(far.local_birds().await, [], "the nest lacks the label");
+}
+
+#[tokio::test]
+async fn a_nest_that_waits_for_a_rebalance_stores_checkpoints_if_no_other_nest_can() {
+    let vaults = |nest: Builder| nest.species::<Vault>().label("ssd");
+    let flock = TestFlock::with(1, move |nest| vaults(nest).zone("a")).await;
+    let vault = flock.nest(0).start::<Vault>("vault", ()).await.expect("it starts");
+    let passive = |nest| vaults(nest).zone("b").rebalancing(flock_actix::Rebalancing::Passive);
+    let far = join(&flock, "far", passive).await;
+    flock
+        .eventually(PATIENCE, || async {
+            vault.send(Say("".into())).await == Ok("Ok(\"far\")".into())
+        })
+        .await;
+    assert_eq!(far.local_birds().await, [], "the nest is still waiting");
 }

@@ -199,9 +199,18 @@ impl View {
 /// Returns a function from a member to its weight in the ring. If all `Up` nests have weight 0, it
 /// uses the weights planned for the next rebalance (`due`). This lets the last nest with birds hand
 /// them over when it leaves.
+///
+/// If no weights are planned either, nests without species get weight 1. They can't run birds, but
+/// they keep the birds' states and report that no nest is eligible.
 fn weight_in_ring(members: &[Member]) -> impl Fn(&Member) -> u32 + use<> {
-    let some = members.iter().any(|m| m.state == NestState::Up && m.weight > 0);
-    move |m| if some || m.state != NestState::Up { m.weight } else { m.due }
+    let up = || members.iter().filter(|m| m.state == NestState::Up);
+    let (has_weights, has_planned) = (up().any(|m| m.weight > 0), up().any(|m| m.due > 0));
+    let has_profiles = agreed_rule(members).is_some();
+    move |m| match &m.profile {
+        _ if has_weights || m.state != NestState::Up => m.weight,
+        Some(profile) if has_profiles && !has_planned => profile.species.is_empty().into(),
+        _ => m.due,
+    }
 }
 
 /// Builds the `Placement` of a view. The simulator caches it by fingerprint, because a hundred

@@ -11,8 +11,7 @@
 use crate::bugs::{Bug, planted};
 use crate::nest::ownership::in_transit::Snap;
 use crate::wire::Carried;
-use crate::{BirdName, Event, Needs, Nest, NestId, Registry, View};
-use crate::{Fence, Record};
+use crate::{BirdName, Event, Fence, Needs, Nest, NestId, Record, Registry, View, Why};
 
 /// The owner of a name in this view. `None` if the ring is empty.
 #[inline]
@@ -64,7 +63,9 @@ impl Nest {
             let empty = || Snap::new(record.birth, Fence(0), Carried::default());
             snap.get_or_insert_with(empty).carried.others.push(state);
         }
-        if let Some(mut snap) = snap.filter(|_| !planted(Bug::DroppedUnplaced)) {
+        if let Some(snap) = snap.filter(|_| !planted(Bug::DroppedUnplaced)) {
+            // A checkpoint on this nest may be newer than the state that another nest has offered.
+            let mut snap = self.with_copy(record, Why::NestLost, snap);
             // Issue a new fencing token. With the old token, the next owner could mistake the
             // hand-over for a duplicate.
             snap.fence = self.next_fence(name, snap.fence);
