@@ -8,8 +8,8 @@ use serde_json::json;
 
 use crate::browser::Browser;
 use crate::client::{TOKEN, is_installed, poll, url};
-use crate::common::{Add, Counter, Ponder, counter, owner};
-use crate::fixtures::{flock_with, ground};
+use crate::common::{Add, Counter, Ponder, counter, owner, seed};
+use crate::fixtures::{Troubled, flock_with, ground, watched};
 
 const DESKTOP: (u32, u32) = (1280, 920);
 const HOSTILE: &str = "<img src=x onerror=alert(1)>";
@@ -43,6 +43,35 @@ async fn an_operator_follows_the_flock_in_a_browser() {
     browser.screenshot("cut");
     flock.kill(1).await;
     browser.wait_for("#banners", "no connection");
+}
+
+#[tokio::test]
+async fn the_page_shows_sleeping_birds_and_birds_without_an_eligible_nest() {
+    if !is_installed("chromedriver") {
+        return;
+    }
+    let sleepy = |nest| watched(nest).idle_after::<Counter>(Duration::from_millis(50));
+    let (browser, flock) = (Browser::start(), TestFlock::with(1, sleepy).await);
+    let nest = flock.nest(0);
+    let gpu = sleepy(Flock::builder("test")).label("gpu").seeds([seed(nest)]).join().await.unwrap();
+    poll(|| gpu.health(), |it| it.ready);
+    gpu.start::<Troubled>("render", ()).on("gpu").await.unwrap();
+    gpu.leave().await.unwrap();
+    nest.start::<Counter>("dozer", 0).await.unwrap();
+
+    browser.emulate(DESKTOP, "light");
+    visit(&browser, nest);
+    browser.wait_for("#banners", "birds without an eligible nest: 1");
+    browser.wait_for("#totals", "Idle ends");
+    browser.screenshot("unplaced");
+    for (state, bird) in [("asleep", "dozer"), ("unplaced", "render")] {
+        browser.click("nav [href='#overview']");
+        browser.click(&format!("#totals a[href*={state}]"));
+        browser.wait_for("#found", bird);
+    }
+    let metrics = nest.metrics().await;
+    assert!(metrics.contains("flock_idle_ends_total 1\n"), "{metrics}");
+    assert!(metrics.contains(r#"state="asleep"} 1"#), "{metrics}");
 }
 
 fn visit(browser: &Browser, nest: &Flock) {
