@@ -48,7 +48,7 @@ async fn a_local_flock_opens_no_socket_and_runs_the_same_birds() {
     assert_eq!(robin.send(Add(2)).await, Err(CallError::NoSuchBird));
     flock.leave().await.expect("it leaves");
     assert_eq!(sockets(), BTreeSet::new());
-    // Checks that `sockets` can find a socket: this nest listens.
+    // As a control, start a nest that does listen, and check that `sockets` finds its socket.
     let flock = builder().form_after(std::time::Duration::ZERO).join().await.expect("a nest");
     assert_eq!(sockets().len(), 1, "a nest that can be joined listens");
     drop(flock);

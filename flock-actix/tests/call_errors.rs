@@ -346,9 +346,9 @@ impl<'de> Deserialize<'de> for Ink {
     }
 }
 
-/// `Copy(request, reply)` asks the bird to return `reply`. A bad `request` value causes a codec
-/// error in the request, and a bad `reply` value causes one in the reply. On the way to the bird,
-/// `reply` is encoded as a plain number, which can't fail.
+/// `Copy(request, reply)` asks the bird to answer with `reply`. A bad first field causes a codec
+/// error on the way to the bird, and a bad second field causes one on the way back. To reach the
+/// bird safely, the second field is encoded as a plain number in the request.
 #[derive(Message)]
 #[rtype(result = "Result<Ink, ()>")]
 struct Copy(Ink, Ink);

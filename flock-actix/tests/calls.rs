@@ -49,8 +49,8 @@ async fn a_call_that_was_dropped_before_it_was_handled_is_not_handled_on_another
         let given_up: Vec<_> = (0..10).map(|_| bird.send(Work).at_once()).collect();
         drop(given_up);
         let last = bird.send(Begun).at_once();
-        // Wait for the cancellations to arrive. This call goes to the same nest and is sent after
-        // them, so its answer proves that they are there.
+        // Wait for the cancellations to arrive. This call follows them to the same nest, so they
+        // have arrived once it is answered.
         other.send(Begun).await.expect("an answer");
         GATE.notify_one();
         assert_eq!(busy.await, Ok(()));
@@ -103,7 +103,7 @@ impl Handler<Begun> for Gated {
 #[tokio::test]
 async fn a_reference_is_made_without_asking_anybody() {
     let flock = counters(3).await;
-    // `bird` returns references although no bird of this name exists yet.
+    // `Flock::bird` succeeds even though no bird of this name exists yet.
     let early: Vec<BirdRef<Counter>> =
         flock.nests().map(|nest| nest.bird("later").expect("a name")).collect();
     for bird in &early {

@@ -19,7 +19,8 @@ struct Slow {
     stops_for: Duration,
 }
 
-/// A message that the bird answers after this time. Other messages are handled in the meantime.
+/// A message that the bird answers after the given delay. The bird handles other messages in the
+/// meantime.
 #[derive(Clone, Copy, Message, Serialize, Deserialize)]
 #[rtype(result = "()")]
 struct Work(Duration);

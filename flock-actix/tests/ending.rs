@@ -17,8 +17,8 @@ async fn a_bird_that_stops_itself_is_gone_on_every_nest_and_its_name_is_free() {
     for (i, name) in names("robin", 6).iter().enumerate() {
         let robin = flock.nest(i % 3).start::<Counter>(name, 7).await.expect("it starts");
         let mut events: Vec<_> = flock.nests().map(Flock::events).collect();
-        // Wait until every nest knows about the bird. If a nest learned of the start and the end at
-        // the same time, it would report no event.
+        // Wait until every nest knows about the bird. A nest would report no event if it learned in
+        // a single update that the bird has both started and ended.
         for nest in flock.nests() {
             let known = || async { nest.alive(name).await == Ok(true) };
             flock.eventually(PATIENCE, known).await;

@@ -128,7 +128,7 @@ async fn a_nest_with_join_only_fails_without_an_answer_and_frees_its_port() {
 /// The one seed that all nests of a deployment share.
 const EVERYWHERE: &str = "flock:7101";
 
-/// Finds this many free ports. Another process could still take one before the test does.
+/// Finds this many free ports. They aren't reserved, so another process could still take one.
 fn ports(count: usize) -> Vec<SocketAddr> {
     let open: Vec<_> =
         (0..count).map(|_| TcpListener::bind("127.0.0.1:0").expect("a port")).collect();

@@ -1,4 +1,5 @@
-//! Tests `leave` when no other nest can take the birds, and when the caller stops waiting for it.
+//! Tests `leave` in two cases: no other nest can take the birds, or the caller stops waiting for
+//! the result.
 
 mod common;
 
@@ -14,7 +15,7 @@ use serde::{Deserialize, Serialize};
 /// A bird that increments a counter in `STOPPED` when actix calls its `stopped()`.
 struct Clerk(&'static AtomicUsize);
 
-/// A message that the bird answers after this time.
+/// A message that the bird answers after the given delay.
 #[derive(Message, Serialize, Deserialize)]
 #[rtype(result = "()")]
 struct Work(Duration);
@@ -157,7 +158,7 @@ async fn the_longest_drain_timeout_lets_a_name_be_used_again() {
     }
 }
 
-/// The next test starts this test in a process of its own.
+/// A helper, not a real test. The test below runs it in a child process and sends it signals.
 #[actix::test]
 #[ignore = "ends only when it is told to"]
 async fn waits_for_a_signal_and_goes_on() {

@@ -1,5 +1,5 @@
-//! Tests bulk starts and stops. Each name has its own outcome, unless `or_roll_back` makes the
-//! start all-or-nothing.
+//! Tests starting and stopping many birds in one request. Each name has its own outcome, unless
+//! `or_roll_back` makes the request all-or-nothing.
 
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
@@ -230,7 +230,7 @@ async fn one_deadline_applies_to_all_starts_and_late_ones_can_be_rolled_back() {
         let outcomes = nest.start_many::<Chick>(given.clone()).deadline(second).await;
         assert!(begun.elapsed() >= second && begun.elapsed() < 8 * second);
         assert_eq!(failed(&outcomes), [("b", &RequestError::TimedOut)]);
-        // The start that timed out may still take effect, because the hatch continues.
+        // The request for "b" timed out but may still take effect, because the bird keeps hatching.
         assert_eq!(nest.count().await, 3);
         assert!(nest.stop_many(["a", "b", "c"]).await.all_ok());
 

@@ -327,8 +327,8 @@ async fn a_state_that_cannot_be_taken_in_time_is_lost_in_a_move() {
     assert_eq!(waiting.await.expect("it ends"), Ok(1));
 }
 
-/// The species `Tally` as a later build defines it. This build writes the state in another format,
-/// and can also read the old format.
+/// The species `Tally` as a later build defines it. That build writes the state in a new format,
+/// and reads both formats.
 mod later {
     use super::*;
 

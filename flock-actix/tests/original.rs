@@ -77,7 +77,7 @@ async fn manager_normal_end() {
     let robin = flock.start::<Counter>("robin", 1).await.expect("it starts");
     let nest = flock.clone();
     let watch = tokio::spawn(async move { nest.watch("robin").await });
-    // Lets the watch begin before the bird ends; otherwise it would miss the end.
+    // Lets the spawned task call `watch` first. Otherwise the bird could end before it is watched.
     tokio::task::yield_now().await;
     assert_eq!(robin.send(Retire).await, Ok(()));
     assert_eq!(watch.await.expect("no panic"), Ok(Cause::Ended));
@@ -327,7 +327,7 @@ bird!(Egg as "egg" {});
 /// A [`Sloth`] can't hatch while this is `Some`.
 static GATE: Mutex<Option<()>> = Mutex::new(Some(()));
 
-/// A bird that hatches only once `GATE` is open.
+/// A bird that can't finish hatching until `GATE` is `None`.
 struct Sloth;
 
 impl Actor for Sloth {

@@ -1,5 +1,5 @@
-//! Messages, answers, arguments and states arrive unchanged on any nest, or are refused before they
-//! are sent.
+//! Messages, answers, arguments and states must arrive unchanged on any nest. If a value can't, it
+//! must be refused before it is sent.
 
 use std::net::IpAddr;
 use std::sync::atomic::{AtomicUsize, Ordering};

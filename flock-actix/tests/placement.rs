@@ -47,7 +47,7 @@ async fn a_rolling_deploy_that_adds_a_species_loses_nothing_acknowledged() {
             join(&flock, &format!("nest-{n}"), |nest| store.nest(nest).species::<Counter>()).await,
         );
         for id in (0..30).map(|id| id + 100 * n as u32) {
-            // Half of the rooms are started by their first calls.
+            // Start half of the rooms explicitly. The others start on demand when they are called.
             if id % 2 == 0 {
                 web.start::<Room>(&format!("room-{id}"), id).await.expect("it starts");
             }

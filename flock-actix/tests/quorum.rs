@@ -6,7 +6,7 @@ use crate::common::*;
 use flock_actix::testing::TestFlock;
 use flock_actix::{CallError, Event, Flock, Policy, RequestError, StartError};
 
-/// Starts nests that need a majority to continue.
+/// Starts nests that run birds only while a majority of the flock is up.
 async fn majority_of(nests: usize) -> TestFlock {
     let describe = |nest: flock_actix::Builder| {
         let nest = nest.species::<Counter>().policy(Policy::Majority);
@@ -75,8 +75,8 @@ async fn nests_that_are_dead_for_good_can_be_forgotten() {
     quorum_lost(&mut events).await;
     let call = counter(flock.nest(0), &birds[0]).send(Add(1)).await;
     assert!(matches!(call, Err(CallError::NoQuorum)), "{call:?}");
-    // Forgetting one dead nest isn't enough. Two members remain and only one is up, which is not a
-    // majority.
+    // `forget` removes a dead nest from the members, but removing one isn't enough. Two members
+    // remain and only one is up, which is not a majority.
     flock.nest(0).forget("nest-1").await.expect("it is dead");
     let call = counter(flock.nest(0), &birds[0]).send(Add(1)).await;
     assert!(matches!(call, Err(CallError::NoQuorum)), "{call:?}");

@@ -11,8 +11,9 @@ use flock_actix::{Change, Event, Flock, NestState, Plan, PlanError, Rebalancing,
 /// The number of moved birds for each (source nest, destination nest).
 type Moved = BTreeMap<(String, String), usize>;
 
-/// Starts nests with passive rebalancing. These nests own names at once, because there are no birds
-/// yet. Nests that join later own no names until `rebalance` is called.
+/// Starts nests with passive rebalancing. These first nests get their share of the names
+/// immediately, because no birds have to move. Nests that join later own no names until `rebalance`
+/// is called.
 async fn passive(nests: usize) -> TestFlock {
     TestFlock::with(nests, |nest| nest.species::<Counter>().rebalancing(Rebalancing::Passive)).await
 }

@@ -49,9 +49,9 @@ async fn one_of_several_successors_joins_after_the_old_nest_has_left() {
     let (_, slow) = start_on::<Slow>(&flock, 2, || ()).await;
     let work = slow.send(Work(Duration::from_secs(3))).at_once();
     flock.eventually(PATIENCE, || async { WORKS.load(Ordering::Acquire) }).await;
-    // The busy bird delays the old nest's leave by 3 s. New nests with the same name must wait
-    // until the old nest is gone. They must not form their own flock, although their `form_after`
-    // of 2 s expires first.
+    // The old nest takes 3 s to leave, because its bird is busy. New nests with the same name must
+    // wait until the old nest is gone. They must not form their own flock, even though their
+    // `form_after` of 2 s expires first.
     let old = flock.nest(2).clone();
     let leave = actix::spawn(async move { old.leave().await });
     let leaving = || async {

@@ -29,7 +29,7 @@ pub(crate) struct Stored {
     pub(crate) totals: BTreeMap<u32, u64>,
     pub(crate) hatches: usize,
     pub(crate) is_down: bool,
-    /// While this is set, saves don't finish.
+    /// While this is set, a room that saves its state can't finish saving.
     pub(crate) is_slow: bool,
     pub(crate) saves_begun: usize,
     pub(crate) fired: Vec<String>,

@@ -6,7 +6,7 @@ use flock_actix::testing::TestFlock;
 use flock_actix::{Bird, Call, CallError, Cast, Hatching, bird};
 use serde::{Deserialize, Serialize};
 
-/// A message that panics when it is dropped, unless it is `sound`.
+/// A message that panics when it is dropped, unless its field `sound` is `true`.
 #[derive(Debug, Message, Serialize, Deserialize)]
 #[rtype(result = "()")]
 struct Load {

@@ -275,7 +275,7 @@ async fn look(nest: &Flock, name: &str) -> (u64, String, String) {
     answered(|| ledger(nest, name).send(Look)).await
 }
 
-/// How many copies all nests hold together.
+/// The total number of standby copies on all nests.
 async fn copies(flock: &TestFlock) -> u64 {
     let mut copies = 0;
     for nest in flock.nests() {

@@ -1,4 +1,4 @@
-//! A panic anywhere ends at most one instance of one bird.
+//! Wherever a bird's code panics, only the current instance of that bird is affected.
 
 mod common;
 

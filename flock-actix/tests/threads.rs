@@ -35,7 +35,7 @@ enum Do {
     Block,
     /// Blocks the thread like `Block`, but not in a message handler.
     BlockLater,
-    /// Makes a service of actix's registry block the thread.
+    /// Blocks the thread from inside an actix service.
     BlockService,
     StopSystem,
     StopArbiter,

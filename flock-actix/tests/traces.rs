@@ -104,8 +104,9 @@ async fn one_trace_covers_a_call_over_two_nests_and_a_healthy_flock_logs_no_warn
     wait_for("flock.join", "nest", "nest-1").await;
     wait_for("flock.hatch", "bird", &name).await;
 
-    // A nest of the first release doesn't announce tracing support in its handshake. Calls to that
-    // nest therefore carry no trace context, and the handler there begins a new trace.
+    // A nest that runs the first release of Flock doesn't announce tracing support in its
+    // handshake. Calls to that nest therefore carry no trace context, and the handler there begins
+    // a new trace.
     nest.stop(far.name().as_str()).await.unwrap();
     let old = lone("test").name("old").as_first_release().seeds([seed(nest)]);
     let old = old.form_after(PATIENCE).join().await.unwrap();

@@ -6,8 +6,8 @@ use std::hint::black_box;
 use criterion::{BenchmarkId, Criterion, criterion_group, criterion_main};
 use flock_proto::{BirdName, NestId, NestName, Ring};
 
-/// The number of names to look up in turn. It is so large that the lookups touch more of the ring
-/// than the L1 cache can hold.
+/// The number of names to look up in turn. With this many names, the lookups touch more of the ring
+/// than fits into the L1 cache.
 const NAMES: usize = 4096;
 
 fn ring(criterion: &mut Criterion) {

@@ -45,7 +45,7 @@ macro_rules! bugs {
 }
 
 bugs! {
-    /// Bug: the labels that a start asks for are ignored.
+    /// Bug: a bird may be placed on a nest that lacks the labels the bird requires.
     IgnoredLabels "ignored-labels" "I20",
     /// Bug: a bird's checkpoint may be stored in the bird's own zone, despite `spread`.
     SharedZones "shared-zones" "I20",
@@ -57,10 +57,11 @@ bugs! {
     FilteredListings "filtered-listings" "I15",
     /// Bug: a nest removes a stopped bird's record before the instance has ended.
     OneStepStops "one-step-stops" "I1",
-    /// Bug: a name is started on another nest while its old instance is still ending.
+    /// Bug: a new bird starts on one nest while a stopped bird of the same name is still shutting
+    /// down on another.
     EarlyRestarts "early-restarts" "I1",
     /// Bug: when an instance ends, only the bird's current owner is notified. A former owner keeps
-    /// waiting for the report.
+    /// waiting for the instance to end.
     UntoldFormerOwners "untold-former-owners" "I5",
     /// Bug: a bird's state is dropped if no nest can run the bird.
     DroppedUnplaced "dropped-unplaced" "I15",
@@ -68,15 +69,15 @@ bugs! {
     StaleRoutes "stale-routes" "L4",
     /// Bug: removals of birds by other nests are ignored.
     DroppedRemove "dropped-remove" "I6",
-    /// Bug: a nest that already has a record of a name silently ignores a second record, so that
-    /// the registries of the nests differ.
+    /// Bug: a nest silently ignores a second record for a name that it already has. The nests'
+    /// registries then differ.
     DroppedLoser "dropped-loser" "I4",
-    /// Bug: when the record of a bird is overwritten, the bird counts as a new one.
+    /// Bug: updating a bird's registry record makes it look like a new bird of the same name.
     NewBirth "new-birth" "I6",
     /// Bug: registry operations are applied though earlier ones are missing.
     NoMergeGuard "no-merge-guard" "I4",
-    /// Bug: a dead nest is pruned from the version vector before live nests have rewritten its
-    /// registry records.
+    /// Bug: a dead nest is pruned from the version vector too early, before live nests have
+    /// rewritten the registry records that the dead nest wrote.
     UnwrittenHorizon "unwritten-horizon" "I4",
     /// Bug: the removal of a bird is lost if another nest rewrites its record at the same time.
     OutdoneRemovals "outdone-removals" "I6",
@@ -86,15 +87,16 @@ bugs! {
     /// Bug: a nest starts and stops birds as soon as its peers have confirmed the view. It doesn't
     /// wait until its registry has caught up with theirs.
     BlindSettling "blind-settling" "I15",
-    /// Bug: a peer's confirmation of a different view (a `Seal` message) counts for the current
-    /// view.
+    /// Bug: a peer confirms some other view (with a `Seal` message), and the nest takes that as a
+    /// confirmation of its current view.
     ForeignSeals "foreign-seals" "I1",
-    /// Bug: when a peer confirms a view, the receiver assumes that both have the same version
-    /// vector. It ignores that the digests of the vectors differ.
+    /// Bug: when a peer confirms a view, the receiver assumes that the peer's version vector equals
+    /// its own, even if their digests differ.
     BelievedSeals "believed-seals" "I15",
     /// Bug: a nest doesn't wait for new members to report their running birds.
     UnsealedNewcomers "unsealed-newcomers" "I1",
-    /// Bug: a nest's list of birds to hand over omits birds that are already stopped for the move.
+    /// Bug: when a nest lists the birds that it will hand over, it omits those that it has already
+    /// stopped for the move.
     UnlistedSnaps "unlisted-snaps" "I15",
     /// Bug: if a list of birds to hand over spans several frames, the receiver reads only the last
     /// frame.
@@ -130,9 +132,9 @@ bugs! {
     EqualFences "equal-fences" "I11",
     /// Bug: a bird whose record lost a conflict keeps running.
     LivingLosers "living-losers" "L3",
-    /// Bug: a bird that has moved still counts towards the limit of moving birds.
+    /// Bug: a finished move still counts towards the limit on concurrent moves.
     LeakingWindow "leaking-window" "I13",
-    /// Bug: a joining nest comes up before all other nests have it in their views.
+    /// Bug: a joining nest declares itself up before all other nests have it in their views.
     UnheldJoiner "unheld-joiner" "I16",
     /// Bug: the quorum policy is ignored, so birds keep running even if too few nests are up.
     NoQuorum "no-quorum" "I19",
@@ -146,7 +148,7 @@ bugs! {
     ForgottenStates "forgotten-states" "I17",
     /// Bug: a bird loses its state if it has to move again before it has hatched.
     ForgottenUnborn "forgotten-unborn" "I17",
-    /// Bug: a state is merged into a bird that already contains it.
+    /// Bug: the same state is merged into a bird twice.
     MergedTwice "merged-twice" "I17",
     /// Bug: if both sides of a partition ran a bird, the state of one instance is dropped.
     LostMerges "lost-merges" "I17",
@@ -156,8 +158,8 @@ bugs! {
     ForgottenCopies "forgotten-copies" "I17",
     /// Bug: a nest deletes its copy of a checkpoint before another nest has a newer copy.
     EarlyForget "early-forget" "I17",
-    /// Bug: a bird treats a merged checkpoint as the final state of the duplicate instance, and
-    /// ignores newer states from that duplicate.
+    /// Bug: once a bird has merged a checkpoint of a duplicate instance, it ignores all newer
+    /// states of that duplicate.
     CheckpointsAsEnds "checkpoints-as-ends" "I17",
     /// Bug: the checkpoint of a stopped bird is restored into the next bird of that name.
     StoppedCopies "stopped-copies" "I17",
@@ -167,13 +169,13 @@ bugs! {
     HastyLeave "hasty-leave" "I6",
     /// Bug: a request is answered before its registry operation is replicated to a second nest.
     OneHolder "one-holder" "I6",
-    /// Bug: a start is answered before the bird has hatched.
+    /// Bug: a start request is answered before the bird has hatched.
     EarlyStarted "early-started" "I6",
     /// Bug: a request whose deadline passes is never answered.
     UnansweredUsers "unanswered-users" "I7",
-    /// Bug: the idempotency key of a start is ignored, so a retry counts as another start.
+    /// Bug: the idempotency key of a start request is ignored, so a retry counts as a new request.
     IgnoredToken "ignored-token" "I6",
-    /// Bug: a stop is answered before the bird's instance has ended.
+    /// Bug: a stop request is answered before the bird's instance has ended.
     EarlyStopped "early-stopped" "I6",
     /// Bug: a nest executes a request that arrives late, without first checking that the requester
     /// is still waiting for it.
@@ -224,7 +226,7 @@ bugs! {
     NoProbes "no-probes" "a death is noticed within a second",
     /// Bug: a nest leaves without notifying its neighbours.
     NoGoodbye "no-goodbye" "a leave is noticed at once",
-    /// Bug: each joining nest changes the ring separately.
+    /// Bug: joins aren't batched, so the ring changes once for every joining nest.
     SingleJoins "single-joins" "a mass join changes the ring a few times",
     /// Bug: each membership update is passed on only twice.
     FewTransmissions "few-transmissions" "all nests notice a silent host within seven seconds",
@@ -237,7 +239,7 @@ bugs! {
     NoFullExchange "no-full-exchange" "missed member updates are delivered later",
     /// Bug: in a large flock, a nest sends heartbeats on each link as often as in a small flock.
     BusyHeartbeats "busy-heartbeats" "an idle nest sends at most ten frames a second",
-    /// Bug: a nest whose leave times out is gone from the flock while its birds still run.
+    /// Bug: if `leave` times out, the nest leaves the flock without ending its remaining birds.
     LivingLeavers "living-leavers" "a bird that couldn't be handed over ends before it hatches elsewhere",
     /// Bug: if a bird moves twice without hatching in between, its next hatch is mistaken for its
     /// first. A failure of that hatch then removes the bird.
@@ -246,12 +248,14 @@ bugs! {
     ImpatientSuccessors "impatient-successors" "a nest joins once the previous nest of its name has left",
     /// Bug: nests confirm each other's views even if they use different placement rules.
     UnsealedRule "unsealed-rule" "the ring becomes balanced at a rebalance",
-    /// Bug: the hash ring switches to the new placement rule as soon as the last nest of an old
-    /// version has left. With `Rebalancing::Passive`, the switch should wait for a rebalance.
+    /// Bug: with `Rebalancing::Passive`, the hash ring switches from `Rule::Plain` to
+    /// `Rule::Balanced` without waiting for a rebalance. It switches as soon as the last nest of an
+    /// old version has left.
     HastyRule "hasty-rule" "passive nests keep the plain ring until a rebalance",
-    /// Bug: a delayed call starts a bird that was stopped after the call was made.
+    /// Bug: a call is delayed until after its bird has been stopped, and then starts the bird
+    /// again.
     ForgottenStops "forgotten-stops" "a call from before a stop starts no bird",
-    /// Bug: a stop is answered before all members know of the stop.
+    /// Bug: a stop request is answered before all members know that the bird was stopped.
     NoStopBarriers "no-stop-barriers" "a call after a stop starts a new bird",
     /// Bug: if a call arrives while an idle bird is shutting down, the bird doesn't hatch again.
     LostWakeUps "lost-wake-ups" "the next instance answers a call that meets an idle end",
@@ -268,9 +272,10 @@ bugs! {
     /// Bug: a bird is stopped during a partition, and the next bird of that name inherits its
     /// reminders.
     InheritedReminders "inherited-reminders" "a stop deletes the reminders on both sides",
-    /// Bug: a state is lost if it arrives for merging while the bird is shutting down as idle.
+    /// Bug: if a state to be merged arrives while an idle bird is shutting down, the state is lost.
     LateMerges "late-merges" "a state that meets an idle end is merged by the next instance",
-    /// Bug: the checkpoint of an idle bird is kept if the message to drop it is lost.
+    /// Bug: when an idle bird has shut down, the request to delete its checkpoint is never resent.
+    /// If that request is lost, the stale checkpoint stays.
     StaleCopies "stale-copies" "an idle end deletes the bird's checkpoint",
     /// Bug: tombstones of reminders expire as soon as a partition has healed.
     HastyTombstones "hasty-tombstones" "a reminder stays cancelled after a long partition",

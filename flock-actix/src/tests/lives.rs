@@ -1,4 +1,4 @@
-//! Birds that crash, restart, end and are grounded.
+//! Birds that crash, restart, end, or are grounded (suspended after too many crashes).
 
 use std::time::Duration;
 

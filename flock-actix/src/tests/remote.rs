@@ -10,7 +10,8 @@ use crate::error::CallError;
 use crate::tests::birds::*;
 use crate::tests::fake::*;
 
-/// Starts two nests and a bird on the second. The returned `BirdRef` calls from the first nest.
+/// Starts two nests, and a bird on the second nest. Returns the nests, and the first nest's
+/// reference to the bird.
 async fn pair(stem: &str) -> (Vec<Plane>, BirdRef<Probe>) {
     let nests = planes(2, settings());
     let bird = name_of(&nests[0], 2, stem);

@@ -51,8 +51,8 @@ async fn an_atomic_response_has_exclusive_access_to_the_bird() {
     let atomic = both.bird.send(Atomic("exclusive".into())).at_once();
     let next = both.bird.send(Later("exclusive-next".into())).at_once();
     both.begun("exclusive").await;
-    // These calls go to another bird on the same thread, which gives the `exclusive` bird chances
-    // to run. Even so, it must not handle `next` yet.
+    // Keep the thread running by calling another bird on it. The `exclusive` bird has time to
+    // handle `next` during these calls, but must not do so yet.
     let other = both.nest.start::<Probe>("exclusive-other", Plan::default()).await;
     for n in 1..20 {
         assert_eq!(other.send(Add(1)).await, Ok(n));

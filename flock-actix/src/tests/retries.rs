@@ -16,8 +16,8 @@ fn backing_off(millis: u64) -> Plane {
     with_settings(Settings { backoff: Duration::from_millis(millis), ..settings() })
 }
 
-/// Hatches a bird as if its previous nest had been lost. Such a hatch is retried if it fails,
-/// unlike the first hatch of a new bird.
+/// Hatches a bird with `Why::NestLost`, as if the bird's previous nest had died. A failed hatch is
+/// then retried, which it wouldn't be for a new bird.
 fn hatch(nest: &Plane, name: &str, plan: &Plan) -> BirdRef<Probe> {
     let mut order = nest.order::<Probe>(name, plan, 1);
     order.why = Why::NestLost;

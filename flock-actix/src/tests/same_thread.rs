@@ -197,8 +197,8 @@ async fn a_call_that_stops_a_faulty_bird_is_still_answered() {
         });
         let (stopped, next) = made.await;
         assert_eq!(stopped, Ok(()), "{fault:?}");
-        // `Stubborn` refuses to stop, so the bird keeps running. `StoppingPanic` panics before the
-        // bird has stopped, so the bird restarts.
+        // The bird survives `Stop` with two of the faults. With `Stubborn`, it refuses to stop.
+        // With `StoppingPanic`, it crashes before it has stopped, and is restarted.
         let lives_on = matches!(fault, Fault::Stubborn | Fault::StoppingPanic);
         let expected = if lives_on { Ok(1) } else { Err(CallError::NoSuchBird) };
         assert_eq!(next, expected, "{fault:?}");

@@ -99,7 +99,7 @@ impl Handler<Pass> for Runner {
     fn handle(&mut self, Pass(times): Pass, _: &mut Self::Context) -> Self::Result {
         let next = self.0.clone();
         let passed = async move {
-            // Makes each poll use much of the stack.
+            // Uses a lot of stack space in each poll.
             std::hint::black_box([times; 4096]);
             match times {
                 0 => 0,
@@ -196,7 +196,7 @@ async fn after_a_crash_the_next_instance_skips_overdue_messages() {
             tokio::time::sleep(backoff).await;
         }
         gate("near-waits").notify_one();
-        // Lets the second instance run while its inbox contains only the overdue message.
+        // Lets the second instance run while its inbox contains only the expired cast.
         one_turn().await;
         (crashed, runner.send(Peck).deadline(PATIENCE).await)
     });
@@ -223,7 +223,7 @@ async fn overdue_messages_are_skipped_after_a_long_job() {
                 one_turn().await;
             }
             hook(|_| panic!("a cast past its deadline"));
-            // Lets the bird run while its inbox contains only the overdue message.
+            // Lets the bird run while its inbox contains only the expired cast.
             one_turn().await;
             let answered = runner.send(Peck).deadline(PATIENCE).await;
             (HOOKS.take().len(), answered)

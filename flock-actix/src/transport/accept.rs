@@ -62,7 +62,8 @@ impl Links {
         let hello = match hello.unwrap_or(Err(HandshakeError::TimedOut)) {
             Ok(hello) => hello,
             Err(HandshakeError::Silent) => {
-                // The peer may be a health check, a port scanner or a nest that has just exited.
+                // This is harmless, so log it only at debug level. The peer may be a health check,
+                // a port scanner or a nest that has just exited.
                 tracing::debug!(
                     "{from} connected and closed the connection without sending anything"
                 );
@@ -132,7 +133,8 @@ impl Links {
         if let Err(e) = &frame
             && e.is_violation()
         {
-            // Best effort: a peer that sends garbage may not read the refusal.
+            // Send the refusal on a best-effort basis. A peer that sends garbage might never read
+            // it.
             let refusal = Refusal::new(Reason::UNREADABLE, e.to_string());
             let _ = connection.outgoing.write_all(&HandshakeFrame::Refusal(refusal).encode()).await;
         }

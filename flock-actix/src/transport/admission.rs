@@ -1,4 +1,4 @@
-//! Decides whether a peer is admitted, for example by its name and its clock.
+//! Decides whether to admit a peer. The checks include the peer's name and clock.
 
 use std::time::Duration;
 
@@ -74,8 +74,8 @@ impl Links {
         let view = self.view.load();
         let state = view.my_state();
         if state == Some(NestState::Joining) && hello.id < view.me() {
-            // If two nests with one name are joining at the same time, the nest that started first
-            // continues.
+            // Both nests are joining under the same name. The peer started first, so it wins the
+            // name.
             return Refusal::new(
                 Reason::BUSY,
                 "this nest is joining under the same name, and started later",
@@ -84,9 +84,11 @@ impl Links {
         taken(hello, state, Some(Duration::ZERO))
     }
 
-    /// Returns a refusal if another running nest already has the peer's name. If there is a direct
-    /// link to that nest, it counts as running until its heartbeats time out. Otherwise it counts
-    /// as running while it is reachable through a relay.
+    /// Returns a refusal if another running nest already holds the peer's name.
+    ///
+    /// If this nest has a direct link to the holder, the holder counts as running until its
+    /// heartbeats time out. Without such a link, the holder counts as running while it is reachable
+    /// through a relay.
     fn name_holder(&self, hello: &Hello, open: &OpenLinks) -> Option<Refusal> {
         let view = self.view.load();
         let member = view.members().iter().find(|it| it.name == hello.nest && it.id != hello.id);

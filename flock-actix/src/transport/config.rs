@@ -27,9 +27,9 @@ pub(crate) struct LinkConfig {
     pub(crate) control_limit: usize,
     /// Maximum number of bytes buffered on a data link. If a frame doesn't fit, it is rejected.
     pub(crate) data_limit: usize,
-    /// A data link is closed if sent data stays unacknowledged for this long. Healthy links can
-    /// stall too, if a bird blocks the reading thread until the socket buffers are full. So this
-    /// timeout is as long as the default call timeout.
+    /// A data link is closed if sent data stays unacknowledged for this long. The timeout is
+    /// generous (as long as the default call timeout), because healthy links can stall too. That
+    /// happens when a bird blocks the reading thread and the socket buffers fill up.
     pub(crate) acks_within: Duration,
     /// How often a keep-alive frame is sent over an idle data link, in whole seconds. Firewalls
     /// drop idle connections after a few minutes, so the interval must be shorter than that. It
@@ -42,9 +42,9 @@ pub(crate) struct LinkConfig {
     /// Maximum number of links across all peers, not counting the data links that this nest
     /// dialled. Further connections are refused.
     pub(crate) most_links: usize,
-    /// Maximum number of incoming data links per peer. A peer needs one link per pair of threads,
-    /// so at most 9 × 9 = 81. Above the limit, the peer's oldest link is closed, because it is
-    /// probably dead.
+    /// Maximum number of incoming data links per peer. Above the limit, the peer's oldest link is
+    /// closed, because it is probably dead. A peer needs at most 9 × 9 = 81 links, one per pair of
+    /// threads: each nest reads links on up to 8 workers and the data thread.
     pub(crate) data_links_each: usize,
     pub(crate) clock: Clock,
     /// A peer whose clock differs by more than this is refused. Timestamps must be comparable,

@@ -1,4 +1,5 @@
-//! One connection between two nests, control or data. `send_buffer` sends frames over it.
+//! One connection between two nests: a control link or a data link. The code that sends frames is
+//! in `send_buffer`.
 
 use std::fmt;
 use std::io;
@@ -16,8 +17,9 @@ use crate::transport::interface::LinkId;
 use crate::transport::partition::Partition;
 use crate::transport::send_buffer::SendBuffer;
 
-/// Upper limit for `frames_per_read`. That average determines how many replies are batched into one
-/// write. A higher limit would have no effect, because batches are also limited in bytes.
+/// Upper limit for the moving average `frames_per_read`, which determines how many replies are
+/// batched into one write. A higher limit would have no effect, because batches are also limited in
+/// bytes.
 const MANY: usize = 256;
 
 /// One connection to a peer. Frames can be appended before the connection is open, but not after it
@@ -104,8 +106,9 @@ impl Connection {
         tasks.push(task);
     }
 
-    /// Closes both directions at once. Returns the completely unsent frames, each with its length
-    /// prefix, or `None` if the connection had already ended.
+    /// Closes both directions at once. Returns the unsent frames with their length prefixes,
+    /// leaving out any frame that was partly sent. Returns `None` if the connection had already
+    /// ended.
     pub(crate) fn end(&self) -> Option<BytesMut> {
         let unwritten = self.buffer.close();
         for task in lock(&self.tasks).take().into_iter().flatten() {

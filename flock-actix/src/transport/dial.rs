@@ -20,9 +20,9 @@ use crate::transport::hello::{HandshakeFrame, Hello, LinkKind, Reason, Refusal};
 use crate::transport::link_choice::ThreadPair;
 use crate::transport::links::Links;
 
-/// The pause before the first check of the seeds. It doubles with each check, up to [`LAST_PAUSE`].
-/// Nests that start at the same time may form separate flocks, and a short first pause lets these
-/// merge quickly.
+/// The pause before the seeds are first redialled to look for a separate flock. The pause doubles
+/// each time, up to [`LAST_PAUSE`]. It starts short, because nests that start at the same time may
+/// form separate flocks, which should merge quickly.
 const FIRST_PAUSE: Duration = Duration::from_secs(2);
 const LAST_PAUSE: Duration = Duration::from_secs(60);
 
@@ -91,8 +91,9 @@ impl Links {
     }
 
     /// Returns the name of the nest at this address, if this nest already has a control link to it.
-    /// The handshake that identifies the peer asks for a data link, because a second control link
-    /// would replace the first.
+    ///
+    /// Identifying the peer takes a handshake. That handshake requests a data link, because a
+    /// second control link would replace the existing one.
     pub(super) async fn linked_at(&self, at: SocketAddr) -> Result<Option<NestName>, DialFailed> {
         let (by, _) = self.handshake_with(at, LinkKind::Data, None).await?;
         Ok(lock(&self.open).control.get(&by.id).map(|link| link.peer.name.clone()))
@@ -139,7 +140,7 @@ impl Links {
             match links.handshake_with_peer(&link.peer, there).await {
                 Ok(connection) => links.run(&link, connection),
                 Err(_) => {
-                    // Delays the next dial to this peer.
+                    // Record the failure, so that this peer isn't redialled at once.
                     lock(&links.open).failed.insert(link.peer.id, links.now());
                     links.on_end(&link);
                 }

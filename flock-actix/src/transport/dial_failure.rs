@@ -43,7 +43,7 @@ impl DialFailed {
             Self::Network(_) | Self::Handshake(_) => DialFailure::Other,
             Self::Refused(Refusal { code, .. }) => match *code {
                 Reason::MYSELF => DialFailure::Myself,
-                // The reason for the refusal may be temporary, so the next dial may succeed.
+                // These refusals can be temporary, so the next dial may succeed.
                 Reason::NAME_TAKEN | Reason::OUTDATED | Reason::BUSY => DialFailure::Other,
                 _ => DialFailure::Barred,
             },

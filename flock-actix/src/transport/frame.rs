@@ -71,8 +71,8 @@ fn length(bytes: &[u8]) -> Option<usize> {
     bytes.first_chunk::<PREFIX>().map(|prefix| u32::from_le_bytes(*prefix) as usize)
 }
 
-/// Returns the first frame boundary at or after the offset `written`. The first `torn` bytes of
-/// `buffer` are the rest of a partly sent frame, and complete frames follow.
+/// Returns the first frame boundary at or after the offset `written`. `buffer` starts with the last
+/// `torn` bytes of a partly sent frame. Complete frames follow.
 pub(crate) fn boundary(buffer: &[u8], torn: usize, written: usize) -> usize {
     let mut at = torn;
     while at < written {

@@ -20,7 +20,7 @@ use crate::transport::links::Links;
 pub(super) struct NewConnection {
     pub(super) incoming: Incoming,
     pub(super) outgoing: Outgoing,
-    /// Holds the received bytes after the last frame that was read.
+    /// Holds bytes that have been received but not yet read as a frame.
     pub(super) frames: FrameDecoder,
 }
 
@@ -28,9 +28,9 @@ impl Links {
     /// Encrypts a new connection if this nest uses a key or a certificate. `dialled` says whether
     /// this nest opened the connection.
     ///
-    /// If the flock uses a key, this doesn't authenticate the peer of an incoming connection,
-    /// because the peer's first message may be a replay. The peer proves that it has the key later,
-    /// by sending a valid encrypted record.
+    /// With a key, the peer of an incoming connection is still unauthenticated when this function
+    /// returns, because its first message could be a replay. The peer proves that it has the key
+    /// later, when it sends a valid encrypted record.
     #[cfg_attr(
         not(any(feature = "noise", feature = "tls")),
         expect(unused_variables, clippy::unused_async, reason = "there is no encryption")

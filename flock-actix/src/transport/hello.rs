@@ -68,7 +68,7 @@ pub(crate) struct Hello {
     pub(crate) traces: bool,
 }
 
-/// Why a nest refuses a link. Later versions may use further numbers.
+/// A numeric code that says why a nest refuses a link. Later versions may add codes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Reason(u8);
 
@@ -79,7 +79,7 @@ impl Reason {
     pub(crate) const VERSION: Self = Self(2);
     /// Another nest with the same name is running.
     pub(crate) const NAME_TAKEN: Self = Self(3);
-    /// A later incarnation of the peer is already known.
+    /// The refusing nest already knows a later incarnation of the refused nest.
     pub(crate) const OUTDATED: Self = Self(4);
     /// The nest dialled itself.
     pub(crate) const MYSELF: Self = Self(5);

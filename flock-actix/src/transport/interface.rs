@@ -38,9 +38,9 @@ pub(crate) trait DataLink: Debug + Send + Sync {
     /// blocks and never calls user code. After an error, no part of the frame is in the buffer.
     ///
     /// `among` is a hint for batching: the number of calls that the sender has in progress, or 0
-    /// for no hint. The link must not hold out for a batch of more than `among` frames, because the
-    /// sender may make no further call until it gets a reply. If `among` is 1, the frame is sent at
-    /// once.
+    /// for no hint. The link must not wait for more than `among` frames before it sends a batch,
+    /// because the sender may need a reply before it makes another call. If `among` is 1, the frame
+    /// is sent at once.
     fn append_one_of(&self, among: u32, head: &[u8], body: &[u8]) -> Result<(), LinkError>;
 
     /// Appends one frame, like [`append_one_of`](Self::append_one_of), without a hint.
@@ -95,8 +95,8 @@ pub(crate) trait Links: Send + Sync {
         self.data(to, None)
     }
 
-    /// Returns the links that the peer dialled for its own calls. Each link is ordered, so the peer
-    /// receives all frames on it before seeing it close.
+    /// Returns the links that the peer dialled for its own calls. To make sure that a frame reaches
+    /// the peer before any of these links closes, send the frame over all of them.
     fn dialled_by(&self, _peer: NestId) -> Vec<Arc<dyn DataLink>> {
         Vec::new()
     }
@@ -105,8 +105,10 @@ pub(crate) trait Links: Send + Sync {
 /// How the links report to the data plane.
 pub(crate) trait DataSink: Send + Sync {
     /// Returns a sink that holds a strong reference to the data plane. Links call this once per
-    /// batch of frames, to avoid upgrading a weak reference for each frame. Returns `None` if the
-    /// data plane is gone, or if this sink can be used directly.
+    /// batch of frames, to avoid upgrading a weak reference for each frame.
+    ///
+    /// On `None`, links pass the frames to `self` instead. `None` means that the data plane is
+    /// gone, or that `self` has no weak reference to upgrade.
     fn hold(&self) -> Option<Arc<dyn DataSink>> {
         None
     }
@@ -120,13 +122,14 @@ pub(crate) trait DataSink: Send + Sync {
         self.on_frame(link, frame);
     }
 
-    /// Handles the end of a link. `unwritten` holds the completely unsent frames, each with its
-    /// length prefix. These frames are routed again. All other unanswered calls over this link end
-    /// with `OutcomeUnknown`.
+    /// Called when a link has closed. `unwritten` holds the unsent frames with their length
+    /// prefixes, but no frame that was partly sent. These frames are routed again. All other
+    /// unanswered calls over this link fail with `OutcomeUnknown`.
     fn on_closed(&self, link: &Arc<dyn DataLink>, unwritten: &[u8]);
 
     /// Called when the peer of this link has left the flock. The link accepts no more frames. The
-    /// peer forwarded the calls that it didn't answer, so their replies arrive over other links.
+    /// peer still answers or forwards every call that it has received. Replies to forwarded calls
+    /// arrive over other links.
     fn on_parted(&self, _link: &Arc<dyn DataLink>) {}
 }
 

@@ -55,8 +55,8 @@ impl Links {
     }
 }
 
-/// Sends a keep-alive frame: a reply to a call id that no nest ever uses. All versions ignore such
-/// a reply without counting an error.
+/// Sends a keep-alive frame. The frame is a dummy reply whose call id matches no call. All versions
+/// of Flock ignore such a reply without counting an error.
 fn probe(link: &Connection) {
     let (id, dest) = (CallId::default(), link.peer.id);
     let head = ReplyHead { redirected: false, hop: 0, code: 0, hlc: Hlc(0), id, dest };

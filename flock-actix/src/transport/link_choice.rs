@@ -50,8 +50,8 @@ impl LinkTable {
         bird: Option<u64>,
     ) -> Option<&Arc<Connection>> {
         let links = self.0.get(&to)?;
-        // Reads the peer's worker count from the newest link. A link dialled before the control
-        // link opened has `workers == 0`, because the count was still unknown.
+        // Take the peer's worker count from the newest link, because older links may lack it. A
+        // link has `workers == 0` if it was dialled before the control link opened.
         let wanted = threads(links.last()?.1.workers, here, bird);
         links.iter().find(|(at, _)| *at == wanted).map(|(_, link)| link)
     }

@@ -23,8 +23,8 @@ use crate::transport::log_limiter::LogLimiter;
 use crate::transport::partition::Partition;
 use crate::transport::send_buffer::{SendBuffer, WriteCounts};
 
-/// A leaving nest shuts down only after it has been ready to do so for this many milliseconds in a
-/// row (see `wait_to_leave`). The delay allows for a peer that is still opening a link.
+/// A leaving nest shuts down only after the conditions of `wait_to_leave` have held continuously
+/// for this many milliseconds. The delay gives peers time to finish opening a link.
 const QUIET_MS: u32 = 20;
 
 /// Maximum number of nest names whose latest incarnation is remembered.
@@ -64,9 +64,9 @@ pub(super) struct OpenLinks {
     /// The latest known incarnation of each nest name.
     pub(super) known: BTreeMap<NestName, NestId>,
     pub(super) failed: BTreeMap<NestId, Time>,
-    /// Peers that have left but are still in the published view. They must not be dialled, because
-    /// the new link would break when the peer exits. That would fail calls that the peer has
-    /// already forwarded to other nests.
+    /// Peers that have left but are still in the published view. These peers must not be dialled. A
+    /// new link would break when the peer exits, and its pending calls would fail even if the peer
+    /// had already forwarded them to other nests.
     pub(super) departed: BTreeSet<NestId>,
     /// Addresses at which this nest was refused because of its clock. Each address is reported
     /// once.
@@ -170,8 +170,8 @@ impl Links {
     /// safe when all send buffers are empty, all control links and incoming data links are closed,
     /// and `busy` returns `false`.
     ///
-    /// The wait ensures that the nest's goodbye is its last frame, and that calls in transit to the
-    /// nest are still forwarded.
+    /// The wait ensures that the nest sends nothing after its goodbye message, and that it still
+    /// forwards the calls that are on their way to it.
     pub(crate) async fn wait_to_leave(&self, within: Duration, busy: impl Fn() -> bool) {
         let end = self.now() + within;
         let mut quiet = 0;

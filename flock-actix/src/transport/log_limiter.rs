@@ -31,7 +31,7 @@ struct State {
 }
 
 impl Default for LogLimiter {
-    /// The time doesn't matter, because a new limiter has all its tokens.
+    /// Passes an arbitrary start time. Any time works, because a new limiter's bucket is full.
     fn default() -> Self {
         Self::new(Time::default())
     }
@@ -47,8 +47,8 @@ impl LogLimiter {
         Self { burst, every, state: Mutex::new(State { left: burst, since: now, suppressed: 0 }) }
     }
 
-    /// Returns the report if the rate limit allows it, adding how many reports were suppressed
-    /// since the previous one.
+    /// Returns the text `why` if the rate limit allows a report now. If reports were suppressed
+    /// since the previous one, their number is appended to the text.
     pub(crate) fn report(&self, now: Time, why: String) -> Option<String> {
         Some(match self.allow(now)? {
             0 => why,

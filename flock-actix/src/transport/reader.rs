@@ -125,7 +125,7 @@ impl Links {
         let mut data: Option<(Arc<dyn DataSink>, Arc<dyn DataLink>)> = None;
         let mut on_frame = |frame: &[u8]| match link.kind {
             kind if LinkKind::of(frame) != Some(kind) => count(&self.counts.skipped),
-            // Copied, because a reference would keep the whole read buffer alive for as long as the
+            // Copy the frame. A reference would keep the whole read buffer alive for as long as the
             // protocol core holds the frame.
             LinkKind::Control => {
                 let frame = Bytes::copy_from_slice(frame);

@@ -128,8 +128,8 @@ struct State {
     buffer: BytesMut,
     torn: usize,
     phase: Phase,
-    /// Set when the link opens. Dropped after `finish`, once all frames are sent, so that the peer
-    /// sees the end of the stream.
+    /// The sending half of the connection, set when the link opens. After `finish`, it is dropped
+    /// as soon as all frames are sent, so that the peer sees EOF.
     stream: Option<Arc<Outgoing>>,
 }
 
@@ -282,9 +282,9 @@ impl SendBuffer {
                 Ok(None) => {}
                 Ok(Some(Phase::Open)) => {
                     self.wake.notified().await;
-                    // Yield, so that other tasks can add frames to this write. That isn't needed in
-                    // `TaskQueue::Actors`, which runs tasks in the order in which they were woken.
-                    // There, the actors that the last read woke up have already run.
+                    // Yield, so that other tasks can add frames to this write. `TaskQueue::Actors`
+                    // needs no yield, because it runs tasks in the order in which they were woken.
+                    // The last read woke the actors before this task, so they have already run.
                     if queue == TaskQueue::Others {
                         tokio::task::yield_now().await;
                     }
@@ -296,7 +296,8 @@ impl SendBuffer {
         }
     }
 
-    /// Writes some of the buffered bytes. Once the buffer is empty, returns the phase of the link.
+    /// Writes some of the buffered bytes. Returns `None` if bytes remain, and otherwise the link's
+    /// `Phase` (open, finishing or closed).
     fn flush(&self) -> io::Result<Option<Phase>> {
         let mut state = lock(&self.state);
         let written = state.write(&self.written);

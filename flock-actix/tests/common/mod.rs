@@ -148,7 +148,7 @@ impl Handler<Say> for Parrot {
     }
 }
 
-/// Starts this many nests that know counters and parrots.
+/// Starts this many nests, each with the species `Counter` and `Parrot`.
 pub(crate) async fn counters(nests: usize) -> TestFlock {
     TestFlock::with(nests, |nest| nest.species::<Counter>().species::<Parrot>()).await
 }

@@ -49,7 +49,8 @@ impl Browser {
         browser
     }
 
-    /// Sends a WebDriver command. It fails if a script has opened a dialog.
+    /// Sends a WebDriver command. Panics if the command fails, for example because a script has
+    /// opened a dialog.
     #[track_caller]
     pub(crate) fn post(&self, path: &str, body: &Value) -> Value {
         let (status, text) = fetch(&format!("{}/{path}", self.session), &[JSON], &body.to_string());

@@ -80,7 +80,7 @@ fn visit(browser: &Browser, nest: &Flock) {
     browser.wait_for("#source", nest.name());
 }
 
-/// Calls birds until the nest ends, some of them more often than others.
+/// Keeps calling birds until the nest shuts down. Some birds get more calls than others.
 fn call_steadily(nest: &Flock) {
     let birds: Vec<_> =
         (1..=40).map(|n| counter(nest, &format!("user-{:04}", 1 + 900 / (n * n)))).collect();

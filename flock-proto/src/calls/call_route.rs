@@ -60,7 +60,7 @@ pub fn route(view: &View, local: Local, callee: Callee, hop: u8) -> Step {
     let owner = view.owner_for(callee.hash, Needs::new(callee.species, &[]));
     let dest = match (local, owner) {
         (Local::Here, _) => return Step::Deliver,
-        // Nests differ in their species or labels, so prefer `to` over `owner`. `owner` is only a
+        // If nests differ in their species or labels, prefer `to` over `owner`. `owner` is only a
         // guess based on the species. `to` comes from the core, which also knows the bird's labels.
         (Local::Moved(to), Some(_)) if !view.is_uniform() => to,
         (_, Some(_)) if !view.is_uniform() && (callee.received || hop > 0) => view.me(),

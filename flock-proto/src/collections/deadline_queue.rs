@@ -1,8 +1,8 @@
 //! A queue of pending requests, ordered by deadline: the time of their next retry or timeout.
 //!
-//! Requests that arrive together share a deadline, so the queue keeps one list per deadline. Nearly
-//! all requests are answered in time. An answer only decrements a counter, which is faster than
-//! removing an entry from a tree.
+//! Requests that arrive together share a deadline, so the queue keeps one list per deadline, with a
+//! count of its unanswered requests. Nearly all requests are answered in time. An answer only
+//! decrements the count, which is faster than removing an entry from a tree.
 
 use std::collections::BTreeMap;
 

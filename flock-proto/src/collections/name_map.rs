@@ -13,7 +13,7 @@ use indexmap::IndexMap;
 use crate::BirdName;
 use crate::collections::walks::note_entry;
 
-/// A map with a greater capacity than this frees its memory when it becomes empty.
+/// When a map becomes empty, it frees its memory if its capacity is greater than this.
 const SMALL: usize = 1 << 12;
 
 /// A map from names to values, with the interface of [`IndexMap`]. For tests, it counts the entries

@@ -31,8 +31,8 @@ impl NameList {
         self.0.len()
     }
 
-    /// Truncates the list to its first `others` entries, but only if every later entry equals
-    /// `name`. Returns whether any entry was removed.
+    /// Removes the entries from index `others` on, provided that all of them equal `name`. Returns
+    /// whether any entry was removed.
     pub(crate) fn take_after(&mut self, others: usize, hash: u64, name: &BirdName) -> bool {
         let came = self.0.get(others..).unwrap_or_default();
         let alone = !came.is_empty() && came.iter().all(|(at, came)| *at == hash && came == name);

@@ -1,8 +1,8 @@
 //! Maps from nests to values, as sorted lists.
 //!
 //! A flock has at most a few thousand nests. Maps of nests are read for every frame, and a lookup
-//! in a sorted list causes fewer cache misses than one in a tree. Lists also compile faster: the
-//! compiler needs a second for each type of `BTreeMap`, and this crate has dozens of such maps.
+//! in a sorted list causes fewer cache misses than one in a tree. Lists also compile faster: each
+//! instantiation of `BTreeMap` adds a second to the build, and this crate has dozens of such maps.
 
 use litemap::LiteMap;
 

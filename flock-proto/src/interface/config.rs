@@ -70,8 +70,8 @@ pub struct Config {
     /// How long a nest without seeds waits before it forms a flock alone. The wait lets a restarted
     /// nest rejoin its previous flock, whose members dial its address once a second.
     pub listen_for: Duration,
-    /// How long a joining nest waits for its name if a leaving or unresponsive nest still has that
-    /// name. Must be longer than a graceful leave takes.
+    /// How long a joining nest waits for its name to become free. The name may still belong to a
+    /// leaving or unresponsive nest. Must be longer than a nest takes to leave gracefully.
     pub wait_for_name: Duration,
     /// How often a joining nest asks whether its name is free.
     pub ask_name_every: Duration,
@@ -101,15 +101,16 @@ pub struct Config {
     /// double-check. The default leaves a process enough time for an immediate restart.
     pub lone_refusals: u32,
     /// If a peer refuses connections, this many other nests are asked to dial it too. The peer is
-    /// declared dead only if it refuses them all, because a firewall may block only this nest.
+    /// declared dead only if their connections are all refused as well. Otherwise a firewall that
+    /// blocks just this nest could make the peer look dead.
     pub witnesses: usize,
     /// The features that this nest announces. Tests remove some to imitate a nest of an earlier
     /// release.
     pub features: Features,
     /// Settings of the SWIM failure detector.
     pub swim: SwimConfig,
-    /// Nests that join within this time of each other enter the ring together, so that the ring
-    /// changes only once.
+    /// How long to delay adding a joining nest to the ring. Nests that join during the delay are
+    /// added along with it, so that the ring changes only once.
     pub coalesce_joins: Duration,
     /// In a flock of more than [`few_members`](Self::few_members) nests, the member list is
     /// recomputed at most once in this time. Otherwise, while a hundred nests join, almost every
@@ -131,19 +132,19 @@ pub struct Config {
     /// How long to batch updates of members' metadata before gossiping them. When many nests join
     /// at once, each nest then sends a few frames instead of one for each new member and neighbour.
     pub pass_cards_after: Duration,
-    /// The gossip fan-out for updates of a member's metadata. A nest forwards each update to this
-    /// many random neighbours in each of two groups: those linked to the member, and those not
-    /// linked to it.
+    /// The gossip fan-out for updates of a member's metadata. A nest splits its neighbours into
+    /// those that have a link to the member and those that don't. It forwards the update to this
+    /// many random neighbours from each group.
     ///
     /// With a fan-out of 4, an update reaches a hundred nests in four rounds. With 3, one nest in
     /// twenty misses the update until the next heartbeat.
     pub pass_cards_to: usize,
-    /// Rate limit for sending the metadata of all members to neighbours that are out of sync. The
-    /// unit is cards: a card is the metadata of one member. With the default, a joining nest gets a
-    /// hundred cards within 20 ms, and a seed copes with a hundred nests dialling it at once.
+    /// Rate limit for sending member metadata to neighbours that are out of sync, in cards per
+    /// second. A card is the metadata of one member. With the default, a joining nest gets a
+    /// hundred cards within 20 ms, and a seed can serve a hundred nests that dial it at once.
     pub cards_per_second: u32,
-    /// How often a nest compares the digest of its registry with that of another nest. This finds
-    /// every lost operation and costs a hundred bytes.
+    /// How often a nest compares the digest of its registry with that of another nest. The
+    /// comparison detects any lost registry operation, and costs a hundred bytes.
     pub sync_every: Duration,
     /// How long to wait for missing registry operations before requesting them again. Should be at
     /// least a few round trips. Otherwise the nest repeats its request for every newer batch of
@@ -166,17 +167,19 @@ pub struct Config {
     pub push_ops: u64,
     /// Settings of the registry, the replicated map of all birds.
     pub registry: RegistryConfig,
-    /// Limits how many unknown names this nest looks up at a time for waiting calls. Further names
-    /// aren't looked up, because so many unknown names suggest an attack or a bug.
+    /// Maximum number of unknown bird names that this nest looks up at a time on behalf of waiting
+    /// calls. Names beyond the limit aren't looked up, because that many suggest an attack or a
+    /// bug.
     pub wanted_cap: usize,
-    /// How long a nest remembers a duplicate instance that it ended after a partition. The nest
-    /// needs the duplicate's state and fencing token: the surviving instance may have to merge that
-    /// state, and must get a greater token.
+    /// How long a nest remembers the state and fencing token of a duplicate instance, after ending
+    /// that duplicate when a partition healed. The surviving instance may have to merge the state,
+    /// and must get a greater token.
     ///
     /// Other temporary data expires after the same time, such as tombstones of reminders.
     pub aftermath: Duration,
-    /// If the system clock jumps by more than this, the nest ignores the jump until a peer confirms
-    /// the new time. It also ignores peers' timestamps that are ahead by more than this.
+    /// The largest clock difference that the nest accepts. If the system clock jumps by more, the
+    /// nest ignores the jump until a peer confirms the new time. The nest also ignores a peer's
+    /// timestamp if it is further ahead than this.
     pub max_clock_skew: Duration,
     /// How often a request without an answer is sent again.
     pub retry_every: Duration,
@@ -184,9 +187,9 @@ pub struct Config {
     /// nest. This time should be longer than most partitions. Until a nest is forgotten, it adds 14
     /// bytes to each version vector.
     pub retire_after: Duration,
-    /// A nest keeps dialling this many dead nests even after `retire_after`, in case they are only
-    /// cut off by a partition. It chooses the most recent ones. Nests that left gracefully are
-    /// never dialled.
+    /// How many dead nests are still dialled after `retire_after` has passed, in case they are only
+    /// cut off by a partition. If there are more, the most recent ones are chosen. Nests that left
+    /// gracefully are never dialled.
     pub lost_nests: usize,
     /// How many registry records a nest scans per [`sync_every`](Self::sync_every). The scan finds
     /// and rewrites records that were written by dead nests. A dead nest can be pruned from the
@@ -202,11 +205,13 @@ pub struct Config {
     pub cool_down: Duration,
     /// How many birds may be moving from this nest at a time, to all other nests together.
     ///
-    /// The limit doesn't apply while this nest leaves, because a leave has a deadline. It doesn't
-    /// apply after a partition either, because birds may have two instances until they have moved.
+    /// The limit doesn't apply while this nest is leaving, because it must finish before a
+    /// deadline. It doesn't apply after a partition either, because birds may have two instances
+    /// until they have moved.
     pub moves_at_once: usize,
-    /// How many birds may start to move per second; `None` is no limit. Waiting birds still handle
-    /// calls. Ignored in the same cases as [`moves_at_once`](Self::moves_at_once).
+    /// How many birds may start to move per second; `None` means no limit. Birds keep handling
+    /// calls while they wait for their turn. The limit is ignored in the same cases as
+    /// [`moves_at_once`](Self::moves_at_once).
     pub moves_per_second: Option<u32>,
     /// Which side of a partition continues to run birds. All nests of a flock need the same policy.
     pub policy: Policy,
@@ -216,8 +221,8 @@ pub struct Config {
     /// How long a nest keeps trying to join a flock that rejects it for lack of a quorum. The
     /// quorum may return in that time, for example if the missing members are just restarting.
     pub wait_for_quorum: Duration,
-    /// How long a nest may lack the quorum of its [`policy`](Self::policy) before it stops its
-    /// birds.
+    /// A nest stops its birds once it has been without a quorum for this long. The
+    /// [`policy`](Self::policy) defines the quorum.
     pub stable_after: Duration,
     /// How long to wait before hatching the birds of a nest that disappeared. Not used with
     /// [`Policy::Available`].
@@ -234,9 +239,9 @@ pub struct Config {
     /// Maximum bytes of state that may be moving to one other nest at a time. A larger single state
     /// is sent alone.
     pub depart_bytes: usize,
-    /// Maximum bytes of state that move with one bird, including unmerged states of its duplicate
-    /// instances. States beyond the limit are lost, which is reported as
-    /// [`Event::StateLost`](crate::Event::StateLost).
+    /// Maximum bytes of state that move with one bird. This includes states of duplicate instances
+    /// that the bird has yet to merge. States beyond the limit are lost, and the loss is reported
+    /// as [`Event::StateLost`](crate::Event::StateLost).
     pub carried_bytes: usize,
     /// Maximum bytes of checkpoints that this nest holds for birds on other nests. Beyond the
     /// limit, new checkpoints are refused, and the previous ones are kept.
@@ -247,10 +252,9 @@ pub struct Config {
     /// Maximum number of birds per frame when a nest lists the birds that it will hand over (frames
     /// `Seal` and `Listing`). With the longest names, the default gives frames of two megabytes.
     pub listed_at_once: usize,
-    /// After a ring change, this nest scans the names that it now owns for birds to take over. This
-    /// is the batch size of the scan. A joining nest may gain half a million names, and scanning
-    /// them all at once would delay heartbeats for a second. A default batch takes a few
-    /// milliseconds.
+    /// How many names this nest scans in one batch when it looks for birds to take over after a
+    /// ring change. A joining nest may gain half a million names, and scanning them all at once
+    /// would delay heartbeats for a second. A default batch takes a few milliseconds.
     pub gained_at_once: usize,
 }
 
@@ -393,13 +397,13 @@ pub struct RegistryConfig {
     /// requests the remaining operations afterwards. Applying a batch blocks the peer's core, for
     /// about three milliseconds per 256 KiB.
     pub delta_bytes: usize,
-    /// Approximate maximum bytes of a batch of this nest's own operations. All new operations
-    /// should fit, because users' requests aren't answered until their operations are replicated.
-    /// Must stay well below the frame limit of 16 MiB.
+    /// Approximate maximum bytes per batch when this nest sends its own operations. One batch
+    /// should hold all new operations, because a user's request isn't answered until its operation
+    /// is replicated. Must stay well below the frame limit of 16 MiB.
     pub own_delta_bytes: usize,
-    /// Approximate maximum bytes of one message of a registry comparison. A message full of records
-    /// is applied within a millisecond, and a message full of digests covers six thousand ranges of
-    /// name hashes.
+    /// Approximate maximum bytes per message during a registry comparison. With the default,
+    /// applying one message of records takes at most a millisecond. One message of digests covers
+    /// six thousand ranges of name hashes.
     pub message_bytes: usize,
     /// Approximate maximum bytes of the answer to one request of a registry comparison. At most one
     /// answer is sent per round trip, so this determines the throughput: a million names take five
@@ -413,9 +417,9 @@ pub struct RegistryConfig {
     /// of being split again. That saves a round trip at little extra cost: listing 64 record IDs
     /// takes 250 bytes, while splitting into 16 digests takes 160 bytes.
     pub leaf_records: u32,
-    /// During a registry comparison, this nest fetches a whole hash range if the peer has at least
-    /// this many times as many records in it. That saves round trips, but also transfers records
-    /// that this nest already has.
+    /// During a registry comparison, this nest fetches a whole hash range if the peer has far more
+    /// records in it: at least `far_more` times as many as this nest. That saves round trips, but
+    /// also transfers records that this nest already has.
     pub far_more: u64,
 }
 

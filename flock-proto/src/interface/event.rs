@@ -32,8 +32,8 @@ pub enum Cause {
 pub enum Event {
     /// Another nest is alive and can be reached.
     NestSeen(NestName),
-    /// A nest is up. It takes over its share of the birds now or later: see
-    /// [`Rebalancing`](crate::Rebalancing).
+    /// A nest is up. Its [`Rebalancing`](crate::Rebalancing) setting decides whether it takes over
+    /// its share of the birds immediately.
     NestUp(NestName),
     /// A nest has begun to leave the flock and hands over its birds.
     NestLeaving(NestName),
@@ -83,8 +83,8 @@ pub enum Event {
         /// The error with which that bird's hatch failed.
         reason: String,
     },
-    /// Ends a [`HatchesFail`](Self::HatchesFail) alert: all affected birds have hatched, ended or
-    /// moved away.
+    /// The failures reported by [`HatchesFail`](Self::HatchesFail) are over: all affected birds
+    /// have hatched, ended or moved away.
     HatchesWork {
         /// The wire name of the species.
         species: String,
@@ -109,24 +109,24 @@ pub enum Event {
         /// The nest that wrote the losing record, if known.
         loser: Option<NestName>,
     },
-    /// Some of a bird's state was lost: either its previous state, or the unmerged state of a
-    /// duplicate instance.
+    /// A bird lost state: either the state of its previous instance, or that of a duplicate
+    /// instance which it had yet to merge.
     StateLost {
         /// The bird whose state was lost.
         bird: BirdName,
         /// The reason why the state was lost.
         why: String,
     },
-    /// No other nest holds the latest checkpoint of a bird. If this nest died now, the bird would
-    /// continue from an older checkpoint, or without a state.
+    /// A bird's latest checkpoint isn't stored on any other nest. If this nest died now, the bird
+    /// would continue from an older checkpoint, or without a state.
     NotCheckpointed {
         /// The bird whose latest checkpoint isn't replicated.
         bird: BirdName,
         /// The reason why no other nest holds the checkpoint.
         why: String,
     },
-    /// Both sides of a partition ran this bird. The instance on this nest continues, and any state
-    /// of the other instance was passed to it.
+    /// Both sides of a partition ran this bird. The instance on this nest continues. If the other
+    /// instance had a state, the surviving instance has received it.
     Merged(BirdName),
     /// A bird is assigned to this nest, but this build lacks its species. The bird doesn't run
     /// until it is assigned to another nest.
@@ -149,7 +149,7 @@ pub enum Event {
     OldNest(NestName),
     /// A nest tried to join under the name of a nest that is alive, and was refused.
     NameTaken(NestName),
-    /// A connection between this nest and a peer was refused by one of the two.
+    /// This nest refused a peer's connection, or a peer refused this nest's connection.
     Refused {
         /// The peer's name or address.
         peer: String,
@@ -195,8 +195,8 @@ pub enum Event {
     /// This nest has regained the quorum that the flock's [policy](crate::Policy) requires, and
     /// runs birds again.
     QuorumFound,
-    /// This nest was unreachable for so long that the others had forgotten it. It joins again under
-    /// a new incarnation, and keeps its birds.
+    /// This nest was unreachable for so long that the other nests dropped it from their records. It
+    /// joins again under a new incarnation, and keeps its birds.
     Renewed,
     /// A frame from another nest could not be decoded and was dropped.
     BadFrame {

@@ -1,8 +1,9 @@
 //! Protocol features that some nests of a flock may not support.
 //!
 //! During a rolling update, nests of different releases share a flock. Older releases would misread
-//! some features. A nest uses a feature only while every member of its view has announced that it
-//! supports the feature. A nest that announces nothing runs the first release and supports none.
+//! some features. So each nest announces the features that it supports, and a feature is used only
+//! while every member of the view supports it. Nests of the first release announce nothing, and
+//! support none of these features.
 
 use serde::{Deserialize, Serialize};
 

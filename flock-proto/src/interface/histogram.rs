@@ -16,7 +16,7 @@ pub struct Histogram {
 }
 
 impl Histogram {
-    /// Counts a duration `times` times.
+    /// Adds `times` samples of this duration.
     pub fn add(&mut self, duration: Duration, times: u32) {
         let at = BOUNDS.partition_point(|&bound| Duration::from_micros(bound) < duration);
         if let Some(count) = self.counts.get_mut(at) {
@@ -31,7 +31,8 @@ impl Histogram {
         self.sum = self.sum.saturating_add(other.sum);
     }
 
-    /// Returns the durations that were added after the copy `earlier` was made.
+    /// Subtracts `earlier`, an older copy of this histogram. The result counts only the durations
+    /// that were added since then.
     #[must_use]
     pub fn since(mut self, earlier: &Self) -> Self {
         for (count, before) in self.counts.iter_mut().zip(earlier.counts) {

@@ -191,8 +191,8 @@ macro_rules! number {
 }
 
 number! {
-    /// An incarnation: one run of one nest's process. Consists of the millisecond in which the run
-    /// began and 22 random low bits, so later runs have greater numbers.
+    /// Identifies an incarnation, which is one run of a nest's process. The high bits hold the
+    /// start time in milliseconds, so later runs have greater IDs. The low 22 bits are random.
     NestId
 }
 impl NestId {

@@ -52,7 +52,8 @@ pub enum Input {
         /// The nest at the other end.
         peer: NestId,
     },
-    /// An address from [`Effect::Dial`] leads to a nest to which a link is already open.
+    /// The driver carried out [`Effect::Dial`], and found that it already has a link to the nest at
+    /// that address.
     Reached {
         /// The address that was dialled.
         address: String,
@@ -71,7 +72,7 @@ pub enum Input {
     /// A handshake showed that the peer knows a greater incarnation (`NestId`) under this nest's
     /// name. This nest must choose a new incarnation.
     Outdated {
-        /// The incarnation that the new one must exceed.
+        /// The new incarnation must be greater than this.
         above: NestId,
     },
     /// A peer rejected this joining nest, because another nest has the same name.
@@ -84,8 +85,8 @@ pub enum Input {
     },
     /// A user starts a bird.
     ///
-    /// This and all other inputs with a `req` are answered by [`Effect::Answer`]. Each `req` must
-    /// be greater than all earlier ones.
+    /// Every input that has a `req` field is answered by [`Effect::Answer`]. Each `req` must be
+    /// greater than all earlier ones.
     Start {
         /// The request's id, repeated in its answer.
         req: ReqId,
@@ -160,8 +161,8 @@ pub enum Input {
         /// The nest that is gone.
         nest: NestName,
     },
-    /// The driver has a call or cast for a bird that it doesn't know. The core answers with
-    /// [`Effect::Hatch`] or [`Effect::Route`].
+    /// The driver has a call or cast to deliver, but doesn't know where the bird is. The core
+    /// answers with [`Effect::Hatch`] or [`Effect::Route`].
     Wanted {
         /// The bird's name.
         name: BirdName,
@@ -178,8 +179,8 @@ pub enum Input {
         /// [`Effect::Hatch`] or [`Effect::Route`].
         called: bool,
     },
-    /// An instance has received the state of an [`Effect::Merge`]. If the instance ends as idle
-    /// without this report, the bird hatches again to merge the state.
+    /// Confirms that an instance has received the state from an [`Effect::Merge`]. If an idle
+    /// instance ends before this confirmation, the bird hatches again to merge the state.
     MergeReceived {
         /// The bird's name.
         name: BirdName,
@@ -243,7 +244,8 @@ pub enum Input {
         fence: Fence,
         /// For each crash within the restart window, how long ago it was.
         crashes: Vec<Duration>,
-        /// The bird's state for the next nest, if its species has one.
+        /// The state to pass to the bird's next nest, if birds of this species keep their state
+        /// when they move.
         snapshot: Option<Bytes>,
     },
     /// The current state of a running bird. Another nest stores this state, and the bird continues
@@ -270,8 +272,8 @@ pub enum Input {
         ahead: i64,
     },
     /// Whether anybody listens to [`Event::Started`] and [`Event::Hatching`]. Initially `true`. If
-    /// `false`, the nest skips these events. That saves a million events when the nest joins a
-    /// flock of a million birds.
+    /// `false`, the nest doesn't emit these events. This avoids a million unused events when the
+    /// nest joins a flock of a million birds.
     Audience(bool),
     /// Sends a message to the driver of another nest, which receives [`Effect::Posted`]. The message
     /// may be lost.
@@ -381,7 +383,7 @@ pub enum EndWhy {
     LeftBehind,
 }
 
-/// Where the driver sends the calls for a bird that isn't in its table.
+/// Where the driver sends the calls for a bird that is missing from its table of local birds.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Route {
@@ -405,11 +407,11 @@ pub enum Route {
         /// The message of the last crash.
         reason: String,
     },
-    /// Nowhere: this nest owns the bird but wasn't built with its species.
+    /// Nowhere: this nest owns the bird's name, but its build doesn't include the bird's species.
     UnknownSpecies(SpeciesId),
     /// Nowhere: no nest has the species and the labels that the bird needs.
     NoEligibleNest,
-    /// The last route may be outdated. Forget it, and route the calls again.
+    /// The bird's previous route may be outdated. Discard that route, and route the calls again.
     Outdated,
     /// Nowhere: too few nests are up for the flock's [`Policy`](crate::Policy).
     NoQuorum,
@@ -464,7 +466,7 @@ pub enum Answer {
         /// this nest knows.
         waiting: Vec<NestName>,
     },
-    /// This nest has the new weight, and the other nests are being notified.
+    /// This nest's weight has been changed. The other nests are being notified.
     Weighed,
     /// Too few nests are up for the flock's [`Policy`](crate::Policy). Nothing changed.
     NoQuorum,
@@ -595,8 +597,8 @@ pub enum Effect {
         name: BirdName,
         /// The instance's fencing token.
         fence: Fence,
-        /// The checkpoint's sequence number. The outcome in `by` also covers all earlier
-        /// checkpoints of this instance.
+        /// The checkpoint's sequence number. The result in `by` applies to this checkpoint and to
+        /// all earlier checkpoints of the instance.
         number: u64,
         /// The nest that holds the checkpoint, or why none does at the moment.
         by: Result<NestName, Unheld>,
@@ -656,8 +658,9 @@ pub enum Effect {
     Publish(Arc<View>),
     /// Something happened that users may want to know. Send it to event listeners and the log.
     Tell(Event),
-    /// The nest's wall time or system clock has changed. Wall time is the time used for timestamps.
-    /// The driver sends it in handshakes, and refuses peers whose time differs too much.
+    /// The nest's wall time or system clock has changed. Wall time is the clock that the nest uses
+    /// for timestamps. The driver includes the wall time in handshakes, and refuses peers whose
+    /// time differs too much.
     WallClock {
         /// How many microseconds wall time is ahead of the nest's own [`Time`], which never jumps.
         ahead: i64,

@@ -131,7 +131,8 @@ async fn replies_are_flushed_in_batches_of_two_thirds_of_the_calls() {
     (0..3).for_each(|_| back.append(&hundred(), &[]).unwrap());
     assert_eq!(b.links.written.read()[0], before + 1);
     until(|| lock(&a.heard.frames).len() == 22).await;
-    // The caller's side ignores `frames_per_read` when it batches frames.
+    // Only replies are batched by `frames_per_read`. These frames are sent by the calling nest, so
+    // they aren't flushed early.
     let before = a.links.written.read()[0];
     (0..100).for_each(|_| link.append(&hundred(), &[]).unwrap());
     assert_eq!(a.links.written.read()[0], before);

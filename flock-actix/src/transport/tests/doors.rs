@@ -1,5 +1,5 @@
-//! Unauthenticated connections. Even if they send garbage, nests can still connect, and open links
-//! keep working.
+//! Unauthenticated connections. Garbage sent over them must not keep nests from connecting, or
+//! disturb open links.
 
 use std::sync::atomic::Ordering;
 use std::time::Duration;

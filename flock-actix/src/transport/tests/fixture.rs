@@ -97,7 +97,7 @@ impl Body {
         lock(&self.heard.inputs).iter().filter(|i| which(i)).count()
     }
 
-    /// Whether a peer reported that another nest has this nest's name.
+    /// Whether a peer has refused this nest because its name is already taken.
     pub(super) fn is_taken(&self) -> bool {
         self.inputs(|i| matches!(i, Input::NameTaken { .. })) > 0
     }

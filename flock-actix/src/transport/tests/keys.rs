@@ -66,7 +66,7 @@ async fn still_links(a: &Body) {
     until(|| a.frames().contains(&control("hello"))).await;
 }
 
-/// Performs the encrypted handshake with this key, as a peer that hasn't sent its hello yet.
+/// Connects to the nest `at` and performs the key exchange with this key. Sends no hello.
 async fn session(at: &Body, key: u8) -> (TcpStream, Session) {
     let mut stream = TcpStream::connect(&at.address).await.unwrap();
     let (call, first) = ring(&[key]).initiate("canaries").unwrap();
@@ -185,7 +185,7 @@ async fn another_key_another_flock_and_none_at_all_are_told_at_both_ends() {
 #[tokio::test]
 async fn whoever_says_an_overheard_first_message_again_gets_no_further() {
     let (a, b) = (locked("a", 1, &[1]).await, locked("b", 2, &[1]).await);
-    // The nest `b` dials the attacker, who records the first message of its handshake.
+    // The nest `b` dials the attacker, who records the first handshake message that `b` sends.
     let ear = TcpListener::bind("127.0.0.1:0").await.unwrap();
     b.links.dial(ear.local_addr().unwrap().to_string());
     let (mut caller, _) = ear.accept().await.unwrap();
