@@ -124,8 +124,8 @@ pub struct Registry {
     config: RegistryConfig,
     live: LiveRecords,
     vector: Vector,
-    /// Tombstones for records whose removal or replacement arrived before the record itself. They
-    /// keep the late record from being added.
+    /// Tombstones. If a record's removal or replacement arrives before the record itself, its ID is
+    /// stored here. The record is then ignored when it arrives.
     dead: BTreeSet<Dot>,
     /// The latest operations of all nests, for peers that lack some of them.
     log: VecDeque<Logged>,
@@ -135,8 +135,8 @@ pub struct Registry {
     /// The sequence number of this nest's last operation that [`Registry::take_delta`] returned.
     taken: u64,
     diverged: u64,
-    /// Copies of dead nests' records (see [`Record::anew`]) that `remove_outdone` has yet to check.
-    /// Another nest may have removed the originals concurrently.
+    /// Copies of dead nests' records (see [`Record::anew`]) whose originals may have been removed
+    /// concurrently. `remove_outdone` checks each copy, and removes it if its original was removed.
     outdone: Vec<Outdone>,
     /// Incremented at every change of this replica. Peers that compare their registry with this one
     /// use it to recognize outdated messages.
@@ -264,8 +264,8 @@ impl Registry {
         self.winning(hash, name).is_some_and(|entry| entry.grounded == Some(STOPPING))
     }
 
-    /// Marks a bird as being stopped. The new record has timestamp 0, so any concurrent record wins
-    /// over it.
+    /// Marks a bird as being stopped, by overwriting its record. The new record has timestamp 0, so
+    /// it loses against any record that is written concurrently.
     pub(crate) fn mark_stopping(&mut self, name: &BirdName) -> Option<Change> {
         self.overwrite(
             name,
@@ -397,8 +397,8 @@ impl Registry {
         grounded: Option<Grounding>,
     ) -> Option<Change> {
         let winner = self.winner(name)?;
-        // `anew` marks a copy of a dead nest's record, which must be removed if the original is.
-        // The new record is still such a copy, unless `grounded` changes.
+        // Overwriting a copy of a dead nest's record keeps the `anew` flag, so that removing the
+        // original still removes the new record. A change of `grounded` clears the flag.
         let anew = winner.anew && winner.grounded == grounded;
         let mut record = Record { dot: self.next_dot(), hlc, grounded, anew, ..winner };
         if planted(Bug::NewBirth) {
@@ -407,8 +407,8 @@ impl Registry {
         Some(self.write(name, name.hash64(), &record.entry(), |_| true))
     }
 
-    /// Restores a removed record, because its bird still runs on this nest. Keeps any records of
-    /// the name that have a different `birth`.
+    /// Restores the removed record of a bird that still runs on this nest. Keeps any records of the
+    /// name that have a different `birth`.
     pub fn re_add(&mut self, record: &Record, hlc: Hlc) -> Change {
         let dot = self.next_dot();
         let entry = Entry { dot, hlc, anew: false, ..record.entry() };
@@ -425,8 +425,9 @@ impl Registry {
         self.remove_those(name, Removal::new(&cause, Fence(0)), |other| other == birth)
     }
 
-    /// Removes all records of a bird that ended by itself. `fence` is the fencing token of the
-    /// instance that ended. An instance that still runs on another nest must get a greater token.
+    /// Removes all records of a bird that ended by itself. The removal carries `fence`, the fencing
+    /// token of the ended instance. If a second instance survives on another nest, that nest raises
+    /// the survivor's token above `fence`.
     pub fn end(&mut self, name: &BirdName, fence: Fence) -> Option<Change> {
         self.remove_those(name, Removal::new(&Cause::Ended, fence), |_| true)
     }
@@ -518,27 +519,27 @@ impl Registry {
         if let Some(removal) = removal {
             self.note_outdone(hash, &covers, removal);
         }
-        // If the operation marks a bird as stopping, log the cause `Stopped` with it. By the time a
-        // peer fetches the operation, the marked record may be gone. The logged cause then tells
-        // the peer why the bird ended.
+        // If the operation marks a bird as stopping, store the cause `Stopped` in its log entry. A
+        // peer may fetch the operation after the marked record is gone. The peer can then learn
+        // only from the log entry why the bird ended.
         let marks = matches!(op, Op::Add(entry) if entry.grounded == Some(STOPPING));
         let removal = removal.or(marks.then_some(Removal::new(&Cause::Stopped, Fence(0))));
         self.log(Logged { dot, hash, covers, removal });
     }
 
-    /// Detects a conflict between two concurrent starts, if this nest has received only the winning
-    /// start. Returns the winning record and the ID of the losing start.
+    /// Detects a conflict between two concurrent starts when this nest never received the losing
+    /// one. Returns the winning record and the ID of the losing start.
     ///
-    /// Such a conflict shows when `op` replaces two records. One is the winner's original record,
-    /// which this nest has. The other is unknown here. The unknown record can't be a later version
-    /// of the original, because `op` would then have had no original left to replace. So it must
+    /// The evidence is that `op` replaces two records: the winner's original record, and a record
+    /// that this nest doesn't have. The second record can't be a later version of the first,
+    /// because a later version would already have replaced the original. So the second record must
     /// come from a concurrent start.
     fn unseen_conflict(&self, hash: u64, op: &Op<'_>, covers: &[Dot]) -> Option<(Entry<'_>, Dot)> {
         let lives = |dot: Dot| self.live.group(hash).find(|entry| entry.dot == dot);
         let winner = match op {
             Op::Add(entry) => covers.contains(&entry.birth).then(|| lives(entry.birth))?,
-            // `op` rewrote the winning record, but a later operation has replaced the result. That
-            // is why `op` arrives without a record, as `Void`.
+            // `op` may have rewritten the winning record. It arrives as `Void`, without a record,
+            // if a later operation has already replaced that record.
             Op::Void => covers.iter().find_map(|&dot| lives(dot)).filter(|it| it.birth == it.dot),
             Op::Remove(_) => None,
         };
@@ -597,8 +598,8 @@ impl From<Entry<'_>> for Record {
     }
 }
 
-/// Copies a bird's arguments for long-term storage. Up to 16 bytes are stored together with the
-/// reference count of `Bytes`, which saves an allocation.
+/// Copies a bird's arguments for long-term storage. Arguments of up to 16 bytes share one
+/// allocation with the reference count of `Bytes`, instead of needing a second one.
 fn copy_args(args: &[u8]) -> Bytes {
     let mut short = [0; 16];
     let Some(used) = short.get_mut(..args.len()) else { return Bytes::copy_from_slice(args) };

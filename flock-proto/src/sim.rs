@@ -60,8 +60,8 @@ pub use crate::sim::world::World;
 
 pub use crate::collections::walks::entries_walked;
 
-/// Decodes a SWIM packet as a nest does and encodes it again, for fuzzing. Returns `None` if the
-/// packet is invalid.
+/// Decodes a SWIM packet with the nest's decoder, then encodes it again. Used for fuzzing. Returns
+/// `None` if the packet is invalid.
 pub fn reread_swim(packet: &[u8]) -> Option<Vec<u8>> {
     crate::membership::reread(packet)
 }

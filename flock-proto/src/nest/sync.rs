@@ -13,7 +13,7 @@ use crate::nest::sync::replication::CatchUp;
 use crate::nest::sync::retirement::Retirement;
 use crate::registry::Vector;
 
-/// Which registry operations other nests have.
+/// Tracks how far the registry has been replicated to each peer.
 #[derive(Debug, Default)]
 pub(crate) struct Sync {
     /// This nest has pushed its operations to all members up to this sequence number.

@@ -12,8 +12,8 @@ use crate::{Member, Needs, NestId, NestState, Profile, Ring, Rule, SpeciesId};
 #[derive(Debug)]
 pub(crate) struct Placement {
     pub(super) ring: Arc<Ring>,
-    /// The species and labels of each nest that is on the ring or waits to enter it. `None` if a
-    /// member has sent no `Profile`; placement then ignores species and labels.
+    /// The species and labels of each nest that is on the ring, or will be after a rebalance. If
+    /// any member has sent no `Profile`, this is `None`, and placement ignores species and labels.
     hosts: Option<NestMap<Arc<Profile>>>,
     /// `None` if all hosts can run the same birds.
     mixed: Option<Mixed>,
@@ -23,8 +23,8 @@ pub(crate) struct Placement {
 struct Mixed {
     /// For each species, the ring without the nests that can't run it.
     by_species: LiteMap<SpeciesId, Arc<Ring>>,
-    /// The nests that wait for a rebalance. They are a fallback for birds that no nest on the main
-    /// ring can run.
+    /// A fallback ring, for birds that no nest on the main ring can run. It holds the nests that
+    /// won't enter the main ring until the next rebalance.
     waiting: Ring,
 }
 

@@ -12,14 +12,14 @@ use crate::bugs::{Bug, planted};
 /// What a nest can run. Only `keeps_plain_ring` and `version` change while the nest runs.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Profile {
-    /// The species that the nest can run: it has both their code and their required labels.
+    /// The species that the nest can run. The nest has the code and the required labels for each.
     pub species: BTreeSet<SpeciesId>,
     /// The nest's labels.
     pub labels: BTreeSet<String>,
     /// The nest's failure domain, such as a rack or a data centre.
     pub zone: Option<String>,
     /// Whether the nest blocks the flock's switch to [`Rule::Balanced`](crate::Rule::Balanced). The
-    /// switch moves birds, which the nest's rebalancing setting may not allow yet.
+    /// switch moves birds, so the nest delays it like any other rebalance.
     pub keeps_plain_ring: bool,
     /// Grows with each change.
     pub version: u64,
@@ -78,7 +78,8 @@ fn labels_in(args: &[u8]) -> Option<&str> {
     std::ffi::CStr::from_bytes_until_nul(args.strip_prefix(LABELLED)?).ok()?.to_str().ok()
 }
 
-/// Adds labels to the arguments of a start. The labels must not contain control characters.
+/// Prepends the required nest labels to a bird's arguments. The labels must not contain control
+/// characters.
 pub fn with_labels(args: Bytes, labels: &[String]) -> Bytes {
     if labels.is_empty() {
         return args;

@@ -102,7 +102,7 @@ impl Ring {
         Self { circle, points, only, weights, rule: Rule::Plain, slots: None }
     }
 
-    /// The owner of the names with this hash; `None` if the ring is empty.
+    /// The nest that owns this hash. `None` if the ring is empty.
     pub fn owner(&self, hash: u64) -> Option<NestId> {
         match &self.slots {
             Some(slots) => self.weights.get_indexed(slots.owner(hash)?).map(|(nest, _)| *nest),
@@ -255,8 +255,8 @@ impl Arc {
 
     /// The number of hashes in the arc.
     fn len(self) -> u128 {
-        // If the arc contains all hashes, `to - after` is 0. Subtracting 1 before the conversion
-        // and adding it afterwards gives 2^64.
+        // For the whole ring, `to - after` wraps to 0, but the length is 2^64. To get this case
+        // right, subtract 1 as `u64` and add it back as `u128`.
         u128::from(self.to.wrapping_sub(self.after).wrapping_sub(1)) + 1
     }
 }
@@ -375,7 +375,7 @@ mod tests {
     #[test]
     fn gained_arcs_are_right_at_every_hash_around_the_end_of_the_circle() {
         let mut rng = crate::Rng::new(11);
-        // The rings are tiny, so that each nest sometimes owns the range that wraps around.
+        // Use tiny rings, so that every nest gets to own the wrap-around range in some of them.
         let mut small = || {
             let count = 1 + rng.below(12);
             let points: std::collections::BTreeMap<u64, NestId> =

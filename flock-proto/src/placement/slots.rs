@@ -41,9 +41,10 @@ pub(super) struct Slots(Box<[u16]>);
 impl Slots {
     /// Assigns all slots. Each point is a position on the ring with the index of its nest.
     pub(super) fn new(points: &[(u64, u16)]) -> Self {
-        // A probe is at a slot's start plus an offset, and finding the next point would take a
-        // search. Shifting all points back by the offset gives the same distances, and each point
-        // then falls directly into a slot.
+        // Each probe is at a slot's start plus an offset. Searching for the next point from every
+        // probe would be slow. Instead, subtract the offset from each point. The top bits of the
+        // result are then a slot, and the remaining bits are the point's distance from that slot's
+        // probe.
         //
         // `closest[slot]` packs the shortest distance (high bits) with the index of that point's
         // nest (low 16 bits).

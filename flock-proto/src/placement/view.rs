@@ -133,8 +133,8 @@ impl View {
         self.member(self.me).map(|me| me.state)
     }
 
-    /// The hash ring of the `Up` members. If all have weight 0, names would have no owner, so the
-    /// ring uses the weights planned for the next rebalance (`due`).
+    /// The hash ring of the `Up` members. If they all have weight 0, the ring uses the weights
+    /// planned for the next rebalance (`due`). Otherwise no name would have an owner.
     pub fn ring(&self) -> &Ring {
         &self.placement.ring
     }
@@ -196,12 +196,13 @@ impl View {
     }
 }
 
-/// Returns a function from a member to its weight in the ring. If all `Up` nests have weight 0, it
-/// uses the weights planned for the next rebalance (`due`). This lets the last nest with birds hand
-/// them over when it leaves.
+/// Returns a function that gives each member's weight in the ring. If all `Up` nests have weight 0,
+/// it uses the weights planned for the next rebalance (`due`). That way, the last weighted nest
+/// still has somewhere to send its birds when it leaves.
 ///
-/// If no weights are planned either, nests without species get weight 1. They can't run birds, but
-/// they keep the birds' states and report that no nest is eligible.
+/// If no weights are planned either, nests that have no species get weight 1 as a last resort. They
+/// can't run birds. But as owners they can keep the birds' states, and tell callers that no nest is
+/// eligible.
 fn weight_in_ring(members: &[Member]) -> impl Fn(&Member) -> u32 + use<> {
     let up = || members.iter().filter(|m| m.state == NestState::Up);
     let (has_weights, has_planned) = (up().any(|m| m.weight > 0), up().any(|m| m.due > 0));
@@ -225,8 +226,8 @@ fn new_placement(view: Fingerprint, make: impl FnOnce() -> Placement) -> Arc<Pla
     }
 }
 
-/// Hashes a member list, without joining nests. Joining nests own no names, and nests should agree
-/// on a view even if some of them don't see a joining nest yet.
+/// Hashes a member list. Joining nests are left out: they own no names, and views should match even
+/// if some peers don't see a joining nest yet.
 pub(crate) fn fingerprint(members: &[Member]) -> Fingerprint {
     let weight = weight_in_ring(members);
     let (mut hash, rule) = (Xxh3::new(), agreed_rule(members));

@@ -1,4 +1,4 @@
-//! What operations on the registry changed for each name.
+//! Reports the net effect of registry operations on each name.
 
 use std::borrow::Cow;
 use std::collections::VecDeque;
@@ -42,8 +42,8 @@ impl<Name> Change<Name> {
     }
 }
 
-/// Iterates over what a batch of operations changed. Each name is allocated only when its change is
-/// read. Allocating thousands of names at once would take longer than applying the operations.
+/// An iterator over the changes from a batch of operations. It allocates each name lazily, because
+/// allocating thousands of names up front would take longer than applying the operations.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Changes<'a>(VecDeque<Change<Cow<'a, str>>>);
 
@@ -66,11 +66,11 @@ pub(super) type Touched<'a> = IndexMap<Cow<'a, str>, Touch, RandomState>;
 #[derive(Debug)]
 pub(super) struct Touch {
     hash: u64,
-    /// Set if the batch added the name's first record: the bird's start operation, and whether the
-    /// bird is grounded.
+    /// The new bird's start operation and grounded flag. Set only if the name had no record before
+    /// the batch added one.
     only: Option<(Dot, bool)>,
     /// Set if the name had a record before, or if several operations of the batch affected it.
-    /// Boxed to save memory, because neither is true for most names in a large batch.
+    /// Boxed to save memory, because it is `None` for most names in a large batch.
     past: Option<Box<Past>>,
 }
 

@@ -19,9 +19,9 @@
 //! A record's ID is the ID of the operation that wrote it.
 //!
 //! An item starts with a byte for its kind and flags. Next comes the ID of an operation: the nest's
-//! index in the table, and a sequence number. Consecutive IDs are omitted: an item without an ID
-//! has the one after the previous item's. For the first item, counting begins at the start of the
-//! first span. The rest depends on the kind:
+//! index in the table, and a sequence number. The ID is omitted if it directly follows the previous
+//! item's ID. The first item omits its ID if it is the first operation of the first span. The rest
+//! depends on the kind:
 //!
 //! - void: an operation that added no record, or whose record has been removed or replaced since.
 //!   Contains the hash of the name, and the IDs of the records that it replaced.
@@ -33,8 +33,8 @@
 //! - slot: a record that is sent without the operation that wrote it.
 //! - seen: a tombstone. The sender received a record's removal or replacement, but not yet the
 //!   record. Contains only the record's ID.
-//! - have: a record in the preceding range that isn't sent, because the requesting nest already has
-//!   it. Contains only the ID of the operation that wrote the record.
+//! - have: stands in for a record of the preceding range. Contains only the record's ID, because
+//!   the requesting nest already has the record.
 //! - range: a range of hashes, to which the following items belong. Contains the first and the last
 //!   hash, and no operation's ID.
 //! - sum: the digest and the number of the records in the next subrange of the preceding range.
@@ -83,7 +83,7 @@ pub(super) const IS_ANEW: u8 = 0b1000_0000;
 /// The greatest valid sequence number. Low enough that adding to a sequence number can't overflow.
 pub(super) const MAX_SEQ: u64 = 1 << 62;
 
-/// Why a message of the registry can't be decoded. Nothing of the message was applied.
+/// Why a registry message can't be decoded. No part of the message was applied.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum DecodeError {
@@ -108,7 +108,7 @@ pub enum DecodeError {
     /// The message skips some of the given nest's operations, or has them out of order.
     #[error("operations of nest {0} are missing or out of order")]
     Sequence(NestId),
-    /// The message claims that the receiving nest issued an operation that it never issued.
+    /// The message contains an operation under the receiver's ID, but the receiver never issued it.
     #[error("operations are attributed to this nest that it never issued")]
     Forged,
     /// A record lies outside the hash range for which it was sent, or an item of the message has a
@@ -188,8 +188,8 @@ impl Entry<'_> {
         hash64(self.name)
     }
 
-    /// Validates the name of a record from a peer's message. This isn't done when a record is read,
-    /// because most records are read from this nest's own memory.
+    /// Validates the name in a record from a peer's message. This is a separate step from decoding,
+    /// because most records are decoded from this nest's own memory and need no validation.
     pub(super) fn check(&self) -> Result<(), DecodeError> {
         Ok(ids::check(self.name)?)
     }

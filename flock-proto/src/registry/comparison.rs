@@ -3,9 +3,10 @@
 //!
 //! The peer sends digests or records of hash ranges ([`Ranges`]), and this nest compares each range
 //! as the message arrives. If the digests of a range differ, this nest requests the digests of its
-//! subranges or, if the range holds few records, the records. If only this nest has a record, but
-//! the peer's version vector covers it, the record was removed. If only the peer has a record, and
-//! this nest's version vector doesn't cover it, the record is new.
+//! subranges. For a range with few records, it requests the records instead.
+//!
+//! When only one side has a record, the other side's version vector tells why. If that vector
+//! covers the record, the record was removed. If not, the record is new.
 //!
 //! Both registries may change during a comparison. Two rules make that safe:
 //!
@@ -16,9 +17,9 @@
 //! - Until the comparison ends, this nest remembers which ranges are done. Otherwise a message from
 //!   a third nest could bring back a record that the peer has removed.
 //!
-//! An answer may span several messages, each of which names the last hash of the whole answer
-//! ([`Ranges::upto`]). This nest requests the remaining ranges when the first message of an answer
-//! arrives, so that neither side waits for the other.
+//! An answer may span several messages. Each message says at which hash the whole answer ends
+//! ([`Ranges::upto`]). This nest can therefore request the next ranges as soon as the first message
+//! arrives, and neither side waits for the other.
 //!
 //! If this nest has few or none of the peer's records in a range, it requests all records of the
 //! range at once, because more digests would only take time. A new nest therefore receives the
@@ -45,7 +46,7 @@ pub enum Compared {
     /// The message was applied and completed the comparison: this nest now has everything that the
     /// peer had when the comparison began. Contains the changed names.
     Done(Vec<Change>),
-    /// The message doesn't belong to the current comparison, or is older than it. Nothing changed.
+    /// The message is outdated, or doesn't belong to the current comparison. Nothing changed.
     Stray,
     /// The message can't be decoded. Nothing changed.
     Bad(DecodeError),
@@ -87,17 +88,17 @@ enum Wants {
 }
 
 impl Comparison {
-    /// Whether the comparison has already dealt with the record `dot`. That is so if the peer knew
-    /// the record when the comparison began, and the range containing `hash` is done. If this nest
-    /// still lacks the record at that point, the record was removed or replaced.
+    /// Whether the comparison has already dealt with the record `dot`. Two things must hold: the
+    /// peer had seen the record when the comparison began, and the range containing `hash` is done.
+    /// If this nest doesn't have such a record, the record was removed or replaced.
     pub(super) fn compared(&self, hash: u64, dot: Dot) -> bool {
         self.knew(dot) && !self.is_open(hash)
     }
 
     fn knew(&self, dot: Dot) -> bool {
-        // Don't use `Vector::covers`, which returns `true` for every operation of a pruned nest,
-        // even one that the peer never received. This nest would then delete that operation's
-        // record as removed, although it may hold the only replica.
+        // Don't use `Vector::covers`. It returns `true` for every operation of a pruned nest, even
+        // one that the peer never received. This nest would conclude that the peer had removed the
+        // record, and might delete the only copy.
         self.vector.seq(dot.origin) >= dot.seq || self.dead.contains(&dot)
     }
 
@@ -175,7 +176,7 @@ impl Registry {
         };
         let (mut touched, mut items) = (Touched::default(), blob.items);
         while let Some(Ok(item)) = items.next() {
-            // In the flat list, each range is a header that is followed by its digests or records.
+            // Each `Range` item is a header. The range's digests or records are the items after it.
             match item {
                 Item::Range { first, last, in_parts: true } => {
                     self.compare_parts(&mut comparison, &(first..=last), items.clone());
@@ -252,8 +253,8 @@ impl Registry {
                 comparison.close(&part);
                 continue;
             }
-            // Skip a subrange that is already partly compared. In that case this message is a
-            // duplicate, and the next request was already chosen.
+            // Choose the next request only if the whole subrange is still waiting for digests.
+            // Otherwise this message is a duplicate, and the choice was already made.
             if let [(open, Wants::Parts)] = &*comparison.open_in(&part)
                 && *open == part
             {

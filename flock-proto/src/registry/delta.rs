@@ -13,8 +13,8 @@ use crate::registry::codec::{Blob, Item, MORE, Op, Removal, Span, Writer};
 use crate::registry::{DecodeError, Registry, Vector};
 use crate::{Dot, NestId};
 
-/// How many operations' records are prefetched at a time. Small enough that they all fit into the
-/// CPU caches.
+/// Records are prefetched for this many operations at a time. Small enough that the records fit
+/// into the CPU caches.
 const PREFETCHED: usize = 64;
 
 /// A batch of operations in the registry's binary format. The operations of each nest are
@@ -63,8 +63,8 @@ pub enum Joined<'a> {
     Bad(DecodeError),
 }
 
-/// An operation in the log. Its record isn't stored here, but read from `Registry::live` when
-/// needed. No peer needs a record that has been removed or replaced.
+/// An operation in the log. The entry doesn't store the record, which is read from `Registry::live`
+/// when needed. If the record has since been removed or replaced, peers don't need it anyway.
 #[derive(Clone, Debug)]
 pub(super) struct Logged {
     pub(super) dot: Dot,
@@ -207,7 +207,7 @@ impl Registry {
         spans.next().map_or(Ok(hashes), |span| Err(DecodeError::Sequence(span.from.origin)))
     }
 
-    /// Returns an error if the operation is attributed to this nest, which never issued it.
+    /// Rejects a forged operation: one that carries this nest's ID but wasn't issued by this nest.
     pub(super) fn check_own(&self, dot: Dot) -> Result<(), DecodeError> {
         let is_forged = dot.origin == self.me && !self.covers(dot);
         if is_forged { Err(DecodeError::Forged) } else { Ok(()) }
@@ -219,7 +219,7 @@ impl Registry {
         self.revision += 1;
         self.vector.raise(logged.dot);
         self.dead.remove(&logged.dot);
-        // Make room first. Adding an operation to a full list would double the list's capacity.
+        // Evict before pushing. Pushing onto a full `VecDeque` would double its capacity.
         if self.log.len() >= self.config.log_len {
             self.log.pop_front();
         }
@@ -285,8 +285,8 @@ impl Registry {
         blob.op(dot, hash, &op, covers);
     }
 
-    /// Appends the current records of the names whose hashes are in `dead`. For each of these
-    /// names, the delta contains an operation whose own record has since been replaced.
+    /// Appends the current records for the name hashes in `dead`. These hashes belong to operations
+    /// in the delta whose records have since been replaced.
     ///
     /// Example: nest A starts a bird, and nest B overwrites the record. A delta of only A's
     /// operations contains the start, but no record. Without B's record, the receiver would treat

@@ -4,7 +4,7 @@ use std::ops::{AddAssign, Sub};
 
 use crate::Dot;
 
-/// The digest and the number of records of a hash range.
+/// A summary of the records in a hash range: their digest and their count.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Sum {
     pub(super) digest: u64,

@@ -9,8 +9,9 @@
 //! attacker can therefore find many names whose hashes start with the same bits. That only makes
 //! the tree deeper: long lists are still split, so they stay short.
 //!
-//! The digest of a node is the sum of the digests of its records. The digest of a hash range is
-//! computed from the digests of whole nodes, and of single records at its two ends.
+//! The digest of a node is the sum of the digests of its records. The digest of a hash range can
+//! therefore be computed from whole nodes. Only the leaves at the two ends of the range need to be
+//! read record by record.
 
 use std::ops::RangeInclusive;
 
@@ -28,8 +29,8 @@ const PART_BITS: u32 = 4;
 const PARTS: usize = 1 << PART_BITS;
 /// At this depth in the tree, all records of a node have the same hash, so the node can't be split.
 const LOWEST: u32 = u64::BITS / PART_BITS;
-/// A full list grows by this many slots. Doubling its capacity would leave a third of the memory
-/// unused.
+/// A list that runs out of capacity grows by this many slots. Doubling the capacity would leave a
+/// third of the memory unused.
 const SPARE: usize = 8;
 
 #[derive(Clone, Debug, Default)]
@@ -45,8 +46,8 @@ struct Tree {
     /// list keeps all nodes close together in memory, which avoids TLB misses during searches.
     nodes: Vec<Node>,
     /// For each node, the index of its first child, or 0 for a leaf. The other children follow the
-    /// first one. These indexes aren't stored in `nodes`, so that all of them fit into the CPU
-    /// caches.
+    /// first one. Keeping the indexes apart from `nodes` makes them compact enough to fit into the
+    /// CPU caches.
     parts: Vec<u32>,
     /// The start indexes of unused blocks in `nodes`. Each block has room for one node's children.
     free: Vec<usize>,
@@ -90,7 +91,7 @@ impl LiveRecords {
     /// are adjacent.
     pub(super) fn group(&self, hash: u64) -> impl Iterator<Item = Entry<'_>> + Clone {
         let (list, _) = self.tree.list(hash);
-        // A linear count beats a binary search if the list isn't in the CPU caches. The count reads
+        // A linear scan beats a binary search if the list isn't in the CPU caches. The scan reads
         // the whole list, but the CPU can run those loads in parallel. In a binary search, each
         // load must wait for the previous one.
         let start = list.iter().filter(|record| record.hash < hash).count();

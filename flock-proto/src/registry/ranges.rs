@@ -2,8 +2,8 @@
 //! the log. This nest sends digests or records of hash ranges. It keeps no state between requests:
 //! the peer tracks the remaining ranges (see [`Comparison`](super::comparison::Comparison)).
 //!
-//! An answer ends at [`RegistryConfig::window_bytes`](crate::RegistryConfig::window_bytes), however
-//! large the registry is. The peer then requests the remaining ranges.
+//! An answer is limited to [`RegistryConfig::window_bytes`](crate::RegistryConfig::window_bytes),
+//! however large the registry is. The peer then requests the remaining ranges.
 
 use std::ops::RangeInclusive;
 
@@ -49,8 +49,7 @@ pub struct Opening {
     pub wanted: bool,
 }
 
-/// A nest's request for digests or records of further hash ranges, which it compares with its own
-/// registry.
+/// A request for the digests or records of more hash ranges, sent during a registry comparison.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RangesWanted {
     /// The sequence number of this request within the comparison.
@@ -62,8 +61,8 @@ pub struct RangesWanted {
 }
 
 impl Registry {
-    /// Returns the message that starts a comparison on a peer. `repair` and `wanted` set the fields
-    /// of [`Opening`].
+    /// Returns the message that makes a peer start comparing its registry with this one. `repair`
+    /// and `wanted` set the fields of [`Opening`].
     pub fn opening(&self, repair: bool, wanted: bool) -> Ranges {
         let mut blob = Writer::default();
         self.dead.iter().for_each(|&dot| blob.seen(dot));

@@ -19,8 +19,8 @@ use crate::registry::delta::Logged;
 use crate::registry::{Change, Registry};
 use crate::{BirdName, Dot, NestId};
 
-/// A copy of a dead nest's record, queued because another nest may have removed the original
-/// concurrently. `removal` is `None` until such a removal is found in the log.
+/// A copy of a dead nest's record, queued for `remove_outdone`. The copy must be removed if another
+/// nest concurrently removed the original. `removal` is `None` until such a removal is found.
 #[derive(Clone, Debug)]
 pub(super) struct Outdone {
     name: BirdName,
@@ -61,9 +61,9 @@ impl Registry {
     /// timestamp, so lookups still choose the same winner.
     pub fn rewrite(&mut self, name: &BirdName, dot: Dot) -> Option<Change> {
         let record = self.siblings(name).into_iter().find(|record| record.dot == dot)?;
-        // Set `anew` only if the record is the bird's original record, or a copy of it. The flag
-        // makes a removal of the original remove this copy too. That would be wrong for a record
-        // that `re_add` restored after the removal.
+        // With `anew` set, removing the bird's original record also removes this copy. So set it
+        // only when copying the original, or a copy of the original. In particular, a record that
+        // `re_add` restored must survive the earlier removal, and so must its copies.
         let anew = record.anew || record.dot == record.birth;
         let entry = Entry { dot: self.next_dot(), anew, ..record.entry() };
         self.issue(name.hash64(), vec![dot], Op::Add(entry))
@@ -93,7 +93,7 @@ impl Registry {
     }
 
     /// Resolves a race: one nest copied a dead nest's record while another nest removed the
-    /// original. Removes the copy too, because the bird would otherwise survive its stop.
+    /// original. Removes the copy too, because it would keep a stopped bird alive.
     pub fn remove_outdone(&mut self) -> Vec<Change> {
         if self.outdone.is_empty() || planted(Bug::OutdoneRemovals) {
             return Vec::new();
@@ -128,9 +128,9 @@ impl Registry {
         }
     }
 
-    /// The dead nests `origins` may have removed or replaced other nests' records. Reissues these
-    /// removals under this nest's ID, because peers ignore a dead nest's operations after dropping
-    /// it from their version vectors.
+    /// Reissues removals under this nest's ID on behalf of the dead nests `origins`. This covers
+    /// each logged operation in which they removed or replaced another nest's record. Peers that
+    /// have already pruned the dead nests would ignore the original operations.
     pub fn remove_anew(&mut self, origins: &[NestId]) {
         let logged = self.log.iter().filter(|logged| origins.contains(&logged.dot.origin));
         for Logged { hash, mut covers, removal, .. } in logged.cloned().collect::<Vec<_>>() {

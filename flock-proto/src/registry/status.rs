@@ -1,5 +1,5 @@
-//! The periodic anti-entropy message: digests of a nest's registry. In most cases they equal the
-//! receiver's digests, and nothing else is sent.
+//! The periodic anti-entropy message, which carries digests of a nest's registry. Usually the
+//! receiver has the same digests, so no further messages are needed.
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
@@ -39,7 +39,7 @@ pub struct Status {
     pub digest: u64,
     /// The sender's version vector. Omitted if it is large and the digests will probably be enough.
     pub vector: Option<Vector>,
-    /// Whether a receiver that lacks operations should reply with a request for them.
+    /// Whether the receiver should reply by requesting any operations that it lacks.
     pub answer: bool,
     /// Whether the receiver should send the operations that the sender lacks. Unset if the sender
     /// already expects them from another nest.

@@ -13,7 +13,7 @@ use crate::{Dot, NestId};
 ///
 /// An incarnation that isn't listed is *retired* if its ID is at or below the *horizon*. A retired
 /// incarnation is dead, all members know all its operations, and other nests have replaced the
-/// records that it wrote. Because retired incarnations aren't listed, the size of a vector follows
+/// records that it wrote. Leaving retired incarnations out keeps the vector's size proportional to
 /// the number of live nests.
 ///
 /// Source: Parker et al., "Detection of Mutual Inconsistency in Distributed Systems", 1983.
@@ -125,8 +125,8 @@ fn sorted(mut seqs: Vec<(NestId, u64)>) -> NestMap<u64> {
     NestMap::from_sorted_store_unchecked(seqs)
 }
 
-/// Serializes the entries as a map. `NestMap` has its own serialization, but it would reserve
-/// memory for as many entries as a message claims to contain.
+/// Serializes the entries as a map. The deserializer of `NestMap` isn't used, because it trusts the
+/// entry count in a message and reserves that much memory.
 mod as_map {
     use std::fmt;
 
@@ -207,9 +207,9 @@ mod tests {
             dots.iter().for_each(|&dot| raised.raise(dot));
             assert_eq!(dots.iter().copied().collect::<Vector>(), raised, "{dots:?}");
         }
-        // If each entry were inserted into the sorted list, all earlier ones would have to move.
-        // That would take half a minute here, and an hour for the longest vector that fits into a
-        // frame.
+        // Guard against quadratic time. The IDs descend, so inserting them one by one would shift
+        // the whole sorted list each time. That would take half a minute here, and an hour for the
+        // longest vector that fits into a frame.
         let begun = std::time::Instant::now();
         let many = (1..=200_000).rev().map(|id| Dot { origin: NestId(id), seq: 1 });
         assert_eq!(many.collect::<Vector>().len(), 200_000);

@@ -145,8 +145,8 @@ impl World {
     }
 
     pub(super) fn park(&mut self, host: usize, mut envelope: Envelope) {
-        // Later messages may overtake a message that waits, so the check of the message order must
-        // skip it.
+        // Later messages may overtake this one while it is parked, so exempt it from the ordering
+        // check.
         envelope.redirected = true;
         self.later(PARK, host, Later::Resolve(envelope));
     }

@@ -51,8 +51,8 @@ const SETTLING: Duration = Duration::from_secs(12);
 pub(super) struct Checks {
     broken: Option<Broken>,
     now: Time,
-    /// Whether two instances of a bird may coexist. This is so after a crash, a partition or an
-    /// incomplete leave, until the flock has converged.
+    /// Whether two instances of a bird may coexist. Set by a crash, a partition, or a nest that
+    /// leaves without handing over all its birds. Cleared when the flock has converged.
     rough: bool,
     /// When a fault last began or ended, or a view last changed.
     disturbed: Time,
@@ -64,7 +64,7 @@ pub(super) struct Checks {
     thawed: BTreeMap<usize, Time>,
     /// When two hosts last lost their connection while other hosts could still reach both.
     muted: Time,
-    /// For each bird, the start of its last hatch that the simulator slowed down on purpose.
+    /// For each bird, when it last began to hatch with an injected delay.
     hatches_slowly: BTreeMap<BirdName, Time>,
     /// Whether some clocks differ by more than the allowed limit. After a crash, a bird may then
     /// get a lower fencing token than before.
@@ -93,8 +93,8 @@ pub(super) struct Checks {
     left_behind: BTreeSet<BirdName>,
     /// Birds that every nest knows to be dead, identified by their start operations.
     buried: BTreeSet<Dot>,
-    /// Birds that ended permanently, identified by their start operations. Some nests may not know
-    /// of the end yet.
+    /// Birds that ended permanently, identified by their start operations. Some nests may still
+    /// believe that they are alive.
     ended: BTreeSet<Dot>,
     /// The birds that existed when the flock last converged, by their start operations. A later
     /// request to start or stop a bird removes its entry.
@@ -119,11 +119,11 @@ pub(super) struct Checks {
     met: BTreeMap<usize, BTreeSet<NestId>>,
     /// When each host's nest entered the state `Up`.
     up: BTreeMap<usize, Time>,
-    /// For each nest and each of its earlier views, the last time that the nest was *settled* in
-    /// the view. A nest is settled while all members have confirmed its current view.
+    /// When each nest was last *settled* in each of its earlier views. A nest is settled while all
+    /// members have confirmed its current view.
     settled: BTreeMap<(NestId, Fingerprint), Time>,
-    /// Like `settled`, but for the latest view in which each host's nest was settled. The entry
-    /// moves to `settled` when the nest settles in another view.
+    /// Like `settled`, but holds only the latest entry of each host. When the host's nest settles
+    /// in another view, the old entry moves to `settled`.
     settled_now: Vec<Option<((NestId, Fingerprint), Time)>>,
     refused: BTreeMap<(BirdName, Fence), u32>,
 
@@ -203,8 +203,8 @@ impl Checks {
     /// Records a fault after which two instances of a bird may coexist.
     pub(super) fn on_fault(&mut self) {
         self.rough = true;
-        // Birds that ended may come back, because the nests that knew of their end may be dead or
-        // unreachable.
+        // Birds that ended may come back, because every nest that knew they had ended may now be
+        // dead or unreachable.
         self.ended.clear();
         self.disturbed = self.now;
     }
@@ -249,7 +249,7 @@ impl Checks {
         }
     }
 
-    /// Whether the last fault or change of membership is too long ago to excuse a violation.
+    /// Whether the flock has had time to settle since the last fault or change of membership.
     fn is_calm(&self) -> bool {
         self.now > self.disturbed.max(self.wakes) + SETTLING
     }

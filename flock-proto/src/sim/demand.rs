@@ -10,7 +10,7 @@ use crate::sim::world::SPECIES;
 use crate::wire::ReminderEntry;
 use crate::{BirdName, Fence, FirstCall, Hlc, Input, ReminderRequest, ReminderWish, ReqId};
 
-/// How long an idle bird takes to end, and how long the handler of a reminder runs.
+/// The duration of an idle bird's shutdown, and of a reminder's handler.
 const BUSY_FOR: Duration = Duration::from_millis(20);
 
 impl World {
@@ -40,8 +40,8 @@ impl World {
         })
     }
 
-    /// Decides whether a bird's first hatch fails at random. Birds on demand are exempt, because
-    /// their tests expect every call to be answered.
+    /// Randomly decides whether a new bird fails to hatch. On-demand birds never fail this way,
+    /// because their tests expect every call to be answered.
     pub(super) fn fails_by_chance(&mut self) -> bool {
         self.rng.one_in(50) && !self.variety.on_demand
     }
@@ -54,7 +54,7 @@ impl World {
         }
     }
 
-    /// Begins to shut down a bird as if it were idle, if it runs on this host.
+    /// Begins an idle shutdown of a bird. Does nothing unless the bird is running on this host.
     pub fn idle(&mut self, host: usize, name: &BirdName) {
         let entry = self.hosts[host].body.table.get_mut(name);
         if let Some(entry) = entry.filter(|entry| entry.state == State::Running) {

@@ -18,8 +18,7 @@ use crate::{
 /// they would take too long.
 const FEW: usize = 8;
 
-/// The number of the frame kind [`Frame::Refused`]. With this frame, a nest rejects a bird that
-/// another nest hands over.
+/// The wire tag of [`Frame::Refused`], which a nest sends to reject the hand-over of a bird.
 const REFUSED: u8 = 34;
 
 impl World {
@@ -260,7 +259,7 @@ impl World {
         self.facts.on_gone(host, |name, alive| {
             let mut others = nests.iter().filter_map(|host| host.nest.as_ref());
             let known = others.any(|nest| nest.find(name).is_some());
-            // `alive` is what a user was last told: that the bird exists, or that it doesn't. The
+            // `alive` says whether the bird exists according to the last answer to a user. The
             // checks keep trusting that answer only if the surviving registries agree.
             known == alive
         });
@@ -404,7 +403,8 @@ impl World {
             return self.checks.fail("I17", what);
         }
         if entry.is_idle {
-            // Like a real instance, this one has already saved its state and accepts no other.
+            // An instance in idle shutdown has already saved its state, so it ignores the merge.
+            // Real instances do the same.
             return;
         }
         let mut memory = std::mem::take(&mut entry.memory);

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use crate::{Answer, BirdName, ReqId, Time};
 
-/// How long the news of a bird's end may take to reach the other nests over slow or broken links.
+/// How long other nests may take to learn that a bird has ended, if links are slow or broken.
 const UNDER_WAY: Duration = Duration::from_secs(4);
 
 /// A request that hasn't been answered yet.
@@ -44,10 +44,10 @@ struct About {
     /// Whether the bird was started during a partition. The other side may have another bird with
     /// this name.
     fresh: bool,
-    /// When the bird last ended by itself. Other nests may learn of the end later.
+    /// When the bird last ended by itself. Other nests may find out only later.
     ended: Option<Time>,
-    /// Set if the bird ended on a nest other than its owner: the time by which the owner should
-    /// have learned of the end.
+    /// The time by which the owner should know that the bird ended. Set only if the bird ended on a
+    /// nest other than its owner.
     unheard: Option<Time>,
     /// Incremented at every request and event for this name. If the counter changes during a call,
     /// the bird may have been stopped or replaced meanwhile.
@@ -125,9 +125,9 @@ impl Facts {
             // During a partition, the nest that answered may not know the other side's bird.
             Answer::NoSuchBird | Answer::HatchFailed { .. } if self.torn => about.certain = None,
             Answer::Stopped if about.fresh => about.certain = None,
-            // `Stopped` proves nothing here: the bird may still run on the other side of the
-            // partition. A stop request is retried if its receiver dies, and the retry succeeds
-            // even if it finds no bird.
+            // `Stopped` proves nothing here, because the bird may still run on the other side of
+            // the partition. If the nest that handles a stop request dies, the request is retried.
+            // The retry answers `Stopped` even if it finds no bird.
             Answer::Stopped if self.torn && !heard(&asked.name) => about.certain = None,
             Answer::Stopped | Answer::NoSuchBird | Answer::HatchFailed { .. } if alone => {
                 about.certain = Some(false);
@@ -146,8 +146,8 @@ impl Facts {
         Some(Verdict { asked, before, alone })
     }
 
-    /// Handles a request to undo a start. The bird's existence becomes uncertain, because the undo
-    /// stops the bird only if the undone start created it.
+    /// Handles a request to undo an earlier start request. The undo stops the bird only if that
+    /// start request created it, so it is now uncertain whether the bird exists.
     pub(super) fn on_undo(&mut self, name: &BirdName) {
         let about = self.names.entry(name.clone()).or_default();
         about.doubt();
@@ -156,7 +156,7 @@ impl Facts {
 
     /// Records that a bird ended by itself.
     ///
-    /// - `at_home`: the bird ran on the owner of its name, so the owner knows of the end at once.
+    /// - `at_home`: the bird ran on the owner of its name, so the owner finds out at once.
     /// - `rough`: a fault has occurred, so another instance may still run elsewhere.
     pub(super) fn on_own_end(&mut self, name: &BirdName, at_home: bool, rough: bool, now: Time) {
         let about = self.names.entry(name.clone()).or_default();
@@ -193,8 +193,8 @@ impl Facts {
     }
 
     /// Records that a nest rejoined after its incarnation was garbage-collected. Stopped birds may
-    /// now reappear. If one side of a partition rewrote a bird's record, the new record survives a
-    /// stop on the other side.
+    /// now reappear. For example, one side of a partition stops a bird while the other side
+    /// rewrites the bird's record. The rewritten record then survives.
     pub(super) fn on_renewed(&mut self) {
         for about in self.names.values_mut() {
             about.certain = about.certain.filter(|&lives| lives);
@@ -203,9 +203,9 @@ impl Facts {
         }
     }
 
-    /// Records that a nest is lost. The outcomes of its pending requests become uncertain, as do
-    /// facts that no other nest knew. `known(name, alive)` must return whether the surviving nests
-    /// agree that the bird is alive (or, with `false`, that it isn't).
+    /// Records that a nest is lost. The outcomes of its pending requests become uncertain, and so
+    /// does anything that only this nest knew. `known(name, alive)` must return `true` if the
+    /// surviving nests agree with `alive` on whether the bird exists.
     pub(super) fn on_gone(&mut self, host: usize, known: impl Fn(&BirdName, bool) -> bool) {
         let lost: Vec<ReqId> = self
             .asked

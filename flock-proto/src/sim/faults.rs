@@ -57,8 +57,8 @@ impl World {
         self.checks.forget_crashes();
     }
 
-    /// Cuts the connection between two hosts. Other hosts can still reach both, so this is no
-    /// partition, and all guarantees must still hold.
+    /// Cuts the connection between two hosts. Other hosts can still reach both, so the flock isn't
+    /// partitioned, and all guarantees must still hold.
     pub fn cut_pair(&mut self, a: usize, b: usize) {
         self.net.cut(a, b);
         self.net.cut(b, a);
@@ -97,7 +97,8 @@ impl World {
         self.net.is_whole()
     }
 
-    /// Delivers the frames that were held back by a cut, in their original order.
+    /// Delivers the frames that were held back while their connection was down, in their original
+    /// order.
     fn flow_again(&mut self) {
         self.checks.on_disturbance();
         for id in self.net.ids() {
@@ -193,7 +194,7 @@ impl World {
     }
 
     /// Freezes a process for a while. Does nothing within six seconds of the previous freeze,
-    /// because back-to-back freezes could get the nest declared dead.
+    /// because peers might declare the nest dead after back-to-back freezes.
     pub fn freeze(&mut self, host: usize, span: Duration) {
         if self.now.since(self.hosts[host].frozen_until) > Duration::from_secs(6) {
             self.freeze_hard(host, span);

@@ -25,8 +25,8 @@ pub(super) struct Host {
     /// How many microseconds the host's system clock is ahead of simulated time.
     pub(super) error: i64,
     /// The part of the clock error that is hidden from the handshake's clock check. If peers saw
-    /// the whole error, they would refuse to connect, and a wrong clock would be just another
-    /// partition.
+    /// the whole error, they would refuse to connect. The scenario would then test a partition
+    /// instead of a wrong clock.
     pub(super) tolerated: i64,
     /// The offsets of the wall clock and the system clock from the nest's monotonic clock, in
     /// microseconds. Copied from the last `Effect::WallClock`.
@@ -152,7 +152,7 @@ pub enum CallEnd {
 #[derive(Clone, Debug)]
 pub(super) enum Later {
     Hatched(BirdName, Fence, Why, bool),
-    /// An instance that was told to end has finished. `EndWhy` is the reason for the end.
+    /// An instance that was told to end has finished. `EndWhy` says why it had to end.
     Ended(BirdName, Fence, EndWhy),
     Departed(BirdName, Fence),
     Idled(BirdName, Fence),
@@ -212,7 +212,7 @@ pub(super) struct Entry {
     pub(super) memory: Memory,
     /// Whether the instance has finished hatching. Before that it has no state to save.
     pub(super) ran: bool,
-    /// Whether the instance has saved its state and is ending as idle.
+    /// Whether the instance is shutting down because it was idle. It has already saved its state.
     pub(super) is_idle: bool,
     /// The number of checkpoints that this instance has taken.
     pub(super) checkpoints: u64,
@@ -252,8 +252,8 @@ pub(super) struct Body {
     pub(super) view: Option<Arc<View>>,
     /// The data links that this host dialled, by peer.
     pub(super) data: BTreeMap<NestId, LinkId>,
-    /// Earlier incarnations of the running nest. Replies to calls from these incarnations still
-    /// arrive.
+    /// The IDs that the running nest had earlier. Replies addressed to these IDs are still
+    /// accepted.
     pub(super) former: Vec<NestId>,
 }
 

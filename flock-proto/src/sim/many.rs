@@ -41,7 +41,7 @@ impl World {
         reqs
     }
 
-    /// Undoes all these starts with one batch from `host`.
+    /// Undoes all these start requests with one batch from `host`.
     pub fn undo_many(&mut self, host: usize, starts: &[(ReqId, BirdName)]) -> Vec<ReqId> {
         let deadline = self.local(host) + PATIENCE;
         let mut reqs = Vec::new();

@@ -24,8 +24,8 @@ pub(super) struct Memory {
 /// The part of a bird's state that one instance contributed.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 struct Known {
-    /// The latest state of this instance that was restored or merged: a checkpoint number, or
-    /// `u64::MAX` for the final state.
+    /// The version of this instance's state that was last restored or merged: a checkpoint number,
+    /// or `u64::MAX` for the final state.
     reach: u64,
     numbers: BTreeSet<u64>,
 }
@@ -43,7 +43,7 @@ pub(super) enum Taken {
     Fresh,
     /// The two states overlapped, because both descend from the same checkpoint.
     Partly,
-    /// A duplicate: the same state had already been merged, or a later state of the same instance.
+    /// A duplicate: this state, or a later state of the same instance, had already been merged.
     Twice,
 }
 

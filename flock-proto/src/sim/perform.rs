@@ -1,4 +1,4 @@
-//! Runs a script and reports what happened and the first broken invariant.
+//! Runs a script. The result counts what happened, and names the first broken invariant.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -142,8 +142,8 @@ pub fn perform(script: &Script, at_least: Option<Duration>) -> Told {
     runner.finish(lines)
 }
 
-/// Whether new nests use this host as a seed. Scenarios without partitions always keep one seed
-/// running, because a new nest that finds no seed would form a second flock.
+/// Whether new nests use this host as a seed. A new nest that finds no seed forms a second flock,
+/// so partition-free scenarios always keep one seed running.
 const fn is_seed(host: usize) -> bool {
     host < 2
 }
@@ -494,8 +494,8 @@ impl<'a> ScriptRunner<'a> {
 
     /// Cuts the connection between two hosts. Other hosts can still reach both.
     ///
-    /// A `smooth` scenario must never have a partition. So it cuts only while all other connections
-    /// work and no nest is joining or leaving.
+    /// A `smooth` scenario must never have a partition. In such a scenario, this step is skipped if
+    /// another connection is down, or if a nest is joining or leaving.
     fn cut_pair(&mut self, a: u32, b: u32) {
         let all_up = self.world.up().len() == self.world.running().len();
         let strict = self.script.smooth;

@@ -50,7 +50,8 @@ impl World {
         std::time::Duration::from_secs(if self.variety.random { 10 } else { 5 })
     }
 
-    /// After a fault, exempts birds from the check for lost state if no nest can run them.
+    /// Exempts the birds that no nest can run from the check for lost state. Applies only after a
+    /// fault.
     pub(super) fn excuse_unplaced(&mut self) {
         let nest = self
             .running()

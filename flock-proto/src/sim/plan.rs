@@ -9,8 +9,8 @@ use crate::sim::script::{Deed, Line, Script};
 /// The kind of a random scenario.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Kind {
-    /// Joins, leaves, broken links and short freezes. Two instances of a bird must never coexist,
-    /// not even for a moment.
+    /// Nests join and leave, links break, and processes freeze briefly. Two instances of a bird
+    /// must never coexist, not even for a moment.
     Smooth,
     /// Like `Smooth`, and also crashes, partitions, long freezes and wrong clocks. Two instances of
     /// a bird may coexist until the flock has converged.
@@ -67,8 +67,8 @@ const THAW_NAMES: u32 = 300;
 struct Planner {
     story: Story,
     rng: Rng,
-    /// A separate random generator for optional steps. A seed's other random choices are therefore
-    /// the same with and without these steps.
+    /// A separate random generator for optional steps, so that enabling them doesn't change the
+    /// scenario's other random choices.
     whims: Rng,
     /// A separate random generator that decides which links drop all frames silently.
     firewalls: Rng,
@@ -138,7 +138,8 @@ impl Planner {
         match way {
             0 => self.then(Deed::BootMany { count: nests }, 3_000),
             5 if nests > 2 => {
-                // Two halves start without a connection, so each forms its own flock.
+                // Start the nests in two halves that can't reach each other, so each forms its own
+                // flock.
                 let half = nests / 2;
                 let mask = (1_u32 << half.min(20)) - 1;
                 self.then(Deed::BootMany { count: half }, 500);
@@ -378,8 +379,8 @@ impl Planner {
         }
     }
 
-    /// Adds a scene in which birds are called right after their start, while their owners change
-    /// and links are slow.
+    /// Adds a scene in which users call birds right after starting them. Meanwhile, the birds'
+    /// owners change and links are slow.
     fn early_calls_scene(&mut self) {
         for name in 0..self.story.names {
             let host = self.host();
@@ -442,8 +443,8 @@ impl Planner {
         self.then(Deed::Boot { host }, pause);
     }
 
-    /// Cuts the connection between two hosts that other hosts can still reach, and makes requests
-    /// on both.
+    /// Cuts the connection between two hosts, and makes requests on both. Other hosts can still
+    /// reach them.
     fn cut_pair(&mut self, a: u32, b: u32) {
         let span = self.below(4_500);
         self.then(Deed::CutPair { a, b }, span);
@@ -453,8 +454,8 @@ impl Planner {
         self.then(Deed::Heal {}, 2_000);
     }
 
-    /// Suspends a machine for so long that its clock is off by more than the allowed limit, or
-    /// corrects a wrong clock.
+    /// Either suspends a machine or corrects a wrong clock. A suspended machine sleeps so long that
+    /// its clock falls behind by more than the allowed limit.
     fn sleep(&mut self, host: u32, pause: u32) {
         let ms = 11_000 + self.below(20_000);
         let deed =

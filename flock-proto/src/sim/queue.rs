@@ -101,8 +101,8 @@ impl Queue {
 struct Wheel {
     /// The start of the time span that the lists cover. No event in the wheel is earlier.
     from: Time,
-    /// For each microsecond, the first and the last event of its list. Valid only if its bit in
-    /// `full` is set.
+    /// The first and the last event of each list, with one list per microsecond. An entry is valid
+    /// only if the matching bit in `full` is set.
     lists: Vec<(u32, u32)>,
     /// A bit for each list that isn't empty.
     full: [u64; SPAN / 64],

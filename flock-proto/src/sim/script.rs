@@ -5,7 +5,7 @@ use std::fmt;
 use std::str::FromStr;
 use std::time::Duration;
 
-/// Why a text isn't a valid script, with the number of the line.
+/// An error in parsing a script, with the line number and the reason.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("line {line}: {why}")]
 pub struct ScriptError {
@@ -67,7 +67,8 @@ fn number<'a>(words: &mut impl Iterator<Item = &'a str>, what: &str) -> Result<u
 deeds! {
     /// Starts a nest on a host that has none. A number beyond the last host adds a new host.
     Boot = "boot" (host),
-    /// Starts a nest on a new host whose clock is ahead by `seconds`, or behind if `early` isn't 0.
+    /// Starts a nest on a new host with a wrong clock. The clock is `seconds` ahead if `early` is
+    /// 0, and `seconds` behind otherwise.
     BootSkewed = "boot-skewed" (seconds, early),
     /// A user on the host starts a bird.
     Start = "start" (host, name),
@@ -119,7 +120,7 @@ deeds! {
     Stall = "stall" (a, b, ms),
     /// Every later control frame between two hosts is delayed by `ms` milliseconds.
     Slow = "slow" (a, b, ms),
-    /// Two hosts lose their connection. This is no partition if a third host can reach both.
+    /// Two hosts lose their connection. The flock isn't partitioned if a third host can reach both.
     CutPair = "cut-pair" (a, b),
     /// Frames from one host to the other are lost. The other direction still works.
     CutOneWay = "cut-one-way" (from, to),
@@ -137,7 +138,7 @@ deeds! {
     Weigh = "weigh" (host, weight),
     /// Nests start at once on `count` new hosts.
     BootMany = "boot-many" (count),
-    /// All nests except `count` leave at once.
+    /// Nests leave the flock simultaneously, so that only `count` remain.
     LeaveAllBut = "leave-all-but" (count),
     /// All faults end, the flock converges, and all invariants are checked.
     Rest = "rest" (),
@@ -163,7 +164,7 @@ pub struct Script {
     /// After how many milliseconds nests garbage-collect a dead nest's incarnation. 0 uses the
     /// default.
     pub retire_ms: u64,
-    /// One in this many hatches is slow. 0 disables slow hatches.
+    /// The odds that a bird is slow to hatch: 8 means one time in eight. 0 means never.
     pub slow_hatches: u64,
     /// Selects the nests that take over birds only when a user asks for a rebalance. 0: none; 1:
     /// all; 2: every second nest.
@@ -177,7 +178,7 @@ pub struct Script {
     pub majority: bool,
     /// On average, a bird takes one checkpoint per this many calls. 0 disables checkpoints.
     pub standby: u64,
-    /// Whether nests differ in species, labels and zones, and some starts ask for a label.
+    /// Whether nests differ in species, labels and zones, and some birds require a label.
     pub mixed: bool,
     /// The number of bird names.
     pub names: u32,

@@ -8,8 +8,8 @@ use crate::wire::{Carried, LifeId, Moment, Snapshot};
 pub(crate) struct Lineage {
     /// The id of the instance itself. It stays the same if the nest gets a new incarnation.
     pub(crate) own: LifeId,
-    /// The snapshots inherited from other instances of the bird. Usually `None`, because most
-    /// instances are the first of their bird.
+    /// The snapshots inherited from other instances of the bird. Usually `None`, because most birds
+    /// have had no earlier instance.
     more: Option<Box<More>>,
 }
 
@@ -18,8 +18,8 @@ pub(crate) struct Lineage {
 struct More {
     /// Identifies the snapshots that were restored or merged into this instance's state.
     past: Vec<Moment>,
-    /// The states from which this instance will hatch. They are kept until it has hatched, because
-    /// the bird may have to move before that.
+    /// The snapshots that this instance will restore or merge when it hatches. They are kept until
+    /// then, in case the bird has to move first.
     unborn: Carried,
     /// Snapshots that were passed to the driver, and that the instance hasn't received yet. The
     /// oldest comes first.
@@ -35,7 +35,7 @@ impl Lineage {
         self.more.as_deref().map_or(&[], |more| &more.past)
     }
 
-    /// The states from which this instance will hatch. Empty if it has hatched.
+    /// The snapshots that this instance will restore or merge when it hatches. Empty afterwards.
     pub(crate) fn unborn(&mut self) -> &mut Carried {
         &mut self.more.get_or_insert_default().unborn
     }

@@ -15,8 +15,7 @@ use crate::registry::Record;
 use crate::wire::{Carried, LifeId, Snapshot};
 use crate::{BirdName, Effect, Event, Fence, Time};
 
-/// The state of an instance that ended. It waits here until another instance hatches that can merge
-/// it.
+/// The state of an instance that ended. This nest keeps it for the bird's next instance to merge.
 #[derive(Debug)]
 pub(crate) struct Leftover {
     snapshot: Snapshot,
@@ -59,9 +58,9 @@ impl Nest {
 
     /// If an ended instance lost a name conflict, returns its snapshots for the winner to merge.
     ///
-    /// If this nest owns the name, the snapshots are also kept for the next local instance. Even
-    /// then, the caller must send them on if the name gets a new owner: the winner may run on a
-    /// nest that this nest hasn't met yet.
+    /// If this nest owns the name, the snapshots also go to the current or next local instance.
+    /// That isn't always enough, because the winner may run on a nest that this nest hasn't met
+    /// yet. So the caller must still forward the snapshots if the name gets a new owner.
     pub(crate) fn left_by(
         &mut self,
         name: &BirdName,
@@ -181,8 +180,8 @@ impl Nest {
     }
 
     /// The states on this nest that are waiting for an instance to hatch. Each is paired with the
-    /// registry operation that started its bird. Omits states offered to nest `dead`, which may
-    /// have accepted them.
+    /// registry operation that started its bird. States offered to nest `dead` are omitted: that
+    /// nest may have accepted them before it died, so they count as lost.
     #[cfg(feature = "sim")]
     pub(crate) fn states_on_the_way(
         &self,

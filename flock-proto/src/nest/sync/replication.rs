@@ -16,8 +16,7 @@ use crate::registry::{
 use crate::wire::{Acked, Frame, Ops, OpsWanted};
 use crate::{Event, NestId, NestState, Time};
 
-/// Which missing operations this nest has requested, and which other registries differ from its
-/// own.
+/// Tracks this nest's requests for missing operations, and the peers whose records have diverged.
 #[derive(Debug, Default)]
 pub(crate) struct CatchUp {
     /// When this nest last asked a peer for missing operations. `None` if they have arrived.
@@ -86,8 +85,8 @@ impl Nest {
         let (mut lacking, ack) = (Vec::new(), self.requests.needs_all_acks());
         for &to in members {
             let sent = self.sync.sent.entry(to).or_default();
-            // Skip the nests that have received these operations already, together with the answer
-            // to a request.
+            // Skip nests that already got these operations piggybacked on a response. The exception
+            // is a push that all members must acknowledge.
             if (std::mem::replace(sent, upto.max(*sent)) < upto || ack) && holder != Some(to) {
                 lacking.push(to);
             }
@@ -103,8 +102,8 @@ impl Nest {
         self.send_vector(to, answer, true);
     }
 
-    /// Starts a check whether nest `to` has the same registry, by sending digests. If the version
-    /// vector is short, it is sent as well, which saves a round trip if the registries differ.
+    /// Sends digests to nest `to`, to check whether both registries are equal. A short version
+    /// vector is sent too, which saves a round trip if the registries differ.
     pub(crate) fn look_at(&mut self, to: NestId) {
         let vector = self.registry.vector();
         let short = (vector.len() <= self.config.short_vector).then(|| vector.clone());
@@ -281,7 +280,8 @@ impl Nest {
 
     fn remove_outdone(&mut self) {
         for change in self.registry.remove_outdone() {
-            // Pass `own = false`, because another nest caused the removal.
+            // Treat the removal as remote (`own = false`), because it only repeats another nest's
+            // removal.
             self.on_change(change, false);
         }
     }
@@ -383,7 +383,7 @@ impl Nest {
     fn on_divergence(&mut self, with: NestId) {
         if self.sync.catch_up.diverged.contains_key(&with) {
             self.report_divergence(with);
-            // Repeated at each further check, because the message may be lost.
+            // Send this at every check while the records differ, because the message may be lost.
             self.send(with, &Frame::Ranges(self.registry.opening(true, true)));
         } else {
             self.sync.catch_up.diverged.insert(with, false);
@@ -401,9 +401,9 @@ impl Nest {
 
     /// Handles a change that resulted from comparing registries.
     ///
-    /// `is_repair` means that the two nests have the same operations but different records. If the
-    /// peer lacks a record, either the peer lost the record or this nest lost its removal. If the
-    /// bird still runs here, its record is restored.
+    /// `is_repair` means that the two nests have the same operations but different records. A
+    /// record that only this nest has is then ambiguous: the peer may have lost it, or this nest
+    /// may have failed to remove it. If the bird still runs here, this nest restores the record.
     fn on_compared(&mut self, change: Change, is_repair: bool) {
         let lost = change.before.filter(|_| is_repair && change.after.is_none());
         let bird = self.ownership.bird(&change.name).filter(|bird| bird.is_alive());

@@ -4,11 +4,11 @@
 //!
 //! Each nest decides by itself when to retire an incarnation. Normally it waits until the
 //! incarnation has been gone for [`retire_after`](crate::Config::retire_after). It skips the wait
-//! if all missing incarnations are gone for good, because their nests left or were restarted.
+//! if every missing nest has left or was restarted, because those incarnations can't come back.
 //!
-//! Before an incarnation is removed from the version vector, all members must have all its
-//! operations. Each of its remaining records must also have been rewritten by the owner of the
-//! record's name.
+//! An incarnation is removed from the version vector only when two conditions hold. First, all
+//! members have all its operations. Second, none of its records remain: the owner of each name has
+//! rewritten them under the owner's ID.
 //!
 //! The vector's *horizon* is the greatest retired incarnation. A smaller incarnation without an
 //! entry in the vector counts as retired too. A nest adopts a peer's horizon once it has all
@@ -28,7 +28,7 @@ pub(crate) struct Retirement {
     gone: NestMap<Gone>,
     /// A peer that is ahead of this nest in pruning dead nests from its version vector.
     ahead: Option<NestId>,
-    /// The hash at which the search for records of dead incarnations continues.
+    /// The cursor of the incremental scan for dead nests' records: the next name hash to examine.
     next: u64,
 }
 
@@ -51,8 +51,8 @@ impl Nest {
         self.sync.known.insert(nest, theirs);
     }
 
-    /// Whether this member's version vector still contains dead nests that this nest has pruned.
-    /// The member has yet to rewrite the records that these nests wrote.
+    /// Whether `member` lags behind this nest in pruning dead nests from its version vector. If so,
+    /// `member` has yet to rewrite those dead nests' records.
     pub(crate) fn is_behind(&self, member: NestId) -> bool {
         let theirs = self.sync.known.get(&member);
         theirs.is_some_and(|theirs| self.registry.vector().retires_of(theirs))
@@ -144,10 +144,10 @@ impl Nest {
     /// Whether this nest can tell if a bird reported by nest `from` is alive or stopped. `birth` is
     /// the registry operation that started the bird.
     ///
-    /// Normally, a bird was stopped if this nest has received `birth` but holds no record. This
-    /// test breaks once the nest that issued `birth` is pruned from the version vector, because all
-    /// its operations then count as received. The test is reliable again once `from` has pruned
-    /// that nest too.
+    /// Normally, if this nest has received `birth` but holds no record, the bird was stopped.
+    /// Pruning breaks this rule: all operations of a pruned nest count as received, even those that
+    /// never arrived. If `birth` comes from a pruned nest, the rule applies only once `from` has
+    /// pruned that nest too.
     pub(crate) fn is_known(&self, name: &BirdName, birth: Dot, from: NestId) -> bool {
         self.registry.remembers(birth)
             || self.registry.is_alive(name, birth)
@@ -173,8 +173,8 @@ impl Nest {
         let vector = self.registry.vector();
         let members = || self.view.ids().chain(self.swim.alive().iter().copied());
         // Pruning an ID implicitly prunes every smaller ID that has no entry in the version vector.
-        // That could hit a live member, which has no entry until its first operation. So prune an
-        // ID only if it is smaller than the ID of every such member.
+        // A live member has no entry until its first operation, so it could be pruned by accident.
+        // To prevent that, prune only IDs below `unheard`, the smallest member ID without an entry.
         let unheard = members().filter(|&id| vector.seq(id) == 0).min();
         let agree = |id: NestId| {
             let knows = |theirs: &Vector| theirs.seq(id) == vector.seq(id) || theirs.is_retired(id);
@@ -231,9 +231,9 @@ impl Nest {
         let is_old = |gone: &Gone| self.now >= gone.since + self.config.retire_after;
         let for_good = |id: NestId, gone: &Gone| self.is_gone_for_good(id, gone);
         let gone = &self.sync.retirement.gone;
-        // Prune early only if no missing nest can return. A returning nest may bring records that
-        // were removed while it was away. To recognize such a record as removed, peers need the
-        // record's author in their version vectors.
+        // Prune before `retire_after` only if no missing nest can return. A returning nest may
+        // bring stale records, which were removed while it was away. Peers can recognize a stale
+        // record only while its author is still in their version vectors.
         let waits = gone.iter().any(|(&id, gone)| !is_old(gone) && !for_good(id, gone));
         let due = gone.iter().filter(|(id, gone)| is_old(gone) || (!waits && for_good(**id, gone)));
         due.map(|(id, _)| *id).collect()
@@ -243,8 +243,8 @@ impl Nest {
     /// Covers only names that this nest owns. The batch is limited because this is background work.
     fn rewrite_records_of(&mut self, dead: &[NestId]) {
         let from = self.sync.retirement.next;
-        // Keep the batch smaller than the log, so that every rewrite reaches the other nests. If a
-        // nest missed a rewrite, it would keep the old record even after the bird was stopped.
+        // Keep the batch smaller than the log, so that no rewrite is evicted before it is pushed. A
+        // nest that missed a rewrite would keep the old record, even after the bird was stopped.
         let looks = self.config.retire_looks.min(self.config.registry.log_len / 2).max(1);
         let (found, next) = self.registry.written_by(|id| dead.contains(&id), from, looks);
         self.sync.retirement.next = next.unwrap_or(0);

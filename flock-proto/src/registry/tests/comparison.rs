@@ -1,4 +1,4 @@
-//! Tests of comparing two registries, in some cases while they change.
+//! Tests of registry comparison. In some tests, the registries change during the comparison.
 
 use std::collections::VecDeque;
 

@@ -313,8 +313,8 @@ impl World {
     }
 
     /// Returns the records that must survive synchronization. A record is excluded if any replica
-    /// has seen it but no longer holds it. A replica in the middle of a comparison also counts as
-    /// having seen its peer's records, in the hash ranges that are done.
+    /// has seen it but no longer holds it. During a comparison, "seen" also includes everything
+    /// that the peer had seen in the hash ranges compared so far.
     fn joined(&self) -> BTreeSet<(BirdName, Dot)> {
         let lives: Vec<_> = self.nests.iter().map(live).collect();
         let lost = |record: &(BirdName, Dot)| {

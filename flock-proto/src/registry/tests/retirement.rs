@@ -134,8 +134,8 @@ fn a_copy_of_a_restored_record_survives_the_earlier_removal() {
     sync(&three, &mut one);
     let _change = one.re_add(&record, Hlc(7));
     // Treat nest 1 as dead, so that replica 5 replaces the restored record by a copy. Replica 4
-    // receives the copy without having seen the bird's end or the restored record. The copy must
-    // still survive.
+    // then receives that copy, but has seen neither the removal nor the restored record. The
+    // earlier removal must not delete the copy.
     let mut five = registry(5);
     sync(&one, &mut five);
     let (written, _) = five.written_by(|id| id == NestId(1), 0, usize::MAX);

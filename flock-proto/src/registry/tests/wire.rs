@@ -51,8 +51,8 @@ fn the_binary_format_of_deltas_does_not_change() {
 fn the_binary_format_of_comparisons_does_not_change() {
     let mut a = mixed();
     a.config.fan_out = 4;
-    // Replica D receives the removal of a bird, but not its start, which another nest issued. When
-    // D starts a comparison, its message contains a tombstone for that start.
+    // One nest starts a bird and another removes it. Replica D receives only the removal, so it
+    // keeps a tombstone. The first message of D's comparison contains that tombstone.
     let mut third = registry(0xcccc);
     start(&mut third, "wren", 1);
     let mut b = registry(0xbbbb);
@@ -143,8 +143,8 @@ fn operations_attributed_to_this_nest_that_it_never_issued_are_rejected() {
     let Compared::Going(..) = nest.compare(NestId(9), &mixed().opening(false, false)) else {
         panic!()
     };
-    // The first message of this comparison was valid. The next one claims that `nest` wrote some
-    // records, although it never did.
+    // The first message of this comparison was valid. The next one contains forged records under
+    // the ID of `nest`.
     let mut liar = registry(9);
     applied(liar.join(&batch_of(3, 5).delta_since(&Vector::new()).unwrap()));
     let told = liar.ranges(&all_records()).unwrap();

@@ -5,7 +5,7 @@ use std::time::Duration;
 use crate::sim::check::Checks;
 use crate::{BirdName, Time};
 
-/// A call must end at most this long after its deadline, unless its host is frozen.
+/// How far a call may overrun its deadline. Calls from a frozen host get more time.
 const SLACK: Duration = Duration::from_millis(100);
 
 /// A call that hasn't ended yet.

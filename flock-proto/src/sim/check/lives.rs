@@ -16,12 +16,12 @@ pub(super) struct Life {
     since: Time,
 }
 
-/// The tolerance at the edge of `CRASH_WINDOW`. A nest may already have stopped counting a crash
-/// that is this close to expiring.
+/// A safety margin for `CRASH_WINDOW`. If a crash is this close to dropping out of the window, the
+/// nest may already have stopped counting it.
 const EDGE: Duration = Duration::from_secs(1);
 
 impl Checks {
-    /// Records and checks a new instance. `whole` is true if no connection between hosts is cut.
+    /// Records and checks a new instance. `whole` is true if all hosts can reach each other.
     pub(in crate::sim) fn on_life(
         &mut self,
         name: &BirdName,
@@ -86,8 +86,8 @@ impl Checks {
         self.on_fault();
     }
 
-    /// Stops checking the fencing tokens that a departed host issued, if there was a fault. The
-    /// other nests may never have learned these tokens.
+    /// Called when a host's nest has left or died. After a fault, the other nests may never have
+    /// learned the fencing tokens that this host issued, so the checks forget those tokens.
     pub(in crate::sim) fn on_silence(&mut self, host: usize) {
         if self.rough {
             self.fences.retain(|_, (_, _, giver)| *giver != host);
@@ -105,8 +105,8 @@ impl Checks {
     }
 
     /// Checks invariant I11: a new instance has a higher fencing token than the bird's earlier
-    /// instances. Not enforced during or soon after a fault, when the nest may not know their
-    /// tokens.
+    /// instances. Not enforced during or soon after a fault, because the nest may not know the
+    /// earlier tokens then.
     fn on_fence(&mut self, name: &BirdName, birth: Dot, fence: Fence, host: usize, whole: bool) {
         let strict = !self.rough || (whole && self.is_calm());
         let mut before = self.last_fence(name, birth);
@@ -115,8 +115,8 @@ impl Checks {
             // and its clock is behind, so it may issue a lower one.
             before = Fence(0);
         }
-        // If the previous fencing token is higher, keep the host that issued that token: it may be
-        // the only host that knows the token.
+        // Remember which host issued the highest fencing token, even if that is an earlier token.
+        // It may be the only host that knows the token.
         let kept = self.fences.get(name).filter(|_| before > fence).map(|(_, _, giver)| *giver);
         self.fences.insert(name.clone(), (birth, fence.max(before), kept.unwrap_or(host)));
         if fence <= before && strict {
@@ -154,8 +154,8 @@ impl Checks {
         host: usize,
         others: &BTreeSet<usize>,
     ) {
-        // Count only instances that started before the peer entered this host's view. The peer may
-        // have started a later instance without knowing this host yet.
+        // Ignore instances that a peer started after it entered this host's view. Views aren't
+        // symmetric, so the peer may not have known this host at that time.
         let Some(sees) = self.sees.get(&host) else { return };
         let lives = self.lives.get(name).into_iter().flatten();
         let before = |life: &&Life| {
@@ -171,8 +171,8 @@ impl Checks {
         }
     }
 
-    /// Checks invariant I5: a bird that ended permanently doesn't hatch again, as long as all nests
-    /// can learn of its end.
+    /// Checks invariant I5: a bird that ended permanently doesn't hatch again. Not enforced after a
+    /// fault, because some nests may not have learned that the bird ended.
     pub(in crate::sim) fn check_ended(&mut self, name: &BirdName, birth: Dot) {
         if self.ended.contains(&birth) && !self.rough {
             self.fail("I5", format!("{name} hatches, but {birth:?} had ended permanently"));
@@ -240,10 +240,11 @@ impl Checks {
         self.births_of.get(name).into_iter().flatten().copied()
     }
 
-    /// Records a successful stop, which permanently ends every bird that has had this name.
+    /// Records that a stop request succeeded. This permanently ends every bird that has had this
+    /// name.
     pub(in crate::sim) fn on_stopped(&mut self, name: &BirdName) {
         let of_name = self.births_of(name);
-        // Skip a start operation if its ID has since been used to start a bird of another name.
+        // An operation ID can be reused. Skip the IDs that now belong to a bird with another name.
         let births: Vec<Dot> =
             of_name.filter(|birth| self.births.get(birth) == Some(name)).collect();
         births.into_iter().for_each(|birth| self.on_end_for_good(birth));
@@ -311,8 +312,8 @@ impl Checks {
         self.at_rest.remove(name);
     }
 
-    /// Returns the start operation of this name's bird, as of the last convergence. Returns `None`
-    /// if a start or stop was requested since then.
+    /// Returns the start operation of the bird that had this name when the flock last converged.
+    /// Returns `None` if a user has since asked to start or stop a bird of this name.
     pub(super) fn birth_at_rest(&self, name: &BirdName) -> Option<Dot> {
         self.at_rest.get(name).copied()
     }

@@ -51,8 +51,8 @@ impl World {
         }
         let others: Vec<usize> = self.checks.hosts_of(name);
         let (met, nest) = (self.checks.met.get(&host), self.hosts[host].nest.as_ref());
-        // `met` includes nests that were met only indirectly, through a peer. This nest may not
-        // know those yet, so check `knows_nest` too.
+        // `met` is transitive: it includes nests that only a peer has met. This nest may not have
+        // heard of them yet, so check `knows_nest` too.
         let has_met = |id: NestId| {
             met.is_some_and(|met| met.contains(&id)) && nest.is_some_and(|nest| nest.knows_nest(id))
         };
@@ -62,8 +62,8 @@ impl World {
             return;
         }
         let knows = |other: usize| self.hosts[other].id().is_some_and(has_met);
-        // Also allow a second instance on a nest that this nest doesn't know, because this nest
-        // can't include unknown nests in its quorum.
+        // Also allow a second instance on an unknown nest, because a quorum can only take known
+        // nests into account.
         let asleep = |host: &usize| self.was_asleep(*host) || !knows(*host);
         if let Some(other) = others.iter().find(|other| **other != host && !asleep(other)) {
             let what =

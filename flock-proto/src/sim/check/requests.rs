@@ -10,12 +10,12 @@ use crate::{Answer, BirdName, NestState, Time};
 
 use crate::sim::check::{Made, SETTLING};
 
-/// If a nest takes longer than this to leave, its leave may have been cut short by the deadline.
+/// A nest that takes longer than this to leave the flock may have hit its deadline.
 const CUT_SHORT: Duration = Duration::from_secs(29);
 
 impl World {
-    /// Checks invariant I6 for the answer to a request: the answer is correct, and an acknowledged
-    /// start or stop is stored on at least two nests.
+    /// Checks invariant I6 for the answer to a request: the answer is correct. If the answer says
+    /// that a bird was started or stopped, at least two nests must have stored that change.
     pub(in crate::sim) fn check_answer(&mut self, verdict: &Verdict, answer: &Answer) {
         let name = &verdict.asked.name;
         let told = match (answer, verdict.before) {
@@ -54,9 +54,10 @@ impl World {
         }
     }
 
-    /// Whether a request for this bird is allowed to time out. Detecting a cut link uses up to
-    /// three of the request's five seconds, so any further delay can exceed the deadline. A timeout
-    /// is therefore allowed if a recent cut coincides with a frozen nest or a slow hatch.
+    /// Whether a request for this bird is allowed to time out. A request has five seconds, and
+    /// detecting a lost connection takes up to three of them. Any further delay can exceed the
+    /// deadline. So a timeout is allowed if a connection was lost recently, and in addition a nest
+    /// was frozen or the bird hatched slowly.
     fn is_held_up(&self, name: &BirdName) -> bool {
         let checks = &self.checks;
         let lately = |at: &Time| *at > Time::default() && self.now < *at + DEADLINE;
@@ -108,15 +109,15 @@ impl World {
         }
     }
 
-    /// Checks invariant I6: a nest that reports a complete leave has handed over its birds, and the
-    /// other nests have all its registry operations.
+    /// Checks invariant I6 when a nest reports that it has left cleanly. The nest must have handed
+    /// over its birds, and the other nests must have all its registry operations.
     pub(in crate::sim) fn check_left(&mut self, host: usize) {
         let Some(nest) = &self.hosts[host].nest else { return };
         let asked = self.checks.leaving.get(&host).copied().unwrap_or_default();
         let view = nest.view();
         let someone = !view.ring().is_empty();
-        // Skip the check if the leave reached its deadline, or if no other nest could own the
-        // birds.
+        // Skip the check if the nest ran out of time while leaving, or if no other nest could own
+        // the birds.
         if self.checks.now > asked + CUT_SHORT || !someone {
             return;
         }

@@ -211,8 +211,8 @@ impl World {
     /// to be repaired.
     fn check_repairs(&mut self) {
         let repairs: u64 = self.nests().map(|nest| nest.counters().repairs).sum();
-        // With short operation logs, a nest can miss some of a dead nest's removals and still
-        // garbage-collect that nest's incarnation. Its registry then needs a repair.
+        // Allow repairs if the logs are short and a live nest was garbage-collected as dead. Peers
+        // may have missed some of that nest's removals, so they keep stale records until a repair.
         let excused = self.checks.renewed && self.config.registry.log_len < 1000;
         if repairs > 0 && !excused {
             let what = format!("{repairs} registries differed although their vectors were equal");
@@ -224,8 +224,9 @@ impl World {
     /// was acknowledged don't.
     fn check_facts(&mut self) {
         let Some(nest) = self.nests().next() else { return };
-        // With short operation logs, a stop may be evicted from all logs before it reaches the
-        // other side of a partition. The stopped bird then continues to exist.
+        // With short logs, the operation that stopped a bird may be evicted from every log before
+        // it crosses a partition. If a nest was also garbage-collected, the stopped bird may
+        // survive.
         let retired: u64 = self.nests().map(|nest| nest.counters().retired).sum();
         let forgetful = retired > 0 && self.config.registry.log_len < 1000;
         let facts = self.facts.all_certain().filter(|(_, alive)| *alive || !forgetful);

@@ -43,8 +43,8 @@ fn me(view: &View) -> (bool, bool) {
 }
 
 impl Checks {
-    /// Records that a user asked for a rebalance. The nests on the hosts `up` must then take over
-    /// their shares of the birds. Joining nests may do so too, but needn't.
+    /// Records that a user asked for a rebalance. `up` lists the hosts whose nests must now take
+    /// over their shares of the birds. For joining nests this is optional.
     pub(in crate::sim) fn on_call_for_shares(&mut self, up: &[usize]) {
         self.called_at = Some(self.now);
         // After a fault, don't require the rebalance to happen: the requesting nest may die before

@@ -46,7 +46,8 @@ impl Remembered {
         self.given_up.insert(birth);
     }
 
-    /// Records that an instance is lost, so the bird's state may lack the calls in `memory`.
+    /// Records that an instance was lost with its state `memory`. The checks no longer expect the
+    /// bird to remember the calls in that state.
     pub(in crate::sim) fn forget(&mut self, birth: Dot, memory: &Memory) {
         if let Some(numbers) = self.numbers.get_mut(&birth) {
             let gone: BTreeSet<u64> = memory.numbers().collect();
@@ -77,8 +78,8 @@ impl Remembered {
         self.held.retain(|_, held| held.holder != host);
     }
 
-    /// Whether both states descend from the same forked instance, and so may overlap. Overlapping
-    /// states can turn up long after the partition, because nests keep the checkpoints of both
+    /// Whether both states descend from the same forked instance, in which case they may overlap.
+    /// This can happen long after the partition has healed: nests keep the checkpoints of both
     /// branches until the bird saves a merged state.
     fn share_a_fork(&self, name: &BirdName, one: &Memory, other: &Memory) -> bool {
         let mut both = one.known_lives().filter(|life| other.knows(*life));
@@ -201,8 +202,8 @@ impl World {
         }
         let torn = self.checks.torn;
         let Remembered { numbers, held: copies, .. } = &mut self.checks.remembered;
-        // An acknowledged checkpoint must survive, with two exceptions: the lost host stored it, or
-        // live nests may have been declared dead (`torn`).
+        // An acknowledged checkpoint must survive, unless it was stored on the lost host. If a live
+        // nest may have been declared dead (`torn`), no checkpoint is guaranteed to survive.
         copies.retain(|_, copy| copy.holder != host && !torn);
         for (birth, numbers) in numbers {
             let copy = copies.get(birth).filter(|copy| copy.runner == host);

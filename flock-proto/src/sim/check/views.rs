@@ -7,7 +7,7 @@ use crate::sim::check::Checks;
 use crate::sim::world::World;
 use crate::{BirdName, Fence, Fingerprint, NestId, NestName, NestState, Time, View};
 
-/// The number of positions on the ring at which the checks compare owners.
+/// How many hashes the checks sample when they compare the owners in two rings.
 const PROBES: u64 = 16;
 
 /// The maximum number of times that an instance's hand-over may be rejected. A rejection requires a
@@ -107,8 +107,8 @@ impl Checks {
         now.map(|(_, at)| at).chain(before).max().copied()
     }
 
-    /// Checks invariant I15: a bird moves to another nest only after all members have confirmed
-    /// that nest's view.
+    /// Checks invariant I15: a bird moves only after all members have confirmed the view of its new
+    /// owner.
     pub(in crate::sim) fn on_depart(
         &mut self,
         host: usize,
@@ -142,9 +142,9 @@ impl Checks {
 }
 
 impl World {
-    /// Checks invariant I16: when a joining nest becomes `Up`, every other `Up` nest already has it
-    /// in its view. Nests that only just became `Up` themselves are exempt, because they may not
-    /// have heard of the joining nest yet.
+    /// Checks invariant I16: a joining nest becomes `Up` only after all other `Up` nests have added
+    /// it to their views. Nests that only just became `Up` themselves are exempt, because they may
+    /// not have heard of the joining nest yet.
     pub(in crate::sim) fn check_up(&mut self, host: usize, before: Option<&View>, after: &View) {
         let me = after.me();
         let is_up =

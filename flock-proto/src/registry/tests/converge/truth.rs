@@ -28,9 +28,9 @@ impl Truth {
         }
     }
 
-    /// Checks a replica against its version vector. If the replica knows the operation that wrote a
-    /// record, it must hold the record, unless another operation superseded it. If it knows the
-    /// superseding operation, it must not hold the record.
+    /// Checks a replica's records against its version vector. Every record that the vector covers
+    /// must be present, unless some operation has superseded the record. A record must be absent if
+    /// the vector covers an operation that superseded it.
     pub(super) fn check(&self, nest: &Registry) {
         let live: BTreeSet<Dot> = live(nest).into_iter().map(|(_, dot)| dot).collect();
         for dot in &live {
