@@ -37,7 +37,7 @@ pub enum StartError {
         /// The address that the nest was to listen on.
         address: SocketAddr,
     },
-    /// The list of keys is empty, or has more than eight.
+    /// The list of keys is empty, or contains more than eight keys.
     #[cfg(feature = "noise")]
     #[error("`.keys(…)` takes one to eight keys, not {0}")]
     BadKeyring(usize),
@@ -73,8 +73,8 @@ pub enum StartError {
         /// The address that the nest was to listen on.
         address: SocketAddr,
     },
-    /// Another nest of the flock has this name. Either that nest is alive, or it didn't disappear
-    /// within [`wait_for_name`](crate::Builder::wait_for_name).
+    /// Another nest of the flock has this name. If that nest was leaving or unreachable, this nest
+    /// first waited for it to go away, for up to [`wait_for_name`](crate::Builder::wait_for_name).
     #[error("another nest of the flock is named {}; give each nest a name of its own", Shown(.0.as_str()))]
     NameTaken(NestName),
     /// Too few nests are up, so the flock's [policy](crate::Builder::policy) doesn't let this nest
@@ -142,8 +142,8 @@ pub enum RequestError {
     /// The text isn't a valid name. Nothing was sent.
     #[error("invalid name: a name has 1 to 255 bytes of UTF-8 and no control characters")]
     BadName(#[from] NameError),
-    /// A bird of this name exists. Nothing changed. [`start_or_get`](crate::Flock::start_or_get)
-    /// returns the existing bird, if it is of the requested species.
+    /// A bird of this name exists. Nothing changed. To get an existing bird of the same species
+    /// instead of this error, use [`start_or_get`](crate::Flock::start_or_get).
     #[error(
         "a bird of this name exists already, on {} and of {}; `start_or_get` returns it if the species is the same",
         Shown(nest.as_str()),
@@ -158,17 +158,19 @@ pub enum RequestError {
     /// No bird of this name exists. Nothing changed.
     #[error("no bird of this name exists")]
     NoSuchBird,
-    /// The bird couldn't hatch. After a failed start, the name is free again. After a failed
-    /// `revive`, the bird is still grounded (stopped because it crashed too often).
+    /// The bird couldn't hatch. If the request was to start the bird, its name is free again. If
+    /// the request was `revive`, the bird stays grounded (stopped because it crashed too often).
     #[error("the bird couldn't hatch: {}", Shown(.0))]
     HatchFailed(String),
-    /// No nest has the species and all labels that the bird needs. Nothing changed.
+    /// No nest is eligible to run the bird. An eligible nest must know the bird's species and have
+    /// all of its required labels. Nothing changed.
     #[error("no nest is eligible for the bird; start one with its species and labels")]
     NoEligibleNest,
     /// A label isn't a valid name. Nothing was sent.
     #[error("the label {0:?} is invalid: it needs 1 to 255 bytes and no control characters")]
     BadLabel(String),
-    /// A member runs a version of Flock without labels and reminders. Nothing changed.
+    /// Labels and reminders are unavailable, because a member runs an older Flock version. Nothing
+    /// changed.
     #[error(
         "labels and reminders are unavailable while a nest runs an older version of Flock; upgrade all nests"
     )]
@@ -198,13 +200,13 @@ pub enum RequestError {
     /// bird's start was [undone](crate::StartMany::or_roll_back) or never attempted.
     #[error("rolled back, because another start failed")]
     RolledBack,
-    /// The deadline passed, and the start was [rolled back](crate::StartMany::or_roll_back). The
-    /// bird isn't running and won't start later.
+    /// The deadline passed, so the request to start the bird was
+    /// [rolled back](crate::StartMany::or_roll_back). The bird isn't running and won't start later.
     #[error("the deadline passed, and the start was rolled back")]
     Withdrawn,
-    /// Another bird in the same `start_many` couldn't be started, and
-    /// [undoing](crate::StartMany::or_roll_back) the start of this bird failed. The bird may still
-    /// be running.
+    /// This bird may still be running, because it couldn't be
+    /// [rolled back](crate::StartMany::or_roll_back). The rollback was attempted because another
+    /// bird in the same `start_many` failed to start.
     #[error("the bird was started and couldn't be rolled back; it may still run")]
     NotRolledBack(#[source] Box<Self>),
     /// This nest is leaving and accepts no requests. Nothing changed.
@@ -220,7 +222,8 @@ pub enum RequestError {
     /// No nest of this name is known. Nothing changed.
     #[error("no nest of this name is known")]
     NoSuchNest,
-    /// The nest can't be forgotten, because it is still in contact with this nest. Nothing changed.
+    /// The request was to forget a dead nest, but this nest is still in contact with it. Nothing
+    /// changed.
     #[error("the nest is alive, and only a dead nest can be forgotten")]
     NestAlive,
     /// The operating system doesn't let the process listen for signals. Nothing changed.
@@ -286,8 +289,8 @@ pub enum CallError {
     /// The bird couldn't hatch before the deadline passed, for example because its database was
     /// down. The bird hasn't handled the call.
     ///
-    /// The bird's nest keeps trying to hatch it. The exception is the first hatch of an
-    /// [on-demand](crate::OnDemand) bird, which is only retried by the next call.
+    /// The bird's nest keeps trying to hatch it. However, if the first hatch of an
+    /// [on-demand](crate::OnDemand) bird fails, the nest doesn't try again until the next call.
     ///
     /// Callers that run an older Flock version get [`TimedOut`](Self::TimedOut) instead.
     #[error("the bird could not hatch; try again later: {}", Shown(reason))]
@@ -296,8 +299,8 @@ pub enum CallError {
         reason: String,
     },
     /// The link that carried the call broke before the answer arrived. The bird may have handled
-    /// the call. If a third nest relayed the call, and its link to the bird's nest broke, the call
-    /// may end as [`TimedOut`](Self::TimedOut) instead.
+    /// the call. A relayed call may end as [`TimedOut`](Self::TimedOut) instead, if the broken link
+    /// is the one between the relaying nest and the bird's nest.
     #[error("the link broke before the answer came; the bird may have handled the call")]
     OutcomeUnknown,
     /// The bird's inbox or a buffer on the way to it was full, so the bird hasn't handled the call.
@@ -324,13 +327,15 @@ pub enum CallError {
     /// Flock. Nothing was sent.
     #[error("the `BirdRef` isn't bound to a flock; get one from `Flock::bird`")]
     Unbound,
-    /// The bird doesn't exist, and can't be started [on demand](crate::OnDemand) while a nest runs
-    /// an older Flock version. Nothing was handled.
+    /// The bird doesn't exist, and the call couldn't start it. Starting birds
+    /// [on demand](crate::OnDemand) is disabled while any nest runs an older Flock version. Nothing
+    /// was handled.
     #[error(
         "a call can't start a bird while a nest runs an older version of Flock; upgrade all nests, or use `start_or_get`"
     )]
     OldNests,
-    /// No nest has the species and all labels that the bird needs. Nothing was handled.
+    /// No nest is eligible to run the bird. An eligible nest must know the bird's species and have
+    /// all of its required labels. Nothing was handled.
     #[error(
         "no nest is eligible for the bird; start one with `.species::<B>()` and the labels that the bird needs"
     )]
@@ -381,8 +386,8 @@ impl CallError {
             Self::Crashed => 4,
             Self::Grounded { .. } => 5,
             Self::Interrupted => 6,
-            // Both errors have the same code; only the accompanying text tells them apart. Older
-            // versions ignore the text, so they see `NotHatched` as a timeout.
+            // `TimedOut` and `NotHatched` share a code, and only the accompanying text tells them
+            // apart. Older versions ignore the text, so they see `NotHatched` as a timeout.
             Self::TimedOut | Self::NotHatched { .. } => 7,
             Self::OutcomeUnknown => 8,
             Self::Overloaded => 9,
@@ -440,7 +445,7 @@ pub enum CheckpointError {
     /// The species has no checkpoints: its [`STANDBY`](crate::Migrate::STANDBY) is `OFF`.
     #[error("the species has no checkpoints; `Migrate::STANDBY` turns them on")]
     Off,
-    /// The checkpoint must go to another nest that can own birds, but there is none.
+    /// No other nest can hold the checkpoint. Only nests that can own birds hold checkpoints.
     #[error("no other nest of the flock can own birds, so none can hold the checkpoint")]
     NoOtherNest,
     /// The checkpoint must go to [another zone](crate::Standby::spread), but no other zone has a
@@ -470,7 +475,8 @@ pub enum CheckpointError {
     /// restored.
     #[error("{}", Shown(.0))]
     NotTaken(String),
-    /// No nest acknowledged the checkpoint before the deadline. It may still have been stored.
+    /// No nest acknowledged the checkpoint before the deadline. The checkpoint may have been stored
+    /// anyway.
     #[error("no nest confirmed the checkpoint before the deadline; one may hold it")]
     TimedOut,
     /// The bird ended or moved away, or its nest is shutting down.

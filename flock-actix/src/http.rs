@@ -50,8 +50,8 @@ impl Flock {
     /// Returns an actix-web scope at `path`, for your own app.
     ///
     /// `/alive`, `/ready` and `/metrics` are open to everybody. In this scope, the live page and
-    /// its API always need the [token](crate::Builder::http_token), even for requests from the
-    /// loopback interface. Behind a reverse proxy, every request would look local.
+    /// its API always need the [token](crate::Builder::http_token). Requests from the loopback
+    /// interface aren't exempt, because behind a reverse proxy every request would look local.
     ///
     /// The scope doesn't keep the nest running.
     pub fn http_scope(&self, path: &str) -> Scope {

@@ -74,7 +74,8 @@ pub(crate) struct Inspector {
     pub(crate) state: Arc<State>,
 }
 
-/// The inspector's state. The nest owns it, so a `Flock` handle here would form a reference cycle.
+/// The inspector's state. It must not contain a `Flock` handle: the nest owns this state, so the
+/// handle would form a reference cycle.
 pub(crate) struct State {
     next_query: AtomicU64,
     waiting: Mutex<HashMap<(NestId, u64), oneshot::Sender<Value>>>,

@@ -1,8 +1,10 @@
 //! Keys, certificates, and encrypted connections. Uses only `runtime`.
 //!
-//! - `cluster_key`, `certificates`: what users configure. `text_file` reads these files.
+//! - `cluster_key`, `certificates`: the credentials that users configure.
+//! - `text_file`: reads key and certificate files.
 //! - `secure_stream`: the two directions of a connection, encrypted or plain.
-//! - `noise`: the key exchange of nests with a key. `noise_record`: their encrypted records.
+//! - `noise`: key exchange for nests that share a cluster key.
+//! - `noise_record`: encryption for those nests.
 //! - `tls_session`: key exchange and encryption for nests with certificates.
 //! - `noise_messages`: the frames of the key exchange, and refusals if keys or certificates don't
 //!   match. `handshake_error`: why a handshake failed.

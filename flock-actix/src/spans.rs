@@ -1,7 +1,7 @@
 //! The `tracing` spans of Flock, and how a trace continues on another nest.
 //!
-//! All spans have the level `DEBUG` and this module as their target. At `INFO`, every program with
-//! default log settings would pay for two spans per call.
+//! All spans have the level `DEBUG`, and their target is this module. If the level were `INFO`,
+//! every program with default log settings would pay for two spans per call.
 
 use flock_proto::wire::TraceContext;
 use flock_proto::{BirdName, NestName};
@@ -54,7 +54,8 @@ pub(crate) fn call(bird: &BirdName, species: &str, message_type: &str) -> Span {
     )
 }
 
-/// Records a cast, and returns the parent for its handler's span.
+/// Creates the span for a cast (a one-way message). Returns it as the parent for the handler's
+/// span.
 #[cold]
 pub(crate) fn cast(bird: &BirdName, species: &str, message_type: &str) -> Option<Parent> {
     let bird = bird.as_str();

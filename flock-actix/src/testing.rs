@@ -51,7 +51,7 @@ impl Flock {
         }
     }
 
-    /// Ends every [cut](Flock::cut) that was made on this nest.
+    /// Ends all network partitions that were created by calling [`cut`](Flock::cut) on this nest.
     pub fn heal(&self) {
         if let Some(links) = self.links() {
             links.partition.heal();
@@ -181,7 +181,8 @@ impl TestFlock {
         self.nests.len() - 1
     }
 
-    /// Partitions the network: cuts the nests `one` off from the nests `other`.
+    /// Partitions the network between two groups of nests. `one` and `other` list the nests'
+    /// numbers.
     pub fn partition(&self, one: &[usize], other: &[usize]) {
         for (side, beyond) in [(one, other), (other, one)] {
             for &i in side {

@@ -3,14 +3,14 @@
 //! - `fake`: the fake core and links.
 //! - `birds`: the birds of these tests.
 //! - `polling`: ways to poll futures.
-//! - `lives`: crashes, restarts and ends.
+//! - `lives`: birds that crash, restart or end.
 //! - `batches`: birds that start together.
 //! - `commands`: orders to end an instance or to merge a state into it.
 //! - `retries`: hatches that fail for a while.
 //! - `moves`: birds that leave the nest, their fencing tokens, and routes.
 //! - `calls`: calls within one nest.
 //! - `same_thread`: calls within one thread.
-//! - `own_task`: handlers run in the bird's own task.
+//! - `own_task`: checks that handlers run in the bird's own task.
 //! - `within`: calls whose handlers call other birds.
 //! - `responses`: each response type works the same through a bird's inbox and actix's mailbox.
 //! - `remote`: calls between nests.

@@ -59,8 +59,8 @@ impl BirdTable {
     /// special: `Phase::Gone` also removes the entry, and `Phase::Departed` leaves the messages
     /// queued.
     ///
-    /// Does nothing if `applies` returns `false`. `applies` runs while the shard and the entry are
-    /// locked.
+    /// First calls `applies` with the shard and the entry locked. If it returns `false`, this
+    /// function makes no further change and returns no messages.
     pub(super) fn enter(
         &self,
         entry: &Arc<Entry>,

@@ -40,7 +40,7 @@ impl CheckpointRequests {
         told
     }
 
-    /// Requests a checkpoint, and wakes the task that takes it.
+    /// Requests a checkpoint, and wakes the task that takes checkpoints.
     pub(crate) fn want(&self) {
         let mut asked = lock(&self.0);
         asked.wanted = true;
@@ -51,8 +51,8 @@ impl CheckpointRequests {
         }
     }
 
-    /// Whether a checkpoint was requested. If none was, the next request wakes `pump`, the task
-    /// that takes checkpoints.
+    /// Returns whether a checkpoint was requested. If not, registers `pump` to be woken by the next
+    /// request. `pump` is the waker of the task that takes checkpoints.
     pub(crate) fn is_wanted(&self, pump: &Waker) -> bool {
         let mut asked = lock(&self.0);
         if !asked.wanted && asked.pump.as_ref().is_none_or(|known| !known.will_wake(pump)) {

@@ -21,8 +21,9 @@ const EVERY: Duration = Duration::from_millis(20);
 /// How often to retry a bird lookup while calls are waiting for its result.
 const ASK_EVERY: Duration = Duration::from_secs(1);
 
-/// While a bird can't hatch, calls from other nests fail this long before their deadline. The hatch
-/// error then reaches the caller before the call times out.
+/// The time allowed for a hatch error to travel back to a caller on another nest. While a bird
+/// can't hatch, such calls are failed this much ahead of their deadline. The caller then sees the
+/// hatch error instead of a timeout.
 const WAY_BACK: Duration = Duration::from_millis(100);
 
 impl DataPlane {
@@ -119,8 +120,8 @@ impl DataPlane {
         is_valid
     }
 
-    /// Whether to keep waiting for the nest's core to locate this bird. Repeats the lookup every
-    /// `ASK_EVERY` while messages are queued.
+    /// Returns `true` if the entry should keep waiting for the nest's core to locate its bird.
+    /// While messages are queued, asks the core again every `ASK_EVERY`.
     fn waits_on(&self, entry: &Entry, asked: Time, now: Time) -> bool {
         let view = self.view.load();
         if view.is_uniform() && view.owner(entry.hash).is_some_and(|owner| owner != view.me()) {
@@ -138,8 +139,8 @@ impl DataPlane {
         oldest.inspect(|info| self.want(entry.name.clone(), info)).is_some()
     }
 
-    /// Records that the last hatch of this bird failed and that another attempt follows. Calls to
-    /// the bird wait for the next attempt, and fail with `reason` if their deadline passes.
+    /// Records that this bird failed to hatch and will be retried. Calls to the bird wait for the
+    /// next attempt. A call that runs out of time meanwhile fails with `reason`.
     pub(crate) fn cannot_hatch(&self, entry: &Arc<Entry>, reason: Arc<String>) {
         entry.with(|state| state.enter(Phase::Retrying(reason)));
         self.watch_age(entry);

@@ -14,7 +14,8 @@ thread_local! {
     static BINDING: RefCell<Binding> = const { RefCell::new(Binding { to: Weak::new(), on: false }) };
 }
 
-/// While `on` is set, each `BirdRef` decoded on this thread is bound to the nest `to`.
+/// The nest (`to`) that decoded `BirdRef`s are bound to on this thread. The binding only applies
+/// while `on` is `true`.
 ///
 /// `to` stays set after a payload is decoded, because the next payload is usually for the same
 /// nest. Cloning the `Weak` for each payload would make all threads contend for its reference

@@ -32,7 +32,7 @@ pub(crate) struct HatchOrder {
     pub(crate) args: Bytes,
     pub(crate) why: Why,
     pub(crate) crashes: Vec<Duration>,
-    /// The state to restore the bird from. `None`: the bird hatches from its arguments.
+    /// The state to restore the bird from. If `None`, the bird hatches from its arguments.
     pub(crate) snapshot: Option<Bytes>,
     /// States of other instances of the bird, merged before the bird handles its first message.
     pub(crate) merges: Vec<Bytes>,
@@ -57,7 +57,8 @@ pub(crate) struct StartInstances(pub(crate) Vec<InstanceOrder>);
 pub(crate) enum InstanceEnd {
     /// The bird stopped itself, or its `hatch` reported that the bird no longer exists.
     Itself,
-    /// The nest's core ended the instance. Contains the bird's state, if another instance needs it.
+    /// The nest's core ended the instance. Contains the bird's state if another instance takes
+    /// over.
     Stopped(EndWhy, Option<Bytes>),
     /// The bird moves to another nest, and takes its state along.
     Departed(Option<Bytes>),
@@ -131,9 +132,9 @@ impl DataPlane {
         let workers = self.workers.get().map(Vec::as_slice).unwrap_or_default();
         let mut orders: Vec<Vec<_>> = workers.iter().map(|_| Vec::new()).collect();
         for instance in instances {
-            // Choose the worker by the low bits of the name's hash. The high bits would spread
-            // birds badly: they determine the position on the hash ring, so they are similar for
-            // the birds of one nest.
+            // Choose the worker by the low bits of the name's hash. The high bits determine the
+            // position on the hash ring, so one nest's birds have similar high bits. Using those
+            // would spread the birds unevenly over the workers.
             let worker = (instance.commands.entry.hash as usize).checked_rem(workers.len());
             if let Some(orders) = worker.and_then(|worker| orders.get_mut(worker)) {
                 orders.push(instance);
@@ -162,8 +163,8 @@ impl DataPlane {
         }
     }
 
-    /// Applies `Effect::End` when the instance has already ended, for example because the bird is
-    /// moving.
+    /// Applies `Effect::End` to a bird that no longer has an instance here. For example, the
+    /// instance may have ended because the bird began to move to another nest.
     fn end_departed(self: &Arc<Self>, entry: &Arc<Entry>, fence: Fence, why: EndWhy) {
         let ended = Input::Ended { name: entry.name.clone(), fence, snapshot: None };
         let (waiting, _) = self.remove_instance(entry, Phase::Gone, ended);
@@ -171,9 +172,8 @@ impl DataPlane {
         self.aside(waiting, move |plane, waiting| plane.release(&entry, waiting, after(why)));
     }
 
-    /// Sends a command to the instance with this fencing token. Returns `false` if there is no such
-    /// instance. In that case the instance has ended, which is reported to the nest's core
-    /// separately.
+    /// Sends a command to the instance with this fencing token. Returns `false` if that instance
+    /// has already ended. The nest's core gets a separate report when an instance ends.
     pub(crate) fn send_command(&self, name: &BirdName, fence: Fence, command: Command) -> bool {
         let entry = self.table.find(name.as_str(), name.hash64());
         entry.is_some_and(|entry| entry.with(|state| state.send_command(fence, command)))
@@ -261,10 +261,9 @@ impl DataPlane {
         if before.fingerprint() == view.fingerprint() {
             return;
         }
-        // A `Moved` entry forwards calls to a bird that runs elsewhere although this nest owns its
-        // name. The new view makes such an entry stale if the name's owner may have changed, or if
-        // the bird's nest is no longer a member. Remove stale entries, so that the view routes the
-        // calls.
+        // Remove stale `Moved` entries, so that the new view routes their calls. Such an entry
+        // exists when this nest owns a name but the bird runs on another nest. It is stale if the
+        // name may have a new owner, or if that other nest is no longer a member.
         let ageing = lock(&self.ageing).clone();
         for entry in ageing {
             let Phase::Moved(moved) = entry.phase() else { continue };
@@ -307,8 +306,8 @@ impl DataPlane {
         self.aside(waiting, |_, waiting| fail_all(waiting, &CallError::Leaving));
     }
 
-    /// Handles the end of a bird's last instance on this nest. `crashes` holds the age of each
-    /// recent crash.
+    /// Handles the end of an instance that its task won't restart. `crashes` holds how long ago
+    /// each recent crash happened.
     ///
     /// The nest's core is informed before the queued calls fail. A caller may react to the failure
     /// by starting the bird again at once, and the core must know by then that the bird has ended.
@@ -322,9 +321,9 @@ impl DataPlane {
         let name = entry.name.clone();
         let no_such_bird = Some(CallError::NoSuchBird);
         let ended = |snapshot| Input::Ended { name: entry.name.clone(), fence, snapshot };
-        // If a bird stopped itself, its queued calls may restart it on demand. Allow this only if
-        // the bird consumed at least one message. Otherwise the same calls would restart it
-        // forever.
+        // After a bird stops itself, its queued calls may restart it on demand. Allow this only if
+        // the instance took at least one message from the inbox. A bird that always stops before
+        // its first message would otherwise be restarted forever by the same calls.
         let may_restart = matches!(end, InstanceEnd::Itself) && entry.with(|state| state.has_taken);
         let (phase, input, error) = match end {
             InstanceEnd::Idle => return self.instance_idled(entry, fence),
@@ -380,8 +379,8 @@ impl DataPlane {
         }
     }
 
-    /// Removes an ended instance, sets the entry's new phase, and informs the nest's core. If the
-    /// bird hatches again on this nest, the entry and its messages stay.
+    /// Removes an ended instance, sets the entry's new phase, and informs the nest's core. If
+    /// another hatch is already pending on this nest, the entry keeps its phase and its messages.
     ///
     /// Returns the messages to fail or reroute. If an `End` command was still queued, also returns
     /// its reason.
@@ -438,8 +437,8 @@ impl DataPlane {
     }
 }
 
-/// The error for a bird's queued messages after the nest's core has ended the bird. `None` if
-/// another instance takes over and gets the messages.
+/// Returns the error for the messages that are still queued when the nest's core ends a bird.
+/// Returns `None` if the messages go to another instance instead.
 fn after(why: EndWhy) -> Option<CallError> {
     (why == EndWhy::Stopped).then_some(CallError::NoSuchBird)
 }

@@ -23,7 +23,8 @@ use crate::transport::interface::{DataLink, LinkError};
 pub(crate) enum Envelope {
     /// Made in this process and not encoded so far.
     Typed(Box<dyn TypedMessage>),
-    /// Arrived over a link, or was encoded for a link and came back undelivered.
+    /// A message as bytes. Either it arrived over a link, or this nest sent it and got it back
+    /// undelivered.
     Encoded(Box<EncodedCall>),
 }
 
@@ -32,21 +33,21 @@ pub(crate) enum Envelope {
 pub(crate) struct CallInfo {
     /// The call's key in the calling nest's table of pending calls. A cast has the default id.
     pub(crate) id: CallId,
-    /// The call's deadline. It is `Time::NEVER` for a local call that hasn't crossed a link, which
-    /// avoids reading the clock for each call. Such a call still times out, because the table of
-    /// pending calls enforces its real deadline.
+    /// The call's deadline. A call made on this nest has `Time::NEVER` here until it crosses a
+    /// link. This saves reading the clock for each call. The call still times out, because the
+    /// table of pending calls enforces its real deadline.
     pub(crate) deadline: Time,
     pub(crate) species: SpeciesId,
     pub(crate) message: MessageId,
     pub(crate) origin: NestId,
-    /// When the call was made, by the calling nest's clock. This prevents an old call from
-    /// restarting an on-demand bird that has been stopped since.
+    /// When the call was made, by the calling nest's clock. A call may restart an on-demand bird
+    /// only if the call was made after the bird was stopped.
     pub(crate) made: flock_proto::Hlc,
     pub(crate) is_call: bool,
     pub(crate) hop: u8,
-    /// How many calls the sender's thread has pending, including this one; 0 if unknown. The link
-    /// uses this as a hint for batching writes. If several threads share a table of pending calls,
-    /// the number covers all of them.
+    /// The number of pending calls on the sender's thread, including this one, or 0 if unknown. The
+    /// link uses it as a hint for batching writes. Threads that share a table of pending calls are
+    /// counted together.
     pub(crate) among: u32,
     /// The call's sample weight in the latency histogram. 0 if the call isn't sampled.
     pub(crate) weight: u8,
@@ -80,11 +81,11 @@ type Appended = Result<(), LinkError>;
 /// A type-erased message for a bird of any species.
 pub(crate) trait TypedMessage: Send {
     fn info(&self) -> &CallInfo;
-    /// Whether the caller has gone or already has an outcome.
+    /// Whether the caller has stopped waiting, or the call has already completed.
     fn is_cancelled(&self) -> bool;
-    /// Makes the bird handle the message, if the bird is of the right species and the caller is
-    /// still waiting. Otherwise the call fails. `species` is the name of the bird's species, for
-    /// the error.
+    /// Runs the bird's handler for this message. Fails the call instead if the bird has the wrong
+    /// species or the caller has stopped waiting. `species` names the bird's actual species in the
+    /// error.
     fn run(
         self: Box<Self>,
         bird: &mut dyn Any,
@@ -95,7 +96,7 @@ pub(crate) trait TypedMessage: Send {
     fn fail(self: Box<Self>, error: CallError);
     /// Passes the encoded message to `append`, and returns the result of `append`.
     fn with_body(&self, format: Format, append: Append<'_>) -> Result<Appended, CallError>;
-    /// Drops the message without ending its call.
+    /// Drops the message without failing its call.
     fn disarm(self: Box<Self>);
     /// The caller's span, if the message is traced.
     fn parent(&self) -> Option<&Parent> {
@@ -196,8 +197,8 @@ impl Envelope {
         self.info().deadline <= now || self.is_cancelled()
     }
 
-    /// Whether a local call was dropped by its caller or already has an outcome. This covers
-    /// timeouts too, because a call fails soon after its deadline.
+    /// Whether a local call has already completed, or its caller has dropped it. A call whose
+    /// deadline has passed is soon completed with a timeout, so it counts as cancelled too.
     #[inline]
     pub(crate) fn is_cancelled(&self) -> bool {
         match self {
@@ -223,9 +224,9 @@ impl Envelope {
     ) -> Result<Appended, CallError> {
         match self {
             Self::Typed(message) => message.with_body(format, append),
-            // The call was encoded in the extended format. Since then a nest of version 0.1.0 has
-            // joined, which can't read that format. Fail with `Overloaded`, which tells the caller
-            // that the call wasn't handled and is safe to retry.
+            // This call is already encoded in the extended format, but a nest running version 0.1.0
+            // has since joined and can't read that format. Fail with `Overloaded`, which tells the
+            // caller that the call wasn't handled and is safe to retry.
             Self::Encoded(call) if !codec::is_readable(format, &call.body) => {
                 Err(CallError::Overloaded)
             }
@@ -264,8 +265,8 @@ const COUNTED: usize = 4096;
 pub(crate) struct WaitingBytes(Arc<AtomicUsize>);
 
 impl WaitingBytes {
-    /// Whether another message of this length fits within the limit. Always true if no other large
-    /// message is queued.
+    /// Whether another message of this length fits within the limit. A small message always fits.
+    /// So does a large message of any size, as long as it is the only large one.
     #[inline]
     pub(crate) fn has_room(&self, length: usize, limit: usize) -> bool {
         if length < COUNTED {

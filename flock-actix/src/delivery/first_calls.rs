@@ -16,8 +16,8 @@ pub(crate) const NEVER_STARTS: Hlc = Hlc(0);
 impl DataPlane {
     /// Builds the request that starts this call's bird on demand. Runs user code.
     ///
-    /// Returns an error if the call can't start the bird. The call fails with that error only if
-    /// the bird turns out not to exist.
+    /// Returns an error if the call can't start the bird. That error matters only if the bird turns
+    /// out not to exist. The call then fails with it.
     fn first_call(&self, name: &BirdName, info: &CallInfo) -> Result<FirstCall, CallError> {
         let &CallInfo { species, made, .. } = info;
         let args =
@@ -36,9 +36,8 @@ impl DataPlane {
             .tell(self.first_call(&name, info).map_or(Input::Wanted { name }, Input::FirstCall));
     }
 
-    /// Forwards messages to `owner`, the name's owner on the hash ring. The exception is a message
-    /// that can start the bird on demand: this nest routes it afresh, because `owner` may not know
-    /// the species.
+    /// Forwards messages to `owner`, the name's owner on the hash ring. Messages that can start the
+    /// bird on demand are routed from scratch instead, because `owner` may not know the species.
     pub(super) fn start_or_forward(
         self: &Arc<Self>,
         entry: &Entry,
@@ -56,8 +55,9 @@ impl DataPlane {
         }
     }
 
-    /// Handles queued messages whose bird doesn't exist. `stopped` is when the bird was stopped.
-    /// Only later messages may start it again on demand; all others fail.
+    /// Handles the queued messages for a bird that doesn't exist. A message may start the bird on
+    /// demand only if it was sent after `stopped`, the time when the bird was stopped. All other
+    /// messages fail.
     pub(super) fn start_or_fail(
         self: &Arc<Self>,
         entry: &Entry,

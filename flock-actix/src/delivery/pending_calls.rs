@@ -21,8 +21,8 @@ use crate::transport::interface::LinkId;
 /// a lock.
 const TABLES: u32 = super::stats::SHARDS;
 
-/// After each periodic deadline check, this many calls are timed. Later calls are only sampled.
-/// This way, a lightly loaded nest measures the latency of every call.
+/// Latency is measured for this many calls after each periodic deadline check, and only for a
+/// sample of the calls after that. So a lightly loaded nest measures every call.
 const TIMED_FIRST: u8 = 4;
 
 /// A busy nest measures the latency of only one in this many calls, because reading the clock is
@@ -37,14 +37,15 @@ pub(crate) struct PendingCalls(Vec<Mutex<Table>>);
 #[derive(Default)]
 struct Table {
     calls: Pending<PendingCall>,
-    /// How many more calls are timed before sampling starts.
+    /// How many more calls have their latency measured before sampling starts.
     timed: u8,
     /// How many calls were skipped since the last sample.
     skipped: u8,
 }
 
 impl Table {
-    /// Decides whether the next call is timed. Returns the value for [`CallInfo::weight`].
+    /// Decides whether to measure the next call's latency. Returns the value for
+    /// [`CallInfo::weight`].
     #[inline]
     const fn sample(&mut self) -> u8 {
         if self.timed > 0 {
@@ -131,8 +132,8 @@ impl PendingCalls {
         self.with_table(id, |table, id| table.remaining(id, now)).flatten().unwrap_or_default()
     }
 
-    /// Records the link that a call was sent over. If the link breaks, the outcome of the call is
-    /// unknown. Returns `false` if the call has ended.
+    /// Records the link that a call was sent over, so that the call fails with `OutcomeUnknown` if
+    /// that link breaks. Returns `false` if the call is no longer pending.
     pub(super) fn sent_over(&self, id: CallId, link: Option<LinkId>) -> bool {
         let sent = self.with_table(id, |table, id| {
             table.call_mut(id).map(|call| (call.link, call.forwards) = (link, 0))
@@ -153,7 +154,7 @@ impl PendingCalls {
     }
 
     /// Fails a call that another nest has reported as lost. `forwards` is the call's forward count
-    /// in that report. If the call has been forwarded more often by now, the report is stale and
+    /// in that report. A report with a lower count than the one recorded here is stale, and is
     /// ignored.
     pub(super) fn lost(&self, id: CallId, forwards: u8) {
         let call = self.with_table(id, |table, id| {
@@ -309,8 +310,8 @@ impl<R> Completion<R> {
 
 impl<R: DeserializeOwned + Send + 'static> PendingCaller for Completion<R> {
     fn end(&self, outcome: Result<(&Arc<DataPlane>, &[u8]), CallError>) {
-        // Decodes without checking that the caller is still waiting. It almost certainly is,
-        // because the call was pending a moment ago.
+        // Decode the answer without checking whether the caller still waits for it. The call was
+        // pending a moment ago, so the work is rarely wasted.
         self.put(outcome.and_then(|(plane, bytes)| plane.decode(bytes)), true);
     }
 }

@@ -18,8 +18,8 @@ use crate::runtime::lock;
 use crate::spans::Parent;
 use crate::transport::interface::{DataLink, DataSink};
 
-/// Limits the memory of all queued messages from other nests. Together they may take this many
-/// times the byte limit of one inbox.
+/// The memory limit for all queued messages from other nests, as a multiple of one inbox's byte
+/// limit.
 const FULL_INBOXES: usize = 16;
 
 /// The links' handle to the data plane. Weak to avoid a cycle: the data plane owns the links.
@@ -30,8 +30,8 @@ impl DataSink for FrameReceiver {
         self.0.upgrade().map(|plane| Arc::new(plane) as Arc<dyn DataSink>)
     }
 
-    /// Drops the frame, because the data plane is gone. While the data plane exists, links deliver
-    /// frames to the sink that `hold` returns instead.
+    /// Drops the frame. This is only called once the data plane is gone. Until then, links deliver
+    /// their frames to the sink that `hold` returns.
     fn on_frame(&self, _: &Arc<dyn DataLink>, _: &[u8]) {}
 
     fn on_closed(&self, link: &Arc<dyn DataLink>, unwritten: &[u8]) {
@@ -76,8 +76,8 @@ impl DataSink for Arc<DataPlane> {
         };
         let kept: Vec<(NestId, CallId)> = again.iter().filter_map(call).collect();
         if lock(&self.parted).iter().any(|(parted, _)| *parted == link.id()) {
-            // The peer has left the flock, so no call fails here: the peer has answered or
-            // forwarded every call that it received.
+            // The peer has left the flock gracefully, so it has answered or forwarded every call
+            // that it received. Don't fail the calls that were sent over this link.
             lock(&self.forwarded).remove(&link.id());
         } else {
             self.pending.fail_sent_over(link.id(), |id| {
@@ -141,7 +141,8 @@ impl DataPlane {
         }
     }
 
-    /// Retries a call or cast that is known to be undelivered: routes it again after a short wait.
+    /// Schedules a retry for a call or cast that certainly wasn't delivered. The message is routed
+    /// again after a short wait.
     pub(super) fn on_undelivered(self: &Arc<Self>, head: &CallHead<'_>, body: &[u8]) {
         let is_call = matches!(head.kind, CallKind::Call | CallKind::Retry { call: true });
         let mut head =

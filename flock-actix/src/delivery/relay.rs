@@ -1,6 +1,6 @@
-//! Forwards calls between other nests, and tracks them. If the outgoing link breaks, this nest
-//! tells the caller's nest that the outcome is unknown. The call then fails promptly instead of
-//! timing out.
+//! Forwards calls from one peer to another, and keeps track of these calls. If the outgoing link
+//! breaks, this nest tells the caller's nest that the outcome is unknown. The call then fails
+//! promptly instead of timing out.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -21,8 +21,8 @@ const KEPT: usize = 16_384;
 /// one more second after leaving, and its reports may be relayed by other nests.
 pub(super) const REPORT_WITHIN: Duration = Duration::from_secs(5);
 
-/// A placeholder destination in forwarding reports. It means that a link broke, so the outcome of
-/// the forwarded call is unknown.
+/// A special destination in a forwarding report. A report with this destination says that a link
+/// broke, so the outcome of the forwarded call is unknown.
 const NOBODY: NestId = NestId(0);
 
 /// The calls that this nest forwarded, grouped by outgoing link. Each item holds a call's deadline
@@ -73,8 +73,8 @@ impl DataPlane {
         let back = CallHead {
             kind: CallKind::Retry { call: head.kind == CallKind::Call },
             redirected: true,
-            // Resets the hop count. Otherwise the returned frame could itself exceed the hop limit
-            // and be sent back.
+            // Reset the hop count. Otherwise this frame could exceed the hop limit on its way back
+            // to the origin.
             hop: 0,
             dest: head.origin,
             ..*head
@@ -82,12 +82,12 @@ impl DataPlane {
         self.append_toward(link, 0, &DataFrame::Call(back, body))
     }
 
-    /// Records that another nest's call arrived over `back` and was forwarded over `link`. Reports
-    /// the new destination to the caller's nest.
+    /// Records that this nest forwarded another nest's call, and reports the new destination to the
+    /// caller's nest. The call came in over `back` and went out over `link`.
     ///
-    /// The caller's nest then watches its link to that destination instead of its link to this
-    /// nest. So the call survives if this nest leaves, and fails if the link to the destination
-    /// breaks.
+    /// Until now, the caller's nest would fail the call if its link to this nest broke. After the
+    /// report, it watches its link to the new destination instead. So the call survives if this
+    /// nest leaves.
     pub(super) fn record_forward(
         &self,
         link: LinkId,
@@ -118,8 +118,9 @@ impl DataPlane {
         } else if to == NOBODY {
             self.pending.lost(head.id, head.code);
         } else {
-            // Tie the call to an existing link to `to`, if there is one. Don't dial: a failed dial
-            // would abort a call that may still succeed, for example through a relay.
+            // If a link to `to` exists, record it, so that the call fails if that link breaks.
+            // Don't dial a new link: a failed dial would abort a call that may still succeed, for
+            // example through a relay.
             let link = self.links.get().and_then(|links| links.dialled_to(to));
             self.pending.forwarded(head.id, head.code, link.map(|link| link.id()));
         }

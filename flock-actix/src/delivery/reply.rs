@@ -1,8 +1,8 @@
 //! Sends answers to their callers.
 //!
-//! An answer to another nest is lost if a send buffer is full or there is no route. This nest then
-//! sends the caller an error, retrying if necessary, so that most such calls fail promptly instead
-//! of timing out.
+//! Sending an answer to another nest fails if a send buffer is full or there is no route. The
+//! answer is then lost, and this nest sends the caller an error instead, retrying if necessary. So
+//! most of these calls fail promptly instead of timing out.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -76,8 +76,8 @@ pub(crate) struct ReplyTo {
     pub(crate) origin: NestId,
     pub(crate) id: CallId,
     pub(crate) redirected: bool,
-    /// Set if a socket read returned only this call. The answer is then flushed immediately,
-    /// because there are probably no other answers to batch it with.
+    /// Set if this call was the only one in its socket read. The answer is then flushed
+    /// immediately, because there are probably no other answers to batch it with.
     pub(crate) alone: bool,
     /// Whether a reply must still be sent. Never set for a cast.
     pub(crate) armed: bool,
@@ -120,7 +120,8 @@ impl ReplyTo {
         if !std::mem::take(&mut self.armed) {
             return;
         }
-        // Checking the link first is cheaper, and nearly every call comes directly from its origin.
+        // Nearly every call comes directly from its origin, so test for that first. The test is
+        // cheaper than `is_me`.
         let is_from_peer = self.link.as_ref().is_some_and(|link| link.peer() == self.origin);
         if !is_from_peer && plane.is_me(self.origin) {
             return plane.settle(self.id, outcome);
@@ -193,9 +194,10 @@ impl DataPlane {
 
     /// Sends a small status frame about a call to the caller's nest.
     ///
-    /// That nest fails the call when the call's link closes, so the frame must arrive first. The
-    /// call may have used any link that the caller's nest dialled, so the frame is sent over all of
-    /// them. If there are none, it is routed like a reply.
+    /// The caller's nest fails a call when the link that carried it closes. To arrive before that
+    /// happens, the frame must travel over the same link. This nest doesn't know which link that
+    /// is, so it sends the frame over every link that the caller's nest dialled. If there is no
+    /// such link, the frame is routed like a reply.
     pub(super) fn notify(
         &self,
         back: Option<&Arc<dyn DataLink>>,
@@ -227,8 +229,9 @@ impl DataPlane {
                 return sent;
             }
         }
-        // `pass_on` expects the number of completed hops, but `hop` already counts the next one.
-        // The subtraction saturates because `hop` is 0 in a frame that this nest created.
+        // `pass_on` expects the number of completed hops, but `hop` also includes the hop that is
+        // about to be made, so subtract 1. Saturate, because a frame created on this nest has `hop`
+        // 0.
         match pass_on(&self.view.load(), dest, hop.saturating_sub(1)) {
             Step::Forward { link, .. } => {
                 let link = self.link(link, None).ok_or(LinkError::Closed)?;

@@ -24,7 +24,7 @@ use crate::runtime::lock;
 use crate::spans::Parent;
 use crate::transport::interface::{DataLink, LinkError};
 
-/// How long a message that can't be delivered waits before it is routed again.
+/// The delay before an undeliverable message is routed again.
 const PARK_FOR: Duration = Duration::from_millis(20);
 
 /// The maximum number of parked messages (messages waiting to be routed again).
@@ -37,7 +37,7 @@ pub(super) struct Parked {
     pub(super) envelope: Envelope,
 }
 
-/// A message for which there is no room.
+/// A message that was rejected because a queue is full.
 pub(crate) struct NoRoom {
     pub(crate) envelope: Envelope,
     pub(crate) full: Full,
@@ -111,7 +111,7 @@ impl Target {
         }
     }
 
-    /// Adds a call to the pending calls, and sends its message as [`cast`](Self::cast) does.
+    /// Registers a pending call, and tries to send its message as [`cast`](Self::cast) does.
     /// Returns `None` if too many calls are pending.
     pub(crate) fn call<M: Serialize + DeserializeOwned, R: DeserializeOwned + Send + 'static>(
         &self,
@@ -128,8 +128,8 @@ impl Target {
     }
 
     /// Sends a message if the bird is on another nest and the link to that nest has room. Returns
-    /// whether it was sent. If not, the caller must use [`dispatch`](Self::dispatch). The error says
-    /// why the message can't be encoded.
+    /// `false` if the message wasn't sent, and the caller must then use
+    /// [`dispatch`](Self::dispatch). Returns an error if the message can't be encoded.
     pub(crate) fn cast<M: Serialize + DeserializeOwned>(
         &self,
         plane: &DataPlane,
@@ -390,7 +390,7 @@ impl DataPlane {
     ///
     /// `self.format()` falls back to the old format, `Plain`, while any member's version is
     /// unknown. But a message that is already encoded may stay in the `Extended` format if `dest`
-    /// can read it. That is true of every nest that has announced its capabilities in a `Profile`.
+    /// can read it. A nest can read `Extended` if it has announced its capabilities in a `Profile`.
     fn format_for(&self, envelope: &Envelope, dest: NestId) -> Format {
         let has_profile = || self.view.load().member(dest).is_some_and(|it| it.profile.is_some());
         match envelope {
@@ -411,7 +411,7 @@ impl DataPlane {
     /// Queues a message that can't be delivered yet. The message is routed again after `PARK_FOR`.
     pub(super) fn park(&self, name: &str, envelope: Envelope) -> Result<(), NoRoom> {
         let view = self.view.load();
-        // Whether this nest is leaving and there is no other nest that could own its birds.
+        // True if this nest is leaving and no other nest can take over the birds.
         let is_last = view.ring().is_empty() && view.my_state() == Some(NestState::Leaving);
         if is_last && self.is_me(envelope.info().origin) {
             envelope.fail(CallError::Leaving);

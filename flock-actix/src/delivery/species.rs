@@ -11,9 +11,9 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use crate::delivery::effects::InstanceOrder;
 use crate::runtime::lock;
 
-/// Separates one `Outage` from the next. If a bird starts failing to hatch this long after the
-/// previous bird did, a new outage begins. Otherwise one bird that can never hatch would hide all
-/// later outages of its species.
+/// A gap of more than this starts a new `Outage`. The gap is the time since a bird was last added
+/// to the outage. Without this rule, one bird that can never hatch would keep its outage open
+/// forever, and hide all later outages of its species.
 const NEW_AFTER: Duration = Duration::from_secs(60);
 
 /// Derives the encoded arguments of an on-demand bird from its name. Returns `None` if the species
@@ -32,7 +32,7 @@ pub(crate) struct Species {
     /// The message id of `Reminder`, if the species handles reminders.
     pub(crate) reminder: Option<MessageId>,
     pub(crate) rules: flock_proto::SpeciesRules,
-    /// Whether birds of this species have checkpoints on another nest.
+    /// Whether this species uses checkpoints (copies of a bird's state that another nest holds).
     pub(crate) has_checkpoints: bool,
     /// Returns the wire name of a message that the species accepts.
     pub(crate) message: fn(MessageId) -> Option<&'static str>,
@@ -69,7 +69,7 @@ pub(crate) struct Outage(Mutex<Affected>);
 struct Affected {
     /// How many birds can't hatch at the moment.
     birds: usize,
-    /// When a bird last joined the outage.
+    /// When the most recent bird was added to the outage.
     last: Time,
 }
 
@@ -99,8 +99,8 @@ impl Outage {
 /// The maximum number of concurrent hatches per species. Each hatch needs one permit.
 const PERMITS: usize = 256;
 
-/// A hatch returns its permit after this time even if it hasn't finished. This keeps a hatch from
-/// blocking all others when it hangs or waits for another bird to hatch.
+/// The longest time that a hatch may hold its permit. A hatch may hang, or wait for another bird to
+/// hatch. Without this limit, such hatches could block all others.
 const HELD_FOR: Duration = Duration::from_millis(250);
 
 /// Limits how many birds of one species hatch at the same time on this nest. When a nest has died,

@@ -25,20 +25,21 @@ pub(crate) struct InFlight {
     /// Whether the instance ended without a crash.
     gentle: Cell<bool>,
     cut: Cell<bool>,
-    /// Whether a message was handled or an answer finished since the last checkpoint.
+    /// Whether the bird's state may have changed since the last checkpoint. Set when the bird
+    /// handles a message or completes an asynchronous answer.
     pub(crate) touched: Cell<bool>,
     /// Whether a snapshot of the bird's state is to be taken.
     pub(crate) wanted: Cell<bool>,
-    /// Notified when an answer or the snapshot is ready. An instance waits for this while it shuts
-    /// down.
+    /// Notified when an asynchronous answer or the requested snapshot is ready. An instance waits
+    /// for this notification while it shuts down.
     news: Notify,
     cut_short: Notify,
-    /// The task to wake when an answer is finished.
+    /// The task to wake when an asynchronous answer is ready.
     pub(crate) on_answer: Cell<Option<Waker>>,
-    /// Snapshots from duplicate instances of this bird, such as one that ran across a partition.
-    /// They are merged before the next message is handled.
+    /// Snapshots from duplicate instances of this bird, for example from the other side of a
+    /// network partition. They are merged before the next message is handled.
     pub(crate) merges: RefCell<Vec<Bytes>>,
-    /// The snapshot, or why it could not be taken.
+    /// The snapshot that was requested through `wanted`, or why it couldn't be taken.
     pub(crate) taken: Cell<Option<Result<Bytes, String>>>,
 }
 
@@ -83,7 +84,7 @@ impl InFlight {
         Flight(self.clone())
     }
 
-    /// Whether a call is in progress, or a snapshot waits in `merges`.
+    /// Whether a call is in progress, or a snapshot still has to be merged.
     pub(crate) fn has_work(&self) -> bool {
         self.count.get() > 0 || !self.merges.borrow().is_empty()
     }

@@ -46,8 +46,8 @@ pub(super) async fn guard(
         response.headers_mut().insert(name, HeaderValue::from_static(value));
     }
     if context.is_mounted {
-        // Disable keep-alive. The live page polls constantly, so its connection would delay the
-        // graceful shutdown of the user's server.
+        // Disable keep-alive. The live page polls constantly, so it would keep its connection open
+        // and delay the graceful shutdown of the user's server.
         response.response_mut().head_mut().set_connection_type(ConnectionType::Close);
     }
     Ok(response)

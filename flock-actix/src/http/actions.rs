@@ -1,4 +1,5 @@
-//! The requests that change the flock. Each is logged with its sender and its result.
+//! Handles the HTTP requests that change the flock. Each request is logged with its sender and its
+//! result.
 
 use actix_web::http::StatusCode;
 use actix_web::web::{Bytes, Data};

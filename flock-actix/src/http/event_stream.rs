@@ -48,7 +48,8 @@ pub(super) async fn respond(context: Data<Context>, request: HttpRequest) -> Htt
             let is_over = context.is_mounted && begun.elapsed() >= MOUNTED_FOR;
             let flock = &context.inspector.flock;
             let pause = pause.filter(|_| !is_over)?;
-            // If the nest shuts down, its last events are sent at once.
+            // Cut the pause short if the nest shuts down, so that its last events go out without
+            // delay.
             let is_open = tokio::time::timeout(pause, flock.core()?.closed()).await.is_err();
             let retry = if pause.is_zero() { "retry: 500\n\n" } else { "" };
             let batch = format!("{retry}{}", cursor.advance(&context.inspector).await);

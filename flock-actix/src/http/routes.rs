@@ -95,8 +95,9 @@ fn probe(what: &str, holds: bool, problems: &str) -> HttpResponse {
 
 async fn metrics(state: State) -> HttpResponse {
     // Only one scrape runs at a time, because this endpoint is unauthenticated and counting all
-    // birds is costly. Requests that arrive during a scrape wait, and then share a single new
-    // scrape. The scrape has its own task, so it keeps the lock even if the client disconnects.
+    // birds is costly. Requests that arrive during a scrape wait for it to finish, and then share
+    // the result of the next scrape. Each scrape runs in its own task, so a client that disconnects
+    // doesn't release the lock early.
     let asked = Instant::now();
     let scrape = actix_rt::spawn(async move {
         match &mut *state.site.scrape.lock().await {

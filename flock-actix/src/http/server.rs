@@ -14,7 +14,7 @@ use crate::flock::Flock;
 /// nests.
 const MAX_CONNECTIONS: usize = 256;
 
-/// Serves the scope until the nest is shut down.
+/// Starts the HTTP server on its own thread. The server runs until the nest is shut down.
 pub(crate) fn start(flock: Flock, listener: TcpListener) -> io::Result<()> {
     let running = flock.core().map(|core| core.server.subscribe());
     let run = move || {
@@ -43,8 +43,8 @@ async fn serve(flock: &Flock, listener: TcpListener) -> io::Result<()> {
         if let Some(core) = watched.core() {
             core.closed().await;
         }
-        // Wait briefly for event streams to finish, then force the stop. actix-web's graceful
-        // shutdown would take a whole second.
+        // Give the event streams a moment to finish, then stop the server forcibly. actix-web's
+        // graceful shutdown would take a whole second.
         let has_streams = || watched.site().is_some_and(|it| Arc::strong_count(&it.streams) > 1);
         for _ in (0..10).take_while(|_| has_streams()) {
             tokio::time::sleep(Duration::from_millis(50)).await;

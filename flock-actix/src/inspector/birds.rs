@@ -29,7 +29,7 @@ pub(crate) struct Search {
     species: String,
     nest: String,
     pub(crate) state: String,
-    /// The last name of the previous page.
+    /// The pagination cursor: the name of the last bird on the previous page.
     after: String,
     limit: Option<usize>,
 }

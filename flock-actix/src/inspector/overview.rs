@@ -1,4 +1,5 @@
-//! Combines the reports of all nests into the documents `cluster`, `nests`, `moves` and `ring`.
+//! Combines the reports of all nests into the JSON API's responses for `cluster`, `nests`, `moves`
+//! and `ring`.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
@@ -15,7 +16,8 @@ use crate::runtime::lock;
 /// Requests that arrive within this time share one round of queries.
 const SHARED_FOR: Duration = Duration::from_millis(300);
 
-/// How often this nest recounts a peer's birds itself when the peer sends no report.
+/// If a peer sends no report, this nest counts that peer's birds locally. This is how often it
+/// repeats the count.
 const RECOUNT_EVERY: Duration = Duration::from_secs(10);
 
 /// The number of evenly spaced positions at which `ring` reports the owner.
@@ -35,8 +37,8 @@ struct Known {
     /// Set if the nest is a member but didn't report.
     absent: Option<Absent>,
     owned: usize,
-    /// If a peer sends no report, this nest computes `owned` for it. This field holds the
-    /// membership hash and the time of the last such count.
+    /// When this nest last counted the peer's birds locally, and the membership hash at that time.
+    /// It counts them only if the peer sends no report.
     counted: Option<(Fingerprint, Instant)>,
 }
 

@@ -13,14 +13,14 @@ use crate::monitor::census::{Calls, Census};
 /// The minimum time for which a report is cached, regardless of the number of requests.
 const REUSED_FOR: Duration = Duration::from_millis(800);
 
-/// Slow reports are cached for longer, to limit the cost on nests with very many birds. The cache
-/// time is the computation time multiplied by this factor, up to [`WINDOW`].
+/// A report is cached for this many times as long as it took to compute, up to [`WINDOW`]. This
+/// limits the cost on nests with very many birds.
 const REUSED_FOR_TIMES: u32 = 100;
 
-/// The period over which the p99 time of calls is computed.
+/// The time window for computing the p99 call latency.
 const WINDOW: Duration = Duration::from_secs(10);
 
-/// How many busy birds and moves a report lists.
+/// The maximum length of the lists `busiest` and `moves` in a report.
 pub(super) const LISTED: usize = 10;
 
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]

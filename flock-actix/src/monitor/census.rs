@@ -22,7 +22,8 @@ pub(crate) struct Census {
     pub(crate) birds: BTreeMap<(SpeciesId, &'static str), usize>,
     /// How many names the hash ring assigns to this nest.
     pub(crate) owned: usize,
-    /// How many of the `owned` birds can't run, because no nest has their species and labels.
+    /// How many of the `owned` birds have no eligible nest to run on. An eligible nest must know
+    /// the bird's species and have all of its required labels.
     pub(crate) unplaced: usize,
     /// How many messages wait in inboxes.
     pub(crate) queued: usize,

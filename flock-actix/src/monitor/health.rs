@@ -16,7 +16,8 @@ const STUCK_AFTER: Duration = Duration::from_secs(15);
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Health {
-    /// False if the nest is shut down or its control thread is stuck. Other nests never affect this.
+    /// False if the nest is shut down or its control thread is stuck. This doesn't depend on the
+    /// state of other nests.
     pub alive: bool,
     /// Becomes true once all members have acknowledged this nest. Becomes false again when the nest
     /// begins to leave. See also [`Builder::ready_when_alone`](crate::Builder::ready_when_alone).
@@ -37,7 +38,7 @@ pub enum Problem {
     Joining,
     /// The nest is leaving the flock.
     Leaving,
-    /// The nest is the only member of its flock, although its seeds name other nests.
+    /// The nest is the only member of its flock, although other nests are configured as its seeds.
     Alone {
         /// Each seed, with the result of its last dial.
         seeds: Vec<(String, String)>,
@@ -51,7 +52,8 @@ pub enum Problem {
     /// a bird to this nest, the bird doesn't run. Normally another nest would take the bird, but
     /// that is disabled while any nest runs an older Flock version.
     UnknownSpecies,
-    /// No nest has the species and the labels that some birds need.
+    /// Some birds have no eligible nest to run on. An eligible nest must know the bird's species
+    /// and have all of its required labels.
     NoEligibleNest {
         /// How many such birds this nest owns.
         birds: usize,

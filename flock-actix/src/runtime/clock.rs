@@ -17,7 +17,7 @@ pub(crate) struct Clock {
     start: Start,
 }
 
-/// When the nest started, on a clock that nobody can set.
+/// When the nest started, on a monotonic clock.
 #[derive(Clone, Copy, Debug)]
 enum Start {
     Machine(Duration),

@@ -2,8 +2,8 @@
 
 use std::hint::black_box;
 
-/// The most bytes by which the heap is grown at once. An allocator may serve a larger request with
-/// `mmap`, and then the heap wouldn't grow.
+/// The maximum heap growth per step, in bytes. An allocator may serve a larger request with `mmap`,
+/// and then the heap wouldn't grow.
 const MOST: usize = 60_000;
 
 /// Grows the current thread's heap in one step, ahead of many small allocations that total `bytes`.

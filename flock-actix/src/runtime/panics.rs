@@ -16,8 +16,8 @@ fn text_of(panic: Box<dyn Any + Send>) -> String {
         .copied()
         .or_else(|| panic.downcast_ref::<String>().map(String::as_str));
     let text = format!("panicked: {}", text.unwrap_or("(no text)"));
-    // A panic's payload can be of any type, so dropping it may cause a second panic. Leak the
-    // second payload, because dropping that one could panic as well.
+    // A panic's payload can be of any type, so dropping it may panic again. If it does, leak the
+    // payload of the new panic, because dropping that could panic a third time.
     if let Err(another) = catch_unwind(AssertUnwindSafe(|| drop(panic))) {
         std::mem::forget(another);
     }

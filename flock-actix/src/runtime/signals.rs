@@ -1,9 +1,9 @@
 //! Listens for SIGTERM and SIGINT, so that `Flock::run_until_signal` in `api/leave.rs` can leave
 //! the flock gracefully.
 //!
-//! tokio never removes a signal handler, so the process would ignore SIGTERM and Ctrl-C once
-//! nothing listens for them any more. A second handler prevents that: it ends the process if a
-//! signal arrives while there is no listener.
+//! tokio never removes its signal handler. So after the last listener is dropped, the process would
+//! ignore SIGTERM and Ctrl-C. To prevent that, this module installs a handler of its own, which
+//! ends the process if a signal arrives while there is no listener.
 
 use std::io;
 

@@ -3,9 +3,10 @@
 //! A nest has a control thread, worker threads and a data thread. Only the nest's own code runs on
 //! the control thread. Birds run on the workers, each of which is an actix `Arbiter`.
 //!
-//! Each worker has its own data links, which carry its birds' incoming and outgoing calls. The data
-//! thread handles all other data links. So if a bird blocks its worker, membership traffic and
-//! calls to birds on other workers aren't delayed.
+//! Data links are the connections that carry calls. Each worker has its own data links for its
+//! birds' incoming and outgoing calls. The data thread handles the data links that belong to no
+//! worker. So a bird that blocks its worker delays neither membership traffic nor calls to birds on
+//! other workers.
 //!
 //! - `os`: starts and ends the threads of a nest on this machine.
 //! - `turmoil` (feature): the single thread of a simulated nest.
@@ -36,7 +37,7 @@ pub(crate) struct Executors {
     pub(crate) host: Host,
     pub(crate) control: Executor,
     data: Executor,
-    /// The workers that read data links. Empty if the nest has more workers than
+    /// The workers that have their own data links. Empty if the nest has more workers than
     /// [`MAX_LINK_WORKERS`].
     workers: Arc<[Executor]>,
     /// Identifies this nest's threads among all threads of the process.
@@ -63,7 +64,7 @@ pub(crate) struct Executor {
     tasks: Option<turmoil::Tasks>,
 }
 
-/// Which queue of a thread schedules a task.
+/// Selects one of a thread's two task queues.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum TaskQueue {
     /// The queue of the thread's actors (its `LocalSet`). It runs tasks and actors in the order in
@@ -128,14 +129,14 @@ impl Executors {
         worker.and_then(|index| self.workers.get(usize::from(index))).unwrap_or(&self.data)
     }
 
-    /// Returns how many workers of this nest read data links.
+    /// Returns how many workers of this nest have their own data links.
     pub(crate) fn workers(&self) -> u8 {
         self.workers.len() as u8
     }
 
-    /// Returns the current thread's worker index, if it is a worker with its own data links. Such a
-    /// worker reads the replies to its calls itself. Returns `None` on any other thread, whose
-    /// replies are read by the data thread.
+    /// Returns the current thread's worker index, or `None` if the thread isn't a worker with its
+    /// own data links. This determines who reads the replies to the thread's calls: the worker
+    /// itself, or the data thread for `None`.
     pub(crate) fn current_worker(&self) -> WorkerIndex {
         WORKER.get().filter(|(nest, _)| *nest == self.number).map(|(_, index)| index)
     }
@@ -173,11 +174,11 @@ impl Executor {
 }
 
 impl TaskQueue {
-    /// Chooses the queue for tasks on the current thread, and calls `begin` with it. The queue is
-    /// `Actors` on a worker that reads data links, and `Others` on any other thread. `Actors` is
-    /// used because a task wakes an actor more cheaply if both are in the same queue.
+    /// Calls `begin` with the queue that tasks on the current thread should use. A worker with its
+    /// own data links uses `Actors`, because waking an actor is cheaper from a task in the same
+    /// queue. Any other thread uses `Others`.
     ///
-    /// If the queue is `Actors`, `begin` is only called after this function has returned.
+    /// With `Actors`, the call to `begin` is deferred until after this function has returned.
     pub(crate) fn begin(begin: impl FnOnce(Self) + Send + 'static) {
         match WORKER.get().and_then(|_| Arbiter::try_current()) {
             // If the worker has ended, `begin` never runs.
@@ -290,7 +291,7 @@ static NEXT_NUMBER: AtomicU32 = AtomicU32::new(1);
 
 thread_local! {
     static NUMBER: Cell<u32> = Cell::new(NEXT_NUMBER.fetch_add(1, Ordering::Relaxed));
-    /// This thread's nest (`Executors::number`) and worker index. Set only on workers that read
-    /// data links.
+    /// This thread's nest (`Executors::number`) and worker index. Set only on workers that have
+    /// their own data links.
     static WORKER: Cell<Option<(u64, u8)>> = const { Cell::new(None) };
 }

@@ -82,8 +82,8 @@ impl Tls {
     /// - `authority`: the certificates of the flock's authority. Several are allowed, so that one
     ///   authority can replace another.
     /// - `certificate`: this nest's certificate, followed by any intermediate certificates.
-    /// - `key`: this nest's private key. Nobody but the file's owner may have access to it; if the
-    ///   owner is root, a group may read it.
+    /// - `key`: this nest's private key. Only the file's owner may have access to the file. As an
+    ///   exception, a file owned by root may be group-readable.
     ///
     /// # Errors
     /// - [`TlsError::File`], [`TlsError::OpenToOthers`], [`TlsError::Pem`] or

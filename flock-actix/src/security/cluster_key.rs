@@ -19,7 +19,7 @@ const BYTES: usize = 32;
 /// Maximum length of a key's text in bytes, including whitespace around it.
 const MAX_TEXT: u64 = 1024;
 
-/// A key must contain at least this many distinct byte values. The same minimum applies to the
+/// A key must contain at least this many distinct byte values. It must also have this many distinct
 /// differences between adjacent bytes, which rules out keys like 1, 2, 3, …. A random key fails
 /// this check less than once in 10¹⁵ tries.
 const DIFFERENT: usize = 16;
@@ -200,7 +200,8 @@ fn bare(text: &[u8]) -> Result<&[u8], KeyError> {
     let (name, value) = (parts.next().unwrap_or_default(), parts.next().unwrap_or_default());
     let name = name.strip_prefix(b"export ").unwrap_or(name).trim_ascii();
     let is_name = name.iter().all(|byte| byte.is_ascii_alphanumeric() || *byte == b'_');
-    // If only padding follows the first `=`, the text is base64 and not an assignment.
+    // The `=` may be base64 padding rather than an assignment. It is padding if nothing follows it
+    // except more `=` or quotes.
     let is_padding = value.iter().all(|byte| b"=\"'`".contains(byte));
     let key = if is_name && !is_padding { value.trim_ascii() } else { line };
     let unquoted = b"\"'`".iter().find_map(|quote| {

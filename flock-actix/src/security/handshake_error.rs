@@ -4,7 +4,7 @@ use std::io;
 
 use crate::security::noise_messages::Mismatch;
 
-/// Why a handshake failed. In the texts, "it" is the peer.
+/// Why a handshake failed. In the error messages, "it" refers to the peer.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum HandshakeError {
     /// The connection broke.
@@ -31,11 +31,11 @@ pub(crate) enum HandshakeError {
     /// The two nests' keys or certificates don't match.
     #[error("{0}")]
     Mismatch(Mismatch),
-    /// The peer rejected this nest, usually because of its certificate.
+    /// The peer rejected this nest, usually because of this nest's certificate.
     #[cfg_attr(not(feature = "tls"), expect(dead_code))]
     #[error("it doesn't accept this nest's certificate: {0}")]
     Refused(String),
-    /// This nest rejected the peer, usually because of its certificate.
+    /// This nest rejected the peer, usually because of the peer's certificate.
     #[error("{0}")]
     Distrusted(String),
     /// Another reason, as text.
@@ -57,7 +57,7 @@ impl HandshakeError {
         }
     }
 
-    /// Whether the peer sent something that no nest sends.
+    /// Whether the peer violated the protocol.
     pub(crate) const fn is_violation(&self) -> bool {
         matches!(self, Self::Foreign | Self::Http | Self::TooLong(_) | Self::Malformed(_))
     }
@@ -65,9 +65,9 @@ impl HandshakeError {
 
 impl From<io::Error> for HandshakeError {
     fn from(e: io::Error) -> Self {
-        // In TLS 1.3, the dialling nest completes its handshake before the peer has checked the
-        // nest's certificate. If the peer rejects the certificate, the next read fails with the
-        // peer's alert.
+        // In TLS 1.3, the client completes its handshake before the server has checked the client's
+        // certificate. So the dialling nest only learns of a rejection on its next read, which
+        // fails with the peer's alert.
         #[cfg(feature = "tls")]
         if let Some(alert @ rustls::Error::AlertReceived(_)) =
             e.get_ref().and_then(|inner| inner.downcast_ref())

@@ -104,8 +104,8 @@ fn ciphers(state: HandshakeState) -> Result<Ciphers, HandshakeError> {
     Ok(Arc::new(state.into_stateless_transport_mode()?))
 }
 
-/// The error if this nest can't create a handshake message, for example because the system has no
-/// randomness.
+/// Converts a failure to create a handshake message. One possible cause is that the operating
+/// system provides no random bytes.
 impl From<snow::Error> for HandshakeError {
     fn from(e: snow::Error) -> Self {
         Self::Other(format!("the encrypted handshake failed: {e}"))

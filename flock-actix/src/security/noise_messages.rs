@@ -56,7 +56,7 @@ impl Mismatch {
     }
 }
 
-/// In the texts, "it" is the peer.
+/// In these messages, "it" refers to the peer.
 impl fmt::Display for Mismatch {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match *self {
@@ -99,8 +99,8 @@ impl<'a> SecurityFrame<'a> {
         }
     }
 
-    /// Decodes a frame without its length prefix. Returns `None` if the frame is of a different
-    /// kind.
+    /// Decodes a frame whose length prefix has been removed. Returns `None` if it isn't a
+    /// `SecurityFrame`.
     pub(crate) fn decode(frame: &'a [u8]) -> Option<Self> {
         match frame {
             [WIRE, FIRST, message @ ..] => Some(Self::First(message)),

@@ -27,8 +27,8 @@ pub(crate) trait Cipher: Send {
     /// written to `into`, and no later record can be decrypted.
     fn decrypt(&mut self, sealed: &mut BytesMut, into: &mut BytesMut) -> io::Result<Option<usize>>;
 
-    /// Lifts the limit on record length that applies during the handshake, if there is one. Call
-    /// this only after the peer's hello has been accepted.
+    /// Allows records of full length. A cipher may accept only short records during the handshake.
+    /// Call this only after the peer's hello has been accepted.
     fn trust(&mut self) {}
 
     /// Checks that the peer's certificate allows this nest name. A peer authenticated by a shared
@@ -199,8 +199,8 @@ impl Incoming {
         }
     }
 
-    /// Lifts the limit on record length that applies during the handshake, if there is one. Call
-    /// this only after the peer's hello has been accepted.
+    /// Allows encrypted records of full length. A cipher may accept only short records during the
+    /// handshake. Call this only after the peer's hello has been accepted.
     pub(crate) fn trust(&mut self) {
         if let Some(opener) = &mut self.opener {
             opener.trust();

@@ -54,8 +54,8 @@ fn utf8(text: &[u8]) -> Zeroizing<Vec<u8>> {
         [0xef, 0xbb, 0xbf, rest @ ..] => return Zeroizing::new(rest.to_vec()),
         [0xff, 0xfe, rest @ ..] => (rest, true),
         [0xfe, 0xff, rest @ ..] => (rest, false),
-        // UTF-16 without a byte-order mark. Key and certificate files start with ASCII, so every
-        // other byte is zero.
+        // UTF-16 without a byte-order mark. Key and certificate files start with ASCII characters,
+        // and in UTF-16 each of those has one zero byte.
         [1..=0x7f, 0, 1..=0x7f, 0, ..] => (text, true),
         [0, 1..=0x7f, 0, 1..=0x7f, ..] => (text, false),
         _ => return Zeroizing::new(text.to_vec()),
@@ -76,7 +76,8 @@ fn utf8(text: &[u8]) -> Zeroizing<Vec<u8>> {
 pub(crate) mod tests {
     use crate::security::text_file::*;
 
-    /// The same text as different editors save it, each with a description.
+    /// Returns `text` in the various formats that editors might save it in, each with a
+    /// description.
     pub(crate) fn saved(text: &str) -> Vec<(&'static str, Vec<u8>)> {
         let utf16 = |order: fn(u16) -> [u8; 2], mark: &str| -> Vec<u8> {
             format!("{mark}{text}").encode_utf16().flat_map(order).collect()

@@ -20,9 +20,10 @@ const MAX_HANDSHAKE: usize = 16 * 1024;
 const SMALL: usize = 4 * 1024;
 const LARGE: usize = 64 * 1024;
 
-/// Maximum plaintext bytes per write. They fit into one TLS record, so the peer receives all of
-/// them or none. This matters if a link ends during a write, because all frames of that write are
-/// then resent over another link. After a partial delivery, some frames would arrive twice.
+/// Maximum plaintext bytes per write. This much fits into one TLS record, so the peer receives a
+/// write either completely or not at all. If a link ends during a write, all frames of that write
+/// are resent over another link. If the peer could receive part of a write, it would get some
+/// frames twice.
 const MAX_PLAIN: usize = 16 * 1024;
 
 /// Performs the TLS handshake. Both nests must show a valid certificate.
@@ -55,7 +56,8 @@ pub(crate) async fn handshake(
             }
         }
     }
-    // This must be checked explicitly, because rustls also accepts a peer that doesn't use ALPN.
+    // Check the application protocol explicitly, because rustls also accepts a peer that doesn't
+    // use ALPN.
     if tls.alpn_protocol() != Some(ALPN) {
         return Err(HandshakeError::Foreign);
     }
@@ -78,8 +80,8 @@ fn is_tls(received: &[u8]) -> Result<bool, HandshakeError> {
     if let e @ HandshakeError::Http = HandshakeError::of_length(length) {
         return Err(e);
     }
-    // TLS can't be mistaken for an unencrypted frame. A TLS record starts with its type and
-    // version, and these bytes read as a length prefix of more than 64 KiB.
+    // A TLS record can't be mistaken for an unencrypted frame. The record starts with its type and
+    // version. Interpreted as a length prefix, those bytes give a length of more than 64 KiB.
     if length > MAX_HANDSHAKE || *first != WIRE {
         return Ok(true);
     }

@@ -78,8 +78,8 @@ impl Handler<StartInstances> for BirdSupervisor {
 }
 
 impl BirdSupervisor {
-    /// Starts the task that runs the bird. If that fails, reports it to the nest's core, which
-    /// would otherwise wait forever.
+    /// Starts the task that runs the bird. A failure is reported to the nest's core, which would
+    /// otherwise wait forever for the bird to hatch.
     fn start_bird(&self, order: InstanceOrder) {
         let (entry, fence) = (order.commands.entry.clone(), order.commands.fence());
         let why = order.order.why;

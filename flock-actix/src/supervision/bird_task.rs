@@ -24,7 +24,7 @@ use crate::supervision::instance::Instance;
 use crate::supervision::restart_limit::CrashLog;
 use crate::supervision::watchdog::RunningBird;
 
-/// Maximum length of the stored reason why a hatch failed, in bytes.
+/// The error message of a failed hatch is truncated to this many bytes.
 const MAX_REASON: usize = 1000;
 
 /// Starts a task on the current thread that runs all instances of a bird of species `B`.
@@ -125,8 +125,8 @@ pub(super) struct Rare {
     failures: Option<Failures>,
     /// The state to restore the first instance from.
     pub(super) snapshot: Option<Bytes>,
-    /// Snapshots from duplicate instances of the bird, such as one that ran across a partition.
-    /// They are merged into the next instance on this nest.
+    /// Snapshots from duplicate instances of the bird, for example from the other side of a network
+    /// partition. They are merged into the next instance on this nest.
     merges: Vec<Bytes>,
 }
 
@@ -180,14 +180,14 @@ impl Restarter {
         &self.entry().name
     }
 
-    /// Whether this is the first hatch of a newly started bird. If it fails, the start request
-    /// fails, and the hatch isn't retried.
+    /// Whether this is the first hatch of a newly started bird. Such a hatch isn't retried: its
+    /// failure makes the start request fail.
     pub(super) fn is_first_hatch(&self) -> bool {
         !self.is_reported && self.why == Why::Start
     }
 
-    /// Hatches the bird for the first time. Nearly all hatches finish in one poll, so this polls
-    /// once and boxes a future only if it has to wait.
+    /// Hatches the bird for the first time. Nearly all hatches finish in one poll, so the hatch is
+    /// first polled in place. It is moved into a boxed future only if it has to wait.
     fn first_hatch<B: Bird>(mut self, cx: &mut Context<'_>) -> BirdTask<B> {
         if let Poll::Ready(end) = self.poll_commands(cx) {
             return BirdTask::Waiting(Box::pin(self.next_instance(Err(end))));
@@ -283,8 +283,8 @@ impl Restarter {
         .await
     }
 
-    /// Runs `work` to completion. If the nest's core ends the bird first, cancels `work` and
-    /// returns how the bird ended.
+    /// Runs `work` to completion, unless the nest's core ends the bird first. In that case, cancels
+    /// `work` and returns the `InstanceEnd` as the error.
     async fn unless_ended<T>(&mut self, work: impl Future<Output = T>) -> Result<T, InstanceEnd> {
         tokio::select! {
             biased;
@@ -364,7 +364,7 @@ impl Restarter {
                 Some(Command::Idle) if self.entry().cancel_idle_end() => continue,
                 Some(Command::Idle) => InstanceEnd::Idle,
                 Some(Command::Depart) => InstanceEnd::Departed(None),
-                // No more commands can come, because the nest shuts down.
+                // The command queue is closed, because the nest is shutting down.
                 None => InstanceEnd::Stopped(EndWhy::Stopped, None),
             });
         }
@@ -397,7 +397,8 @@ impl Restarter {
                 self.attempt += 1;
                 return false;
             }
-            // A pending `End` command takes precedence over a move to another nest.
+            // If the nest's core has queued an `End` command, end the bird even if it was about to
+            // move to another nest.
             Err(InstanceEnd::Stopped(_, state) | InstanceEnd::Departed(state))
                 if let Some(why) = self.commands.pending_end() =>
             {
@@ -417,8 +418,8 @@ impl Restarter {
         true
     }
 
-    /// Counts a crash and waits for the backoff. If the bird must not hatch again, returns how it
-    /// ended.
+    /// Counts a crash and waits for the backoff. Returns an error if the bird must not hatch again:
+    /// it has exceeded its restart limit, or the nest's core ended it during the wait.
     async fn after_crash(&mut self, reason: String) -> Result<(), InstanceEnd> {
         self.entry().with(|state| state.enter(Phase::Hatching));
         match self.record_crash(reason.clone()) {

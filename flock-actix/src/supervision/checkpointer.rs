@@ -53,8 +53,8 @@ impl Checkpointer {
         let number = self.checkpoints.begin();
         in_flight.touched.set(false);
         (self.last, self.pause) = (Some(Instant::now()), None);
-        // `begin` cleared the request, so register the waker for the next one. If that request has
-        // already arrived, this task must be polled again at once.
+        // `begin` cleared the request, so register the waker again. If a new request has already
+        // arrived, have this task polled again at once.
         if self.checkpoints.is_wanted(task.waker()) {
             task.waker().wake_by_ref();
         }

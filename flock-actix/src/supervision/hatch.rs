@@ -51,9 +51,9 @@ impl<B: Bird> Hatch<B> {
                 Ok(args) => Box::pin(async move {
                     B::hatch(args, &hatching).await.map_err(|error| failed(&error, is_first))
                 }),
-                // This is a failed hatch and not a crash, so it doesn't count against the restart
-                // limit. Unless the bird is new, the hatch is retried. After a move or an upgrade,
-                // another build may be able to decode the arguments.
+                // Undecodable arguments count as a failed hatch rather than a crash, so the restart
+                // limit doesn't apply. The hatch is retried unless the bird is new, because a move
+                // or an upgrade may bring the bird to a build that can decode the arguments.
                 Err(error) => {
                     let reason = format!("its arguments are {error}");
                     Box::pin(ready(Err(InstanceEnd::NotHatched(reason))))

@@ -15,7 +15,7 @@ use crate::delivery::DataPlane;
 const MAX_REPORTS: usize = 16;
 
 thread_local! {
-    /// Hatches on this thread that haven't been reported yet, and their nest.
+    /// This thread's batch of unsent hatch reports, and the nest that they belong to.
     static HATCHED: RefCell<(Option<Arc<DataPlane>>, Vec<Input>)> =
         const { RefCell::new((None, Vec::new())) };
 }
@@ -43,8 +43,8 @@ pub(super) fn add(plane: &Arc<DataPlane>, hatched: Input) {
 
 /// Sends the reports that were gathered on this thread.
 pub(super) fn flush() {
-    // `take` ends the borrow of the thread-local before the reports are sent, because the receiver
-    // may borrow it again.
+    // Don't keep the thread-local borrowed while sending, because the code that receives the
+    // reports may borrow it too. `take` releases the borrow first.
     if let (Some(plane), inputs) = HATCHED.take() {
         plane.nest.tell_all(inputs);
     }

@@ -57,9 +57,9 @@ impl IdleTimer {
         if Pin::new(&mut next).poll(task).is_ready() {
             task.waker().wake_by_ref();
         }
-        // The bird also counts as busy while any nest might be running version 0.1.0
-        // (`has_profiles` is false). In such a flock, a call can't restart an idle bird, so the
-        // bird must keep running.
+        // Treat the bird as busy while `has_profiles` is false, which means that some nest may run
+        // version 0.1.0. Calls can't start birds in such a flock, so an idle bird must keep
+        // running.
         let is_busy =
             !entry.may_sleep() || has_work(in_flight) || !entry.home.view().has_profiles();
         let is_idle = !is_busy && self.quiet_ticks > TICKS;
@@ -83,14 +83,15 @@ pub(super) fn end_idle<B: Bird>(
     in_flight: Rc<LazyInFlight>,
 ) {
     let (save, limit) = (bird.before_idle_end(), entry.home.settings.drain_timeout);
-    // Counts the save as a call in progress, so that moving or stopping the bird waits for it.
+    // Count `save` as a call in progress, so that the bird isn't moved or stopped until it has
+    // saved its state.
     let saving = in_flight.get_or_init(Rc::default).begin();
     ctx.wait(fut::wrap_future(async move {
         let saved = timeout(limit, save).await;
         drop(saving);
         match saved.unwrap_or_else(|_| Err(anyhow::anyhow!("it took longer than {limit:?}"))) {
-            // A snapshot from a duplicate instance arrived during the save. Keep running, because
-            // that snapshot still has to be merged and saved.
+            // A snapshot from a duplicate instance arrived while the bird was saving its state.
+            // Keep running, because that snapshot still has to be merged and saved.
             Ok(()) if has_work(&in_flight) => {}
             Ok(()) => entry.end_idle(),
             Err(error) => entry

@@ -34,8 +34,7 @@ use crate::supervision::watchdog::RunningBird;
 /// tasks.
 const MESSAGES_PER_POLL: usize = 64;
 
-/// How an instance ended: `Ok` if the actor stopped itself, or `Err` with the message if it
-/// panicked.
+/// How an instance ended: `Ok` if the actor stopped itself, or `Err` with the panic message.
 type Ended = Result<(), String>;
 
 pub(super) struct Instance<B: Bird> {
@@ -111,8 +110,8 @@ impl<B: Bird> Instance<B> {
     /// limited time to finish, and are then interrupted. If the instance stops itself or panics in
     /// the meantime, returns how it ended.
     ///
-    /// `continues` means that another instance will take over. If the species supports migration, a
-    /// snapshot is then taken before the actor stops.
+    /// Set `continues` if another instance will take over. A snapshot is then taken before the
+    /// actor stops, provided that the species supports migration.
     ///
     /// The entry's phase must be `Ending`, so that the bird handles no further message.
     pub(super) async fn wind_down(
@@ -189,15 +188,16 @@ impl<B: Bird> Drop for Instance<B> {
 
 /// Passes messages from the inbox to the bird.
 ///
-/// This is an actor future that calls the handlers directly. The messages don't go through the
-/// actor's mailbox, because that is lost in a crash. The inbox survives, and the next instance
-/// reads it.
+/// This is an actor future that calls the handlers directly. It bypasses the actor's mailbox,
+/// because a crash destroys the mailbox. The inbox survives a crash, and the next instance reads
+/// it.
 struct Pump {
     entry: Arc<Entry>,
     in_flight: Rc<LazyInFlight>,
     checkpointer: Option<Box<Checkpointer>>,
     idle: Option<Box<IdleTimer>>,
-    /// Whether the next message may have waited in the inbox. If so, its deadline must be checked.
+    /// Whether the next message needs a deadline check, because it may have spent time in the
+    /// inbox.
     may_have_waited: bool,
 }
 
@@ -239,9 +239,9 @@ impl Pump {
         ctx: &mut Context<B>,
         task: &mut TaskContext<'_>,
     ) {
-        // Deadlines are only checked for messages that may have waited, because reading the clock
-        // costs as much as everything else in this function. A message that arrives while the bird
-        // is idle is handled at once.
+        // Skip the deadline check where possible, because reading the clock costs as much as
+        // everything else in this function. A message that arrives while the bird is idle is
+        // handled at once, so it needs no check.
         let mut may_have_waited = std::mem::replace(&mut self.may_have_waited, true);
         let mut now = None;
         for _ in 0..MESSAGES_PER_POLL {
@@ -253,9 +253,9 @@ impl Pump {
             }
             let (envelope, more) = self.entry.pop(task.waker());
             let Some(envelope) = envelope else {
-                // If `more` is set here, messages are queued but the bird's phase isn't `Running`
-                // yet. These messages may wait a long time, so the next poll must check their
-                // deadlines.
+                // No message was returned. If `more` is set nevertheless, the inbox has messages
+                // but the bird's phase isn't `Running`. These messages may wait a long time, so the
+                // next poll must check their deadlines.
                 self.may_have_waited = more;
                 return;
             };

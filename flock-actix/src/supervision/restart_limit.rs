@@ -18,8 +18,8 @@ pub(super) struct CrashLog {
 }
 
 impl CrashLog {
-    /// Allows at most `limit` restarts within `window`. `ages` holds the time since each of the
-    /// bird's crashes on previous nests.
+    /// Allows at most `limit` restarts within `window`. `ages` lists the bird's crashes on previous
+    /// nests, as the time elapsed since each crash.
     pub(super) fn new(
         limit: u32,
         window: Duration,

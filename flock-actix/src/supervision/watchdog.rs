@@ -27,8 +27,9 @@ const CHECK_INTERVAL: Duration = Duration::from_millis(500);
 /// logged each time the blocked time has doubled.
 const FIRST_WARNING: Duration = Duration::from_secs(1);
 
-/// One check adds at most this much to a worker's measured blocking time. The cap is below
-/// [`FIRST_WARNING`], so that suspending the whole process doesn't cause a false warning.
+/// One check adds at most this much to a worker's measured blocking time. If the whole process is
+/// suspended, a long time passes between two checks. This cap is below [`FIRST_WARNING`], so such a
+/// gap doesn't cause a false warning.
 const MAX_PER_CHECK: Duration = Duration::from_millis(750);
 
 impl RunningBird {
@@ -79,7 +80,7 @@ struct Watched {
     activity: Arc<Activity>,
     pings: u64,
     last_activity: Snapshot,
-    /// How long the thread has been blocked, at least.
+    /// A lower bound on how long the thread has been blocked.
     blocked: Duration,
     warn_at: Duration,
     /// What blocked the thread at the time of the last warning.

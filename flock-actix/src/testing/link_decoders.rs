@@ -52,8 +52,8 @@ pub fn frames<'a>(
     (frames, None)
 }
 
-/// An encrypted link between two nests with the same key. Each operation starts from the link's
-/// initial state.
+/// An encrypted link between two nests with the same key. It keeps no state between calls: each
+/// `seal` or `open` acts as if the link had just been opened.
 pub struct SealedLink {
     keys: Keyring,
     caller: Ciphers,
@@ -75,7 +75,8 @@ impl SealedLink {
         self.keys.respond(FLOCK, first).is_ok()
     }
 
-    /// Encrypts these writes as the dialling nest would, and returns all bytes for the network.
+    /// Encrypts each item of `flushes` as one write of the dialling nest. Returns the bytes that
+    /// would be sent over the network.
     ///
     /// # Errors
     /// The encryption failed.
@@ -90,9 +91,10 @@ impl SealedLink {
         Ok(wire.into_inner())
     }
 
-    /// Decrypts a stream, received in these pieces, as the accepting nest would. Returns the plain
-    /// bytes before the first invalid record, and the error of that record if there is one. With
-    /// `trusted`, the peer counts as authenticated, so that long records are allowed.
+    /// Decrypts a stream as the accepting nest would. The stream arrives in the given pieces.
+    /// Returns the plaintext, and an error if decryption stopped at an invalid record.
+    ///
+    /// If `trusted` is set, the peer counts as authenticated, so long records are allowed.
     pub fn open<'a>(
         &self,
         trusted: bool,

@@ -43,7 +43,8 @@ pub(super) enum Fault {
     Stubborn,
 }
 
-/// Injects `fault` into the first N instances of a bird, where N is `lives`.
+/// Which fault to inject into a bird. `lives` is how many instances get the fault, starting with
+/// the first.
 #[derive(Debug, Default, Serialize)]
 pub(super) struct Plan {
     pub(super) fault: Fault,
@@ -147,7 +148,8 @@ impl Bird for Probe {
 #[derive(Debug, Message, Serialize, Deserialize)]
 #[rtype(result = "u64")]
 pub(super) struct Add(pub(super) u64);
-/// The handler returns a plain future, which waits until the test opens the named gate.
+/// Makes the bird answer once the test opens the named gate. The handler waits in a plain future,
+/// not in an actor future.
 #[derive(Debug, Message, Serialize, Deserialize)]
 #[rtype(result = "u64")]
 pub(super) struct Later(pub(super) String);
@@ -233,7 +235,8 @@ impl<'de> Deserialize<'de> for Flaw {
     }
 }
 
-/// A message with an injected fault. The number selects which fault to inject into the answer.
+/// A message with an injected fault. The second field selects another fault, which the handler
+/// injects into the answer.
 #[derive(Debug, Message, Serialize, Deserialize)]
 #[rtype(result = "Result<Flaw, ()>")]
 pub(super) struct Flawed(pub(super) Flaw, pub(super) u8);
@@ -451,7 +454,7 @@ impl Handler<Stop> for Prompt {
     }
 }
 
-/// A bird that hatches once the test has opened its gate.
+/// A bird whose `hatch` waits until the test opens the gate named in the bird's arguments.
 pub(super) struct Shy;
 
 impl Actor for Shy {

@@ -44,7 +44,7 @@ async fn commands_arrive_in_order_until_the_instance_is_removed() {
 async fn a_command_and_the_removal_of_the_instance_wake_the_task() {
     let (entry, mut commands) = instance();
     let waits = actix_rt::spawn(async move { (commands.next().await, commands.next().await) });
-    // Lets the task start to wait before the command is sent.
+    // Yield, so that the task is already waiting when the command is sent.
     tokio::task::yield_now().await;
     assert!(send(&entry, Command::Depart));
     tokio::task::yield_now().await;

@@ -112,7 +112,7 @@ pub(super) fn with_settings(settings: Settings) -> Plane {
     planes(1, settings).remove(0)
 }
 
-/// Nests 1 to `count`, each with links to all others.
+/// Creates `count` nests with ids starting at 1. Each nest has links to all others.
 pub(super) fn planes(count: u64, settings: Settings) -> Vec<Plane> {
     let net = Arc::new(MemNet::default());
     let ids: Vec<_> = (1..=count).map(NestId).collect();
@@ -368,7 +368,7 @@ impl Links for MemLinks {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Mode {
     Open,
-    /// Frames are accepted but stay in the buffer.
+    /// The link accepts frames, but keeps them in its buffer instead of delivering them.
     Held,
     Full,
     Closed,

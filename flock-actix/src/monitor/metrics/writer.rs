@@ -1,4 +1,5 @@
-//! Writes metrics with the prefix `flock_`. A row consists of label values and a metric's value.
+//! Writes metrics with the prefix `flock_`. A metric with labels is passed as `rows`: one row per
+//! time series, with its label values and its current value.
 
 use std::fmt;
 

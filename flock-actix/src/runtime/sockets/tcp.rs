@@ -11,7 +11,7 @@ use tokio::net::{TcpListener, TcpStream};
 
 use crate::runtime::sockets::{ReadHalf, Stream, WriteHalf};
 
-/// Listening sockets for all addresses of a name.
+/// Listening sockets for all addresses that a host name resolves to.
 #[derive(Debug)]
 pub(crate) struct Listener {
     listeners: Vec<TcpListener>,

@@ -37,7 +37,8 @@ use crate::runtime::lock;
 use crate::runtime::sockets::turmoil::conn::{Conn, Phase};
 use crate::runtime::sockets::turmoil::segment::{Key, MAX_DATAGRAM, Segment, Word};
 
-/// The UDP port of every host. The segments for all simulated TCP ports go through this port.
+/// Each host binds this one UDP port, which carries the segments for all of its simulated TCP
+/// ports.
 const PORT: u16 = 6;
 
 /// How often connections are checked for segments that must be retransmitted.
@@ -63,7 +64,7 @@ struct State {
     rng: Rng,
     doors: BTreeMap<u16, Waiting>,
     conns: BTreeMap<Key, Conn>,
-    /// Connections that a simulated firewall has forgotten. All of their segments are dropped.
+    /// Connections that a simulated firewall no longer tracks. All of their segments are dropped.
     forgotten: BTreeSet<Key>,
     outbox: VecDeque<(SocketAddr, Segment)>,
     /// A deliberate bug that simulations should find:
@@ -204,7 +205,7 @@ impl Host {
     async fn until<R>(&self, key: Key, done: impl Fn(&Conn) -> Option<R>) -> Option<R> {
         let changed = lock(&self.0.state).conns.get(&key)?.changed.clone();
         loop {
-            // Registers before checking, so that no change is missed in between.
+            // Subscribe to changes before checking the connection, so that no change is missed.
             let change = changed.notified();
             let found = lock(&self.0.state).conns.get(&key).map(&done)?;
             if found.is_some() {

@@ -18,7 +18,8 @@ use tokio::sync::{oneshot, watch};
 use crate::runtime::host::Host;
 use crate::runtime::threads::{Control, Executor, Executors, Threads, WORKER, Worker};
 
-/// A thread that hasn't ended after this time is considered blocked.
+/// How long shutdown waits for the threads to exit. A thread that takes longer is considered
+/// blocked.
 const BLOCKED: Duration = Duration::from_secs(1);
 
 /// How often a thread checks that its arbiter still runs.
@@ -112,8 +113,8 @@ impl BirdThreads {
                 // When the thread exits, this task is dropped. Dropping `end` then sets
                 // `worker_ended`.
                 let _end = end;
-                // Also end this task if the arbiter stops. That matters on the first worker: its
-                // thread runs the `System` too, and so keeps running without the arbiter.
+                // Also end this task if only the arbiter stops. This can happen on the first
+                // worker, whose thread outlives the arbiter because it also runs the `System`.
                 while Arbiter::current().spawn_fn(|| {}) {
                     tokio::time::sleep(CHECK_EVERY).await;
                 }

@@ -33,8 +33,8 @@ impl Trust {
             roots.add(certificate).map_err(|e| e.to_string())?;
         }
         let roots = Arc::new(roots);
-        // Accepts certificates whose revocation status is unknown. A revocation list covers only
-        // the certificates of one issuer, and there may be others, such as an intermediate
+        // Accept certificates whose revocation status is unknown. A revocation list covers only one
+        // issuer, but a certificate may come from a different issuer, such as an intermediate
         // authority.
         let of_diallers =
             WebPkiClientVerifier::builder_with_provider(roots.clone(), provider.clone())

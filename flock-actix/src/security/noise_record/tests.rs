@@ -156,8 +156,8 @@ fn bytes_count_as_sent_once_their_record_is_sent() {
     };
     let blocked = one.sealer.try_write(b"some", write).unwrap_err();
     assert_eq!(blocked.kind(), io::ErrorKind::WouldBlock);
-    // The first call left its record (`some`) unfinished. The next call only finishes that record,
-    // so it reports four bytes as sent although it is given more.
+    // The record for `some` is only partly written. The next call finishes that record and does
+    // nothing else. So it returns 4, even though it is passed more bytes.
     room.set(1000);
     assert_eq!(one.sealer.try_write(b"some and more", write).unwrap(), 4);
     room.set(1000);

@@ -46,7 +46,7 @@ pub(super) struct Conn {
     me: Key,
     pub(super) peer: SocketAddr,
     pub(super) phase: Phase,
-    /// Notified of every change that a reader or a writer may be waiting for.
+    /// Wakes waiting readers and writers when the connection's state changes.
     pub(super) changed: Arc<Notify>,
     sent: Sent,
     received: Received,
@@ -54,8 +54,7 @@ pub(super) struct Conn {
     has_reader: bool,
     /// Whether the writing half still exists.
     has_writer: bool,
-    /// How many segments were retransmitted. The host adds this number to its own count and resets
-    /// it.
+    /// How many segments were retransmitted since the host last added this counter to its total.
     pub(super) again: u64,
 }
 
@@ -146,8 +145,8 @@ impl Conn {
         Segment { to: self.me.other_end(), acked: self.received.next, word }
     }
 
-    /// Whether the connection can be removed. Both halves must be dropped. Unless the connection
-    /// was reset, all data must also be acknowledged.
+    /// Whether the connection can be removed. That is the case once both halves have been dropped,
+    /// and the connection was either reset or has had all its data acknowledged.
     pub(super) fn is_done(&self) -> bool {
         let sent = self.phase == Phase::Reset || self.sent.open.is_empty();
         !self.has_reader && !self.has_writer && sent

@@ -41,7 +41,7 @@ pub(super) enum Word {
     /// Confirms the connection.
     Opened,
     /// Carries bytes that start at stream position `at`. If `last` is set, the stream ends after
-    /// them. The end takes up one stream position, as if it were a byte.
+    /// them. Like TCP's FIN, this end marker takes up one stream position.
     Data { at: u64, bytes: Bytes, last: bool },
     /// Carries nothing but the acknowledgement (`acked`).
     Ack,

@@ -1,4 +1,4 @@
-//! Tests that simulated connections behave like TCP where nests rely on it.
+//! Tests that simulated connections have the TCP behaviour that nests rely on.
 
 use std::cell::Cell;
 use std::io::ErrorKind;
