@@ -118,8 +118,8 @@ const BENCHES: &[Bench] = &[
 /// The subcommand that makes `bench` run as a nest. Benches use it to spawn their nests.
 pub const AS_NEST: &str = "nest-under-test";
 
-/// Runs this program as a child process of a bench. `word`, the program's first argument, selects
-/// the role. Returns `None` if there is no such role.
+/// Runs this program as a bench's child process, such as a nest or an echo server. `word` is the
+/// program's first argument, and selects the kind of child. Returns `None` if `word` is unknown.
 pub fn play(word: &str) -> Option<anyhow::Result<()>> {
     calls::play(word).or_else(|| soak::play(word)).or_else(|| demand::nest::play(word))
 }

@@ -9,9 +9,9 @@ use crate::protocol::Raised;
 /// What is known about one bird.
 #[derive(Debug, Default)]
 struct Account {
-    /// One entry for each time the bird started counting from zero, oldest first. An entry holds
-    /// the bird's fencing token at that time, and the number of acknowledged calls since. A move
-    /// that keeps the state adds no entry, because the bird still reports its original token.
+    /// The bird's history, oldest first. A new entry begins whenever the bird starts counting from
+    /// zero. Each entry is (fencing token at that time, acknowledged calls since then). A move that
+    /// keeps the state adds no entry, because the bird still reports its original token.
     lives: Vec<(u64, u64)>,
     /// Number of calls that failed. The bird may have counted some of them.
     open: u64,
@@ -102,7 +102,7 @@ impl CallLedger {
     }
 
     /// Checks everything recorded so far, and returns how many birds lost their state since the
-    /// last check. `may_forget` says which birds are allowed to lose it.
+    /// last check. `may_forget` selects the birds for which state loss is acceptable.
     ///
     /// # Panics
     /// If any other bird lost its state, or if a bird reported a wrong count.

@@ -16,8 +16,8 @@ pub(crate) fn target_dir() -> anyhow::Result<PathBuf> {
     Ok(target.to_owned())
 }
 
-/// Builds the program of `package` with its locked dependencies, and returns the program's path.
-/// The build output goes to `folder` below [`target_dir`].
+/// Builds the binary of `package` with its locked dependencies, and returns the binary's path. The
+/// build output goes to the subdirectory `folder` of [`target_dir`].
 pub(crate) fn build(
     package: &Path,
     folder: &str,

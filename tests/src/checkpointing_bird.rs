@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 #[rtype(result = "Result<u64, String>")]
 pub struct Keep;
 
-/// A counter whose acknowledged counts survive the death of one nest.
+/// A counter that never loses an acknowledged increment if a single nest dies.
 #[derive(Debug)]
 pub struct CheckpointingBird {
     kept: u64,

@@ -25,11 +25,12 @@ pub struct Cores {
     /// Frames in transit, as (sender, receiver, bytes).
     wire: VecDeque<(usize, usize, Bytes)>,
     links: BTreeSet<(usize, usize)>,
-    /// Nests that neither send nor receive frames that synchronise registries.
+    /// Nests that are cut off from registry replication: registry frames to and from them are
+    /// dropped.
     deaf: BTreeSet<usize>,
     answers: BTreeMap<(usize, ReqId), Answer>,
     last_req: u64,
-    /// Number and total size of the delivered frames that synchronise registries. The size includes
+    /// The registry frames delivered so far: (number of frames, total bytes). The bytes include
     /// length prefixes.
     pub traffic: (u64, u64),
     /// The CPU time that each nest spent on its last hash ring change.
@@ -42,7 +43,8 @@ pub struct Decision {
     view: Option<Fingerprint>,
     /// Time to handle the input that changed the ring.
     pub entered: Duration,
-    /// Time to handle the last peer's ack of the new ring. `None` if the nest needed no acks.
+    /// Peers acknowledge the new ring. This is the time to handle the last of those acks, or `None`
+    /// if the nest needed none.
     pub settled: Option<Duration>,
 }
 
@@ -73,8 +75,7 @@ impl Cores {
         for n in 0..nests {
             all.add(n, config);
             // A nest's id consists of the current millisecond and random bits. Nests that start in
-            // the same millisecond could get equal ids, so let a millisecond pass between two
-            // starts.
+            // the same millisecond could get equal ids, so start them a millisecond apart.
             all.pass(Duration::from_millis(1));
         }
         all.pass_until("all are up", Duration::from_secs(60), |all| all.are_up());
@@ -108,8 +109,8 @@ impl Cores {
         self.nests.iter().enumerate().filter_map(|(at, nest)| Some((at, nest.as_ref()?)))
     }
 
-    /// Whether the flock is ready: every nest sees all others as up, and may start and stop its own
-    /// birds.
+    /// Whether the flock is ready. Every nest must see all others as up, and must be allowed to
+    /// start and stop the birds that it owns.
     pub fn are_up(&self) -> bool {
         let count = self.living().count();
         self.living().all(|(_, nest)| {

@@ -55,8 +55,8 @@ type LifeKey = (String, u64);
 #[derive(Debug)]
 pub struct CounterBird {
     life: LifeKey,
-    /// The number of calls that each instance has counted. With separate counts, merging two
-    /// instances after a partition never counts a call twice.
+    /// The number of calls that each instance has counted. The counts are kept separate so that
+    /// merging two instances after a partition never counts a call twice.
     counted: BTreeMap<LifeKey, u64>,
     begun: u64,
     /// Bytes that make the state as large as a test wants.

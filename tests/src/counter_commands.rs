@@ -1,5 +1,5 @@
-//! Implements the test commands for the species `CounterBird` and `DiaryBird`. They run in the nest
-//! under test.
+//! Implements the test commands for the species `CounterBird` and `DiaryBird`. This code runs in
+//! the nest under test.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -20,7 +20,7 @@ const PATIENCE: Duration = Duration::from_secs(10);
 /// hundreds of retry loops would otherwise keep the CPU busy.
 const PAUSE: Duration = Duration::from_millis(20);
 
-/// Runs `deed` for each of these birds, up to 64 at a time.
+/// Runs the async function `deed` for each of these birds, up to 64 at a time.
 pub async fn each<T, F>(
     flock: &Flock,
     names: Vec<String>,

@@ -24,7 +24,8 @@ const REST: Duration = Duration::from_secs(20);
 const GONE: Duration = Duration::from_secs(40);
 
 /// `KEEPERS` is the number of [`CheckpointingBird`](crate::checkpointing_bird::CheckpointingBird)s.
-/// `KEEPING` is how long a caller keeps calling them when a nest is killed.
+/// These birds are called continuously while a nest is killed. `KEEPING` is the duration of that
+/// load.
 const KEEPERS: usize = 20;
 const KEEPING: Duration = Duration::from_secs(2);
 
@@ -50,7 +51,7 @@ pub struct Done {
 /// state on another nest.
 #[derive(Debug)]
 pub struct Deployment {
-    /// The program of the current build, with its first arguments.
+    /// The command line that runs a nest of the current build.
     current: Vec<String>,
     nests: Nests,
     callers: [Caller; 2],
@@ -225,10 +226,10 @@ fn start(current: &[String], build: Build, name: &str, others: &Nests, weight: u
     }
 }
 
-/// Runs `deed` while both callers use the flock.
+/// Runs the closure `deed` while both callers put load on the flock.
 #[track_caller]
 fn while_in_use(callers: &mut [Caller; 2], deed: impl FnOnce()) {
-    /// Ends the callers even if `deed` panics. They would run forever otherwise.
+    /// A drop guard that stops the callers. Without it, they would run forever if `deed` panics.
     struct End<'a>(&'a AtomicBool);
     impl Drop for End<'_> {
         fn drop(&mut self) {
@@ -262,7 +263,8 @@ impl Caller {
         Self { nest, birds, call_ledger: CallLedger::default(), guests: 0 }
     }
 
-    /// Calls, starts and stops birds until `end` is set, but for at least one round.
+    /// Calls, starts and stops birds in rounds, until `end` is set. Always completes at least one
+    /// round.
     fn work(&mut self, end: &AtomicBool) {
         loop {
             let ends = end.load(Ordering::Acquire);
@@ -281,8 +283,8 @@ impl Caller {
         raise(&self.nest, &self.birds)
     }
 
-    /// Calls each bird, sends it a cast, and calls it again. No cast may be lost, because all nests
-    /// are up.
+    /// Calls each bird, sends it a cast, and calls it again. All nests are up, so every cast must
+    /// arrive.
     #[track_caller]
     fn call_and_cast(&mut self) {
         let raised = self.raise();

@@ -103,8 +103,9 @@ pub mod later {
             Pages { lines: self.0.clone() }
         }
 
-        /// `pages` is an error if the snapshot has the old format. Birds named "dear…" convert such
-        /// a snapshot. Other birds return the error, so they start afresh from their arguments.
+        /// `pages` is an error if the snapshot has the old format. If the bird's name starts with
+        /// "dear", the bird converts the old snapshot. Any other bird returns the error, and so
+        /// starts afresh from its arguments.
         fn restore(
             (): (),
             pages: Result<Pages, SnapshotError>,

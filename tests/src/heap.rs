@@ -3,7 +3,8 @@
 //! The program must use [`Counted`] as its global allocator. Only requested sizes are counted. The
 //! system's allocator needs more: about 8 bytes for each allocation, plus rounding.
 
-// Only a global allocator sees every allocation.
+// This module needs `unsafe` to implement a global allocator, which is the only way to see every
+// allocation.
 #![expect(unsafe_code, reason = "GlobalAlloc is an unsafe trait")]
 
 use std::alloc::{GlobalAlloc, Layout, System};
@@ -60,7 +61,7 @@ unsafe impl GlobalAlloc for Counted {
 /// included.
 ///
 /// # Panics
-/// If the program's global allocator isn't [`Counted`]. Nothing would be counted.
+/// If the program's global allocator isn't [`Counted`], because nothing could be measured.
 pub fn growth<T>(work: impl FnOnce() -> T) -> (T, i64) {
     let turn = TURN.lock().unwrap_or_else(std::sync::PoisonError::into_inner);
     COUNTS.store(true, Ordering::Relaxed);
@@ -80,7 +81,7 @@ pub fn growth<T>(work: impl FnOnce() -> T) -> (T, i64) {
 /// included.
 ///
 /// # Panics
-/// If the program's global allocator isn't [`Counted`]. Nothing would be counted.
+/// If the program's global allocator isn't [`Counted`], because nothing could be measured.
 pub fn peak<T>(work: impl FnOnce() -> T) -> (T, i64) {
     let ((done, peak), _) = growth(|| {
         let before = BYTES.load(Ordering::Relaxed);

@@ -1,4 +1,4 @@
-//! Configures nests with the key in the environment variable `FLOCK_KEY`, if it is set.
+//! If the environment variable `FLOCK_KEY` is set, configures nests to use it as their key.
 
 use flock_actix::{Builder, ClusterKey, Flock, KeyError};
 

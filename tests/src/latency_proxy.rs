@@ -44,7 +44,7 @@ impl LatencyProxy {
         self.carried.load(Ordering::Relaxed)
     }
 
-    /// Stops forwarding in both directions, like a cut network. Connections stay open.
+    /// Simulates a network partition: stops forwarding in both directions. Connections stay open.
     pub fn cut(&self) {
         self.cut.store(true, Ordering::Relaxed);
     }
@@ -123,7 +123,7 @@ fn read_data(mut from: TcpStream, delay: Duration, lane: &Sender<Piece>) {
     }
 }
 
-/// Writes each queued piece when its delay has passed.
+/// Writes each queued chunk once its delivery time has come.
 fn deliver(mut to: TcpStream, lane: &Receiver<Piece>, carried: &AtomicU64, cut: &AtomicBool) {
     for (at, bytes) in lane {
         thread::sleep(at.saturating_duration_since(Instant::now()));

@@ -239,11 +239,11 @@ impl<T: DeserializeOwned> Pending<T> {
         self.try_wait().unwrap_or_else(|e| panic!("{e:#}"))
     }
 
-    /// Like [`Self::wait`], but returns an error instead of panicking, for nests that may end
-    /// before they answer.
+    /// Like [`Self::wait`], but returns an error instead of panicking. Use it if the nest may exit
+    /// before it answers.
     ///
     /// # Errors
-    /// If the nest has ended, doesn't answer in time, or sent an answer of another type.
+    /// If the nest has exited, doesn't answer in time, or sent an answer of the wrong type.
     pub fn try_wait(self) -> anyhow::Result<T> {
         let answer = self.answer.recv_timeout(PATIENCE);
         let answer = answer.with_context(|| format!("{}, but", self.asked))?;

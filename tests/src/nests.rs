@@ -97,8 +97,8 @@ impl Nests {
         self.join_of(Build::Released, name, |orders| orders);
     }
 
-    /// Starts a nest of this build on the loopback, with all others as seeds. `more` can change the
-    /// [`Orders`] with which the nest starts.
+    /// Starts a nest of the given `build` on the loopback, with all others as seeds. `more` can
+    /// change the [`Orders`] with which the nest starts.
     #[track_caller]
     pub fn join_of(&mut self, build: Build, name: &str, more: impl FnOnce(Orders) -> Orders) {
         let program = match build {
@@ -188,7 +188,7 @@ impl Nests {
         );
     }
 
-    /// Makes a nest call each `CounterBird` once. Birds that don't answer are not called again.
+    /// Makes a nest call each `CounterBird` once, without retries.
     #[track_caller]
     pub fn raise_once(&self, nest: &str, names: &[String], deadline: Duration) -> Vec<Raised> {
         let (names, patience) = (names.to_vec(), Duration::ZERO);
@@ -221,7 +221,7 @@ impl Nests {
         self.all().flat_map(downs).collect()
     }
 
-    /// Makes all nests forget which birds have moved so far.
+    /// Clears every nest's record of which birds have moved.
     #[track_caller]
     pub fn forget_travels(&self) {
         self.all().for_each(|nest| nest.ask(Command::ForgetTravels));
@@ -388,7 +388,7 @@ pub fn census<'a>(nests: impl IntoIterator<Item = &'a Nest>) -> Census {
 /// Checks that each of these birds runs exactly once, and no other bird runs.
 ///
 /// # Errors
-/// The error lists the birds that don't run, shouldn't run, or run twice.
+/// If any bird is missing, unexpected or duplicated. The message lists these birds.
 pub fn amiss(census: &Census, names: &[String]) -> Result<(), String> {
     let want: BTreeSet<_> = names.iter().collect();
     let missing: Vec<_> = want.iter().filter(|name| !census.contains_key(**name)).collect();

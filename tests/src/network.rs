@@ -15,11 +15,11 @@ use crate::protocol::Orders;
 const PREFIX: &str = "flocktest";
 const PORT: u16 = 7100;
 
-/// Whether this machine can run tests that need network namespaces. If it can't, prints the reason,
-/// bypassing the test harness's output capture.
+/// Whether this machine can run tests that need network namespaces. If not, prints the reason
+/// directly to standard error, so that the test harness doesn't capture it.
 ///
 /// # Panics
-/// If the machine can't run these tests, but `FLOCK_TESTS_REQUIRE` contains `netns`.
+/// If `FLOCK_TESTS_REQUIRE` contains `netns` and the machine can't run these tests.
 #[track_caller]
 pub fn allowed() -> bool {
     let Err(why) = possible() else { return true };
@@ -40,10 +40,10 @@ pub(crate) fn possible() -> Result<(), String> {
 }
 
 /// Network namespaces that are connected by a bridge. Dropping this value removes the namespaces,
-/// so their nests must have ended first.
+/// so stop the nests that run in them first.
 #[derive(Debug)]
 pub struct Network {
-    /// The nests' program, with its first arguments.
+    /// The command line that runs a nest.
     program: Vec<String>,
     prefix: String,
     hosts: u8,
@@ -89,7 +89,7 @@ impl Network {
     }
 
     /// Starts a nest on this host, with all other hosts as seeds. The nest on host 0 is `nest-0`,
-    /// and so on. With `first`, the nest has no seeds, so it founds the flock.
+    /// and so on. If `first` is true, the nest gets no seeds and founds the flock.
     #[track_caller]
     pub fn nest(&self, host: u8, first: bool) -> Nest {
         self.nest_by(&self.program, host, first)

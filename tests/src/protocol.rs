@@ -27,8 +27,7 @@ pub struct Orders {
     pub drain_timeout: Option<Duration>,
     /// The maximum time for leaving the flock; `None` for the default.
     pub leave_timeout: Option<Duration>,
-    /// Whether the nest uses the second build of the species `DiaryBird`, which has another state
-    /// format.
+    /// Whether the nest uses the newer version of `DiaryBird`, which has a different state format.
     pub is_later: bool,
     /// The flock's key, as text.
     pub key: Option<String>,
@@ -56,7 +55,7 @@ impl Orders {
     }
 }
 
-/// The first line that a nest prints, once it has joined the flock.
+/// The first line that a nest prints. The nest prints it after joining the flock.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Hello {
     /// The address on which the nest listens, as `host:port`.
@@ -66,7 +65,7 @@ pub struct Hello {
 /// A command from a test to a nest.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Question {
-    /// Identifies the reply. Replies may arrive in another order than questions.
+    /// Matches the reply to this question. Replies may arrive out of order.
     pub id: u64,
     /// What the nest is asked to do.
     pub command: Command,
@@ -129,8 +128,8 @@ pub enum Command {
     Local,
     /// The number of bird actors in this process, counted without asking the nest. Answer: `usize`.
     Lives,
-    /// Every bird that this nest knows, with the nest that owns it. Answer: `BTreeMap<String,
-    /// String>`.
+    /// Every bird that this nest knows, with the nest that owns it, if any. Answer:
+    /// `BTreeMap<String, Option<String>>`.
     Birds,
     /// The nests that this nest sees. Answer: `Vec<NestSeen>`.
     Nests,
@@ -155,7 +154,7 @@ pub enum Command {
         /// How long to retry; with zero, each bird is called once.
         patience: Duration,
     },
-    /// Send a cast to each of these `CounterBird`s, which adds one to its count. Answer: `()`.
+    /// Send each of these `CounterBird`s a cast that increments its count. Answer: `()`.
     Cast(Vec<String>),
     /// Call a `CounterBird`, which waits this long and then increments its count. Answer:
     /// `Result<Told, String>`.
@@ -168,15 +167,15 @@ pub enum Command {
     Examine(Vec<String>, usize),
     /// How many `CounterBird`s hatched in this process, and when. Answer: `Hatchings`.
     Hatchings,
-    /// Wait until this many birds have moved away from this nest. The count starts at the last
-    /// `ForgetTravels` command. Answer: `()`.
+    /// Wait until this many birds have moved away from this nest since the last `ForgetTravels`
+    /// command. Answer: `()`.
     AwaitMoved(usize),
     /// Which birds moved from and to this nest since `ForgetTravels`. Answer: `Travels`.
     Travels,
     /// Reset the record of moves used by `Travels` and `AwaitMoved`. Answer: `()`.
     ForgetTravels,
-    /// Send this `CounterBird` a call that never ends, or that blocks the bird's thread forever.
-    /// Answer: `()`, once the call has begun.
+    /// Send this `CounterBird` a call whose handler never finishes. Answer: `()`, once the handler
+    /// has started.
     Stick {
         /// The bird's name.
         name: String,
@@ -186,7 +185,7 @@ pub enum Command {
     /// Start a `DiaryBird` with this name, and write this text into it. Answer: `Result<(),
     /// String>`.
     Write(String, String),
-    /// Read the text of a `DiaryBird`, with this nest's build of the species. Answer:
+    /// Read the text of a `DiaryBird`, using this nest's version of the species. Answer:
     /// `Result<String, String>`.
     Read(String),
     /// Call these `CounterBird`s for this long, with a few concurrent callers that pause after each
@@ -197,7 +196,7 @@ pub enum Command {
         /// How long to keep calling.
         span: Duration,
     },
-    /// Counters of this process's health. Answer: `Health`.
+    /// How many panics, rejected frames and warnings this process has had. Answer: `Health`.
     Health,
 }
 
@@ -234,7 +233,7 @@ pub struct Kept {
     pub told: u64,
     /// Number of calls.
     pub asked: u64,
-    /// The count in the last acknowledgement.
+    /// The counter value that the bird returned in its last answer.
     pub last: u64,
 }
 
@@ -245,7 +244,8 @@ impl Kept {
         *self = Self { told: self.told + later.told, asked: self.asked + later.asked, last };
     }
 
-    /// Whether the bird has counted every acknowledged call, and no call twice.
+    /// Whether the bird's count is plausible: at least the number of acknowledged calls, and at
+    /// most the number of all calls.
     pub const fn is_sound(&self) -> bool {
         self.told <= self.last && self.last <= self.asked
     }

@@ -27,7 +27,7 @@ pub const ONE: MessageId = MessageId::of("One");
 /// The message `One`, encoded.
 pub const ONE_BODY: &[u8] = b"\x90";
 
-/// A call id that no nest uses, so a reply to it finds no caller.
+/// A call id that no nest uses. A reply with this id matches no pending call.
 const NO_CALL: CallId = CallId { slot: 0x7fff_fff1, generation: 0x7fff_fff3 };
 
 fn bird() -> BirdName {

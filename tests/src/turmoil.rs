@@ -78,8 +78,8 @@ deeds! {
     clocks,
     /// Restarts of a host or nest under the same name.
     bounces,
-    /// Network faults other than slow links: one-way or two-way cuts, held-back messages and packet
-    /// loss.
+    /// Network faults other than slow links: one-way or two-way partitions, held-back messages and
+    /// packet loss.
     partitions,
     /// Connections that a firewall dropped silently.
     forgotten,
@@ -139,8 +139,8 @@ pub struct ScenarioResult {
     pub broken: Option<Broken>,
     /// Simulated duration in milliseconds.
     pub millis: u64,
-    /// All events that nests reported, the results of all requests and calls, and digests of the
-    /// network traffic, one per line.
+    /// The scenario's log, with one entry per line. It contains all events that nests reported, the
+    /// results of all requests and calls, and digests of the network traffic.
     pub trace: String,
 }
 

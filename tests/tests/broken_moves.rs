@@ -83,7 +83,8 @@ fn birds_that_have_not_moved_yet_keep_their_state_when_the_new_nest_is_killed() 
     for round in 0..ROUNDS {
         nests.forget_travels();
         nests.join("nest-2");
-        // Each round waits for more moves than the last, so the kill hits a later stage each time.
+        // Wait for more moves in each round, so that the kill hits a later stage of the rebalancing
+        // each time.
         nests.nest("nest-0").ask::<()>(Command::AwaitMoved(1 + 8 * round));
         nests.kill("nest-2");
         nests.agree();

@@ -25,8 +25,8 @@ const fn header() -> Header {
     Header { hops: 0, stamp: Hlc(1), author: NestId(0x0199_aaaa_bbbb_cccc), dest: NestId(3) }
 }
 
-/// Checks that decoding takes at most four times as much memory as the frame, plus 64 KiB. This
-/// limit holds for every frame.
+/// Checks that decoding allocates at most 4 × the frame's size + 64 KiB. This limit holds for every
+/// frame.
 fn check(frame: &[u8], decode: impl FnOnce(&[u8]), what: &str) {
     let ((), bytes) = peak(|| decode(frame));
     let most = 4 * frame.len() as i64 + (64 << 10);

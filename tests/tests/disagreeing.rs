@@ -1,5 +1,5 @@
-//! Tests moving birds while nests disagree about membership for several seconds. No bird may run on
-//! two nests.
+//! Tests how birds move while nests disagree about membership for several seconds. No bird may run
+//! on two nests.
 
 use std::thread;
 use std::time::{Duration, Instant};
@@ -39,8 +39,8 @@ fn a_frozen_nest_delays_moves_but_doubles_nothing_while_others_join_and_leave() 
     let mut call_ledger = CallLedger::default();
     call_ledger.note(nests.raise("nest-0", &birds, SOON));
 
-    // Freeze `nest-2`, so that it misses one nest leaving and another joining. The freeze is too
-    // short for the others to declare `nest-2` dead.
+    // Freeze `nest-2`, so that it doesn't notice that one nest leaves and another joins. The freeze
+    // is too short for the others to declare `nest-2` dead.
     nests.nest("nest-2").signal("STOP");
     let leaver = nests.take("nest-1");
     leaver.signal("TERM");

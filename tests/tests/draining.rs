@@ -54,7 +54,7 @@ fn begin_to_leave(nests: &mut Nests, name: &str) -> Nest {
     leaver
 }
 
-/// Checks that all birds run and answer. Returns how many lost their count.
+/// Checks that all birds run and answer. Returns the number of birds that lost their state.
 fn all_live(nests: &Nests) -> usize {
     let names = bird_names();
     let counts = raise(nests, &names);

@@ -160,14 +160,14 @@ async fn a_fence_guards_a_store_through_moves_crashes_kills_and_partitions() {
     clerk.post_all(flock.nest(0)).await;
     let mut before = rows(&store);
 
-    // Crashes: the birds restart on the same nest, with the same fencing token.
+    // Crash the birds. They restart on the same nest, with the same fencing token.
     for name in &clerk.names {
         let boom = flock.nest(0).bird::<Ledger>(name).expect("the name is valid").send(Boom).await;
         assert!(boom.is_err(), "{boom:?}");
     }
     clerk.post_all(flock.nest(0)).await;
 
-    // Moves: a nest joins and takes over birds.
+    // Add a nest, so that some birds move to it.
     flock.start_nest("nest-2").await;
     flock.agree().await;
     flock.one_life_each(BIRDS, PATIENCE).await;
@@ -181,7 +181,7 @@ async fn a_fence_guards_a_store_through_moves_crashes_kills_and_partitions() {
     }
     before = after;
 
-    // A killed nest: its birds hatch on other nests, with greater fencing tokens.
+    // Kill a nest. Its birds hatch on other nests, with greater fencing tokens.
     let lost: Vec<String> =
         flock.nest(1).local_birds().await.iter().map(ToString::to_string).collect();
     flock.kill(1).await;
@@ -197,8 +197,8 @@ async fn a_fence_guards_a_store_through_moves_crashes_kills_and_partitions() {
     }
     assert_eq!(clerk.outdated, 0, "a write was rejected although there was no partition");
 
-    // A partition: each bird runs on both sides, and both instances write to the same store. The
-    // fencing token decides whose write is accepted.
+    // Partition the flock. Each bird now runs on both sides, and both instances write to the same
+    // store. The fencing token decides whose write is accepted.
     flock.partition(&[0], &[2]);
     let both = || async {
         flock.nest(0).local_birds().await.len() == BIRDS

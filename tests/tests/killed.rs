@@ -117,7 +117,7 @@ fn twenty_restarts_under_one_name_leave_one_member() {
 fn a_bird_outlives_the_process_that_started_it() {
     let birds = names(60);
     let mut nests = Nests::of(NEST, 2);
-    // The guest has weight 0, so it runs no birds. All birds hatch on other nests.
+    // The nest `guest` has weight 0, so the birds that it starts all hatch on other nests.
     let seeds = vec![nests.nest("nest-0").address().into()];
     nests.join_by("guest", seeds, 0);
     nests.agree();

@@ -55,7 +55,8 @@ impl Crate {
         }
     }
 
-    /// The path from the crate's root; `None` if the path leads to another crate.
+    /// Resolves `path`, as written in `module`, to a path from the crate's root. Returns `None` if
+    /// the path leads to another crate.
     fn absolute(&self, module: &[String], path: &str) -> Option<Module> {
         let mut parts: Vec<String> = path.split("::").map(|part| part.trim().to_owned()).collect();
         let mut base = module.to_vec();
@@ -93,8 +94,8 @@ impl Crate {
         }
     }
 
-    /// The modules that `module` uses. Excludes the ancestors of `module`, because it is part of
-    /// them.
+    /// The modules that `module` uses. Its own ancestors don't count, because they contain
+    /// `module`.
     fn used_by(&self, module: &[String]) -> BTreeSet<Module> {
         let code = &self.modules[module];
         let private = imports(code).into_iter().filter(|(is_public, _)| !is_public);

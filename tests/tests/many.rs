@@ -52,7 +52,8 @@ fn rolling_back_a_bulk_start_leaves_existing_birds_alone() {
     assert_eq!(rolled_back.count(), 997);
     nests.one_life_each(&others, PATIENCE);
     assert_eq!(nests.all_answer(&others, PATIENCE), before, "the other birds were restarted");
-    // The rolled-back names are free: they can be started, and a bulk stop frees them again.
+    // The rollback has freed the names, so birds can be started under them again. A bulk stop must
+    // free the names, too.
     let bulk: Bulk = nests.nest("nest-2").ask(start(&birds[3..], true));
     assert_eq!(bulk.failed, []);
     let bulk: Bulk = nests.nest("nest-1").ask(Command::StopMany(birds.clone()));

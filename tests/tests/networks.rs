@@ -1,4 +1,4 @@
-//! Nests in isolated networks that are cut and healed, or lose packets.
+//! Tests nests in isolated networks, with partitions and packet loss.
 
 use std::time::Duration;
 
@@ -112,8 +112,8 @@ fn a_network_that_loses_every_twentieth_packet_loses_no_bird() {
     nests.agree();
     nests.one_life_each(&birds, SOON);
     nests.all_answer(&birds, SOON);
-    // A connection stalls for seconds if it loses the same packet several times, which can make a
-    // call fail. Allow one such failure per 100 answered calls, and no other failures.
+    // A connection stalls for seconds if it loses the same packet several times. A call may fail as
+    // a result. Allow one such failure per 100 answered calls, and no other failures.
     let (honest, other): (Vec<_>, Vec<_>) =
         load.failed.iter().partition(|why| why.ends_with("the bird may have handled the call"));
     assert!(other.is_empty(), "{other:?}");

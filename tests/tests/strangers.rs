@@ -1,4 +1,4 @@
-//! Connections to a nest's port that don't come from other nests.
+//! Tests how a nest handles connections from clients that aren't nests.
 
 use std::io::Write as _;
 use std::net::TcpStream;
@@ -37,7 +37,7 @@ fn invalid_connections_neither_disturb_a_nest_nor_use_up_its_memory() {
     nests.one_life_each(&birds, SOON);
     drop((mute, rude, short, huge));
     nests.all_answer(&birds, SOON);
-    // Allow 32 MiB more, because `nest-0` also needs memory for the nest that joined.
+    // Allow memory to grow by 32 MiB, because `nest-0` also needs memory for the nest that joined.
     if let (Some(lean), Some(now)) = (lean, memory(nests.nest("nest-0"))) {
         println!("{lean} KiB before, {now} KiB after");
         assert!(now < lean + 32 * 1024, "the memory grew from {lean} KiB to {now} KiB");

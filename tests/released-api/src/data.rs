@@ -1,4 +1,4 @@
-//! Names, numbers, and structs with public fields.
+//! Name types, numeric types (ids, fencing tokens, timestamps), and structs with public fields.
 
 use flock_actix::{
     BirdInfo, BirdName, Counters, Departure, Dot, Fence, Hlc, Moves, NameError, NestInfo, NestName,

@@ -19,7 +19,7 @@
 #![allow(dead_code)]
 // Deprecated items must still work.
 #![allow(deprecated)]
-// Arguments are passed in every accepted form, not only in the shortest.
+// Some arguments are borrowed needlessly, to check that the API also accepts references.
 #![allow(clippy::needless_borrows_for_generic_args)]
 
 mod birds;

@@ -70,12 +70,12 @@ const HONEST: &str = "nest-0";
 /// How long a nest gets to release memory and file handles after an attack.
 const SETTLED: Duration = Duration::from_secs(15);
 
-/// Time-out of the calls that check the birds' counts.
+/// Time-out of the calls that read each bird's call counter after the attacks.
 const PATIENCE: Duration = Duration::from_secs(10);
 
 #[derive(Clone, Debug, Default, Serialize)]
 struct Half {
-    /// Number of malformed frames that were sent. Most connections carried many of them.
+    /// Number of malformed frames sent. Most connections carry many such frames.
     bad: u64,
     connections: u64,
     half_open: u64,
@@ -86,8 +86,8 @@ struct Half {
     warnings: u64,
     /// Number of nest processes that exited, plus the number of panics in the surviving nests.
     crashes: u64,
-    /// Number of successful attacks: unexpected changes to members, birds or call counts, plus
-    /// connections accepted without the key.
+    /// Number of successful attacks. These are unexpected changes to members, birds or call counts,
+    /// and connections that a nest accepted from an attacker who lacks the key.
     accepted: u64,
     hung_calls: u64,
     failed_calls: u64,
@@ -286,7 +286,7 @@ fn half(options: &Options, keyed: bool, progress: &Progress) -> anyhow::Result<H
     half.p99_ratio = f64::from(half.p99_under_attack_us) / f64::from(half.p99_us.max(1));
     let gone: Vec<&str> = flock.nests.all().filter(|n| n.is_gone()).map(Nest::name).collect();
     if !gone.is_empty() {
-        // If a nest has ended, nothing else can be checked.
+        // A nest process has exited, so the remaining checks can't run.
         eprintln!("these nests have ended: {}", gone.join(", "));
         half.crashes = gone.len() as u64;
         return Ok(half);
@@ -315,7 +315,7 @@ struct Flock {
     nests: Nests,
     names: Vec<String>,
     relay: Option<Relay>,
-    /// The honest client's (answered, failed) calls, by bird.
+    /// For each bird, how many of the honest client's calls were answered and how many failed.
     account: BTreeMap<String, (u64, u64)>,
     hung: u64,
 }

@@ -18,10 +18,10 @@ pub(super) const BENCH: Bench = Bench {
 /// After a bulk start of 10,000 birds, every nest must know about all of them within this time.
 const PROMISE: Duration = Duration::from_millis(500);
 
-/// The timings of a bulk start, measured from the beginning of the call.
+/// The timings of one bulk call that starts many birds, measured from the beginning of the call.
 #[derive(Clone, Copy, Debug)]
 pub struct Started {
-    /// Time until the call returned, with every start acknowledged.
+    /// Time until the call returned and confirmed that all birds had started.
     pub acknowledged: Duration,
     /// Time until every nest knew every name.
     pub known: Duration,

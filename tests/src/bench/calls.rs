@@ -57,7 +57,7 @@ pub(super) const WARM: Duration = Duration::from_millis(100);
 /// invalid.
 const STARVED: f64 = 0.40;
 
-/// Number of birds that are called in turn, by default.
+/// The default number of birds that the calls are spread over.
 pub(super) const BIRDS: usize = 1024;
 
 /// Targets with 256 calls in flight. `OF_CHAN` and `OF_LOOP` are the minimum call rates relative to
@@ -73,7 +73,7 @@ const CASTS: f64 = 0.9;
 /// The parameters of one measurement.
 #[derive(Clone, Copy, Debug)]
 struct Scene {
-    /// The key in the JSON figures.
+    /// The name of this measurement in the JSON output and in the table.
     key: &'static str,
     in_flight: usize,
     bytes: usize,
@@ -84,10 +84,10 @@ struct Scene {
 const ONE: Scene = Scene { key: "1", in_flight: 1, bytes: 64, birds: BIRDS, face: Face::Ref };
 const MAIN: Scene = Scene { key: "256", in_flight: 256, ..ONE };
 
-/// Measured in every run.
+/// The measurements that every run includes.
 const SCENES: &[Scene] = &[ONE, MAIN];
 
-/// Measured only with `--full`.
+/// The additional measurements that `--full` enables.
 const FULL: &[Scene] = &[
     Scene { key: "16", in_flight: 16, ..ONE },
     Scene { key: "64", in_flight: 64, ..ONE },
@@ -163,8 +163,8 @@ struct All {
     rss: Rss,
 }
 
-/// Runs this program as a child process until the bench ends. `word`, the program's first argument,
-/// selects the role. Returns `None` if this bench has no such role.
+/// Runs this program as the called nest or as the TCP echo server, until the bench ends. `word`,
+/// the program's first argument, selects which. Returns `None` for any other `word`.
 pub(super) fn play(word: &str) -> Option<anyhow::Result<()>> {
     let serve = match word {
         AS_CALLEE => echo::serve,

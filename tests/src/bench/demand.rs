@@ -3,9 +3,9 @@
 //! median ratio over all rounds.
 //!
 //! - `birds`: the on-demand species.
-//! - `load`: the starts and calls that are timed.
+//! - `load`: the timed workloads, which start or call birds.
 //! - `nest`: the child processes.
-//! - `reminders`: the bench of reminders, which uses the same nests.
+//! - `reminders`: a separate bench that measures reminders, using the same nests.
 
 mod birds;
 mod load;
@@ -36,7 +36,8 @@ const IN_FLIGHT: u32 = 256;
 const AWAKE_BIRDS: u32 = 1024;
 const CALLS_PER_ROUND: u32 = 50_000;
 
-/// The first call to an on-demand bird may take this many times as long as an explicit start.
+/// The first call to an on-demand bird may take this many times as long as starting a bird
+/// explicitly.
 const FIRST_CALL: f64 = 2.0;
 /// The limit for calls that should be as fast as their baseline. They may take 10% longer, to allow
 /// for noise.

@@ -81,8 +81,8 @@ fn run<T: DeserializeOwned>(
     progress: &Progress,
 ) -> anyhow::Result<T> {
     progress.now(format_args!("building {example}"));
-    // Always select the same packages, including `flock-tests`, so that all benches share one
-    // build. Another selection would enable other features, and cargo would recompile Flock.
+    // Always build the same set of packages, including `flock-tests`, so that all benches share one
+    // build. A different set would enable different features, and cargo would recompile Flock.
     let build =
         "--profile optimized -p flock-tests -p bank -p limiter --bin".split(' ').chain([example]);
     let program = cargo::build(Path::new(env!("CARGO_MANIFEST_DIR")), ".", build)?;

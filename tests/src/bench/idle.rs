@@ -90,7 +90,7 @@ async fn measure(birds: usize, at_once: usize, progress: &Progress) -> anyhow::R
     })
 }
 
-/// Starts birds with one call. Returns how long it took until all starts were acknowledged.
+/// Starts birds with one bulk call. Returns how long the call took.
 async fn start(
     flock: &Flock,
     kind: &str,

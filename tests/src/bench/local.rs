@@ -69,7 +69,7 @@ flock_actix::bird!(Counter as "counter" { Add });
 /// How a call is made.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 enum Way {
-    /// The message is sent to the address of a plain actor, without flock.
+    /// The baseline: the message goes to the `Addr` of a plain actor, bypassing Flock.
     Addr,
     /// Each call uses a new reference, made from the bird's name.
     Name,
@@ -122,8 +122,8 @@ impl Handler<Drive> for Driver {
                 Box::pin(timed(to, async |to| to.send(Add(1)).await.is_ok()))
             }
             Way::Name => {
-                // Pack all names into one string to keep them in the CPU cache. That is realistic:
-                // a real caller has just built or read the bird's name.
+                // Pack all names into one string to keep them in the CPU cache. A real caller would
+                // have the name in the cache too, because it has just built or read it.
                 let names: String = places.map(|at| self.names[at].as_str()).collect();
                 let to: Vec<_> = (0..calls).map(|call| call * NAME..(call + 1) * NAME).collect();
                 Box::pin(timed(to, async move |at| {

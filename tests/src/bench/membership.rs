@@ -1,6 +1,6 @@
 //! Simulates flocks of a hundred nests whose links occasionally stall. Measures how long the nests
 //! take to join, to detect an unresponsive nest, and to converge after a partition. Also measures
-//! the traffic of an undisturbed nest.
+//! how much traffic a nest sends while the flock is idle.
 
 use std::collections::BTreeSet;
 use std::num::NonZero;
@@ -38,8 +38,8 @@ const HALVED: Duration = Duration::from_secs(60);
 /// How long the traffic of an undisturbed flock is measured, in simulated time.
 const PEACE: Duration = Duration::from_secs(20);
 
-/// The workload for measuring the simulator's speed. It lasts for `WORK` of simulated time, and its
-/// requests go to `WORKED_ON` different birds.
+/// The workload for measuring the simulator's speed. `WORK` is its duration in simulated time, and
+/// `WORKED_ON` is the number of birds that it uses.
 const WORK: Duration = Duration::from_secs(20);
 const WORKED_ON: usize = 1000;
 
@@ -280,8 +280,8 @@ impl Flock {
         hosts_by_bird.len() == names && hosts_by_bird.values().all(|hosts| hosts.len() == 1)
     }
 
-    /// Adds the failure detector's new false positives to `false_downs`. `cause(a, b)` returns
-    /// whether nest number `a` was right to declare nest number `b` dead.
+    /// Adds the failure detector's new false positives to `false_downs`. The callback `cause(a, b)`
+    /// returns true if nest `a` was right to declare nest `b` dead.
     fn count_false_downs(&mut self, cause: impl Fn(usize, usize) -> bool) {
         let host_of = |name: &NestName| name.as_str().rsplit('-').next()?.parse().ok();
         let told = std::mem::take(&mut self.world.downs);

@@ -40,9 +40,10 @@ struct Figures {
     amiss: usize,
     moved: u64,
     moved_needed: usize,
-    /// Time from the start of the joining processes until the last bird hatched on its new nest.
+    /// Time until the last bird hatched on its new nest, measured from the launch of the new nests'
+    /// processes.
     settled_ms: f64,
-    /// Time between the first new nest coming up and the last bird hatching on its new nest.
+    /// Like `settled_ms`, but measured from the moment when the first new nest was up.
     since_first_up_ms: f64,
 }
 

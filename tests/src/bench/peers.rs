@@ -53,7 +53,7 @@ const CROWDED: f64 = 0.1;
 
 const FLOCK: &str = "flock";
 
-/// The results of one library, or why there are none.
+/// The results of one library, or the reason why it couldn't be measured.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 struct Contender {
     name: String,

@@ -31,7 +31,7 @@ impl Report {
         Self { figures, ..Self::default() }
     }
 
-    /// Adds a row without a promised limit.
+    /// Adds a row without a target.
     pub fn row(&mut self, what: impl Into<String>, found: impl Into<String>) {
         self.rows.push(Row { what: what.into(), found: found.into(), promise: None });
     }
@@ -54,7 +54,7 @@ impl Report {
         self.notes.push(text.into());
     }
 
-    /// Whether all promised limits are kept.
+    /// Whether all targets were met.
     pub fn is_as_promised(&self) -> bool {
         self.rows.iter().all(|row| row.promise.as_ref().is_none_or(|(_, kept)| *kept))
     }

@@ -132,7 +132,7 @@ fn part(
     Ok(())
 }
 
-/// Starts the ended nest again, and waits until the flock has settled.
+/// Restarts a nest that was shut down earlier, and waits until the flock has settled.
 fn come_back(
     nests: &mut Nests,
     clients: &Clients,

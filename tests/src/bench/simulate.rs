@@ -88,8 +88,8 @@ impl Plot {
         perform(&self.script(seed), Some(Duration::from_secs(self.seconds.into())))
     }
 
-    /// Whether these scenarios are expected to produce the event `deed`. The bench fails if an
-    /// expected event never happens.
+    /// Whether these scenarios are expected to produce events of the kind `deed`, such as
+    /// "crashes". The bench fails if an expected kind never occurs.
     fn tells_of(&self, deed: &str) -> bool {
         match self.kind {
             None | Some(Kind::Rough) => true,
@@ -109,7 +109,7 @@ struct Sum {
     deeds: Deeds,
     nest_seconds: f64,
     violations: u64,
-    /// The violation with the smallest seed.
+    /// The lowest failing seed, and its violation.
     first: Option<(u64, Broken)>,
 }
 

@@ -40,7 +40,8 @@ const PART: f64 = 0.5;
 /// Pause between two measurements of the memory.
 const LOOK: Duration = Duration::from_secs(3);
 
-/// Time-out for everything except the calls themselves.
+/// Time-out for a nest to answer a command. A command that makes calls gets this much time on top
+/// of its planned duration.
 const PATIENCE: Duration = Duration::from_secs(90);
 
 /// Memory may grow by at most this percentage during the second half of the run.
@@ -83,8 +84,8 @@ struct Rss {
     seen: Vec<(f64, [f64; NESTS])>,
 }
 
-/// Runs one of the nests if `word`, the program's first argument, is [`AS_NEST`]. Returns `None`
-/// otherwise.
+/// Runs this program as one of the nests if its first argument (`word`) equals [`AS_NEST`]. Returns
+/// `None` otherwise.
 pub(super) fn play(word: &str) -> Option<anyhow::Result<()>> {
     (word == AS_NEST).then(nest::serve)
 }

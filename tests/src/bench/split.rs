@@ -22,8 +22,8 @@ pub(super) const BENCH: Bench = Bench {
     run,
 };
 
-/// Time-out for each step. A silent side is declared dead after about six seconds, and its birds
-/// hatch within another second.
+/// Time-out for each step. For comparison, one side of a partition declares the other dead after
+/// about six seconds, and takes over its birds within another second.
 const PATIENCE: Duration = Duration::from_secs(60);
 
 /// Time limit for recovery after the partition heals. By then, all nests must agree, and each bird
@@ -46,7 +46,7 @@ struct Figures {
     raised: u64,
     /// Number of failed calls. The birds may have counted some of them.
     unknown: u64,
-    /// The sum of all birds' counts after the heal.
+    /// The sum of all birds' counts after the partition has healed.
     merged: u64,
     /// Birds whose count is too small, so an acknowledged call was lost.
     lost: usize,
@@ -172,7 +172,7 @@ impl Split {
         Ok(())
     }
 
-    /// Counts the birds that are missing from these nests, or run on more than one of them.
+    /// Counts the birds that don't run exactly once among these nests.
     fn missing<'a>(&self, nests: impl IntoIterator<Item = &'a Nest>) -> usize {
         let census = census(nests);
         let is_there = |name: &&String| census.get(*name).is_some_and(|homes| homes.len() == 1);

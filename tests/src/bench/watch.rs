@@ -110,8 +110,8 @@ fn time(at: SocketAddr, path: &str) -> anyhow::Result<Duration> {
     Ok(median(times.collect::<Result<Vec<_>, _>>()?.into_iter()))
 }
 
-/// Returns an upper bound on the slowest sample in the histogram `flock_inspection_seconds`: the
-/// limit of the highest non-empty bucket, in seconds.
+/// Returns an upper bound, in seconds, on the longest duration in the histogram
+/// `flock_inspection_seconds`. The bound is that of the highest non-empty bucket.
 fn longest_step(metrics: &str) -> Option<f64> {
     let buckets =
         metrics.lines().filter_map(|it| it.strip_prefix("flock_inspection_seconds_bucket{le=\""));
@@ -120,7 +120,7 @@ fn longest_step(metrics: &str) -> Option<f64> {
     buckets.find(|(_, count)| *count == all)?.0.parse().ok()
 }
 
-/// Keeps 256 calls in flight until the nest ends. Returns the counter of answers.
+/// Keeps 256 calls in flight until the nest shuts down. Returns a live counter of answered calls.
 fn keep_calling(caller: &Flock, birds: usize) -> anyhow::Result<Arc<AtomicU64>> {
     let calls = Arc::<AtomicU64>::default();
     for n in 0..256.min(birds) {

@@ -153,7 +153,7 @@ async fn serve(
     if !orders.bind.parse::<SocketAddr>()?.ip().is_loopback() {
         builder = builder.insecure();
     }
-    // Record events from the beginning: birds move to this nest as soon as it is up.
+    // Subscribe to events before joining, because birds move to this nest as soon as it is up.
     let state = Arc::new(State { is_later: orders.is_later, ..State::default() });
     tokio::spawn(note(builder.events(), Arc::clone(&state)));
     let flock = builder.join().await?;
@@ -330,7 +330,8 @@ async fn gone(flock: &Flock, name: &str) {
         }
         let lost = events.lost();
         while let Some(event) = events.recv().await {
-            // If events were lost, `NestDown` may be among them, so check the nests again.
+            // If the stream dropped events, `NestDown` may have been among them. Query the member
+            // list again in that case, too.
             let told = matches!(event, Event::NestDown(nest) if nest.as_str() == name);
             if told || events.lost() > lost {
                 break;

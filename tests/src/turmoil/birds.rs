@@ -51,7 +51,8 @@ pub(super) struct Fall {
     pub(super) call: u64,
 }
 
-/// One instance of a bird, from the end of its hatch until its actor is dropped.
+/// Tracks one instance of a bird in the log. It is created when the bird has hatched, and dropped
+/// with the actor.
 struct Life {
     number: u64,
     count: u64,
@@ -183,7 +184,7 @@ pub(super) trait Listener:
 impl Listener for Steady {}
 impl Listener for Fussy {}
 
-/// Sends a call. The message is sent before this function returns.
+/// Sends a call immediately, without waiting for the returned future to be polled.
 pub(super) fn send<B: Listener>(
     bird: &BirdRef<B>,
     call: u64,

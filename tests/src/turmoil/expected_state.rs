@@ -3,9 +3,10 @@
 //! The outcome for a name can be uncertain, for these reasons:
 //!
 //! - A request without a definite answer may still take effect.
-//! - If a start and a stop overlap, or reach different sides of a partition, either may win.
-//! - A stop on one side of a partition may have no lasting effect if the bird exceeds its restart
-//!   limit on the other side.
+//! - If a start request and a stop request overlap, or reach different sides of a partition, either
+//!   may win.
+//! - A bird that is stopped on one side of a partition may survive if it exceeds its restart limit
+//!   on the other side.
 //! - When a request is acknowledged, only two nests are sure to have its record. If both crash
 //!   before other nests get a copy, the record is lost. Without faults, this window is short.
 //! - If a request was acknowledged during faults, even a single crash may lose its record.
@@ -35,7 +36,8 @@ pub(super) struct Times {
     pub(super) now: u64,
     /// When the last network or host fault ended; `None` while a fault is active.
     pub(super) calm: Option<u64>,
-    /// When the last join or leave finished; `None` while one is in progress.
+    /// When the last membership change (a nest joining or leaving) finished; `None` while one is in
+    /// progress.
     pub(super) steady: Option<u64>,
 }
 
@@ -59,8 +61,8 @@ struct Request {
     /// The end of the last network or host fault before the request. `None` if a fault overlapped
     /// the request.
     calm: Option<u64>,
-    /// The end of the last join or leave before the request. `None` if a join or leave overlapped
-    /// the request.
+    /// When the last membership change before the request finished. `None` if a nest was joining or
+    /// leaving during the request.
     steady: Option<u64>,
     ended: Option<u64>,
     effect: Effect,
@@ -131,7 +133,8 @@ impl Requests {
     ) -> Option<(String, Wish, bool)> {
         let request = self.in_phase.get_mut(&number)?;
         request.ended = Some(times.now);
-        // Whether a condition has held since before the request was sent.
+        // `since` is the time since which there have been no faults (or no membership changes).
+        // Check that this quiet period covers the whole request.
         let all_along = |since: &u64| *since <= request.sent;
         request.calm = request.calm.and(times.calm.filter(all_along));
         request.steady = request.steady.and(times.steady.filter(all_along));
@@ -146,8 +149,9 @@ impl Requests {
             (Wish::Start, Err(Refusal::HatchFailed)) if calm && request.steady.is_some() => {
                 Effect::LivesNot
             }
-            // This includes a failed hatch during faults or membership changes. The bird may have a
-            // new owner, which can still hatch it after the failure was reported.
+            // In all other cases, the effect is unknown. One such case is a failed hatch during
+            // faults or membership changes: a new owner may still hatch the bird after the failure
+            // was reported.
             _ => Effect::Unknown,
         };
         Some((request.bird.clone(), request.wish, outcome.is_ok()))
@@ -164,15 +168,15 @@ impl Requests {
     }
 
     /// Records the end of a fault-free period that lasted from `since` to `now`. Marks a request as
-    /// fully replicated if the period left its record enough time to reach every nest.
+    /// fully replicated if its record had enough time in that period to reach every nest.
     pub(super) fn calm_ends(&mut self, since: u64, now: u64) {
         for request in self.in_phase.values_mut() {
             request.spread |= request.ended.is_some_and(|at| at.max(since) + SPREAD < now);
         }
     }
 
-    /// Records a nest's crash. The crash counts against every request that isn't fully replicated
-    /// yet, because the nest may have held a copy of its record.
+    /// Records that a nest crashed. Increments `crashes` for every request that isn't fully
+    /// replicated yet, because the nest may have held a copy of the request's record.
     pub(super) fn nest_died(&mut self) {
         for request in self.in_phase.values_mut().filter(|request| !request.spread) {
             request.crashes += 1;
@@ -184,9 +188,9 @@ impl Requests {
         self.grounded.insert(bird.into());
     }
 
-    /// Records that a nest leaves. For some requests, this counts as a crash: those that were made
-    /// during faults and aren't fully replicated yet. The leaving nest may hold the only copy of
-    /// their records.
+    /// Records that a nest leaves the flock. If a request was made during faults and isn't fully
+    /// replicated yet, the leaving nest may hold the only copy of its record. For such requests,
+    /// leaving counts as a crash.
     pub(super) fn nest_leaves(&mut self) {
         let unsafe_yet = |request: &&mut Request| !request.spread && !request.was_calm();
         for request in self.in_phase.values_mut().filter(unsafe_yet) {

@@ -20,8 +20,8 @@ pub(super) enum Fault {
     OneWay,
     /// Messages are held back, and delivered when the fault ends.
     Hold,
-    /// The chance, in thousandths, that a message breaks the link. A broken link loses all messages
-    /// in transit, but soon recovers.
+    /// Each message has this chance, in thousandths, of making the link fail. A failed link loses
+    /// all messages in transit, but soon recovers.
     Loss(u64),
     /// Messages take up to this many milliseconds.
     Slow(u64),
@@ -113,7 +113,7 @@ impl Faults {
         self.spells.push(spell);
     }
 
-    /// Ends the faults whose time is over.
+    /// Ends the faults that have expired.
     pub(super) fn pass(&mut self, sim: &mut Sim<'_>) {
         self.end_where(sim, |spell| spell.until <= ledger::now());
     }

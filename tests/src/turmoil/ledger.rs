@@ -1,7 +1,7 @@
 //! Logs all requests and calls of a scenario with their results, and writes the trace.
 //!
-//! The log is thread-local, because birds hatch from serialised arguments, which can't contain a
-//! reference to it. A scenario runs in one thread.
+//! Birds hatch from serialised arguments, so they can't be given a reference to the log. The log is
+//! therefore thread-local, which works because a scenario runs in one thread.
 //!
 //! Some invariants are checked here, with each logged event. `rest` checks the others once the
 //! flock has settled.
@@ -23,7 +23,7 @@ use super::{Broken, Deeds};
 use calls::Call;
 pub(super) use calls::{call, call_ended, call_given_up, call_handled, called, open_calls};
 
-/// A nest restarts a crashed bird at most this often within [`RESTART_WINDOW`].
+/// The maximum number of times that a nest restarts a crashed bird within [`RESTART_WINDOW`].
 const RESTARTS: usize = 5;
 
 /// The time window of the restart limit [`RESTARTS`], in milliseconds.
@@ -34,9 +34,8 @@ thread_local! {
 }
 
 pub(super) struct Ledger {
-    /// The simulated time in milliseconds, set by the scenario. The log can't use a host's clock,
-    /// because that clock is unavailable during a crash, when the host's destructors still log
-    /// events.
+    /// The simulated time in milliseconds, set by the scenario. The log can't use a host's clock:
+    /// destructors still log events while a host crashes, and its clock is unavailable then.
     now: u64,
     rng: Rng,
     trace: String,
@@ -44,7 +43,8 @@ pub(super) struct Ledger {
     did: Deeds,
     /// When the last network or host fault ended; `None` while a fault is active.
     calm_since: Option<u64>,
-    /// When the last join or leave finished; `None` while one is in progress.
+    /// When the last membership change (a nest joining or leaving) finished; `None` while one is in
+    /// progress.
     steady_since: Option<u64>,
     /// If true, a bird must never run on two nests, even briefly.
     strict: bool,
@@ -236,9 +236,12 @@ pub(super) fn request_ended(number: u64, host: &str, outcome: Result<(), super::
     });
 }
 
-/// Records a new instance of a bird, and returns the instance's number. Checks the bird's restart
-/// limit. In phases with only mild faults, also checks that no other instance is running and that
-/// the fencing token has grown. A restart after a crash may keep the same token.
+/// Records a new instance of a bird, checks the bird's restart limit, and returns the instance's
+/// number.
+///
+/// In phases with only mild faults, there are two more checks. No other instance may be running,
+/// and the fencing token must be greater than the previous one. After a crash, an equal token is
+/// allowed too.
 pub(super) fn life_begins(bird: &str, nest: &str, why: HatchWhy, fence: Fence) -> u64 {
     with(|ledger| {
         ledger.last_life += 1;

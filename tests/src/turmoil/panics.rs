@@ -1,4 +1,5 @@
-//! Tells a scenario's deliberate panics from unexpected ones. An unexpected panic is a violation.
+//! Distinguishes a scenario's deliberate panics from unexpected ones. An unexpected panic fails the
+//! scenario.
 
 use std::cell::Cell;
 use std::sync::Once;

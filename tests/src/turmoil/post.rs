@@ -73,8 +73,8 @@ pub(super) enum Stage {
 pub(super) struct Look {
     /// All nests, each with its state, as text.
     pub(super) nests: Vec<String>,
-    /// Maps each bird to its owner nest and, if it is grounded (suspended after crashes), the
-    /// reason.
+    /// Maps each bird to (owner nest, reason why the bird is grounded). A grounded bird is
+    /// suspended after too many crashes.
     pub(super) birds: BTreeMap<String, (Option<String>, Option<String>)>,
     pub(super) pending_calls: u64,
     pub(super) repairs: u64,
@@ -128,7 +128,8 @@ impl Post {
         Self(Rc::new(Inner { name: name.into(), seeds, chance, ahead, clock, setup, state }))
     }
 
-    /// Sets the host's clock ahead of its normal time by `wrong`. Zero corrects the clock.
+    /// Makes the host's clock wrong: `wrong` is how far it runs ahead of its normal time. Pass zero
+    /// to correct the clock.
     pub(super) fn set_clock(&self, wrong: Duration) {
         self.0.clock.set_ahead(self.0.ahead + wrong);
     }
@@ -182,8 +183,8 @@ impl Post {
         self.order(Order::Do(Box::new(act)));
     }
 
-    /// Silently drops one of the host's connections, like a firewall that forgets it. Returns
-    /// `false` if there is no connection.
+    /// Silently drops one of the host's connections, like a firewall that has lost its state.
+    /// Returns `false` if the host has no connection.
     pub(super) fn forget_connection(&self) -> bool {
         self.0.state.borrow().host.as_ref().is_some_and(Host::forget_connection)
     }
@@ -213,7 +214,8 @@ impl Post {
     pub(super) fn traffic(&self) -> String {
         let state = self.0.state.borrow();
         let traffic = state.host.as_ref().map(Host::traffic).unwrap_or_default();
-        // Encryption uses random keys, so with a key the bytes differ in each run.
+        // Omit the digest if links are encrypted. Session keys are random, so the bytes differ in
+        // each run.
         let digest = if self.0.setup.key.is_some() { 0 } else { traffic.digest };
         format!("sent {}, {} again, {digest:016x}", traffic.sent, traffic.again)
     }
@@ -234,7 +236,7 @@ impl Post {
         }
         self.0.state.borrow_mut().host = Some(host.clone());
         if wants_nest {
-            // This can't fail: the receiver is in this function.
+            // This can't fail, because the receiver `to_do` is still alive.
             let _ = orders.send(Order::Join);
         }
         Users { post: self, host, nest: Rc::default(), task: None }.serve(to_do).await;
@@ -247,7 +249,7 @@ struct Users {
     post: Post,
     host: Host,
     nest: Rc<RefCell<Option<Flock>>>,
-    /// The task that joins or leaves, if there is one.
+    /// The task in which the nest joins or leaves the flock, if one was spawned.
     task: Option<JoinHandle<()>>,
 }
 
@@ -334,11 +336,12 @@ impl Users {
     }
 }
 
-/// Whether this start error is expected in a scenario. If so, the nest retries.
+/// Whether a scenario's faults can explain why a nest failed to start. Any other error is a
+/// violation.
 fn is_expected(error: &StartError) -> bool {
     match error {
         StartError::NameTaken(_) | StartError::Bind { .. } => true,
-        // The host's clock is set wrong.
+        // Being refused by the seeds is expected only if this host's clock is set wrong.
         StartError::NotJoined { seeds } => seeds.values().any(|why| why.contains("your clock is")),
         _ => false,
     }

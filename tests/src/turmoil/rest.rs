@@ -14,7 +14,8 @@ const PATIENCE: u64 = 60_000;
 /// break.
 const STALLED: u64 = 5_000;
 
-/// Maps each bird to its owner nest and, if it is grounded (suspended after crashes), the reason.
+/// Maps each bird to (owner nest, reason why the bird is grounded). A grounded bird is suspended
+/// after too many crashes.
 type Birds = BTreeMap<String, (Option<String>, Option<String>)>;
 
 impl ScenarioRunner<'_> {
@@ -192,8 +193,8 @@ fn misplaced(birds: &Birds) -> Option<(&'static str, String)> {
     None
 }
 
-/// Ends a phase of the scenario. Checks that `birds` matches the acknowledged starts and stops, and
-/// returns the first mismatch.
+/// Ends a phase of the scenario. Checks that `birds` is consistent with the acknowledged requests
+/// to start and stop birds. Returns the first mismatch.
 fn lost_or_back(birds: &Birds) -> Option<String> {
     let living: BTreeSet<String> = birds.keys().cloned().collect();
     let certain = ledger::certain(&living);

@@ -87,7 +87,7 @@ pub(super) struct ScenarioRunner<'a> {
     /// Whether each host's clock is set wrong.
     wrong_clocks: Vec<bool>,
     pub(super) faults: Faults,
-    /// The time until which nests may use connections that a firewall has dropped.
+    /// Until this time, nests may still be using connections that a firewall has dropped.
     pub(super) unnoticed: u64,
     /// The time until which the effects of faults may last.
     amiss: u64,
@@ -133,8 +133,9 @@ impl<'a> ScenarioRunner<'a> {
             if ledger::is_broken() {
                 return;
             }
-            // Different invariants hold with mild and with severe faults. Each scenario checks
-            // both: the first phase has only mild faults, and the last one also has severe faults.
+            // Mild and severe faults call for different invariants, so each scenario covers both.
+            // The first phase always has only mild faults, and the last phase always allows severe
+            // ones.
             self.gentle = phase == 0 || (phase + 1 < phases && self.rng.one_in(2));
             ledger::note("phase", if self.gentle { "gentle" } else { "rough" });
             ledger::set_strict(self.gentle);
@@ -332,7 +333,7 @@ impl<'a> ScenarioRunner<'a> {
         }
     }
 
-    /// Every nest starts the same bird and calls it.
+    /// Makes all running nests start and call the same bird at once.
     fn crowd(&mut self) {
         let bird = self.some_bird();
         for user in self.up() {
@@ -351,8 +352,8 @@ impl<'a> ScenarioRunner<'a> {
     }
 
     fn leave(&mut self, user: usize) {
-        // While a link is cut, this nest may be relaying between the link's two ends. Its leaving
-        // could then split the flock, which must not happen in a phase with only mild faults.
+        // While a link is cut, this nest may be relaying between the link's two ends. If the nest
+        // left, the flock could split. That must not happen in a phase with only mild faults.
         let needed = self.gentle && self.faults.is_cut();
         if self.up().len() > 2 && !needed {
             ledger::note(self.posts[user].name(), "leaves");
@@ -380,8 +381,8 @@ impl<'a> ScenarioRunner<'a> {
         }
     }
 
-    /// Silently drops a connection between two nests, like a firewall that forgets it. Calls over
-    /// the connection fail until the nests notice.
+    /// Silently drops a connection between two nests, like a firewall that has lost its state.
+    /// Calls over the connection fail until the nests notice.
     fn forget_connection(&mut self, host: usize) {
         let post = &self.posts[host];
         if post.forget_connection() {
@@ -396,7 +397,8 @@ impl<'a> ScenarioRunner<'a> {
     fn fault(&mut self) {
         let (up, rng) = (self.up(), &mut self.rng);
         if self.gentle {
-            // Inject a fault only if all nests are up. A cut link needs a third nest as a relay.
+            // Inject a fault only if all nests are up. The fault may cut a link, and the flock then
+            // stays connected only if a third nest can relay.
             if up.len() == self.posts.len() {
                 self.faults.light(&mut self.sim, rng, &up);
             }

@@ -160,8 +160,9 @@ fn a_reply_to_an_unknown_call_is_ignored_and_not_counted() {
         // A reply whose timestamp and call id (slot and generation) are 0.
         let reply = [&[1, REPLY, 0, 0, 0][..], &[0; 16], &me.to_le_bytes()].concat();
         write(&mut stream, &reply)?;
-        // Frame kind 199 doesn't exist, so this frame must increment `bad_frames` or
-        // `unknown_frames`.
+        // Follow the reply with a frame of unknown kind 199, which the nest must count as bad or
+        // unknown. Once that frame is counted, the reply has been processed too. A total of 1 then
+        // shows that the reply wasn't counted.
         write(&mut stream, &[1, 199])?;
         let counted = async {
             loop {

@@ -96,7 +96,7 @@ fn a_control_frame_of_an_unknown_kind_is_skipped_and_counted() {
 fn a_control_frame_of_an_unknown_kind_is_forwarded_with_one_more_hop() {
     let mut core = Core::new();
     let mut sent = frame(UNKNOWN, OTHER, b"\xc1 no MessagePack");
-    // Set all flags, also those that the released build doesn't know.
+    // Set all flags, including those that the released build doesn't know.
     sent[2] = 0xff;
     let passed = core.on_frame(&sent);
     sent[3] = 1;
@@ -129,9 +129,9 @@ fn a_card_is_forwarded_without_unknown_fields_and_the_complete_card_is_then_igno
     let roster = |card: Value| frame(12, me, &packed(&json!({ "cards": [card] })));
     let passed = cards_of(core.on_frame(&roster(complete(3))));
     assert_eq!(passed, [card(3)]);
-    // A card is a member's versioned metadata. The released build has forwarded this card without
-    // the unknown field, but with the same version. Now a second nest, `next`, receives the
-    // stripped card first. It then ignores the complete card, because it already has that version.
+    // A card is a member's versioned metadata. The released build forwarded the card above without
+    // the unknown field `news`, but kept the version number. If a second nest receives this
+    // stripped card first, it ignores the complete card, because the versions are equal.
     let mut next = Core::new();
     let me = next.nest.id();
     let roster = |card: &Value| frame(12, me, &packed(&json!({ "cards": [card] })));

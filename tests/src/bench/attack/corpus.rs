@@ -111,7 +111,7 @@ pub(super) fn control(me: NestId, victim: NestId, seed: u64) -> Vec<Vec<u8>> {
     frames
 }
 
-/// Whether the nest `victim` must reject this control frame from the nest `me`.
+/// Whether nest `victim` must reject this control frame when nest `me` sends it.
 fn is_bad_control(frame: &[u8], me: NestId, victim: NestId) -> bool {
     if !matches!(frame, [WIRE_VERSION, 10..=99, ..]) {
         return true;
@@ -232,7 +232,8 @@ pub(super) fn first_words(key: Option<&Key>, seed: u64) -> anyhow::Result<Vec<Ve
     words.push(lock(FLOCK, WIRE, &other)?);
     words.push(lock("sparrows", WIRE, with)?);
     words.push(lock(FLOCK, WIRE + 1, with)?);
-    // A repeated first message, and a hello that is sent before the nest has answered.
+    // Send a valid first message, then continue without waiting for the nest's answer: either with
+    // the same message again, or with a `Hello`.
     let good = lock(FLOCK, WIRE, with)?;
     words.push([&good[..], &good].concat());
     words.push([&good[..], &hello.frame()].concat());

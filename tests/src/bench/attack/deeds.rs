@@ -65,7 +65,7 @@ impl Field {
         self.over.load(Ordering::Relaxed)
     }
 
-    /// Repeats `deed` while attacks are switched on. Returns once the bench is over.
+    /// Repeats the attack `deed` while attacks are switched on. Returns once the bench is over.
     fn whenever(&self, mut deed: impl FnMut()) {
         while !self.is_over() {
             if self.goes_on() {
@@ -94,7 +94,8 @@ impl Field {
         });
     }
 
-    /// Completes a valid handshake, then sends only malformed frames, many over each connection.
+    /// Completes a valid handshake, then sends a long stream of malformed frames. Reconnects
+    /// whenever the connection ends.
     fn insider(&self, nest: &str, link: &str, who: u64, rate: u64) {
         let mut pieces: Vec<(u64, Vec<u8>)> = Vec::new();
         let (mut at, mut ends) = (0, BAD_LENGTHS.iter().cycle());
@@ -154,7 +155,8 @@ impl Field {
         });
     }
 
-    /// Sends one invalid first message over each connection. The attacker doesn't have the key.
+    /// Repeatedly opens a connection and sends an invalid handshake message, like an attacker who
+    /// doesn't have the key.
     fn outsider(&self, nest: &str, seed: u64) {
         let words = first_words(self.key.as_ref(), seed).unwrap_or_default();
         // Each attacker starts with a different message.
@@ -174,7 +176,7 @@ impl Field {
         });
     }
 
-    /// Sends the first message at one byte per second, over several connections.
+    /// Opens several connections, and sends a handshake message over each at one byte per second.
     fn slow(&self) {
         let word = match &self.key {
             Some(_) => framed(&[&[1, 4][..], &[7; 48]].concat()),

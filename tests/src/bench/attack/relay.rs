@@ -11,7 +11,7 @@ const KEPT: usize = 64 << 10;
 /// Number of connections that are recorded.
 const CONNECTIONS: usize = 64;
 
-/// What each caller has sent, from the first byte on.
+/// For each connection, the first bytes that the client sent.
 type Overheard = Arc<Mutex<Vec<Vec<u8>>>>;
 
 /// A recording proxy in front of a nest. The nest advertises the proxy's address as its own. The
@@ -50,7 +50,7 @@ impl Relay {
         let _ = self.target.set(target.to_owned());
     }
 
-    /// What callers have sent so far, by connection.
+    /// The bytes recorded so far, for each connection.
     pub(super) fn overheard(&self) -> Vec<Vec<u8>> {
         self.overheard.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }

@@ -44,7 +44,7 @@ pub(crate) struct Caller {
 }
 
 impl Caller {
-    /// Joins the nest at address `at`, and starts this many birds on that nest.
+    /// Joins the flock of the nest at address `at`, and starts `birds` birds on that nest.
     pub(crate) async fn join(at: &str, birds: usize) -> anyhow::Result<Self> {
         Self::join_as(crate::builder(FLOCK)?, at, birds).await
     }
@@ -104,8 +104,8 @@ impl Caller {
         if face == Face::Outside { run().await } else { self.on_a_worker(run).await }
     }
 
-    /// Runs `in_flight` concurrent senders. Each sender cycles through the birds, sending each a
-    /// burst of casts. A cast counts only once the bird has handled it.
+    /// Runs `in_flight` concurrent senders, which send bursts of casts to one bird after another. A
+    /// cast is counted only after the bird has handled it.
     pub(crate) async fn casts(
         &self,
         meter: &Meter,
@@ -208,7 +208,8 @@ async fn cast_on(birds: &[BirdRef<Echo>], bytes: usize, counts: &CallCounts) -> 
             for _ in 0..BURST {
                 bird.do_send(Note { data: data.clone() });
             }
-            // A bird handles one nest's messages in order, so its answer counts the whole burst.
+            // A bird handles one nest's messages in order, so it handles the whole burst before it
+            // answers `Heard`.
             let heard = bird.send(Heard).await?;
             counts.add(heard);
             counts.fail((BURST as u64).saturating_sub(heard));

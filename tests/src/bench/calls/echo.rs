@@ -33,7 +33,7 @@ pub(crate) struct Note {
     pub(crate) data: Vec<u8>,
 }
 
-/// Asks how many [`Note`]s the bird has handled since the last `Heard`.
+/// Asks how many [`Note`]s the bird has handled since it was last asked.
 #[derive(Clone, Copy, Debug, Message, Serialize, Deserialize)]
 #[rtype(result = "u64")]
 pub(crate) struct Heard;

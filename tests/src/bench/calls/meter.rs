@@ -54,8 +54,8 @@ impl Meter {
         Self { warm, span, other }
     }
 
-    /// Measures running tasks, which record their calls in `counts`. Afterwards, tells these tasks
-    /// to end.
+    /// Measures the calls that already running tasks record in `counts`. Then tells those tasks to
+    /// stop.
     pub(crate) async fn measure(&self, counts: &Rc<CallCounts>) -> anyhow::Result<Measured> {
         tokio::time::sleep(self.warm).await;
         counts.nanos.borrow_mut().clear();
@@ -108,7 +108,7 @@ impl Latencies {
         Self { p50: at(0.5), p99: at(0.99), p999: at(0.999) }
     }
 
-    /// The median of all rounds, for each percentile.
+    /// Combines several rounds by taking the median of each percentile.
     pub(crate) fn median(rounds: impl Iterator<Item = Self> + Clone) -> Self {
         Self {
             p50: median(rounds.clone().map(|it| it.p50)),
@@ -131,8 +131,8 @@ impl Machine {
     }
 
     /// The fraction of the machine's CPU capacity that other processes have used since this
-    /// snapshot. `own` lists the bench's processes. Their whole lifetime CPU time is subtracted, so
-    /// they must have started at about the time of the snapshot.
+    /// snapshot. `own` lists the bench's own processes. They must have started at about the time of
+    /// the snapshot, because all CPU time that they have ever used is subtracted.
     pub(crate) fn others(&self, own: &[u32]) -> anyhow::Result<f64> {
         self.others_but(own.iter().map(|&pid| cpu_of(pid)).sum::<anyhow::Result<Duration>>()?)
     }
@@ -152,8 +152,8 @@ fn busy() -> anyhow::Result<Duration> {
     let stat = fs::read_to_string("/proc/stat")?;
     let line = stat.lines().next().context("/proc/stat is empty")?;
     let ticks: Vec<u64> = line.split_whitespace().skip(1).map_while(|n| n.parse().ok()).collect();
-    // The columns are user, nice, system, idle, iowait, irq, softirq and steal. All but idle and
-    // iowait count.
+    // The columns are user, nice, system, idle, iowait, irq, softirq and steal. Sum all of them
+    // except idle and iowait.
     let busy = [0, 1, 2, 5, 6, 7].iter().filter_map(|&at| ticks.get(at)).sum::<u64>();
     Ok(Duration::from_millis(busy * 10))
 }

@@ -1,4 +1,4 @@
-//! The timed workload of one nest: a batch of bird starts or calls.
+//! The timed workload of one nest, such as starting or calling many birds.
 
 use std::cell::RefCell;
 use std::rc::Rc;
@@ -30,7 +30,7 @@ pub(super) struct Load {
     pub(super) names: u32,
     pub(super) count: u32,
     pub(super) in_flight: u32,
-    /// Lets several nests begin at the same time.
+    /// The workload waits until this time, so that several nests can begin simultaneously.
     pub(super) not_before: SystemTime,
 }
 

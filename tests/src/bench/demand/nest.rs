@@ -64,7 +64,7 @@ pub(super) fn time(nest: &mut Talk, load: Load) -> anyhow::Result<f64> {
     }
 }
 
-/// Runs this program as a nest if `word`, its first argument, is `ROLE`.
+/// Runs this program as a nest if its first argument (`word`) equals `ROLE`.
 pub(crate) fn play(word: &str) -> Option<anyhow::Result<()>> {
     (word == ROLE).then(serve)
 }

@@ -32,10 +32,10 @@ struct Figures {
     set_seconds: f64,
     lost: usize,
     repeated: usize,
-    /// How late each reminder first fired: p50, p99 and maximum.
+    /// The delay between a reminder's due time and its first delivery: p50, p99 and maximum.
     delay_ms: [u64; 3],
-    /// Birds still registered at the end. Idle birds stay registered while the killed nest might
-    /// still return.
+    /// Number of birds still registered at the end. This needn't be zero: idle birds aren't
+    /// unregistered as long as the killed nest might return.
     birds_left: u64,
 }
 
@@ -77,7 +77,7 @@ fn measure(options: &Options, progress: &Progress, logs: &Path) -> anyhow::Resul
 
 fn audit(reminders: u32, logs: &[String]) -> anyhow::Result<Figures> {
     let mut runs = vec![Vec::<u64>::new(); reminders as usize];
-    // The kill may have cut off a log's last line.
+    // Skip a last line that has no newline, because the kill may have truncated it.
     let lines = logs.iter().flat_map(|log| log.split_inclusive('\n'));
     for line in lines.filter_map(|line| line.strip_suffix('\n')) {
         let (number, delay) = line.split_once(' ').context("invalid line in a log")?;

@@ -36,7 +36,7 @@ const STYLE: &str = "\
     .ground{fill:#0d1117;stroke:#3d444d} text{fill:#f0f6fc} .faint,.command{fill:#9198a1} \
     .bars{stroke:#0d1117} .line{stroke:#3d444d} .bar{fill:#656c76} .flock{fill:#4493f8} }";
 
-/// A chart of one figure, with a bar for each library.
+/// A bar chart of one metric, with a bar for each library.
 struct Panel {
     title: &'static str,
     /// The unit at the end of the scale.
@@ -163,7 +163,7 @@ fn step(most: f64) -> f64 {
     steps.into_iter().find(|step| *step >= least).unwrap_or(zeros * 10.0)
 }
 
-/// Formats a number on a scale.
+/// Formats a number as an axis label.
 fn scale(number: f64) -> String {
     if number >= 1000.0 || number == 0.0 { thousands(number as u64) } else { format!("{number}") }
 }

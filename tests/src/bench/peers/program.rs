@@ -13,8 +13,8 @@ use crate::cargo;
 /// Time-out for a program to start and connect.
 const PATIENCE: Duration = Duration::from_secs(60);
 
-/// A round times out this long after its planned end. The margin covers the warm-up and the wait
-/// for unanswered calls.
+/// Extra time that a round may take beyond its planned duration before it times out. This margin
+/// covers the warm-up and the wait for unanswered calls.
 const BESIDES: Duration = Duration::from_secs(30);
 
 /// A competing library, identified by its package name.
@@ -78,7 +78,7 @@ pub(super) struct Found {
     pub(super) failed: u64,
 }
 
-/// The two connected processes of a library.
+/// The two processes that benchmark one library: a caller, and the callee that it connects to.
 #[derive(Debug)]
 pub(super) struct Pair {
     callee: Talk,

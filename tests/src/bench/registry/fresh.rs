@@ -23,8 +23,8 @@ pub(super) struct Fresh {
     pub(super) fresh_cpu: Option<Duration>,
 }
 
-/// Starts a nest and sends it all these names. Then starts another nest, and measures how long it
-/// takes to join.
+/// Starts a nest and fills its registry with `batches`. Then starts a second nest, and measures how
+/// long that nest takes to join.
 pub(super) fn fresh(batches: &Batches, names: usize) -> anyhow::Result<Fresh> {
     let mut nests = nests(1)?;
     let holder = nests.all().next().context("no nest was started")?;

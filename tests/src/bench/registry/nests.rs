@@ -20,8 +20,9 @@ pub(super) struct Repair {
     pub(super) time: Duration,
 }
 
-/// Measures the repair of two registries that differ in ten names. To create the difference, nest 0
-/// starts five birds and stops five while nest 1 receives no registry updates.
+/// Measures the repair of two registries that differ in ten names. To create the difference,
+/// registry updates to nest 1 are dropped for a while. Meanwhile, nest 0 starts five birds and
+/// stops five others.
 pub(super) fn repair(batches: &Batches, log_len: usize) -> Repair {
     let registry = RegistryConfig { log_len, ..RegistryConfig::default() };
     let config = Config { registry, ..Config::default() };
@@ -43,8 +44,8 @@ pub(super) fn repair(batches: &Batches, log_len: usize) -> Repair {
     for name in &old {
         cores.stop(0, name);
     }
-    // Let the start and stop requests of nest 0 time out. Otherwise their retries would update nest
-    // 1, and the registry comparison would have nothing to repair.
+    // Wait until nest 0's requests have timed out. Otherwise their retries would update nest 1, and
+    // the registry comparison would have nothing to repair.
     cores.pass(Duration::from_secs(20));
     assert!(!cores.are_equal(), "the registries are equal, although one nest was cut off");
     cores.deafen(1, false);

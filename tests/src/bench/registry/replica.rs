@@ -38,8 +38,8 @@ pub(super) fn name(n: u64) -> BirdName {
     name
 }
 
-/// Creates the operations that start this many birds. No nest supports their species, so the
-/// records are stored but no bird hatches.
+/// Creates the registry operations that start `names` birds. The birds' species is unknown to all
+/// nests, so the records are stored but no bird hatches.
 pub(super) fn batches(names: u64, origin: NestId, begun: Time) -> Batches {
     let mut registry = Registry::new(origin, RegistryConfig::default());
     let species = SpeciesId::of("dodo");
@@ -49,7 +49,8 @@ pub(super) fn batches(names: u64, origin: NestId, begun: Time) -> Batches {
         // compress unrealistically well.
         let token = n.wrapping_mul(0x9e37_79b9_7f4a_7c15);
         let args: [u8; ARGS] = std::array::from_fn(|i| (token >> (i % 8 * 8)) as u8 ^ i as u8);
-        // The starts are 5 µs apart, so that timestamps within a batch differ like real ones.
+        // Space the operations 5 µs apart, so that the timestamps within a batch vary
+        // realistically.
         let at = Time::from_micros(begun.as_micros() + n * 5);
         registry.start(&name(n), species, &args, token, Hlc::at(at));
         if (n + 1).is_multiple_of(BATCH) || n + 1 == names {

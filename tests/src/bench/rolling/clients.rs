@@ -24,7 +24,7 @@ const SELDOM: Duration = Duration::from_secs(1);
 
 const DEADLINE: Duration = Duration::from_secs(5);
 
-/// Time-out for each bird to answer once, and for the nests to see each other.
+/// Time-out when waiting for every bird to answer, or for all nests to be up.
 const PATIENCE: Duration = Duration::from_secs(20);
 
 pub(super) struct Clients {
@@ -91,7 +91,7 @@ impl Clients {
         self.shared.ledger().begin(phase, needed);
     }
 
-    /// Adds `birds` to the number of birds that have to move.
+    /// Records that `birds` more birds have to move.
     pub(super) fn needed(&self, birds: usize) {
         self.shared.ledger().needed += birds as u64;
     }
@@ -100,7 +100,7 @@ impl Clients {
         self.shared.ledger().on_census(&census);
     }
 
-    /// Waits until the clients' nest sees this many other nests, and all are up.
+    /// Waits until the client nest sees exactly `nests` other nests, and every nest is up.
     pub(super) fn agree(&self, nests: usize) -> anyhow::Result<()> {
         let begun = Instant::now();
         while begun.elapsed() < PATIENCE {

@@ -21,7 +21,8 @@ pub(super) enum Phase {
 #[derive(Debug, Default)]
 struct Account {
     last: Option<(Told, Instant)>,
-    /// Failed calls since the last answer. The bird may have counted some of them.
+    /// Number of calls that failed since the last answer. The bird may still have handled some of
+    /// them.
     open: u64,
     /// Whether the bird is called often enough to measure how long it is unavailable.
     is_watched: bool,
@@ -100,7 +101,7 @@ impl Ledger {
         }
     }
 
-    /// Counts the birds that more than one process reports as running.
+    /// Counts duplicated birds. A bird is duplicated if `census` lists it in more than one process.
     pub(super) fn on_census(&mut self, census: &Census) {
         self.doubled += census.values().filter(|homes| homes.len() > 1).count() as u64;
     }

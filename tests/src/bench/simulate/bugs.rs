@@ -138,7 +138,7 @@ mod hunt {
         }
     }
 
-    /// Looks for the first scenario in which the expected invariant fails.
+    /// Looks for the first scenario that catches `bug`, by violating `bug.invariant()`.
     fn hunt(bug: Bug, plot: &Plot, seeds: std::ops::Range<u64>) -> Hunted {
         let first = seeds.start;
         let found = Mutex::new((None, BTreeMap::new()));

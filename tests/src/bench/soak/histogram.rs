@@ -34,8 +34,8 @@ impl Histogram {
         self.0.iter_mut().zip(&other.0).for_each(|(count, more)| *count += more);
     }
 
-    /// The quantile `part` (0 to 1) of the latencies in microseconds, rounded up to the end of its
-    /// bucket.
+    /// Returns a latency quantile in microseconds, rounded up to its bucket's upper bound. `part`
+    /// ranges from 0 to 1: for example, 0.99 gives the p99.
     pub(super) fn quantile(&self, part: f64) -> f64 {
         let all: u64 = self.0.iter().sum();
         let wanted = (all as f64 * part).ceil() as u64;

@@ -62,8 +62,8 @@ pub(super) struct Called {
     pub(super) downs: u64,
 }
 
-/// Joins the nests whose addresses are given as arguments, prints its own address, and executes
-/// commands.
+/// Joins the flock, prints this nest's address, and then executes commands. The nest's name and
+/// seeds come from the command line.
 pub(super) fn serve() -> anyhow::Result<()> {
     let mut words = std::env::args().skip(2);
     let name = words.next().context("the argument with the nest's name is missing")?;
@@ -201,7 +201,7 @@ async fn call_on(
     let (mut at, mut n) = (first * STRIDE % birds.len(), 0);
     while let Some(bird) = birds.get(at).filter(|_| !counts.over.get()) {
         if let Some(due) = &due {
-            // The semaphore is closed when the time for calls is over.
+            // The semaphore is closed when the measurement ends.
             let Ok(one) = due.acquire().await else { return };
             one.forget();
         }

@@ -155,8 +155,8 @@ pub(in crate::turmoil) fn call(number: u64) -> Option<Call> {
     with(|ledger| ledger.calls.get(&number).cloned())
 }
 
-/// Whether this error guarantees that the bird didn't handle the call. `Overloaded` is no such
-/// guarantee: it can also mean that the reply was dropped.
+/// Whether this error guarantees that the bird didn't handle the call. `Overloaded` isn't listed,
+/// because it can also mean that the bird handled the call and the reply was dropped.
 const fn was_not_handled(error: &CallError) -> bool {
     matches!(
         error,
