@@ -8,10 +8,10 @@
 //! - `frames`: sending, receiving and relaying control frames.
 //! - `connections`: opening and closing links, and detecting that a peer's process is dead.
 //! - `membership`: joining, leaving, and the view.
-//! - `agreement`: whether this nest may hatch or stop birds. It needs a quorum, and must know which
-//!   birds other nests run.
+//! - `agreement`: whether this nest may hatch or stop birds. To do so, it needs a quorum and must
+//!   know which birds other nests run.
 //! - `ownership`: hatching, ending and moving birds.
-//! - `requests`: starts, stops and revivals.
+//! - `requests`: users' requests to start, stop or revive a bird.
 //! - `demand`: birds on demand, idle birds and reminders.
 //! - `snapshots`: birds' states, and their copies on other nests.
 //! - `sync`: replication of the registry, and pruning dead nests from version vectors.

@@ -105,15 +105,16 @@ impl Hlc {
     /// Converts this timestamp into a low-priority one, for a registry record that should lose
     /// conflicts.
     ///
-    /// The greater timestamp wins a conflict. The result lies before the year 2000, so it loses to
-    /// any normal timestamp. The conversion also reverses the order: of two low-priority records,
-    /// the older one wins.
+    /// In a conflict, the record with the greater timestamp wins. A low-priority timestamp lies
+    /// before the year 2000, so it loses to any normal timestamp. The conversion also reverses the
+    /// order: of two low-priority records, the older one wins.
     pub const fn yielding(self) -> Self {
         Self((u64::MAX - self.0) >> 2)
     }
 
-    /// The inverse of [`yielding`](Self::yielding); returns a normal timestamp unchanged. Because
-    /// of rounding, the result may be up to 3 below the original.
+    /// Recovers the original timestamp from the result of [`yielding`](Self::yielding). A normal
+    /// timestamp is returned unchanged. The conversion loses the two lowest bits, so the recovered
+    /// value may be too small by up to 3.
     #[must_use]
     pub const fn before_yielding(self) -> Self {
         if self.0 < YEAR_2000.0 { Self(u64::MAX - (self.0 << 2 | 3)) } else { self }

@@ -7,9 +7,9 @@ use crate::Time;
 
 /// Wall time: the nest's own [`Time`], plus an offset that follows changes of the system clock.
 ///
-/// The system clock may jump while a nest runs. For example, NTP corrects it on a machine without a
-/// clock battery, or after a virtual machine was paused. Wall time follows jumps of up to
-/// `max_step` at once.
+/// The system clock may jump while a nest runs. For example, NTP makes a large correction after a
+/// paused virtual machine resumes, or after a machine without a clock battery boots. Wall time
+/// follows jumps of up to `max_step` at once.
 ///
 /// A larger jump is *disputed*: wall time ignores it until a peer confirms it. Following a wrong
 /// jump would do lasting damage, because fencing tokens contain wall time. After one write with a
@@ -29,13 +29,14 @@ pub(crate) struct WallClock {
 pub(crate) enum Side {
     /// The wall time that this nest uses.
     Ours,
-    /// The system clock, which was set to a very different time and isn't in use until a peer
-    /// confirms that time.
+    /// The system clock. It has made a large jump, and this nest doesn't use the new time until a
+    /// peer confirms it.
     System,
 }
 
 impl WallClock {
-    /// The wall clock of a starting nest, whose `Time` was just read from the system clock.
+    /// Creates a wall clock with an offset of zero. At startup, the nest's own `Time` equals the
+    /// system clock.
     pub(crate) const fn new(max_step: Duration) -> Self {
         Self { ahead: 0, disputed: None, max_step }
     }

@@ -1,9 +1,9 @@
-//! The format of SWIM packets, shared by all versions of nests. The SWIM library, foca, has its own
-//! codecs, but they encode numbers differently and so can't be used.
+//! The wire format of SWIM packets. It is the same in every release of Flock. The codecs that come
+//! with foca, the SWIM library, can't produce this format because they encode numbers differently.
 //!
-//! A nest is encoded as its incarnation (`u64`), its number of identity renewals (`u32`), the
-//! length of its name (`u8`), and the name. Numbers are little-endian unless noted. A packet
-//! contains, in order:
+//! A nest is encoded as its incarnation (`u64`), its `SwimId::bump` counter (`u32`), the length of
+//! its name (`u8`), and the name. Numbers are little-endian unless noted. A packet contains, in
+//! order:
 //!
 //! - The sending nest and its SWIM incarnation (`u16`).
 //! - The receiving nest.
@@ -22,8 +22,8 @@ use crate::{NestId, NestName};
 pub(super) struct SwimId {
     pub(super) id: NestId,
     pub(super) name: NestName,
-    /// Incremented when this nest was wrongly declared dead, because foca never accepts a dead
-    /// identity again.
+    /// Incremented each time the nest is wrongly declared dead. That gives the nest a new identity,
+    /// which it needs because foca never accepts a dead identity again.
     pub(super) bump: u32,
 }
 

@@ -31,9 +31,11 @@ fn digest(card: &Card) -> u64 {
 }
 
 impl Roster {
-    /// Stores a nest's metadata and returns `true`, unless an equal or newer version is known. If
-    /// two nests chose the same incarnation, the first nest's entry stays, and the second nest must
-    /// choose another incarnation.
+    /// Stores a nest's metadata. Returns `false` and stores nothing in two cases:
+    ///
+    /// - The same or a newer version is already known.
+    /// - A nest with a different name already uses this incarnation as its ID. The second nest must
+    ///   then choose another ID.
     pub(crate) fn put(&mut self, card: Card) -> bool {
         let age = |card: &Card| {
             let older = planted(Bug::OlderIncarnations);
@@ -96,9 +98,9 @@ impl Roster {
         }
     }
 
-    /// Removes the metadata of the former members that match `is_lost`. Members that disappeared
-    /// without leaving may only be cut off by a partition. The newest `keep` of those are kept, so
-    /// that their addresses can still be dialled.
+    /// Removes the metadata of the former members that match `is_lost`, with one exception. A
+    /// member that disappeared without leaving may still be alive behind a partition. The newest
+    /// `keep` such members are retained, so that this nest can still dial them.
     pub(crate) fn forget_lost(&mut self, keep: usize, is_lost: impl Fn(NestId) -> bool) {
         let lost = self.cards.values().filter(|card| is_lost(card.id));
         let (left, lost): (Vec<_>, Vec<_>) = lost.partition(|card| card.left);

@@ -49,7 +49,7 @@ pub(crate) struct Swim {
     /// them.
     timers: BTreeMap<Time, Vec<foca::Timer<SwimId>>>,
     alive: BTreeSet<NestId>,
-    /// When `introduce` last sent this nest's current SWIM identity to each peer, for rate
+    /// For each peer, the last time that `introduce` sent it an announcement. Used for rate
     /// limiting.
     introduced: NestMap<Time>,
     /// The peers that this nest suspects because they missed one of its pings. A peer is removed
@@ -77,8 +77,8 @@ impl Swim {
         &self.alive
     }
 
-    /// Returns the packets to send and the changes to react to. Call this after every other method
-    /// that changes SWIM.
+    /// Returns the packets to send and the changes to react to. Call this after each call to a
+    /// method that changes SWIM's state.
     pub(crate) fn take_out(&mut self) -> SwimOut {
         std::mem::take(&mut self.out)
     }
@@ -93,8 +93,8 @@ impl Swim {
         while let Some(due) = self.timers.first_entry().filter(|due| *due.key() <= now) {
             for timer in due.remove() {
                 let suspect = suspect_of(&timer).filter(|id| self.suspected.remove(id));
-                // An error means that the timer was late or its member is gone. foca has handled
-                // both.
+                // Errors can be ignored. They only mean that the timer fired late or that the
+                // member is gone, and foca handles both cases itself.
                 self.with(now, |foca, run| drop(foca.handle_timer(timer, run)));
                 self.out.false_suspicions +=
                     u64::from(suspect.is_some_and(|id| self.alive.contains(&id)));
@@ -113,15 +113,15 @@ impl Swim {
         accepted
     }
 
-    /// Whether a packet contains the suspicion that this nest is dead.
+    /// Whether a packet lists this nest as suspected to be dead.
     fn is_suspected_by(&self, packet: &[u8]) -> bool {
         let suspects =
             |it: Member<_>| it.id() == self.foca.identity() && it.state() == State::Suspect;
         read(packet).is_some_and(|(_, mut members)| members.any(suspects))
     }
 
-    /// Announces this nest's current SWIM identity to the sender of `packet`, if the packet is
-    /// addressed to an old identity.
+    /// Announces this nest's current SWIM identity to the sender of `packet`, if the sender still
+    /// uses an old identity for this nest.
     ///
     /// foca drops packets that are addressed to an old identity. If two nests both renewed their
     /// identities, they would drop each other's packets until one declared the other dead. An
@@ -173,7 +173,7 @@ impl Swim {
         self.with(now, |foca, run| drop(foca.apply_many([suspicion].into_iter(), true, run)));
     }
 
-    /// Tells some members that this nest leaves. foca can't be used afterwards.
+    /// Announces to a few members that this nest is leaving. foca can't be used afterwards.
     pub(crate) fn leave(&mut self, now: Time) {
         self.with(now, |foca, run| drop(foca.leave_cluster(run)));
         self.timers.clear();
@@ -220,7 +220,7 @@ impl fmt::Debug for Swim {
     }
 }
 
-/// The suspected nest, if this timer ends a suspicion.
+/// If this timer is a suspicion timeout, returns the suspected nest.
 const fn suspect_of(timer: &foca::Timer<SwimId>) -> Option<NestId> {
     match timer {
         foca::Timer::ChangeSuspectToDown { member_id, .. } => Some(member_id.id),

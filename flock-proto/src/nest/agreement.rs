@@ -1,5 +1,5 @@
-//! Decides whether this nest may hatch or stop a bird whose name it owns. It must first know which
-//! other nests may still run the bird.
+//! Decides whether this nest may hatch or stop a bird. Owning the bird's name isn't enough: this
+//! nest must also know which other nests may still be running the bird.
 //!
 //! - `seals.rs`: the messages by which nests confirm a view and list the birds that they run.
 //! - `ended_instances.rs`: the messages by which nests report that an instance has ended.
@@ -26,8 +26,8 @@ use crate::registry::Vector;
 use crate::wire::{Ended, Listed};
 use crate::{BirdName, NestId};
 
-/// Tracks which members have confirmed this nest's view. Also tracks birds that this nest owns but
-/// other members still run.
+/// Tracks which members have confirmed this nest's view, and which of this nest's birds are still
+/// running on other members.
 #[derive(Debug, Default)]
 pub(crate) struct Agreement {
     seals: NestMap<Sealed>,
@@ -40,9 +40,9 @@ pub(crate) struct Agreement {
     knowledge: NestMap<u64>,
     /// New members that haven't confirmed the view yet.
     newcomers: BTreeSet<NestId>,
-    /// Nests from the other side of a partition. They are recognized by already belonging to a
-    /// flock at first contact. When one of them enters the hash ring, the partition has healed, and
-    /// that nest is removed from this set.
+    /// Nests from the other side of a partition. A nest is added if it already belongs to a flock
+    /// when this nest first sees it. It is removed when it enters the hash ring, which signals that
+    /// the partition has healed.
     strangers: BTreeSet<NestId>,
     /// Newly owned names. This nest may hatch or stop their birds only after all other members have
     /// confirmed the view.
@@ -52,9 +52,9 @@ pub(crate) struct Agreement {
     outdated: BTreeSet<NestId>,
     /// Newly owned hash ranges that must still be scanned for birds to hatch.
     unchecked: VecDeque<(u64, u64)>,
-    /// The value of `seal_seq` when this nest entered the current view. A `Ready` message echoes
-    /// the sequence number of the `Seal` that it answers. If that number isn't above this value,
-    /// the `Ready` is stale and is ignored.
+    /// The value of `seal_seq` when this nest entered the current view, used to detect stale
+    /// `Ready` messages. A `Ready` echoes the sequence number of the `Seal` that it answers. It is
+    /// ignored unless that number is greater than this value.
     entered: u64,
     /// The nests that have sent a `Ready` message in this view, and so can take over birds.
     ready: BTreeSet<NestId>,
@@ -75,7 +75,7 @@ impl Agreement {
         self.listed.get(name).into_iter().flatten().map(|(id, listed)| (*id, listed))
     }
 
-    /// The names that this nest owns although other nests may still run their birds.
+    /// The names of this nest's birds that may still be running on other nests.
     pub(crate) fn listed_names(&self) -> impl Iterator<Item = &BirdName> {
         self.listed.keys()
     }
@@ -90,14 +90,14 @@ impl Agreement {
         self.ready.contains(&owner)
     }
 
-    /// The version vectors from peers' `Seal` messages. Includes only peers whose message showed
-    /// that this nest was missing registry operations.
+    /// The version vectors that peers sent in their `Seal` messages. A peer is included only if it
+    /// had registry operations that this nest lacked at the time.
     pub(crate) fn sealed_vectors(&self) -> impl Iterator<Item = (NestId, &Vector)> {
         self.seals.iter().filter_map(|(id, seal)| Some((*id, seal.vector.as_ref()?)))
     }
 
-    /// Whether this nest may hatch and stop all birds whose names it owns. The other members must
-    /// confirm the view first.
+    /// Whether this nest may hatch and stop birds under every name that it owns. True once the
+    /// other members have confirmed the view.
     pub(crate) fn is_complete(&self) -> bool {
         self.gained.is_empty() && self.newcomers.is_empty()
     }

@@ -1,4 +1,4 @@
-//! Chooses the time for this nest's timestamps when the system clock jumps while the nest runs.
+//! Handles jumps of the system clock: decides whether this nest's timestamps follow the new time.
 //!
 //! Small jumps are adopted at once ([`WallClock`]). A large jump is *disputed*: the nest keeps its
 //! old time, and lets its peers' clocks vote. It adopts the new time once at least one peer votes
@@ -111,8 +111,8 @@ impl Nest {
         self.dial_refusers();
     }
 
-    /// Advances this nest's clock past the timestamp of a control frame. If the timestamp is too
-    /// far ahead, reports `ClockSkew` for the nest that wrote the frame instead.
+    /// Advances this nest's clock past the timestamp of a control frame. A timestamp that is too
+    /// far ahead is ignored, and `ClockSkew` is reported for the frame's author.
     pub(crate) fn observe_peer(&mut self, author: NestId, stamp: Hlc) {
         if self.clocks.wall.disputed().is_some() {
             self.compare_clock(author, stamp.time());
@@ -133,9 +133,8 @@ impl Nest {
         }
     }
 
-    /// Compares a peer's clock with this nest's after a large jump of the local system clock.
-    /// Adopts the new time if this peer agrees with it, unless another peer still votes for the old
-    /// time.
+    /// Counts a peer's clock as a vote on a large jump of the local system clock. If this peer
+    /// votes for the new time and no peer votes for the old time, this nest adopts the new time.
     pub(super) fn compare_clock(&mut self, author: NestId, clock: Time) {
         let Some(side) = self.clocks.wall.side(self.now, clock) else { return };
         self.clocks.dispute.sides.insert(author, (side, self.now));
@@ -164,21 +163,21 @@ impl Nest {
         sides.iter().any(|(id, (side, at))| *side == Side::Ours && lately(*at) && !doubts(id))
     }
 
-    /// Whether the jump of the system clock seems to be a mistake. It does if a peer's clock still
-    /// shows the old time when the jump is `HEARD_FOR` old.
+    /// Whether the jump of the system clock seems to be a mistake: at least `HEARD_FOR` has passed
+    /// since the jump, and some peer's clock still shows the old time.
     fn is_system_clock_wrong(&self) -> bool {
         self.now >= self.clocks.dispute.since + HEARD_FOR && self.is_time_backed()
     }
 
-    /// Whether a peer's `clock` may be right although it looks skewed. That is possible if the
-    /// local system clock has jumped to the same time, unless other peers have shown the jump to be
-    /// wrong.
+    /// Whether a peer's `clock` may be right although it looks skewed. True if the local system
+    /// clock has jumped to the same time, and that jump hasn't been shown to be wrong.
     pub(super) fn may_be_right(&self, clock: Time) -> bool {
         self.clocks.wall.is_system(self.now, clock) && !self.is_system_clock_wrong()
     }
 
-    /// After a large, unconfirmed jump of the system clock, sends the new time to all peers, and
-    /// reports `ClockSkew` if their clocks contradict it. Runs once a second.
+    /// Runs once a second, and acts only while a large jump of the system clock is unconfirmed.
+    /// Sends the new time to all peers, and reports `ClockSkew` if the peers' clocks show that the
+    /// jump was wrong.
     pub(super) fn settle_dispute(&mut self) {
         let Some(system) = self.clocks.wall.disputed() else { return };
         let now = self.now;

@@ -30,15 +30,16 @@ pub(crate) struct Connections {
     /// The nest that answered at each seed's address. It may advertise itself under another
     /// address.
     found_at: BTreeMap<String, NestName>,
-    /// Backoff for repeating [`Event::Alone`](crate::Event::Alone): the earliest time of the next
-    /// event, and the pause after that event.
+    /// The backoff for repeating [`Event::Alone`](crate::Event::Alone), as
+    /// `(earliest time of the next event, pause after that event)`.
     reminder: Option<(Time, Duration)>,
     /// True if [`Effect::NotJoined`](crate::Effect::NotJoined) has been sent, which happens only
     /// once.
     gave_up: bool,
     /// Nests whose links broke and whose processes may be dead, with the results of dialling them.
     broken: NestMap<Death>,
-    /// Pending probes: maps a possibly dead nest to the peers that asked this nest to dial it.
+    /// The nests that this nest is dialling on behalf of peers, to check whether they are dead.
+    /// Each maps to the peers that are waiting for the result.
     probing: NestMap<BTreeSet<NestId>>,
 }
 

@@ -20,19 +20,21 @@ use crate::{BirdName, FirstCall, Hlc, Nest, Time};
 pub(crate) struct Demand {
     /// Pending calls that may start a bird on demand, each with its expiry time.
     first_calls: NameMap<(FirstCall, Time)>,
-    /// Recently stopped names: the timestamp of the stop, and when the entry expires.
+    /// The names of recently stopped birds, each with `(timestamp of the stop, expiry time)`.
     stopped: NameMap<(Hlc, Time)>,
     asleep: NameMap<sleep::Sleeper>,
     /// True if removing idle birds from the registry was postponed, for example because a nest is
     /// unreachable.
     removals_wait: bool,
-    /// When the last partition counts as healed. No idle bird is removed from the registry before.
+    /// The time from which the last partition counts as healed. Until then, idle birds stay in the
+    /// registry.
     healed_at: Time,
     /// Remembers which snapshots a bird had merged before it went to sleep, so that none is merged
     /// twice. Each entry has the snapshots' IDs and an expiry time.
     merged: NameMap<(Vec<crate::wire::Moment>, Time)>,
     map: reminder_map::ReminderMap,
-    /// Until this time, a nest that was unreachable may still lack tombstones of reminders.
+    /// Until this time, a nest that was recently unreachable may not have learnt which reminders
+    /// were deleted. Their tombstones are kept longer for that nest.
     rejoined_by: Time,
     sync: reminder_sync::ReminderSync,
     requests: reminders::OpenRequests,
@@ -50,7 +52,8 @@ impl Nest {
     /// Expires entries, and repeats messages that may have been lost. Runs once a second.
     pub(crate) fn maintain_demand(&mut self) {
         let now = self.now;
-        // Check the names of expired first calls, so that their callers get an answer.
+        // Some requests to start a bird on demand have expired. Schedule a check of their names, so
+        // that the waiting callers get an answer.
         let expired = self.demand.first_calls.iter().filter(|(_, (_, until))| *until <= now);
         self.dirty.extend(expired.map(|(name, _)| name.clone()));
         self.demand.first_calls.retain(|_, (_, until)| now < *until);

@@ -9,9 +9,9 @@ use crate::wire::{Frame, FrameError, Header, Suspected, Swim, is_replication};
 use crate::{Effect, Event, Hlc, NestId, Time};
 
 impl Nest {
-    /// Sends a frame to a nest, over a link or through a neighbour that has links to both nests. If
-    /// there is neither, the frame is dropped. Frames that must arrive are sent again when a link
-    /// opens, or by a timer.
+    /// Sends a frame to a nest, either over a direct link or relayed by a peer. The frame is
+    /// dropped if no route exists. Frames that must arrive are resent when a link opens, or by a
+    /// timer.
     pub(super) fn send(&mut self, to: NestId, frame: &Frame) {
         if let Some((over, header)) = self.way_to(to) {
             let frame = frame.encode(header);
@@ -48,9 +48,8 @@ impl Nest {
 
     /// Chooses a peer to relay frames to nest `to` when there is no direct link.
     ///
-    /// Each nest publishes which members it has no link to (`unlinked`). The relay is the first
-    /// linked peer that doesn't list `to` there. Always choosing the first keeps the frames in
-    /// order.
+    /// The relay is the first linked peer that has its own link to `to`, judging by the `unlinked`
+    /// list that each nest publishes. Always choosing the same peer keeps the frames in order.
     pub(super) fn relay_to(&self, to: NestId) -> Option<NestId> {
         if !self.swim.alive().contains(&to) {
             return None;

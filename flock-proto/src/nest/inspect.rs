@@ -13,7 +13,8 @@ use crate::{Histogram, NestName};
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Counters {
-    /// Frames that were malformed, named a false author, or contained invalid registry operations.
+    /// Frames that were malformed, had the wrong author in their header, or contained invalid
+    /// registry operations.
     pub bad_frames: u64,
     /// Frames of a kind that this build doesn't know.
     pub unknown_frames: u64,
@@ -43,7 +44,7 @@ pub struct Counters {
     pub replication_received: u64,
     /// Names that were started on both sides of a partition.
     pub conflicts: u64,
-    /// Birds on this nest into which a second instance was merged.
+    /// How many times a bird on this nest merged the state of a second instance.
     pub merges: u64,
     /// How often this nest suspected a peer because a ping wasn't answered.
     pub suspicions: u64,
@@ -196,8 +197,8 @@ impl Nest {
         self.registry.log_length()
     }
 
-    /// Whether this nest may be assigned birds of a species that it doesn't know. This happens
-    /// while placement ignores species, for compatibility with version 0.1.0.
+    /// Whether this nest may be assigned birds of a species that it doesn't know. That is possible
+    /// while a member runs version 0.1.0, because placement then ignores species.
     pub fn lacks_species(&self) -> bool {
         !self.view.has_profiles()
             && self.view.member(self.id).is_some_and(|me| me.weight > 0)
@@ -226,8 +227,9 @@ impl Nest {
         shares
     }
 
-    /// Whether this nest has just started a bird under a name that may already be taken. The sign
-    /// of that is a peer's report of a running bird whose start operation hasn't arrived here yet.
+    /// Whether this nest has just started a bird although the name may already be taken. The name
+    /// counts as possibly taken if a peer has reported a running bird of that name, but the
+    /// operation that started that bird hasn't arrived here yet.
     #[cfg(feature = "sim")]
     pub(crate) fn has_denied(&self, name: &BirdName) -> bool {
         let just_now = |record: crate::registry::Record| record.dot == self.registry.last_dot();
@@ -237,8 +239,8 @@ impl Nest {
             && self.registry.winner(name).is_some_and(just_now)
     }
 
-    /// Whether this nest may start and stop birds under all names that it owns. This requires every
-    /// other member to have reported which of these birds it still runs.
+    /// Whether this nest may start and stop birds under every name that it owns. First, all other
+    /// members must report which of those birds they are still running.
     pub fn is_settled_everywhere(&self) -> bool {
         self.agreement.is_complete()
     }
@@ -254,7 +256,7 @@ impl Nest {
         self.ownership.birds().filter(|(_, b)| b.phase == Phase::Running).map(|(name, _)| name)
     }
 
-    /// A digest of the registry and the number of its names, for comparing nests in tests.
+    /// Returns `(digest of the registry, number of names)`, for comparing nests in tests.
     pub fn registry_digest(&self) -> (u64, usize) {
         (self.registry.digest(), self.registry.len())
     }

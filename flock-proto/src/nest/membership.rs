@@ -28,21 +28,23 @@ use crate::wire::Held;
 use crate::{Features, NestId, Time};
 use std::sync::Arc;
 
-/// What this nest publishes about itself, and when its view changes.
+/// The membership state: the metadata that this nest publishes, and the timing of view changes.
 #[derive(Debug, Default)]
 pub(crate) struct Membership {
     /// Whether members may have changed since the view was built.
     changed: bool,
-    /// When the nests that have just become `Up` enter the hash ring. The delay batches many joins
-    /// into one ring change. [`Time::NEVER`] if no nest is waiting.
+    /// The time of the next change to the hash ring, which adds the nests that have become `Up`.
+    /// The change is delayed so that it can add many nests at once. [`Time::NEVER`] if no nest is
+    /// waiting.
     ring_change_at: Time,
     /// When the list of members was last compared with the view.
     refreshed_at: Time,
     card_version: u64,
     /// Members without a link to this nest at the last check, sorted.
     unlinked: Vec<NestId>,
-    /// The state of the rate limiter for `Config::cards_per_second`: the time at which the metadata
-    /// sent so far stops counting against the limit.
+    /// The rate limiter for `Config::cards_per_second`. Each metadata entry that is sent in a full
+    /// exchange pushes this time further out. Exchanges are skipped while it is too far in the
+    /// future.
     cards_free_at: Time,
     /// The protocol features of each linked peer and each other member of the view.
     features: NestMap<Features>,
@@ -84,7 +86,8 @@ pub(crate) struct Joining {
     first_contact: Option<Time>,
     /// When this nest last checked whether it may become `Up`.
     checked_at: Time,
-    /// The acks of this nest's join. A peer sends `Held` once it has added this nest to its view.
+    /// The `Held` messages received so far. A peer sends `Held` to acknowledge that it has added
+    /// this joining nest to its view.
     held: NestMap<Held>,
     /// The previous result of `may_form`: whether this nest may form a new flock with other joining
     /// nests.
@@ -122,7 +125,7 @@ impl Joining {
         self.since
     }
 
-    /// Whether this nest joins again, or has joined again, after it was up and ran birds.
+    /// Whether this nest is rejoining or has rejoined, as opposed to joining for the first time.
     pub(crate) const fn is_renewed(&self) -> bool {
         self.renewed
     }

@@ -65,14 +65,15 @@ pub(crate) struct Ownership {
     /// Birds that have stopped here and wait to be sent, grouped by new owner. They wait because
     /// too many bytes of state are already on their way to that owner.
     held_back: NestMap<NameSet>,
-    /// Instances that ended here while another instance of the same name may continue elsewhere.
+    /// Instances that ended here, kept because another instance of the same name may still be
+    /// running elsewhere.
     lost: NameMap<Lost>,
     /// The greatest known fencing token of each bird. The bird's next instance must get a greater
     /// one. Tokens are timestamps, so only tokens ahead of this nest's clock need to be stored.
     fences: NameMap<Fence>,
-    /// Set when a local bird wins a name conflict. The loser may have had a greater fencing token
-    /// that this nest hasn't learned yet. So until this time, this nest raises the tokens of all
-    /// local birds whenever a member joins.
+    /// Until this time, this nest raises the fencing tokens of all local birds whenever a member
+    /// joins. Set when a local bird wins a name conflict, because the loser may have had a greater
+    /// token that this nest doesn't know yet.
     contested_until: Time,
 }
 
@@ -89,7 +90,8 @@ impl Ownership {
         self.birds.iter().map(|(name, bird)| (name, bird.as_ref()))
     }
 
-    /// Whether calls to this name wait for a route, or are forwarded to the bird's old nest.
+    /// Whether this name has calls that are waiting for a route or being forwarded to the bird's
+    /// old nest.
     pub(crate) fn has_callers(&self, name: &BirdName) -> bool {
         self.callers.contains_key(name)
     }
@@ -137,8 +139,8 @@ impl Ownership {
         self.away.get(&owner).into_iter().flat_map(NameSet::iter)
     }
 
-    /// Removes `name` from `away` for every destination except `owner`. Returns the destinations
-    /// that had the name.
+    /// Removes `name` from the `away` set of each nest other than `owner`. Returns the nests whose
+    /// sets contained the name.
     pub(crate) fn unlist_except(&mut self, name: &BirdName, owner: Option<NestId>) -> Vec<NestId> {
         let others = self.away.iter_mut().filter(|(id, _)| Some(**id) != owner);
         others.filter_map(|(id, names)| names.remove(name).then_some(*id)).collect()

@@ -1,9 +1,9 @@
-//! Starts, stops and revivals that users request.
+//! Users' requests to start, stop or revive a bird.
 //!
 //! - `requester.rs`: on the nest whose user made the request.
 //! - `batching.rs`: sending requests and answers together.
 //! - `owner.rs`: on the nest that owns the name and executes the request.
-//! - `delegation.rs`, `two_step_stop.rs`: starts and stops that change the owner of a name.
+//! - `delegation.rs`, `two_step_stop.rs`: start and stop requests that change the owner of a name.
 //! - `claims.rs`: ensuring that only one of several copies of a request is carried out.
 //! - `replicated_ack.rs`: answering a request only when two nests have stored its effect on the
 //!   registry.
@@ -31,7 +31,8 @@ use crate::nest::requests::requester::Ask;
 use crate::wire::Response;
 use crate::{BirdName, ReqId, Time};
 
-/// The open requests: those of this nest's users, and those about names that this nest owns.
+/// The pending requests on this nest. They come from local users, or were sent here because this
+/// nest owns the bird's name.
 #[derive(Debug, Default)]
 pub(crate) struct Requests {
     /// The seed from which the idempotency tokens of this nest's requests are computed.
@@ -48,8 +49,8 @@ pub(crate) struct Requests {
     /// time, so that duplicates on other nests aren't executed.
     claimed: BTreeMap<Key, BirdName>,
     claims_sent: u64,
-    /// Registry operations that all members must acknowledge before a stop can continue. Sorted by
-    /// sequence number.
+    /// Registry operations that all members must acknowledge before a stop request can continue.
+    /// Sorted by sequence number.
     barriers: std::collections::VecDeque<two_step_stop::Barrier>,
     askers: NestMap<Asker>,
     responses: NestMap<Vec<Response>>,
@@ -57,8 +58,8 @@ pub(crate) struct Requests {
     /// operation. The key starts with the operation's sequence number.
     held: BTreeMap<(u64, ReqId), Response>,
     ack_turn: usize,
-    /// Answers that arrived too early, with their senders. Each depends on a registry operation
-    /// that is still on its way from a nest other than the sender.
+    /// Buffered answers, with their senders. Each answer depends on a registry operation from a
+    /// third nest, and waits here until that operation arrives.
     early: Vec<(NestId, Response)>,
 }
 
@@ -93,7 +94,8 @@ impl Requests {
         self.served.keys()
     }
 
-    /// When the next request of a local user must be retried or times out.
+    /// When the next request timer expires. Timers retry or time out a local user's request, or end
+    /// a stop request's wait for acknowledgements.
     pub(crate) fn deadline(&self) -> Time {
         let barrier = self.barriers.front().map_or(Time::NEVER, |it| it.until);
         self.ask_times.first().unwrap_or(Time::NEVER).min(barrier)

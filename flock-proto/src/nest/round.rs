@@ -1,4 +1,5 @@
-//! Timers, and the round: the steps that run after every input and handle each changed name.
+//! Timers, and the *round*. The round is the sequence of steps that runs after every input and
+//! handles each changed name.
 
 use crate::membership::Swim;
 use crate::nest::Nest;
@@ -19,12 +20,13 @@ pub(super) struct Timers {
     pub(super) seeds: Time,
 }
 
-/// When a task is due, and the task.
+/// A timer: `(due time, task to run)`.
 type Timer = (Time, fn(&mut Nest));
 
 impl Nest {
-    /// Handles several inputs. To save time, consecutive inputs about single birds share one call
-    /// of `round`. Any other input may change the members or the view, so it gets its own call.
+    /// Handles several inputs. To save time, `round` runs only once for consecutive inputs that
+    /// each concern just one bird. Any other input may change the members or the view, so `round`
+    /// runs separately for it.
     pub(super) fn handle_many(&mut self, inputs: Vec<Input>) {
         let mut round_due = false;
         for input in inputs {
@@ -113,10 +115,10 @@ impl Nest {
 
     /// Handles the changes of one name.
     ///
-    /// If handling the name marks it as dirty again, and marks no other name, it is handled a
-    /// second time at once. That is usual for requests: the first time changes the registry, and
-    /// the second hatches or ends the bird. In all other cases, dirty names wait for the next pass
-    /// of `round`.
+    /// Handling a name may mark names as dirty. If it marks only the same name, that name is
+    /// handled again at once. This is typical for requests: the first run changes the registry, and
+    /// the second run hatches or ends the bird. In all other cases, dirty names wait for the next
+    /// pass of `round`.
     fn handle_name(&mut self, name: &BirdName, hash: u64) {
         let others = self.dirty.len();
         self.handle_name_once(name, hash);

@@ -1,4 +1,4 @@
-//! Birds' states outside of running instances: states of instances that ended, and checkpoints.
+//! Snapshots of birds' states: checkpoints, and the final states of ended instances.
 //!
 //! - `lineage.rs`: which snapshots an instance has already restored or merged.
 //! - `merge.rs`: which states an instance restores or merges.

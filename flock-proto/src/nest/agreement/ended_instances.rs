@@ -7,13 +7,14 @@ use crate::wire::{Ended, Frame, Life, Listed, Snapshot};
 use crate::{BirdName, Dot, NestId};
 
 impl Nest {
-    /// Reports the end of a local instance to the name's owner, which may be waiting to hatch the
-    /// bird. `left` contains snapshots that another instance of the bird must merge.
+    /// Tells the name's owner that a local instance has ended. The owner may be waiting for this
+    /// before it hatches the bird. `left` holds the snapshots that the instance left behind, which
+    /// another instance must merge.
     pub(crate) fn report_ended(&mut self, life: Life, left: Vec<Snapshot>) {
         let Life { name, birth, fence } = life;
         let owner = self.owner_of(&name).filter(|&owner| owner != self.id);
-        // Notify former owners too, because they may still be waiting for this instance to end. The
-        // owner can have changed just now, when the bird's record was removed.
+        // Notify former owners too, because they may still be waiting for this instance to end.
+        // Removing the bird's record may have changed the owner a moment ago.
         let mut waiting = self.ownership.unlist_except(&name, owner);
         waiting.retain(|_| !planted(Bug::UntoldFormerOwners));
         if (owner.is_none() && waiting.is_empty()) || planted(Bug::UntoldEnds) {
@@ -41,7 +42,8 @@ impl Nest {
         }
     }
 
-    /// Handles the buffered `Ended` messages whose preceding registry operations have arrived.
+    /// Handles the buffered `Ended` messages that are ready. A message is ready once this nest has
+    /// all registry operations that the sender issued before the message.
     pub(crate) fn finish_early_ends(&mut self) {
         let known = |(from, ended): &mut (NestId, Ended)| {
             self.registry.covers(Dot { origin: *from, seq: ended.after }) || planted(Bug::EarlyEnds)
@@ -54,16 +56,16 @@ impl Nest {
 
     fn handle_end(&mut self, from: NestId, ended: Ended) {
         let Ended { name, birth, fence, left, .. } = ended;
-        // The instance doesn't run any more, so remove it from the list of running birds. Keep the
-        // entry if it describes a later instance.
+        // Remove the ended instance from the list of running birds. If the list already shows a
+        // later instance, leave that entry alone.
         let is_that = |listed: &Listed| listed.birth == birth && listed.fence <= fence;
         if self.agreement.listed.get(&name).and_then(|by| by.get(&from)).is_some_and(is_that) {
             self.unlist(&name, from);
         }
         self.ensure_fence_above(&name, fence);
         if let Some(left) = left
-            // If nests have different species or labels, keep the state even if this nest isn't the
-            // owner. A registry record still in transit may make it the owner.
+            // If nests have different species or labels, keep the state even if this nest doesn't
+            // own the name. This nest may become the owner when a delayed registry record arrives.
 && (self.owns_name(&name) || !self.view.is_uniform()) && self.registry.winner_birth(&name).is_some()
         {
             self.merge(&name, left);
@@ -78,7 +80,7 @@ impl Nest {
         }
     }
 
-    /// The birds that nest `from` still runs although this nest owns their names.
+    /// The birds that belong to this nest but are still running on nest `from`.
     pub(crate) fn listed_by(&self, from: NestId) -> Vec<Listed> {
         self.agreement.listed.values().filter_map(|by| by.get(&from)).cloned().collect()
     }

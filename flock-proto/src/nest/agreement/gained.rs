@@ -19,8 +19,7 @@ pub(crate) struct Gained {
     /// True if newly owned names may lie outside this nest's ranges of the hash ring. That happens
     /// when nests have different species or labels.
     anywhere: bool,
-    /// Earlier views. A name is newly owned if, in any of these views, it didn't belong to this
-    /// nest.
+    /// Earlier views. A name is newly owned unless this nest owned it in all of these views.
     since: Vec<Arc<View>>,
 }
 
@@ -55,8 +54,8 @@ impl Gained {
     /// The hash ranges to scan for newly owned names. `records` is the size of the registry.
     pub(super) fn arcs(&self, view: &View, records: usize) -> Vec<ring::Arc> {
         match self.since.as_slice() {
-            // A nest owns thousands of hash ranges, so a small registry is faster to scan as a
-            // whole.
+            // If the registry is small, one full scan is faster than a separate scan for each of
+            // this nest's thousands of hash ranges.
             _ if self.all || self.anywhere || records < 1024 => vec![ring::Arc::whole()],
             [before] => view.ring().gained(before.ring(), view.me()),
             _ => view.ring().arcs(view.me()).collect(),

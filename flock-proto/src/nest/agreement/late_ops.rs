@@ -12,11 +12,12 @@ use crate::{Nest, NestId, NestState, Policy, Vector};
 
 #[derive(Debug, Default)]
 pub(crate) struct LateOps {
-    /// The number of registry operations from non-members, as of the last check. A different number
-    /// at the next check means that late operations have arrived, so all members must confirm the
-    /// view again. `None` forces that confirmation.
+    /// How many registry operations from non-members this nest had at the last check. If the count
+    /// changes, late operations have arrived, and all members must confirm the view again. Setting
+    /// this to `None` has the same effect.
     pub(super) seen: Option<u64>,
-    /// A peer must reach this version vector before its confirmation of the view (`Seal`) counts.
+    /// The registry operations that every peer must have. A peer's confirmation of the view
+    /// (`Seal`) counts only if the peer had caught up with this version vector.
     pub(super) required: Option<Vector>,
 }
 

@@ -9,9 +9,9 @@
 //! The side with a quorum takes over the birds of the [missing nests](super::unreachable). It first
 //! waits long enough for those nests to suspend their birds.
 //!
-//! This isn't a lock. If a process was frozen and continues, its birds run for a moment before it
-//! notices that other nests have taken over. Only fencing tokens protect a database from the writes
-//! of these birds.
+//! This isn't a lock. When a frozen nest resumes, its birds keep running for a moment, until the
+//! nest notices that they have been taken over. Only fencing tokens protect a database from the
+//! writes of these birds.
 
 use std::collections::BTreeSet;
 
@@ -21,8 +21,8 @@ use crate::wire::KeptOut;
 use crate::{Answer, Effect, Event, NestId, NestName, NestState, Policy, ReqId, Time};
 
 /// When a user declares a nest dead, the version of that nest's metadata is raised by this much.
-/// The nest may be alive behind a partition and keep publishing new versions. The large jump makes
-/// sure that the declaration wins over them.
+/// The nest may be alive behind a partition and keep publishing new versions. A large increase
+/// ensures that the user's declaration overrides those versions.
 const VERSION_LEAP: u64 = 1 << 32;
 
 /// Tracks whether this nest has the quorum that it needs to keep its birds running.
@@ -30,7 +30,8 @@ const VERSION_LEAP: u64 = 1 << 32;
 pub(crate) struct Quorum {
     /// When this nest lost its quorum. `None` while it has one.
     lost: Option<Time>,
-    /// True if this nest has suspended its birds, after `stable_after` without a quorum.
+    /// True if this nest has suspended its birds. It does so once it has lacked a quorum for the
+    /// duration `stable_after`.
     stopped: bool,
     /// The nests from which a majority is computed: all that have been up and haven't left, even if
     /// they are down now. The set holds names, because a restarted nest gets a new ID and would be
@@ -72,7 +73,8 @@ impl Nest {
                 NestState::Up if !card.left && !is_forgotten => {
                     counted.insert(card.name.clone());
                 }
-                // A restarted nest stays counted while it joins. A new nest isn't counted yet.
+                // A joining nest changes nothing: a restarted nest is already in the set and stays
+                // there, and a new nest isn't added until it is up.
                 NestState::Joining if !card.left => {}
                 _ => {
                     counted.remove(&card.name);
@@ -113,8 +115,9 @@ impl Nest {
         let now = self.now;
         if self.enough() || planted(Bug::NoQuorum) {
             if self.agreement.quorum.lost.take().is_some() {
-                // The unreachable nests may have had a quorum until just now, and may still run
-                // their birds. Wait before hatching these birds here.
+                // This nest has regained its quorum. The nests that are still unreachable may have
+                // had a quorum until just now, so their birds may still be running. Wait before
+                // hatching those birds here.
                 if !planted(Bug::HastyReturn) {
                     self.note_absent();
                 }

@@ -5,13 +5,13 @@
 //! must hand over to the receiver.
 //!
 //! A nest is *settled* once it has a seal for its view from every other member, and its registry
-//! has caught up with their version vectors. A settled nest knows where every instance of its birds
-//! runs.
+//! has caught up with their version vectors. A settled nest knows about every running instance of
+//! the birds that it owns.
 //!
 //! When the view changes, a nest may gain ranges of the hash ring. It can't hatch or stop birds in
-//! these ranges until it is settled. A nest that has just come up has gained all its ranges, so all
-//! its birds wait. A frozen member prolongs the wait until it is declared dead, which takes about 6
-//! seconds.
+//! these ranges until it is settled. A nest that has just come up has gained all its ranges, so it
+//! can't hatch or stop any bird yet. If a member is frozen, the wait lasts until that member is
+//! declared dead, which takes about 6 seconds.
 //!
 //! Asking only the previous owner of a range wouldn't be enough. If two nests join at the same
 //! time, each may believe that it owns the range. Neither would hear of the other, and both could
@@ -29,8 +29,8 @@ use crate::registry::Vector;
 use crate::wire::{Ended, Frame, Listed, Listing, Ready, Seal};
 use crate::{BirdName, NestId, NestState, View};
 
-/// Maximum number of `Listing` messages before one `Seal` message, enough for 16 million bird
-/// names. Further ones are ignored, to limit memory.
+/// Maximum number of `Listing` messages that may precede one `Seal` message. That is enough for 16
+/// million bird names. Further messages are ignored, to limit memory.
 const MAX_PARTS: u32 = 4096;
 
 /// A partly received list of the birds that a peer runs. The peer's `Seal` message completes it.
@@ -52,8 +52,8 @@ pub(crate) struct Sealed {
     /// The peer's version vector, if the peer was ahead of this nest when the message arrived. The
     /// confirmation counts only after this nest has caught up with the vector.
     pub(crate) vector: Option<Vector>,
-    /// True if the other nest runs birds that it must hand over to this nest, and waits for a
-    /// `Ready` message before it does so.
+    /// True if the peer has birds to hand over to this nest, and is waiting for this nest's `Ready`
+    /// message.
     awaits_ready: bool,
     /// Whether the peer had caught up with the version vector `LateOps::required` when it confirmed
     /// the view.
@@ -146,8 +146,7 @@ impl Nest {
         self.send(to, &Frame::Seal(seal));
     }
 
-    /// The birds that this nest must still hand over to their owner `to`, whether running or
-    /// suspended.
+    /// The running and suspended birds that this nest must still hand over to nest `to`.
     fn listing_for(&self, to: NestId) -> Vec<Listed> {
         let mut listing = Vec::new();
         for name in self.ownership.away(to) {
@@ -167,7 +166,7 @@ impl Nest {
         }
     }
 
-    /// Whether this nest needs another `Seal` message from the peer `of`. There are three possible
+    /// Whether this nest needs another `Seal` message from this peer. There are three possible
     /// reasons:
     ///
     /// - The peer hasn't confirmed this view.
@@ -261,9 +260,9 @@ impl Nest {
 
     /// Replaces the list of birds that nest `from` runs.
     ///
-    /// A bird that has dropped off the list has ended. Its end is handled only after the sender's
-    /// registry operations up to sequence number `after` have arrived, because those operations say
-    /// why the bird ended.
+    /// A bird that is missing from the new list has ended, and the sender's registry operations say
+    /// why. So this nest handles the ended bird only once it has those operations, up to sequence
+    /// number `after`.
     fn apply_listing(&mut self, from: NestId, mut listing: Vec<Listed>, after: u64) {
         // The new list replaces earlier reports of ended birds from the same nest. Reports that
         // contain a bird's state are kept, because each state is sent only once.
@@ -319,8 +318,9 @@ impl Nest {
         self.agreement.seals.get(&id).is_none_or(|seal| {
             (!seal.is_current && !planted(Bug::ForeignSeals))
                 || (!self.knows_all(seal) && !planted(Bug::BlindSettling))
-                // Nest `id` hasn't yet pruned dead nests that this nest has pruned. Wait until it
-                // has done so, and has rewritten the dead nests' registry records.
+                // This nest has pruned dead nests from its version vector, but nest `id` hasn't
+                // yet. Wait until `id` has pruned them too and has rewritten their registry
+                // records.
                 || self.is_behind(id)
         })
     }
@@ -373,8 +373,8 @@ impl Nest {
         each.saturating_mul(names as u64)
     }
 
-    /// Schedules a check of all names in the registry, to find birds that run on no nest and must
-    /// hatch.
+    /// Schedules a check of all names in the registry, to find birds that aren't running anywhere
+    /// and must hatch.
     pub(crate) fn check_all_names(&mut self) {
         self.check_local_names();
         self.agreement.unchecked.extend(ring::Arc::whole().ranges());
@@ -382,8 +382,9 @@ impl Nest {
 
     /// Sends `Ready` to the peers that are waiting to hand birds over to this nest.
     fn send_ready(&mut self) {
-        // First catch up with the version vector in the peer's `Seal` message. Otherwise this nest
-        // may lack a bird's record, and would reject the bird as stopped.
+        // Send `Ready` only after catching up with the version vector in the peer's `Seal` message.
+        // Otherwise this nest might lack a bird's record, conclude that the bird was stopped, and
+        // reject it.
         let is_due = |seal: &Sealed| seal.is_current && seal.awaits_ready && self.knows_all(seal);
         let due = self.agreement.seals.iter().filter(|(_, seal)| is_due(seal));
         for (id, seq) in due.map(|(id, seal)| (*id, seal.seq)).collect::<Vec<_>>() {
@@ -401,14 +402,15 @@ impl Nest {
         }
     }
 
-    /// Whether this nest may hatch and stop the bird of a name that it owns.
+    /// Whether this nest may hatch and stop this bird. Assumes that this nest owns the name.
     pub(crate) fn is_settled(&self, name: &BirdName, hash: u64) -> bool {
         self.agreement.newcomers.is_empty()
             && !self.agreement.gained.contains(&self.registry, name, hash)
             && !self.may_run_on_missing_nest(name)
     }
 
-    /// Sends the scheduled `Seal` messages, which update each peer's list of birds to take over.
+    /// Sends the scheduled `Seal` messages. Each gives a peer an updated list of the birds that it
+    /// must take over.
     pub(crate) fn send_outdated_seals(&mut self) {
         while let Some(to) = self.agreement.outdated.pop_first() {
             self.send_seal(to);

@@ -4,7 +4,7 @@
 //! two cases the take-over must wait:
 //!
 //! - The configuration allows only one side of a partition to [keep its birds
-//!   running](super::quorum). Then the other nests wait long enough for the missing nest to stop
+//!   running](super::quorum). The remaining nests wait until the missing nest has had time to stop
 //!   its birds.
 //! - The bird's species is [fenced](crate::Me::fenced): its fencing tokens must always grow. The
 //!   tokens are timestamps, so the new owner waits until its clock is certainly past the bird's
@@ -44,8 +44,8 @@ impl Nest {
             let renamed = after.members().iter().any(|other| other.name == member.name);
             let was_up = member.state != NestState::Joining;
             if was_up && !left && !renamed && after.member(member.id).is_none() {
-                // The view shows only the names that the missing nest owned. But the nest may also
-                // run other birds, which it hadn't handed over to their owners yet.
+                // The view shows only the names that the missing nest owned. That nest may also be
+                // running birds that it no longer owned but hadn't handed over yet.
                 let owed = !self.is_settled_everywhere() || !self.listed_by(member.id).is_empty();
                 self.add_missing(member.id, &member.name, (!owed).then_some(before));
             }
@@ -102,8 +102,8 @@ impl Nest {
         !planted(Bug::HastyTakeOver) && self.is_owned_by_missing_nest(name, false)
     }
 
-    /// Whether an unreachable nest may have given this bird a fencing token whose timestamp is
-    /// ahead of this nest's clock.
+    /// Whether an unreachable nest may have issued a greater fencing token for this bird than this
+    /// nest would issue now. Tokens are timestamps, and the other nest's clock may be ahead.
     pub(crate) fn may_have_greater_fence(&self, name: &BirdName, species: SpeciesId) -> bool {
         self.me.fenced.contains(&species) && self.is_owned_by_missing_nest(name, true)
     }

@@ -30,7 +30,7 @@ pub(crate) struct Death {
     since: Time,
     /// When to dial the nest again.
     next: Time,
-    /// How often the nest's address refused a connection.
+    /// How many times a connection to the nest's address was refused.
     refusals: u32,
     /// Members that were asked to dial the suspect too. A member is removed when it reports
     /// "connection refused".
@@ -118,8 +118,8 @@ impl Nest {
         }
     }
 
-    /// Closes the links to earlier incarnations of nest `id` and declares them dead, because the
-    /// nest has restarted.
+    /// Handles a restarted nest, whose new ID is `id`. Closes the links to its earlier
+    /// incarnations, and declares those incarnations dead.
     fn drop_earlier_incarnations(&mut self, id: NestId, name: &NestName) {
         let links = self.connections.links.iter();
         let earlier = links.filter(|(other, link)| **other < id && link.peer.name == *name);
@@ -165,8 +165,9 @@ impl Nest {
     }
 
     /// Handles a refused connection to nest `id`. The nest may be unreachable only from here, so a
-    /// few other members (witnesses) are asked to dial it too. The nest is declared dead if it
-    /// refuses every witness. If no witness is available, several refusals in a row are enough.
+    /// few other members (witnesses) are asked to dial it too. The nest is declared dead if all
+    /// witnesses get "connection refused" too. If no witness is available, several refusals in a
+    /// row are enough.
     fn on_refusal(&mut self, id: NestId) {
         let is_witness = |other: &NestId| *other != id && self.swim.alive().contains(other);
         let witnesses: Vec<NestId> = self.connections.linked().filter(is_witness).collect();
@@ -199,8 +200,8 @@ impl Nest {
     }
 
     pub(crate) fn on_probed(&mut self, from: NestId, target: NestId, refused: bool) {
-        // A witness is a member that was asked to dial the target. The target is declared dead only
-        // after it has refused every witness.
+        // Declare the target dead only when all witnesses have reported "connection refused". The
+        // witnesses are the members that were asked to dial the target.
         if refused
             && let Some(death) = self.connections.broken.get_mut(&target)
             && death.witnesses.remove(&from)
@@ -236,8 +237,9 @@ impl Nest {
     /// Dials the members that have no link to this nest, and resends messages that may have been
     /// lost. Runs once a second.
     ///
-    /// Also dials one or two random addresses of seeds or of nests that disappeared, in case a
-    /// partition has ended. SWIM itself never contacts a nest again after declaring it dead.
+    /// Also dials one or two random addresses, in case a partition has ended. They are picked from
+    /// the seeds and the nests that disappeared. SWIM itself never contacts a nest again after
+    /// declaring it dead.
     pub(crate) fn redial(&mut self) {
         let jitter = self.rng.below(self.config.redial_every.as_micros() as u64 / 4);
         self.timers.redial = self.now + self.config.redial_every + Duration::from_micros(jitter);

@@ -17,7 +17,8 @@ pub(crate) struct Pings {
 }
 
 impl Nest {
-    /// Sends a packet of the failure detector. The answer to a ping carries this nest's time.
+    /// Sends a packet of the failure detector. If the packet answers a ping, this nest's wall time
+    /// is attached.
     pub(crate) fn send_swim(&mut self, to: NestId, packet: Bytes) {
         let mut clock = None;
         match (ping_in(&packet), self.connections.link_mut(to)) {
@@ -28,7 +29,8 @@ impl Nest {
         self.send(to, &Frame::Swim(Swim { packet, clock }));
     }
 
-    /// Records the round trip, if this packet answers the last ping to its sender.
+    /// Records the round-trip time if this packet answers the last ping that was sent to nest
+    /// `from`.
     pub(crate) fn measure_ping(&mut self, from: NestId, swim: &Swim) {
         let now = self.wall_time();
         if let Some(Ping::Answer(number)) = ping_in(&swim.packet)

@@ -1,4 +1,5 @@
-//! When an address is dialled again after a failure, and what happens if no seed accepts this nest.
+//! Backoff for redialling an address after a failure, and handling of the case that no seed accepts
+//! this nest.
 
 use std::time::Duration;
 
@@ -10,8 +11,8 @@ use crate::{DialFailure, Effect, Event, NestState, Time};
 /// first because nests that boot together start listening within milliseconds of each other.
 const FIRST_PAUSE: Duration = Duration::from_millis(50);
 
-/// Pause after a joining nest's dial led back to the nest itself. If the address belongs to a load
-/// balancer, the next dial may reach another nest.
+/// The pause before redialling if a joining nest has dialled an address and reached itself. The
+/// address may belong to a load balancer, so the next dial may reach another nest.
 const SELF_PAUSE: Duration = Duration::from_millis(100);
 
 /// Initial backoff for an address that led to another flock, or back to this nest. Doubles with
@@ -33,7 +34,7 @@ pub(crate) struct Failure {
     how: DialFailure,
     why: String,
     pause: Duration,
-    /// When the pause ends.
+    /// When the address may be dialled again.
     pub(super) retry_at: Time,
 }
 
@@ -105,7 +106,8 @@ impl Nest {
     /// joining: later, [`redial`](Nest::redial) looks for missing nests.
     pub(crate) fn retry_seeds(&mut self) {
         self.timers.seeds = Time::NEVER;
-        // While another nest has this nest's name, `ask_for_name` dials the seeds instead.
+        // If this nest is waiting for its name to become free, `ask_for_name` dials the seeds
+        // instead.
         if self.state != NestState::Joining || self.asks_for_name_later() {
             return;
         }
@@ -146,9 +148,9 @@ impl Nest {
         }
     }
 
-    /// Whether this nest may form a flock alone. A rejoining nest always may, because its birds
-    /// must keep running. Any other nest may if [`Config::founds`](crate::Config::founds) is on and
-    /// no seed rejected it. A rejection shows that a flock already exists.
+    /// Whether this nest may form a flock alone. A rejoining nest is always allowed to, because its
+    /// birds must keep running. Otherwise [`Config::founds`](crate::Config::founds) must be on, and
+    /// no seed may have rejected this nest: a rejection shows that a flock already exists.
     pub(crate) fn may_found(&mut self) -> bool {
         let refused = self.failed_seeds().any(|(_, failure)| failure.how == DialFailure::Barred);
         if self.joining.is_renewed() || (self.config.founds && !refused) {
@@ -185,8 +187,8 @@ mod tests {
         Nest::new(me, Config { founds, ..Config::default() }, 1, START)
     }
 
-    /// Lets every dial fail with `how` for `millis` milliseconds. Returns the times of the dials,
-    /// in milliseconds, and the other effects.
+    /// Runs the nest for `millis` milliseconds, and fails every dial with the error `how`. Returns
+    /// the times of the dials in milliseconds, and all other effects.
     fn run(nest: &mut Nest, millis: u64, how: DialFailure) -> (Vec<u128>, Vec<Effect>) {
         let start = nest.now;
         let (mut now, mut dials, mut others) = (start, Vec::new(), Vec::new());

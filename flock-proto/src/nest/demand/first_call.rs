@@ -3,8 +3,8 @@
 //! The hash ring assigns the name to one nest, and only that nest writes the bird's record. So
 //! concurrent first calls start only one bird.
 //!
-//! A call that was made before a stop must not restart the bird. So calls and stops carry
-//! timestamps: see `requests/two_step_stop.rs`.
+//! After a bird is stopped, a call that was made earlier must not restart it. So calls and stop
+//! requests carry timestamps: see `requests/two_step_stop.rs`.
 
 use std::time::Duration;
 
@@ -47,10 +47,10 @@ impl Nest {
     /// The timestamp of this bird's recent stop, if any. Only calls with a later timestamp may
     /// restart the bird.
     fn stopped_at(&self, name: &BirdName) -> Option<Hlc> {
-        // While a stop is still unanswered, no call may restart the bird.
+        // No call may restart the bird until the stop request has been answered.
         //
-        // This rule is off if nests have different species or labels. There, the name may have a
-        // new owner by now, and that owner may already have answered a retry of the stop.
+        // This rule is off if nests have different species or labels. In such a flock the name may
+        // have a new owner by now, which may already have answered a retry of the stop request.
         if self.is_stop_unanswered(name) && self.view.is_uniform() {
             return Some(Hlc(u64::MAX));
         }
@@ -88,8 +88,8 @@ impl Nest {
                 self.demand.first_calls.remove(name);
             }
         } else if !is_mine {
-            // Ask the name's owner to start the bird, but keep the calls here: the owner may not
-            // know the bird's species.
+            // Ask the name's owner to start the bird. Don't forward the calls yet, because the
+            // owner may not know the bird's species.
             match self.refusal_of(&call) {
                 Some(route) => self.refuse_first_call(name, route),
                 None => {
@@ -129,13 +129,14 @@ impl Nest {
             && self.wall_time().since(record.hlc.before_yielding().time()) < KEPT_FOR
     }
 
-    /// Clears a bird's sleep entry and pending on-demand start, because the bird is hatching here.
+    /// Called when a bird hatches here. Forgets that the bird was asleep, and drops any pending
+    /// request to start it on demand.
     pub(crate) fn note_awake(&mut self, name: &BirdName) {
         self.demand.first_calls.remove(name);
         self.demand.asleep.remove(name);
     }
 
-    /// Whether a call could start this bird again after a stop.
+    /// Whether this bird starts on demand, so that a call could restart it after it was stopped.
     pub(crate) fn is_on_demand(&self, record: &Record) -> bool {
         record.token == ON_DEMAND || self.me.hosting.rules(record.species).on_demand
     }

@@ -39,9 +39,9 @@ impl Nest {
         self.view.members().iter().filter(|it| it.id != self.id && it.profile.is_some())
     }
 
-    /// Whether this nest's replica of the reminders is up to date. It counts as stale while an
-    /// urgent pull from a member is pending. For example, a pull is urgent after birds have changed
-    /// owners.
+    /// Whether this nest's replica of the reminders is up to date. False while this nest still has
+    /// to pull reminders from a member and that pull is marked `urgent`, as it is after birds have
+    /// changed owners.
     pub(super) fn knows_all_reminders(&self) -> bool {
         !self
             .demand
@@ -111,7 +111,7 @@ impl Nest {
         }
     }
 
-    /// Asks all linked peers to catch up with this nest's reminders, if this bird has any.
+    /// If this bird has reminders, asks all linked peers to pull the reminders that they lack.
     ///
     /// Call this after restoring a bird's record, and before sending the record to peers. Otherwise
     /// the owner could receive the record without the reminders, and remove the idle bird again.
@@ -131,8 +131,8 @@ impl Nest {
             self.demand.map.get(&entry.bird, &entry.key).filter(|it| it.birth != entry.birth);
         match (is_alive(&entry), other.map(is_alive)) {
             (false, Some(true)) => return false,
-            // Reject a reminder whose bird isn't in the registry. If the bird's record is only
-            // late, anti-entropy delivers the reminder again.
+            // Reject a reminder if its bird isn't in the registry. The bird's record may just be
+            // delayed, but then anti-entropy delivers the reminder again later.
             (false, _) if entry.is_live() => return false,
             (true, Some(false)) => self.demand.map.remove(&entry),
             _ => {}
@@ -148,8 +148,8 @@ impl Nest {
             // Restart any pull in progress: it may already be past the bucket that differs.
             pulls.insert(from, Pull { next_bucket: 0, urgent: true });
         } else if differs || card.state == NestState::Leaving {
-            // Pull from a leaving nest even if the digests match. That nest waits for the pull as
-            // an ack that its reminders are replicated.
+            // Pull from a leaving nest even if the digests match. The pull tells that nest that its
+            // reminders are replicated, and it waits for this before it leaves.
             pulls.entry(from).or_default();
         } else {
             pulls.remove(&from);

@@ -18,7 +18,7 @@ use crate::{
 /// The maximum number of reminders that one bird can set.
 pub const MAX_REMINDERS: usize = 64;
 
-/// The pause before a reminder fires again if its handler didn't return.
+/// The pause before a reminder fires again if its handler didn't run to completion.
 const RETRY_AFTER: Duration = Duration::from_secs(1);
 
 #[derive(Debug, Default)]
@@ -27,8 +27,8 @@ pub(super) struct OpenRequests {
     waiting: Vec<ReminderRequest>,
     /// Birds with overdue reminders, which can't fire until the local replica is up to date.
     delayed: NameSet,
-    /// Reminder changes that haven't been sent for confirmation yet. A peer must acknowledge each
-    /// change.
+    /// Changes to reminders that still have to be sent to a peer. Each change must be acknowledged
+    /// by one peer.
     unsent: Vec<Unconfirmed>,
     /// Batches of reminder changes that wait for an ack: `(frame number, retry time, changes)`.
     sent: Vec<(u64, Time, Vec<Unconfirmed>)>,
@@ -230,9 +230,9 @@ impl Nest {
 
     /// Deletes or transfers the reminders left behind by earlier birds of this name.
     ///
-    /// If `ended` is set, it identifies a bird that was stopped or ended itself. That bird's
-    /// reminders are deleted. An earlier bird may also be gone for another reason, such as losing a
-    /// name conflict. The current bird then inherits the reminders, if it has the same species.
+    /// `ended` identifies a bird that was stopped or that ended itself. Its reminders are deleted.
+    /// If an earlier bird is gone for another reason, such as a lost name conflict, the current
+    /// bird inherits its reminders, provided that both have the same species.
     pub(crate) fn prune_reminders(&mut self, name: &BirdName, ended: Option<Dot>) {
         if self.demand.map.count() == 0 {
             return;

@@ -30,13 +30,15 @@ impl Nest {
     pub(crate) fn on_idled(&mut self, name: BirdName, fence: Fence, called: bool) {
         let Some(mut bird) = self.take_bird(&name, fence) else { return };
         self.counters.idle_ends += 1;
-        // These states arrived after the instance had saved. Keeping them wakes the bird again.
+        // These states were queued for merging after the instance had saved its own state. Store
+        // them, which wakes the bird again to merge them.
         while let Some(state) = bird.lineage.dequeue().filter(|_| !planted(Bug::LateMerges)) {
             self.add_leftover(&name, state);
         }
         self.repeat_forgets(&name);
         if self.now < self.demand.healed_at {
-            // The bird may also run on the other side of a partition.
+            // Remember this instance, because another instance of the bird may be running on the
+            // other side of a partition.
             self.note_idled(bird.life(&name));
         }
         if !bird.lineage.past().is_empty() {
@@ -103,7 +105,8 @@ impl Nest {
         self.may_any_come_back() && self.lost_nests().iter().any(|it| !it.has_ended)
     }
 
-    /// Updates a sleeping bird after its record or its owner may have changed.
+    /// Updates the entry of a sleeping bird. Called when the bird's record or owner may have
+    /// changed.
     pub(crate) fn check_sleeper(&mut self, name: &BirdName, hash: u64) {
         let Some(sleeper) = self.demand.asleep.get(name) else { return };
         if !self.registry.is_alive(name, sleeper.record.birth) {

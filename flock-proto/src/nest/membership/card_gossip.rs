@@ -40,8 +40,8 @@ impl Nest {
     /// Gossips changed nest metadata to a few random peers, which takes far fewer frames than
     /// flooding.
     ///
-    /// Some receivers are chosen among the peers that have no link to the metadata's author,
-    /// because these peers don't get the update directly.
+    /// A peer doesn't get an update directly if it has no link to the nest that published it. So
+    /// the receivers include a few such peers.
     pub(crate) fn pass_news_on(&mut self) {
         self.timers.news = Time::NEVER;
         let cards = self.roster.take_news();
@@ -68,16 +68,16 @@ impl Nest {
     pub(crate) fn on_roster(&mut self, roster: Roster) {
         let mut of_lost = false;
         for card in roster.cards {
-            // This card is about this nest itself, so never store it. React only if it shows a
-            // newer incarnation of this name, or says that this nest was declared dead.
+            // Never store received metadata that carries this nest's own name. React only if it
+            // shows a newer incarnation, or says that this nest was declared dead.
             if card.name == self.me.name {
                 let is_forgotten = card.id == self.id && card.left && !self.has_left();
                 if card.id > self.id && self.is_rival(&card) {
                     self.give_way_to_rival(&card);
                 } else if card.id > self.id || is_forgotten {
                     // This nest needs a new ID. Either a user declared it dead, or an earlier run
-                    // of this nest had a greater ID. The latter happens if that run's clock was
-                    // ahead, because IDs contain a timestamp.
+                    // of this nest had a greater ID. IDs contain a timestamp, so an earlier run has
+                    // a greater ID if its clock was ahead.
                     self.on_outdated(card.id);
                 }
                 continue;
@@ -100,12 +100,13 @@ impl Nest {
         }
     }
 
-    /// Drops the metadata of dead nests once they are pruned from the version vector. Keeps the
-    /// newest `Config::lost_nests` entries. All nests use this rule, so they drop the same entries.
+    /// Drops the metadata of dead nests that have been pruned from the version vector. Of the nests
+    /// that disappeared without leaving, the newest `Config::lost_nests` are kept. All nests use
+    /// this rule, so they drop the same entries.
     pub(crate) fn forget_lost_cards(&mut self) {
         let (vector, alive, links) = (self.registry.vector(), self.swim.alive(), &self.connections);
-        // A live nest may have been pruned by mistake. Keep its metadata until it notices and
-        // rejoins.
+        // A live nest may have been pruned by mistake. Keep its metadata until that nest notices
+        // the mistake and rejoins.
         let is_lost = |id| vector.is_retired(id) && !alive.contains(&id) && !links.is_linked(id);
         self.roster.forget_lost(self.config.lost_nests, is_lost);
     }

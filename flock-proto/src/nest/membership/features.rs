@@ -9,7 +9,7 @@ use crate::wire::{Frame, Knows};
 use crate::{Features, Member, NestId};
 
 impl Nest {
-    /// Sends this nest's features to another nest, if it has any.
+    /// Sends this nest's features to nest `to`. Sends nothing if this nest has no features.
     pub(crate) fn send_features(&mut self, to: NestId) {
         if self.config.features != Features::NONE {
             let features = self.config.features;
@@ -25,7 +25,7 @@ impl Nest {
         }
     }
 
-    /// Forgets a nest's features, unless the nest is still linked or still in the view. Such a nest
+    /// Forgets a nest's features. Does nothing while the nest is linked or in the view, because it
     /// might never send its features again.
     pub(crate) fn forget_features(&mut self, of: NestId) {
         if !self.connections.is_linked(of) && self.view.member(of).is_none() {

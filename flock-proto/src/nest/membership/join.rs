@@ -38,8 +38,8 @@ impl Nest {
     /// nest as a relay to those members.
     ///
     /// A member is listed only if its link is missing at two checks in a row, which leaves time to
-    /// dial it. Otherwise, when many nests join at once, each would start by listing nearly all
-    /// others.
+    /// dial it. Without this delay, nests that join together would each list nearly all the others
+    /// at first.
     pub(crate) fn note_unlinked(&mut self) {
         let alive = self.swim.alive().iter().copied();
         let known = |id: &NestId| self.roster.card(*id).is_some();
@@ -106,8 +106,8 @@ impl Nest {
             return self.send(to, &Frame::KeptOut(kept_out));
         }
         let vector = self.registry.vector().clone();
-        // Read the states from the gossiped metadata, because the view lags behind. The view may
-        // still show a nest as joining after it has come up. That includes this nest.
+        // Find the `Up` nests in the gossiped metadata, because the view lags behind. The view may
+        // still show any nest, even this one, as joining after it has come up.
         let is_up =
             |id: &NestId| self.roster.card(*id).is_some_and(|card| card.state == NestState::Up);
         let others = self.swim.alive().iter().copied().filter(is_up);
@@ -133,8 +133,8 @@ impl Nest {
         if self.state != NestState::Joining {
             return;
         }
-        // In a large flock this is checked at most every `refresh_every`, because a joining nest
-        // receives many frames.
+        // A joining nest receives many frames. So in a large flock, run this check at most once per
+        // `refresh_every`.
         let again_at = self.joining.checked_at + self.config.refresh_every;
         if self.now < again_at && self.swim.alive().len() > self.config.few_members {
             self.timers.join = again_at;
@@ -213,12 +213,12 @@ impl Nest {
             && self.may_found()
     }
 
-    /// Whether `at`, the earliest time to form a flock, has been reached. If not, schedules the
-    /// next check.
+    /// Whether this nest has waited long enough to form a flock, normally until time `at`. If not,
+    /// schedules the next check.
     ///
-    /// If this nest was rejected because its name is taken, it waits beyond `at`. The rejection
-    /// proves that a flock exists. Without the extra wait, several rejected nests could form a
-    /// second flock together.
+    /// If this nest was rejected because its name is taken, it waits longer. The rejection proves
+    /// that a flock exists. Without the extra wait, several rejected nests could form a second
+    /// flock together.
     fn is_time_to_form(&mut self, at: Time) -> bool {
         let at = at.max(self.refused_until());
         if self.now < at {

@@ -14,7 +14,7 @@ use crate::registry::Vector;
 use crate::wire::Frame;
 use crate::{Answer, BirdName, Effect, EndWhy, NestId, NestState, ReqId, Route, Time};
 
-/// A leave that is in progress or complete.
+/// The state of this nest while it is leaving the flock, and after it has left.
 #[derive(Debug)]
 pub(crate) struct Leave {
     req: ReqId,
@@ -58,8 +58,8 @@ impl Nest {
         self.membership.leave.is_some() && self.view.ring().is_empty()
     }
 
-    /// Completes the leave once nothing is left to hand over and all others know this nest's
-    /// operations, or when the deadline has passed.
+    /// Finishes leaving the flock if all birds are handed over and all peers have this nest's
+    /// registry operations. Also finishes if the deadline has passed.
     pub(crate) fn try_leave(&mut self) {
         let Some(leave) = self.membership.leave.as_ref().filter(|leave| !leave.done) else {
             return;
@@ -112,10 +112,10 @@ impl Nest {
         false
     }
 
-    /// Updates a leave in progress, after a bird has stopped for its hand-over.
+    /// Called when a bird has stopped for its hand-over. Matters only while this nest is leaving.
     pub(crate) fn note_departed(&mut self, name: &BirdName) {
-        // The leave may have timed out just after the bird stopped, which put the bird in
-        // `cut_short`. Remove it from that set, because its hand-over can still succeed.
+        // If the hand-over phase timed out just after the bird stopped, the bird was added to
+        // `cut_short`. Remove it again, because its hand-over can still succeed.
         let leave = self.membership.leave.as_mut();
         if let Some(names) = leave.and_then(|leave| leave.cut_short.as_mut()) {
             names.remove(name);

@@ -16,8 +16,8 @@ use crate::{Effect, NestState, Time};
 pub(crate) struct NameWait {
     /// When a nest first rejected this one because its name is taken.
     since: Time,
-    /// The start of the `UNCLEAR_FOR` timeout. Set at the first "name taken" rejection, and reset
-    /// by each rejection that reports the status of the name's holder.
+    /// When the `UNCLEAR_FOR` timeout started. The first "name taken" rejection starts it. A later
+    /// rejection restarts it if that rejection reports the status of the nest that has the name.
     unclear_since: Time,
     /// When to dial the seeds again.
     pub(crate) retry_at: Time,
@@ -40,7 +40,8 @@ impl Nest {
             wait.unclear_since = now;
         }
         let speaks = match silent_for {
-            // The name's holder is alive if it sent something after this nest was first rejected.
+            // The nest that has the name is alive if a peer has heard from it since this nest was
+            // first rejected.
             Some(span) => now.since(wait.since) > span,
             None => now.since(wait.unclear_since) >= UNCLEAR_FOR,
         };
@@ -69,9 +70,9 @@ impl Nest {
         self.dial_seeds();
     }
 
-    /// Cancels the retry after a "name taken" rejection, for example because a link has opened.
-    /// This nest still must not form a flock for a while, because the linked peer may be waiting
-    /// for its own name too.
+    /// Cancels the retry that a "name taken" rejection has scheduled, for example because a link
+    /// has opened. The temporary ban on forming a flock stays in place, because the linked peer may
+    /// be a rejected nest too.
     pub(crate) fn stop_asking_for_name(&mut self) {
         if let Some(wait) = &mut self.joining.name_wait {
             wait.retry_at = Time::NEVER;

@@ -2,8 +2,8 @@
 //! ring's placement rule.
 //!
 //! Version 0.1.0 supports only `Rule::Plain`. Once all 0.1.0 nests have left, the flock can switch
-//! to `Rule::Balanced`. The switch moves most birds. So a nest with passive rebalancing or a
-//! cool-down delays the switch until that setting allows moves.
+//! to `Rule::Balanced`. The switch moves most birds, so it counts as a rebalancing. If a nest is
+//! configured to postpone rebalancing (passive mode or a cool-down), it postpones the switch too.
 
 use std::sync::Arc;
 
@@ -43,8 +43,8 @@ impl Nest {
             self.membership.profiles.insert(from, Arc::new(profile));
             self.membership.note_change();
             if !is_linked {
-                // Send this nest's profile again. The peer may not have known this nest the first
-                // time, and nests drop profiles from unknown senders.
+                // Send this nest's profile again. The peer may have dropped the first copy, because
+                // nests drop profiles from senders that they don't know yet.
                 self.send_profile(from);
             }
         }
@@ -61,8 +61,9 @@ impl Nest {
         }
     }
 
-    /// Makes this joining nest delay the switch to `Rule::Balanced` if a member delays it.
-    /// Otherwise a rolling restart would trigger the switch, which moves most birds.
+    /// If any member is delaying the switch to `Rule::Balanced`, makes this joining nest delay it
+    /// too, as far as its configuration allows. Otherwise a rolling restart would trigger the
+    /// switch, which moves most birds.
     pub(crate) fn inherit_rule(&mut self) {
         if self.membership.profiles.values().any(|it| it.keeps_plain_ring) {
             self.keep_plain_ring(self.delays_rebalancing());

@@ -9,23 +9,25 @@ use crate::placement::view::fingerprint;
 use crate::wire::Card;
 use crate::{Effect, Event, Member, NestId, NestState, Time, Via, View};
 
-/// Whether a member was waiting for a rebalancing in `before`, and has its configured weight in
-/// `now`.
+/// Whether a member has stopped waiting for a rebalancing: it was waiting in `before`, and has its
+/// configured weight in `now`.
 const fn took_share(before: &Member, now: &Member) -> bool {
     before.due > 0 && now.due == 0 && now.weight > 0
 }
 
 impl Nest {
-    /// Updates the view from the member list. A death or a leave takes effect at once. A nest's
-    /// entry into the hash ring is delayed by up to `coalesce_joins`, so that many entries cause
-    /// only one ring change. A nest enters the ring when it becomes `Up` or, if it was waiting for
-    /// a rebalancing, when that wait ends.
+    /// Updates the view from the member list.
+    ///
+    /// If a nest dies or leaves, the view changes at once. Additions to the hash ring are delayed
+    /// by up to `coalesce_joins`, so that one ring change can add many nests. A nest is normally
+    /// added when it becomes `Up`. A nest that waits for a rebalancing is added when that wait
+    /// ends.
     pub(crate) fn refresh_view(&mut self) {
         if !self.membership.changed && self.now < self.membership.ring_change_at {
             return;
         }
-        // In a large flock the view is compared with the members at most every `refresh_every`.
-        // While many nests join, nearly every frame changes some member.
+        // While many nests join, nearly every frame changes some member. So in a large flock,
+        // compare the view with the members at most once per `refresh_every`.
         let again_at = self.membership.refreshed_at + self.config.refresh_every;
         if self.now < again_at.min(self.membership.ring_change_at)
             && self.view.members().len() > self.config.few_members
@@ -60,8 +62,8 @@ impl Nest {
         }
     }
 
-    /// Whether some nests are up but must still wait to enter the ring, so that the ring will
-    /// change soon.
+    /// Whether a change of the hash ring is pending, because some nests are up but haven't been
+    /// added yet.
     pub(crate) fn joins_wait(&self) -> bool {
         self.membership.ring_change_at != Time::NEVER
     }
@@ -173,7 +175,7 @@ impl Nest {
             }
         }
         for gone in before.members().iter().filter(|m| view.member(m.id).is_none()) {
-            // The previous incarnation of this nest itself isn't reported as gone.
+            // Don't report this nest's own previous incarnation as gone.
             if gone.name != self.me.name {
                 self.membership.unreported.push(gone.clone());
             }

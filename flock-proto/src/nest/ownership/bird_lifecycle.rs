@@ -18,9 +18,9 @@ use crate::{
     BirdName, Cause, Dot, Effect, EndWhy, Event, Fence, Hlc, NestId, NestName, SpeciesId, Why,
 };
 
-/// If version 0.1.0 can't decode a bird's arguments, it gives up on the bird and sets the record's
-/// `grounded` field to a reason with this prefix. Later versions clear the field and retry the
-/// hatch.
+/// The prefix of the `grounded` reason that version 0.1.0 writes when it can't decode a bird's
+/// arguments and gives up on the bird. Later versions clear `grounded` and try to hatch the bird
+/// again.
 const UNDECODABLE: &str = "its arguments are not decodable";
 
 /// An instance of a bird on this nest.
@@ -32,7 +32,7 @@ pub(crate) struct Bird {
     pub(crate) species: SpeciesId,
     pub(crate) token: u64,
     args: Bytes,
-    /// The current fencing token. After a partition, it grows if the bird ran on both sides.
+    /// The current fencing token. It is raised after a partition if the bird ran on both sides.
     pub(crate) fence: Fence,
     pub(crate) lineage: Lineage,
     pub(crate) phase: Phase,
@@ -65,7 +65,8 @@ impl Bird {
         self.lineage.own.1
     }
 
-    /// Identifies this instance by the bird's name, creation ID and current fencing token.
+    /// Identifies this instance by the bird's name, the operation that started the bird, and the
+    /// current fencing token.
     pub(crate) fn life(&self, name: &BirdName) -> Life {
         Life { name: name.clone(), birth: self.birth, fence: self.fence }
     }
@@ -87,7 +88,7 @@ impl Bird {
     }
 }
 
-/// What an instance is doing, from its hatch to its end.
+/// The lifecycle phase of an instance.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Phase {
     /// The bird was told to hatch, and hasn't reported yet that it did.
@@ -117,9 +118,10 @@ impl Nest {
                     if self.registry.is_stopping(hash, name) {
                         return self.end_stopped(name);
                     }
-                    // The record says that the bird was stopped after too many crashes, but an
-                    // instance runs here. The crashes happened on the other side of a partition and
-                    // must not end this instance, so clear `grounded`.
+                    // The record says that the bird was stopped after too many crashes
+                    // (`grounded`). But an instance is running here, so the crashes happened on the
+                    // other side of a partition. Clear `grounded`, so that this instance keeps
+                    // running.
                     self.rewrite(name, None);
                 }
                 if phase != Phase::Departing {
@@ -277,7 +279,7 @@ impl Nest {
         self.ownership.birds.insert(name, Box::new(bird));
     }
 
-    /// Ends the instance of a bird that is marked as being stopped.
+    /// Ends the local instance of a bird whose registry record is marked as stopping.
     fn end_stopped(&mut self, name: &BirdName) {
         if let Some(bird) = self.ownership.bird_mut(name).filter(|bird| bird.is_alive()) {
             bird.ends_here = true;
@@ -292,8 +294,8 @@ impl Nest {
         self.out.push(Effect::End { name: name.clone(), fence, why });
     }
 
-    /// Removes the instance of this name and returns it. Does nothing if `fence` belongs to an
-    /// earlier instance.
+    /// Removes and returns the local instance of this name. Returns `None` if `fence` is the token
+    /// of an earlier instance.
     pub(crate) fn take_bird(&mut self, name: &BirdName, fence: Fence) -> Option<Bird> {
         self.ownership.bird(name).filter(|bird| fence >= bird.first_fence())?;
         let bird = self.ownership.birds.remove(name)?;
@@ -327,7 +329,7 @@ impl Nest {
     /// Cleans up after an ended instance, and reports the end to the owner of the name. If the
     /// instance lost a name conflict, `left` holds its snapshots for the winner to merge.
     pub(crate) fn forget_instance(&mut self, life: Life, left: Vec<Snapshot>) {
-        // If the bird was moving, it doesn't count towards the limit of moving birds any more.
+        // If the bird was moving, free its slot in the limit on concurrent moves.
         self.release_window(&life.name);
         self.stop_keeping(&life.name);
         self.dirty.insert(life.name.clone());
@@ -348,7 +350,8 @@ impl Nest {
         self.fail_start(name, birth, op, reason);
     }
 
-    /// Removes an instance that has ended. If it ended by itself, also removes its registry record.
+    /// Removes an instance that has ended. If the instance ended without being told to, also
+    /// removes the bird's registry record.
     pub(crate) fn on_ended(&mut self, name: BirdName, fence: Fence, state: Option<Bytes>) {
         let Some(mut bird) = self.take_bird(&name, fence) else { return };
         if bird.born {

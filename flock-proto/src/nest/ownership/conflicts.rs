@@ -45,8 +45,8 @@ impl Nest {
             return self.end(name, EndWhy::LostConflict);
         }
         if self.ownership.bird(name).is_some_and(|bird| !self.can_run(bird.needs())) {
-            // This nest lacks the bird's species or labels. The bird hatched here while the flock
-            // ignored these constraints, because a member ran version 0.1.0.
+            // This nest lacks the bird's species or labels. The bird could hatch here only because
+            // a member ran version 0.1.0 at the time, so placement ignored species and labels.
             return self.suspend(name);
         }
         self.merge_offers(name, birth);
@@ -59,8 +59,8 @@ impl Nest {
         }
     }
 
-    /// Replaces all records of a name by a copy of the winning record. `grounding` is `Some` to
-    /// mark the bird as stopped after too many crashes.
+    /// Replaces all records of a name with a copy of the winning record. If `grounding` is `Some`,
+    /// the copy marks the bird as stopped after too many crashes.
     pub(crate) fn rewrite(&mut self, name: &BirdName, grounding: Option<Grounding>) {
         let stamp = self.stamp();
         let change = self.registry.overwrite(name, stamp, grounding);

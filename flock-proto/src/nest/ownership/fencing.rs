@@ -38,7 +38,8 @@ impl Nest {
     /// nest. The name's owner must learn the ended instance's fencing token, so that the surviving
     /// bird gets a greater one.
     pub(crate) fn note_lost(&mut self, life: Life, left: Vec<Snapshot>) {
-        // A nest outside the view may run a bird of this name even if the registry has none.
+        // Even if the local registry has no bird of this name, a nest outside the view may be
+        // running one.
         if self.registry.winner_birth(&life.name).is_some()
             || self.ownership.lost.contains_key(&life.name)
             || self.may_any_come_back()
@@ -47,8 +48,8 @@ impl Nest {
         }
     }
 
-    /// Like `note_lost`, for an instance that ended as idle. Keeps the snapshots of an earlier
-    /// instance, which another nest may still have to merge.
+    /// Like `note_lost`, for an instance that ended because it was idle. If an earlier instance
+    /// left snapshots behind, they are kept, because another nest may still have to merge them.
     pub(crate) fn note_idled(&mut self, life: Life) {
         let earlier = self.ownership.lost.remove(&life.name);
         self.remember_lost(life, earlier.map(|it| it.left).unwrap_or_default());
@@ -131,8 +132,9 @@ impl Nest {
         self.ownership.fences.retain(|_, fence| fence.0 > passed);
     }
 
-    /// Ensures that the local instance's fencing token isn't below `fence`, the token of an ended
-    /// instance of the same name. If no instance runs here, the next one gets a greater token.
+    /// Raises the local instance's fencing token if it is below `fence`, the token of an ended
+    /// instance of the same name. If no instance runs here, ensures that the next instance gets a
+    /// token above `fence`.
     pub(crate) fn ensure_fence_above(&mut self, name: &BirdName, fence: Fence) {
         match self.ownership.bird(name).filter(|bird| bird.is_alive()) {
             Some(bird) if bird.fence >= fence => {}

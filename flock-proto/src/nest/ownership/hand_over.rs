@@ -19,7 +19,8 @@ use crate::wire::{Carried, Depart, Frame, Life, LifeId, Refused, Snapshot};
 use crate::{BirdName, Dot, Effect, Event, Fence, Hlc, NestId, Route};
 
 impl Nest {
-    /// Whether nest `owner` can take over birds whose names it owns.
+    /// Whether this nest may hand birds over to nest `owner` now. The owner must have sent `Ready`,
+    /// and must not be ahead of this nest in pruning dead nests.
     fn may_offer_to(&self, owner: NestId) -> bool {
         self.agreement.is_ready(owner) && !self.is_ahead(owner)
     }
@@ -156,7 +157,8 @@ impl Nest {
         let route = if self.view.is_uniform() { route } else { Route::Outdated };
         self.out.push(Effect::Route { name: name.clone(), route });
         self.stop_keeping(name);
-        // Report the end, because the name's current owner may still be waiting for it.
+        // Report that the instance has ended, because the name's current owner may still be waiting
+        // for that.
         self.report_ended(snap.life(name), left);
         self.dirty.insert(name.clone());
     }
@@ -225,10 +227,10 @@ impl Nest {
         if self.was_accepted(&life.name, from, life.fence) {
             self.send(from, &Frame::Hatched(depart.life));
         } else if !self.is_known(&life.name, life.birth, from) && self.registry.covers(life.birth) {
-            // This nest can't tell whether the bird was stopped. The bird was started by a dead
-            // nest, which has been pruned from the version vector here but not on the sender.
-            // Confirm the view again (`Seal`). That makes the sender prune the dead nest too and
-            // retry the hand-over.
+            // This nest can't tell whether the bird was stopped. The nest that started the bird is
+            // dead, and this nest has pruned it from the version vector. The sender hasn't yet. A
+            // new `Seal` message makes the sender prune the dead nest too, and then retry the
+            // hand-over.
             self.send_seal(from);
         } else if self.registry.vector().covers(life.birth) && !is_alive {
             self.unlist(&depart.life.name, from);
@@ -273,8 +275,8 @@ impl Nest {
     /// Returns the hand-over data of the winner's latest instance. All other offered states are
     /// merged into the winner, including those of birds that lost a name conflict.
     ///
-    /// Also returns the nests that keep a backup of the state they offered. They keep it until the
-    /// bird's next checkpoint is replicated.
+    /// Also returns the senders that keep their offered state as a backup. Such a backup is kept
+    /// until the bird's next checkpoint is replicated.
     pub(crate) fn take_offers(
         &mut self,
         name: &BirdName,
@@ -340,7 +342,7 @@ impl Nest {
         self.note_givers(name, givers);
     }
 
-    /// Refuses all offered birds whose names `which` selects.
+    /// Refuses the hand-over offers for every name that matches the predicate `which`.
     pub(crate) fn refuse_offers_of(&mut self, which: fn(&Self, &BirdName) -> bool) {
         let names = self.ownership.offers.keys().filter(|name| which(self, name));
         for name in names.cloned().collect::<Vec<_>>() {
@@ -388,7 +390,7 @@ impl Nest {
     }
 }
 
-/// Removes and returns the first name in the set of nest `of`.
+/// Removes and returns the first name in `names[of]`. Drops that set if it becomes empty.
 pub(crate) fn pop(names: &mut NestMap<NameSet>, of: NestId) -> Option<BirdName> {
     let its = names.get_mut(&of)?;
     let name = its.pop_first();

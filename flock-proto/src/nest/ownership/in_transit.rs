@@ -125,7 +125,7 @@ impl Snaps {
         }
     }
 
-    /// How many bytes of state were offered to nest `nest` and haven't been answered yet.
+    /// The total bytes of state in unanswered hand-over offers to `nest`.
     pub(crate) fn under_way_to(&self, nest: NestId) -> usize {
         self.under_way.get(&nest).copied().unwrap_or(0)
     }

@@ -21,8 +21,8 @@ pub enum WhatIf {
         /// The weight of the new nest.
         weight: u32,
     },
-    /// The named nest leaves or dies. If that nest was in the hash ring, its departure also
-    /// triggers a rebalancing: all nests that are waiting for one enter the ring.
+    /// The named nest leaves or dies. If it was in the hash ring, this also triggers a rebalancing,
+    /// so all nests that are waiting to enter the ring do so.
     Leave(NestName),
     /// The named nest gets another weight.
     Weigh {
@@ -110,8 +110,7 @@ impl fmt::Display for Plan {
 pub struct Forecast {
     now: Arc<View>,
     then: View,
-    /// The number of birds for each pair of nests: the owner before the change, and the owner after
-    /// it.
+    /// The number of birds for each `(owner before the change, owner after the change)`.
     birds: BTreeMap<(Option<NestId>, Option<NestId>), usize>,
     /// The hash at which counting continues; `None` when all names have been counted.
     next: Option<u64>,

@@ -64,7 +64,8 @@ impl Nest {
             snap.get_or_insert_with(empty).carried.others.push(state);
         }
         if let Some(snap) = snap.filter(|_| !planted(Bug::DroppedUnplaced)) {
-            // A checkpoint on this nest may be newer than the state that another nest has offered.
+            // Include any checkpoint stored here, because it may be newer than the state that
+            // another nest has offered.
             let mut snap = self.with_copy(record, Why::NestLost, snap);
             // Issue a new fencing token. With the old token, the next owner could mistake the
             // hand-over for a duplicate.

@@ -1,9 +1,10 @@
-//! When a new nest begins to take over birds, and how many birds move at a time.
+//! Rebalancing: decides when a new nest begins to take over birds, and limits how many birds move
+//! at a time.
 //!
-//! A new nest may publish a weight of 0 at first, which keeps it out of the hash ring, so that no
-//! birds move yet. Its configured weight is then *pending*, and is published in the field `due`.
-//! Each nest decides by itself when to *activate* its pending weight: it publishes that weight as
-//! its actual one, enters the ring, and takes over its share of the birds.
+//! A new nest may have to *wait for a rebalancing*. While it waits, it publishes a weight of 0.
+//! That keeps it out of the hash ring, so no birds move to it. Its configured weight is published
+//! separately, in the field `due`. Each nest decides by itself when to stop waiting. It then
+//! publishes its configured weight, enters the ring, and takes over its share of the birds.
 
 use std::time::Duration;
 
@@ -26,7 +27,7 @@ pub(crate) struct Balance {
     /// True if this nest may enter the hash ring without further waiting: a user requested a
     /// rebalancing, or another nest dropped out of the ring.
     called: bool,
-    /// How often users of this nest have asked for a rebalancing of the flock.
+    /// How many times users of this nest have requested a rebalancing of the flock.
     calls: u64,
     /// When the ring last changed in this nest's view.
     changed: Time,
@@ -39,8 +40,8 @@ pub(crate) struct Balance {
     turn: NestId,
 }
 
-/// The burst allowance of the rate limit on moves. After a timer delay up to this long, all overdue
-/// moves start at once.
+/// The burst allowance of the rate limit on moves. If a timer fires late by at most this much, all
+/// overdue moves start at once.
 const LATE: Duration = Duration::from_millis(10);
 
 impl Balance {
@@ -57,8 +58,9 @@ impl Balance {
         }
     }
 
-    /// The values for this nest's gossiped metadata:
-    /// `(current weight, weight after the next rebalancing or 0, number of rebalancing requests)`.
+    /// The values that this nest gossips:
+    /// `(current weight, configured weight, number of rebalancing requests)`. The second value is 0
+    /// unless this nest is waiting for a rebalancing.
     pub(crate) const fn on_card(&self) -> (u32, u32, u64) {
         if self.waits { (0, self.weight, self.calls) } else { (self.weight, 0, self.calls) }
     }
@@ -70,9 +72,13 @@ const fn waits(config: &Config) -> bool {
 }
 
 impl Nest {
-    /// Makes two delayed changes, each as soon as it is due: publishing this nest's configured
-    /// weight instead of 0, and allowing the switch to `Rule::Balanced`. Both are delayed because
-    /// they move birds. Returns true if the view must be updated.
+    /// Applies two changes that are delayed because they move birds. Each is applied as soon as it
+    /// is due:
+    ///
+    /// - Publishing this nest's configured weight instead of 0.
+    /// - Allowing the switch to `Rule::Balanced`.
+    ///
+    /// Returns true if the view must be updated.
     pub(crate) fn take_share(&mut self) -> bool {
         let kept = self.keeps_plain_ring();
         if kept && (self.registry.is_empty() || self.has_cooled_down()) {
@@ -94,8 +100,8 @@ impl Nest {
         self.config.rebalancing == Rebalancing::Active && self.now >= self.cooled_at()
     }
 
-    /// Decides, as this nest becomes `Up`, whether it stays out of the hash ring at first. Earlier
-    /// requests to rebalance are discarded.
+    /// Decides whether this nest stays out of the hash ring at first. Called when it becomes `Up`.
+    /// Earlier requests to rebalance are discarded.
     pub(crate) fn begin_to_wait(&mut self) {
         self.balance.called = false;
         self.inherit_rule();
@@ -107,7 +113,7 @@ impl Nest {
 
     fn may_take_share(&self) -> bool {
         self.balance.called
-            // If the flock has no birds, none have to move.
+            // There is no reason to wait if the flock has no birds to move.
             || self.registry.records() == 0
             || !self.has_another_a_share()
             || self.has_cooled_down()
@@ -221,8 +227,8 @@ impl Nest {
         self.balance.reunited = true;
     }
 
-    /// The rate limit on moves is lifted when a partition heals. This restores the limit once no
-    /// local bird is left to move.
+    /// Restores the rate limit on moves once all local birds that had to move are gone. The limit
+    /// is lifted when a partition heals.
     pub(crate) fn note_away(&mut self) {
         self.balance.reunited &= !self.ownership.away.is_empty();
     }
@@ -241,13 +247,13 @@ impl Nest {
         self.state == NestState::Up && !self.balance.reunited
     }
 
-    /// Whether few enough birds are in transit for another one to move to `owner`.
+    /// Whether the limits on concurrent moves allow one more move to `owner`.
     fn has_room(&self, owner: NestId) -> bool {
         let in_flight = &self.ownership.in_flight;
         let all: usize = in_flight.values().map(NameSet::len).sum();
         in_flight.get(&owner).map_or(0, NameSet::len) < self.config.depart_window
             && (all < self.config.moves_at_once.max(1) || !self.may_delay_moves())
-            // Birds that are already suspended and wait to be sent to this owner go first.
+            // Suspended birds that are still queued for this owner have priority.
             && !self.ownership.held_back.contains_key(&owner)
     }
 

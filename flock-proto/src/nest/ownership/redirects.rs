@@ -8,8 +8,8 @@ use crate::{BirdName, Effect, Route};
 impl Nest {
     pub(crate) fn on_wanted(&mut self, name: BirdName) {
         let callers = &mut self.ownership.callers;
-        // Limit the number of names with waiting calls. A name is exempt if a peer has reported
-        // that it still runs the bird, because the number of such names is already bounded.
+        // Limit how many names can have waiting calls. The limit doesn't apply to birds that a peer
+        // has reported as still running, because their number is already bounded.
         let is_listed = self.agreement.listed(&name).next().is_some();
         if callers.len() < self.config.wanted_cap || is_listed {
             callers.insert(name.clone(), None);

@@ -31,8 +31,9 @@ impl Nest {
     pub(crate) fn on_change(&mut self, change: Change, own: bool) {
         let Change { name, hash, before, after, cause, fence, conflict } = change;
         let is_idle = cause == Some(Cause::Idle);
-        // The bird that has ended permanently, if any. An idle shutdown isn't permanent. A change
-        // without a known cause counts as a stop, unless it involves a name conflict.
+        // `ended` is the bird that this change has ended for good, if any. An idle bird hasn't
+        // ended for good. If the cause is unknown, assume that the bird was stopped, unless there
+        // is a name conflict.
         let ended = before.filter(|_| !is_idle && (cause.is_some() || conflict.is_none()));
         if cause == Some(Cause::Stopped) && fence > Fence(0) {
             self.note_stopped(&name, crate::Hlc(fence.0));
@@ -123,8 +124,8 @@ impl Nest {
         }
     }
 
-    /// Whether this nest must check a name when its record changes. Names that this nest will own
-    /// only in a later view don't count: they are all checked when that view is entered.
+    /// Whether this nest must check a name when its record changes. Future ownership doesn't matter
+    /// here: when a later view gives this nest new names, it checks all of them.
     fn concerns(&self, name: &BirdName, hash: u64) -> bool {
         self.owns(name, hash)
             || self.ownership.birds.contains_key(name)
@@ -186,8 +187,8 @@ impl Nest {
         self.check_waiting_names();
     }
 
-    /// Schedules a check of the names that this nest owns, but whose birds it couldn't hatch or
-    /// stop before.
+    /// Schedules another check of the names in `on_hold`. This nest owns these names, but wasn't
+    /// yet allowed to hatch or stop their birds.
     pub(crate) fn check_on_hold(&mut self) {
         self.dirty.append(&mut self.ownership.on_hold);
     }

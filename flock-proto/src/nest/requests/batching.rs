@@ -14,8 +14,8 @@ use crate::{NestId, ReqId};
 /// than a link's send buffer holds, because a link is closed when its buffer is full.
 const ROOM: usize = 1 << 20;
 
-/// Maximum bytes of requests or answers in one frame. A heartbeat must wait for the frame before
-/// it, so frames must not be too long.
+/// Maximum bytes of requests or answers in one frame. A long frame would delay the heartbeats that
+/// are queued behind it.
 const FRAME: usize = 256 << 10;
 
 /// The requests that this nest sends to one other nest.
@@ -40,8 +40,8 @@ impl Ask {
         }
     }
 
-    /// Subtracts this request from its destination's unanswered bytes, after the request was
-    /// answered, timed out or got another destination.
+    /// Stops counting this request towards its destination's limit on unanswered bytes. Called when
+    /// the request is answered, times out or gets another destination.
     pub(crate) fn free_room(&mut self, lanes: &mut NestMap<Lane>) {
         if std::mem::take(&mut self.has_room)
             && let Some(lane) = self.to.and_then(|to| lanes.get_mut(&to))

@@ -2,11 +2,11 @@
 //! executed. No copy is executed after the user has got an answer.
 //!
 //! While views change, a nest may send a request to one owner of the name and then to another.
-//! Neither owner knows of the other's copy, so a late copy of a stop could end a bird that was
-//! started after the stop. If another nest may have received an earlier copy, the owner therefore
-//! first *claims* the request: it asks the requesting nest for permission to execute it. The
-//! requesting nest grants the claim if the request is still open, and from then on ignores the
-//! answers of all other nests.
+//! Neither owner knows of the other's copy, so a late copy of a stop request could end a newer bird
+//! of the same name. To prevent that, the owner first *claims* any request that may have a copy
+//! elsewhere: it asks the requesting nest for permission to execute the request. The requesting
+//! nest grants the claim if the request is still open, and from then on ignores the answers of all
+//! other nests.
 //!
 //! Most requests need no claim. If the first copy comes directly from the requesting nest and can
 //! be executed at once, no other nest can have executed the request.
@@ -77,8 +77,9 @@ impl Nest {
     }
 
     pub(crate) fn on_claimed(&mut self, from: NestId, stamp: Hlc, claimed: Claimed) {
-        // A retried stop spares birds that were started after the request was made. If the sender's
-        // clock is far behind, every bird would look that new, so ignore the sender's timestamps.
+        // Ignore the sender's timestamps if its clock is far behind. A retried stop request skips
+        // any bird that was started after the request was made, and with a slow clock every bird
+        // would appear to be such a bird.
         let is_behind = self.wall_time().since(stamp.time()) > self.config.max_clock_skew;
         let made = claimed.made.into_iter().map(Some).chain(std::iter::repeat(None));
         for (id, made) in claimed.granted.into_iter().zip(made) {
@@ -93,8 +94,8 @@ impl Nest {
             }
             let Some(name) = self.requests.claimed.remove(&key) else { continue };
             let hash = name.hash64();
-            // If this nest can't execute the request now, it must ask the requesting nest for
-            // permission again later, because another nest may own the name by then.
+            // Use the permission now or not at all. A later attempt must ask for permission again,
+            // because another nest may own the name by then.
             if self.owns(&name, hash) && self.may_decide(&name, hash) {
                 self.decide(&name, key, made.filter(|_| !is_behind));
             }
@@ -117,9 +118,9 @@ impl Nest {
 
     /// Whether the current bird of this name was started after `made`, the time of a stop request.
     ///
-    /// A retried stop must spare such a bird: the first attempt may have succeeded, and somebody
-    /// may have reused the name since. The registry keeps no trace of the first attempt, so only
-    /// the timestamps can tell.
+    /// A retried stop request must not stop such a bird: the first attempt may have succeeded, and
+    /// somebody may have reused the name since. The registry keeps no trace of the first attempt,
+    /// so only the timestamps can tell.
     pub(crate) fn is_younger(&self, name: &BirdName, made: Hlc) -> bool {
         // Trust `record.hlc` as the bird's start time only if the record was never overwritten, and
         // the time is at most `max_clock_skew` ahead of this nest's clock.

@@ -1,4 +1,5 @@
-//! Delegates a start when the name's owner lacks the bird's species or labels.
+//! Delegates a start request to another nest when the name's owner lacks the bird's species or
+//! labels.
 //!
 //! The owner writes the bird's record, and forwards the request to the *runner*: the nest that will
 //! run the bird. The runner answers after the hatch. If the forwarded request is lost, the

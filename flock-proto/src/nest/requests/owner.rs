@@ -45,8 +45,8 @@ pub(crate) struct Served {
     /// may have a duplicate.
     pub(crate) needs_claim: bool,
     pub(super) stage: Stage,
-    /// True if another nest executed this start with the requester's permission, and then forwarded
-    /// it here. This nest hatches the bird and answers.
+    /// True for a start request that another nest has already executed, with the requester's
+    /// permission, and then forwarded here. This nest only hatches the bird and answers.
     pub(super) delegated: bool,
     /// Filters out stale permissions. This nest numbers its `Claims` messages, and each reply
     /// repeats the number. A reply numbered below `first_claim` belongs to an earlier copy of this
@@ -65,14 +65,15 @@ pub(super) enum Stage {
     /// The request waits for a bird to hatch again after too many crashes. Contains the operation
     /// that revived the bird, and the one that started it.
     Reviving(Dot, Dot),
-    /// The request waits for an instance to end. Contains the operation to replicate before
-    /// answering: the removal of the bird's record or, for a retry, this nest's latest operation.
+    /// A stop request waits for an instance to end. Contains the operation that must be replicated
+    /// before the request is answered. That is the removal of the bird's record or, for a retry,
+    /// this nest's latest operation.
     Ending(Option<Dot>),
-    /// The stop waits to remove the bird's record, which is marked as stopping. Contains the
-    /// operation that started the bird.
+    /// A stop request has marked the bird's record as stopping, and waits to remove the record.
+    /// Contains the operation that started the bird.
     Stopping(Dot),
-    /// The bird has ended, but the stop isn't answered yet. Contains the operation that removed the
-    /// bird's record.
+    /// The bird has ended, but the stop request hasn't been answered yet. Contains the operation
+    /// that removed the bird's record.
     Stopped(Dot),
 }
 
@@ -107,8 +108,8 @@ impl Nest {
         }
     }
 
-    /// Handles a request of nest `origin`. `first` is true if no other nest can have received an
-    /// earlier copy, because the request came from nest `origin` directly and without delay.
+    /// Handles a request from nest `origin`. `first` is true if the request arrived directly and
+    /// without delay, which rules out an earlier copy on another nest.
     pub(crate) fn on_request(&mut self, origin: NestId, hops: u8, first: bool, request: Request) {
         let (name, key) = (request.name.clone(), (origin, request.id));
         if self.requests.served(&name, key).is_some() {
@@ -128,9 +129,9 @@ impl Nest {
         {
             if let Some((_, response)) = asker.answered.get(&request.id) {
                 self.requests.responses.entry(origin).or_default().push(response.clone());
-                // Also ask for permission to execute the request, or the requester may ignore the
-                // resent answer. The requester listens only to the nest that it last gave
-                // permission to, which may be a former owner of the name.
+                // Also ask for permission to execute the request. The requester accepts answers
+                // only from the last nest that got permission. If that is a former owner of the
+                // name, the requester would ignore the resent answer.
                 return self.claim(key);
             }
             if request.id < asker.oldest {
@@ -242,8 +243,8 @@ impl Nest {
         }
     }
 
-    /// Whether this nest may execute requests for this name. It must first know every instance of
-    /// the name, and have the registry operation that started each one.
+    /// Whether this nest may execute requests for this name. First, this nest must know every
+    /// instance with this name, and must have received the registry operations that started them.
     pub(crate) fn may_decide(&self, name: &BirdName, hash: u64) -> bool {
         // Wait until stopped instances have ended. A new bird may hatch on another nest, which
         // wouldn't know that an old instance still runs.
@@ -256,8 +257,8 @@ impl Nest {
                 && have_ended())
     }
 
-    /// Whether all instances of stopped birds with this name have ended. A newer bird with the same
-    /// name may still run.
+    /// Whether no stopped bird of this name still has an instance. A newer bird of the same name
+    /// may be running.
     fn is_over(&self, name: &BirdName) -> bool {
         let bird = self.ownership.bird(name).map(|bird| bird.birth);
         let snap = self.ownership.snap(name).map(|snap| snap.birth);
@@ -294,7 +295,7 @@ impl Nest {
     /// Executes a stop request. Removes the bird's record if `removes` is true.
     ///
     /// `again` is true for a retry. The first attempt may already have removed the record, so a
-    /// retry succeeds even without one, as soon as no nest runs the bird.
+    /// retry doesn't fail if the record is missing. It succeeds as soon as no nest runs the bird.
     pub(super) fn decide_stop(&mut self, name: &BirdName, key: Key, removes: bool, again: bool) {
         if removes && self.begin_stop(name, key) {
             return;
@@ -352,7 +353,8 @@ impl Nest {
         self.answer(name, key, outcome, None);
     }
 
-    /// Answers a request to revive a bird if it is certain that the bird won't run.
+    /// Answers a pending revive request if the bird can't hatch: it was removed, has failed again,
+    /// or has no suitable nest. Otherwise the request keeps waiting.
     fn check_revival(&mut self, name: &BirdName, key: Key, birth: Dot) {
         let record = self.registry.winner(name).filter(|record| record.birth == birth);
         let outcome = match record.map(|record| record.grounded) {
@@ -394,9 +396,9 @@ impl Nest {
             Err(outcome) => return self.answer(name, key, outcome, None),
         };
         let stamp = self.stamp();
-        // An `or_get` start accepts an existing bird, so it must never displace one. Such a bird
-        // may exist unseen on the other side of a partition. Give this record a timestamp that
-        // loses the conflict when the partition heals.
+        // A request with `or_get` accepts an existing bird, so it must never displace one. But a
+        // bird of this name may exist on the other side of a partition. So give the new record a
+        // low-priority timestamp, which loses the conflict when the partition heals.
         let stamp = if or_get { stamp.yielding() } else { stamp };
         let change = self.registry.start_at(name.hash64(), name, species, &args, token, stamp);
         let dot = self.registry.last_dot();
@@ -499,7 +501,7 @@ impl Nest {
         self.open_starts(name, birth).next().is_some()
     }
 
-    /// Whether a start or a revival waits for this bird to hatch.
+    /// Whether a start or revive request is waiting for this bird to hatch.
     pub(crate) fn is_hatch_awaited(&self, name: &BirdName) -> bool {
         self.stages(name)
             .any(|(_, stage)| matches!(stage, Stage::Hatching(..) | Stage::Reviving(..)))
@@ -509,8 +511,9 @@ impl Nest {
         self.open_starts(name, birth).any(|(_, op)| op.origin == self.id)
     }
 
-    /// True if this bird has certainly never hatched on any nest: its start wasn't answered, and
-    /// the nest that executed the start is still a member.
+    /// True if it is certain that this bird has never hatched on any nest. That requires that its
+    /// start request is still unanswered, and that the nest that executed the request is still a
+    /// member.
     pub(crate) fn is_first_hatch(&self, name: &BirdName, birth: Dot) -> bool {
         self.view.member(birth.origin).is_some() && self.is_start_open(name, birth)
     }

@@ -88,8 +88,8 @@ impl Nest {
         }
         let Some(to) = self.next_holder() else { return };
         let delta = self.registry.delta_of_mine(self.sync.acked_by(to)).or_else(|| {
-            // The log doesn't contain all operations that the member lacks. The member must get
-            // them by comparing registries. Send an empty delta anyway, to ask for an
+            // Some operations that the member lacks are missing from the log, so the member must
+            // get them by comparing registries. Send an empty delta anyway, to ask for an
             // acknowledgement.
             self.look_at(to);
             self.registry.delta_of_mine(self.registry.last_dot().seq)

@@ -1,4 +1,5 @@
-//! Starts, stops and revivals, on the nest whose user requested them.
+//! The requesting side of start, stop and revive requests: the nest on which the user made the
+//! request.
 
 use std::time::Duration;
 
@@ -35,7 +36,7 @@ pub(crate) struct Ask {
     /// The only nest that is permitted to execute the request. Other nests may have duplicates, but
     /// their answers are ignored.
     pub(crate) decider: Option<NestId>,
-    /// How often the permission to execute the request was given.
+    /// How many times this nest has granted permission to execute the request.
     pub(crate) grants: u8,
     /// Whether this nest has carried out the request itself. It answers the user once another nest
     /// holds the registry operation.
@@ -80,7 +81,7 @@ impl Nest {
     }
 
     /// The idempotency token of a request, unique in the flock. It is derived from the request ID,
-    /// so that it can be recomputed to identify a start long after the start was answered.
+    /// so it can be recomputed long after the request was answered.
     pub(crate) const fn token(&self, req: ReqId) -> u64 {
         Rng::new(self.requests.token_key.wrapping_add(req.0)).next_u64()
     }
@@ -203,9 +204,10 @@ impl Nest {
     /// of the request gets the answer again.
     pub(crate) fn on_response(&mut self, from: NestId, response: Response) -> bool {
         let Some(ask) = self.requests.asks.get(response.id) else { return true };
-        // Accept answers only from `decider`, the nest with permission to execute the request, or
-        // from a nest that `decider` delegated the start to. An answer doesn't say who delegated
-        // it. That is certain to be `decider` only if permission was granted just once.
+        // Accept an answer only from `decider`, the nest with permission to execute the request.
+        // Exception: `decider` may have delegated a start request to another nest. A delegated
+        // answer doesn't name the delegating nest, so accept it only if permission was granted just
+        // once. In that case, only `decider` can have delegated.
         if ask.decider.is_some_and(|it| it != from) && !(response.delegated && ask.grants == 1) {
             return true;
         }

@@ -1,9 +1,9 @@
 //! Stops a bird in two steps. The owner first marks the bird's record as stopping, and removes the
 //! record once all instances have ended.
 //!
-//! Removing the record can give the name a new owner, which may not know where the bird ran. After
-//! a one-step stop, that owner could start a new bird while the old instance still runs. The mark
-//! is replicated, so another nest completes the stop if this nest dies.
+//! Removing the record can give the name a new owner, which may not know where the bird ran. If the
+//! record were removed at once, that owner could start a new bird while the old instance still
+//! runs. The mark is replicated, so another nest completes the stop if this nest dies.
 //!
 //! A bird that starts on demand needs more care: calls made before the stop must fail, but later
 //! calls must start a new bird. To tell them apart, each call's timestamp is compared with the
@@ -21,7 +21,7 @@ use crate::bugs::{Bug, planted};
 use crate::nest::requests::owner::{Key, Stage};
 use crate::{BirdName, Dot, Hlc, Nest, Record, Time};
 
-/// How long a stop waits for the acknowledgement of a member that doesn't answer.
+/// How long a stop request waits for all members to acknowledge an operation.
 const BARRIER_FOR: std::time::Duration = std::time::Duration::from_secs(1);
 
 /// An operation of this nest that all members must acknowledge.
@@ -33,8 +33,8 @@ pub(super) struct Barrier {
 }
 
 impl Nest {
-    /// Pauses a stop until all members have acknowledged this nest's last registry operation.
-    /// Applies only to birds that start on demand.
+    /// Pauses a stop request until all members have acknowledged this nest's last registry
+    /// operation. Applies only to birds that start on demand.
     fn add_barrier(&mut self, record: &Record) {
         if self.is_on_demand(record)
             && self.view.others().next().is_some()
@@ -84,8 +84,8 @@ impl Nest {
         true
     }
 
-    /// Executes a pending stop again if the record's "stopping" mark is gone. A concurrent registry
-    /// operation may have overwritten the mark.
+    /// Executes a pending stop request again if the record's "stopping" mark is gone. A concurrent
+    /// registry operation may have overwritten the mark.
     pub(super) fn check_stop(&mut self, name: &BirdName, hash: u64, key: Key, birth: Dot) {
         if self.may_decide(name, hash) {
             self.decide_stop(name, key, self.is_winner(name, birth), true);

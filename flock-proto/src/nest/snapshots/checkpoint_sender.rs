@@ -5,7 +5,7 @@
 //! instead, the standby nest sends it the checkpoint in an ordinary hand-over.
 //!
 //! When a bird moves, the old nest keeps the bird's last state until another nest holds the first
-//! checkpoint of the new instance. So there is a copy at any time.
+//! checkpoint of the new instance. So a copy exists at all times.
 //!
 //! This file sends the checkpoints of birds that run here. `checkpoint_store.rs` stores those of
 //! other nests' birds.
@@ -48,8 +48,8 @@ pub(crate) struct Standby {
     lanes: NestMap<Lane>,
     asked: NameMap<Time>,
     to_ask: NameSet,
-    /// Instances that recently ended as idle: when to drop the entry, the instance, and the nests
-    /// that stored its checkpoints.
+    /// Instances that recently ended because they were idle, as
+    /// `(expiry time, instance, nests that stored its checkpoints)`.
     idled: VecDeque<(Time, Life, BTreeSet<NestId>)>,
 }
 
@@ -73,7 +73,7 @@ struct Kept {
 }
 
 impl Standby {
-    /// The entry of an instance that runs here. Created if there is none.
+    /// Returns the entry of a local instance in `kept`, and creates it if necessary.
     fn keep(&mut self, life: Life) -> &mut Kept {
         let name = life.name.clone();
         let new = || Kept {
@@ -87,8 +87,8 @@ impl Standby {
         self.kept.get_or_insert_with(&name, new)
     }
 
-    /// Stops tracking this bird's pending checkpoints, whether still to be requested, queued or in
-    /// transit.
+    /// Stops tracking this bird's pending checkpoints: those that are yet to be requested, those
+    /// that are queued, and those in transit.
     fn withdraw(&mut self, name: &BirdName) {
         for (_, lane) in &mut self.lanes {
             lane.take(name);
@@ -123,9 +123,11 @@ impl Lane {
 }
 
 impl Nest {
-    /// The bird's standby nest, which would own the name if this nest were gone. For a species with
-    /// `spread`, only nests in other zones count. If there is no such nest, picks a nest that can't
-    /// run the bird, or one that is waiting for a rebalance.
+    /// Chooses the bird's standby nest: the nest that would own the name if this nest were gone.
+    /// For a species with `spread`, only nests in other zones are candidates.
+    ///
+    /// If no candidate can run the bird, falls back to any candidate in the hash ring, and then to
+    /// one that is waiting for a rebalancing.
     fn next_after_me(&self, name: &BirdName) -> Option<NestId> {
         let (needs, ring, hash) =
             (self.ownership.bird(name)?.needs(), self.view.ring(), name.hash64());
@@ -137,7 +139,8 @@ impl Nest {
                 let members = self.view.members().iter();
                 let waiting = members.filter(|it| it.state == NestState::Up && it.due > 0);
                 let holders = waiting.map(|it| it.id).filter(|&id| may_hold(id));
-                // Rendezvous hashing spreads the checkpoints over the waiting nests.
+                // Use rendezvous hashing to spread the checkpoints over the nests that are waiting
+                // for a rebalancing.
                 holders.max_by_key(|id| xxh3_64_with_seed(&id.0.to_le_bytes(), hash))
             })
     }
@@ -340,8 +343,10 @@ impl Nest {
         self.request_queued();
     }
 
-    /// Arranges to repeat the `Forget` frames of an idle instance if a link breaks. A checkpoint
-    /// that outlived the instance could later replace the newer state that the bird has saved.
+    /// Remembers an instance that ended because it was idle, so that its `Forget` frames can be
+    /// resent after a link breaks. These frames tell other nests to drop the instance's
+    /// checkpoints. A leftover checkpoint could later replace the newer state that the bird has
+    /// saved.
     pub(crate) fn repeat_forgets(&mut self, name: &BirdName) {
         let standby = &mut self.snapshots.standby;
         if let Some(kept) = standby.kept.get(name).filter(|_| !planted(Bug::StaleCopies)) {
@@ -397,8 +402,8 @@ impl Nest {
         }
     }
 
-    /// Repeats all checkpoints that nest `to` hasn't acknowledged. Also called when a link to that
-    /// nest opens, because the checkpoints may never have arrived.
+    /// Resends all checkpoints that nest `to` hasn't acknowledged. Called after a timeout, and when
+    /// a link to that nest opens, because the checkpoints may have been lost.
     pub(crate) fn resend_checkpoints(&mut self, to: NestId) {
         let Some(lane) = self.snapshots.standby.lanes.get_mut(&to) else { return };
         lane.bytes = 0;

@@ -1,5 +1,5 @@
-//! Stores copies of birds that run on other nests. If such a nest dies, its birds continue from
-//! these copies.
+//! Stores copies of the states of birds that run on other nests. If such a nest dies, its birds
+//! continue from these copies.
 
 #[cfg(feature = "sim")]
 use std::collections::BTreeSet;
@@ -64,7 +64,7 @@ impl Copies {
         }
     }
 
-    /// Removes and returns the copies of a bird that `which` selects.
+    /// Removes and returns this bird's copies that match the predicate `which`.
     fn take(&mut self, name: &BirdName, which: impl Fn(&Held) -> bool) -> Vec<Held> {
         let Some(copies) = self.held.get_mut(name) else { return Vec::new() };
         let (out, rest) = std::mem::take(copies).into_iter().partition(which);
@@ -83,8 +83,8 @@ impl Nest {
         let Checkpoint { life: Life { name, birth, fence }, number, snapshot } = checkpoint;
         let stopped = self.registry.covers(birth) && !self.registry.is_alive(&name, birth);
         if self.view.member(from).is_none() || stopped {
-            // Ignore a checkpoint from a non-member or for a stopped bird. The sender retries until
-            // it gets an ack or learns of the stop.
+            // Ignore the checkpoint if the sender isn't a member or the bird was stopped. The
+            // sender retries until it gets an ack or learns that the bird was stopped.
             return;
         }
         let held = Held { birth, fence, number, runner: from, snapshot };
@@ -180,7 +180,7 @@ impl Nest {
         let mut copies = self.snapshots.copies.take(name, lost);
         copies.retain(|held| self.registry.is_alive(name, held.birth));
         if alive {
-            // The instance here didn't start from these copies, so their states are merged into it.
+            // The local instance didn't hatch from these copies, so merge their states into it.
             copies.into_iter().for_each(|held| self.merge(name, held.snapshot));
         } else if self.ownership.snap(name).is_none()
             && let Some(Held { birth, fence, snapshot, .. }) = copies.pop()
@@ -191,8 +191,7 @@ impl Nest {
         }
     }
 
-    /// Moves the stored checkpoints of a bird into `snap`, the data from which the bird is about to
-    /// hatch here.
+    /// Moves a bird's stored checkpoints into `snap`, the data from which the bird will hatch next.
     pub(crate) fn with_copy(&mut self, record: &Record, why: Why, mut snap: Snap) -> Snap {
         let mut copies = self.snapshots.copies.take(&record.name, |_| true);
         if !planted(Bug::StoppedCopies) {
