@@ -1,5 +1,6 @@
-//! Random simulations must detect planted bugs, which are deliberately wrong rules. These tests
-//! cover bugs that are detected quickly. `bench simulate --bug all` covers all bugs.
+//! Checks that random simulations detect planted bugs. A planted bug is a deliberately wrong
+//! protocol rule. These tests cover only the bugs that are found quickly.
+//! `bench simulate --bug all` covers all bugs.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! System clocks that are set while nests run, and machines that sleep.
+//! Tests in which a system clock jumps while its nest runs, or a machine is suspended.
 
 use std::time::Duration;
 
@@ -16,8 +16,8 @@ fn fence_on(flock: &mut Direct, at: usize, name: &str) -> Fence {
     let name: BirdName = flock.names_of(at, name, 1).remove(0);
     let mut start = flock.start(&name, 1);
     if let Input::Start { deadline, .. } = &mut start {
-        // The nest checks the deadline with its own clock, which may be up to an hour ahead of the
-        // test's clock.
+        // Extend the deadline, because the nest checks it against its own clock. That clock may be
+        // up to an hour ahead of the test's clock.
         *deadline += HOUR;
     }
     flock.feed(at, start);
@@ -26,7 +26,7 @@ fn fence_on(flock: &mut Direct, at: usize, name: &str) -> Fence {
     fence.expect("the bird hatches on its owner").2
 }
 
-/// Returns how many microseconds the time in a fencing token is ahead of the test's clock.
+/// Returns how far a fencing token's timestamp is ahead of the test's clock, in microseconds.
 fn ahead(flock: &Direct, fence: Fence) -> i64 {
     Hlc(fence.0).time().ahead_of(flock.now)
 }

@@ -118,8 +118,8 @@ impl Scene {
 fn first_calls_from_all_nests_start_one_bird_even_during_a_join() {
     tell(&[], |it| {
         let newcomer = it.world.add_host();
-        // Delay frames to nests 1 and 2, so they learn late that the new nest owns some of their
-        // names.
+        // Delay frames to nests 1 and 2, so that they are slow to learn that the new nest has taken
+        // over some of their names.
         for (from, to) in (0..=newcomer).flat_map(|from| [(from, 1), (from, 2)]) {
             it.world.slow(from, to, 60 * MS);
         }
@@ -216,7 +216,8 @@ fn a_state_that_meets_an_idle_end_is_merged_by_the_next_instance() {
         let other_side = it.world.call((owner + 1) % 4, &it.bird);
         ensure!(matches!(it.end(other_side), Some(CallEnd::Answered(_))));
         it.world.heal();
-        // The owner's instance is shutting down most of the time while the other state travels.
+        // The state from the other side of the partition should arrive while the owner's instance
+        // is shutting down. So keep shutting the bird down as idle and restarting it.
         for _ in 0..1600 {
             it.world.idle(owner, &it.bird);
             it.world.call(owner, &it.bird);
@@ -415,7 +416,8 @@ fn with_an_old_nest_no_call_starts_a_bird_and_no_reminder_is_set() {
 
 #[test]
 fn no_confirmed_reminder_is_lost_among_random_idle_ends_joins_leaves_crashes_and_cuts() {
-    // Only about one run in a hundred has an idle end at the moment when a partition heals.
+    // Many runs are needed: only about one in a hundred shuts down an idle bird just as a partition
+    // heals.
     tell_often(200, &[], |it| {
         let (birds, mut set) = (names(12), Vec::new());
         for _ in 0..4 {

@@ -1,5 +1,4 @@
-//! Nests of different releases in one flock use only the protocol features that all of them
-//! support.
+//! If a flock mixes releases, its nests use only the protocol features that every nest supports.
 
 use std::time::Duration;
 

@@ -1,5 +1,5 @@
-//! After a crash, a bird must get a higher fencing token than before, even if the nests' clocks
-//! differ.
+//! After its nest crashes, a bird must get a higher fencing token than before, even if the nests'
+//! clocks differ.
 
 use std::time::Duration;
 

@@ -14,8 +14,8 @@ fn a_nest_has_left_even_if_gossip_overtakes_its_goodbye() {
     while !flock.answers.contains_key(&(2, req)) {
         assert!(flock.bring_one(), "the nest leaves without waiting");
     }
-    // Hold back nest 2's last frames to nest 0, so that nest 0 first learns of the leave through
-    // gossip from nest 1.
+    // Hold back nest 2's last frames to nest 0. Nest 0 then first hears from nest 1 that nest 2 has
+    // left.
     let (late, others) = flock.wire.drain(..).partition(|(from, to, _)| (*from, *to) == (2, 0));
     flock.wire = others;
     flock.pass(Duration::from_secs(1));

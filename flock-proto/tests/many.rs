@@ -19,7 +19,7 @@ fn ends(world: &World, reqs: &[ReqId], names: &[BirdName]) -> BTreeMap<BirdName,
 }
 
 /// Whether a start request was executed. A failed hatch counts as executed, because the simulator
-/// makes some first hatches fail.
+/// makes some new birds fail to hatch.
 fn started_or_unhatched(answer: Option<&Answer>) -> bool {
     matches!(answer, Some(Answer::Started { fresh: true, .. } | Answer::HatchFailed { .. }))
 }
@@ -28,8 +28,8 @@ fn is_started(answer: Option<&Answer>) -> bool {
     matches!(answer, Some(Answer::Started { .. }))
 }
 
-/// Checks that every bird whose start succeeded runs exactly once, and that no other birds run
-/// except `others`.
+/// Checks that every successfully started bird runs on exactly one nest. The only other birds that
+/// may run are those in `others`.
 fn check_lives(
     world: &World,
     ends: &BTreeMap<BirdName, Option<Answer>>,
@@ -170,8 +170,9 @@ fn a_name_in_two_bulks_is_started_once() {
             );
             let refused = |end: &Option<&Answer>| matches!(end, Some(Answer::AlreadyExists { .. }));
             if both.iter().any(refused) && starts == 0 {
-                // One start was refused with `AlreadyExists`, yet neither start succeeded. That is
-                // correct only if the other start failed to hatch the bird.
+                // One request got `AlreadyExists`, yet neither request started the bird. That is
+                // correct only if the other request registered the bird, and the bird then failed
+                // to hatch.
                 let unhatched = both.iter().any(|e| matches!(e, Some(Answer::HatchFailed { .. })));
                 assert!(unhatched, "seed {seed}: {name} {both:?}");
             }
@@ -184,8 +185,9 @@ fn a_name_in_two_bulks_is_started_once() {
 fn an_undo_stops_only_the_bird_that_its_start_created() {
     for seed in 1..=SEEDS {
         let birds = names(60);
-        // The first 20 birds already run. Another nest stops the next 20, and a third one starts
-        // them again.
+        // Nest 0 sends start requests for all 60 birds, and later undoes them. The first 20 birds
+        // already run. The next 20 are stopped by nest 1 and started again by nest 2 before the
+        // undo.
         let mut world = flock(seed, 3, &birds[..20]);
         let reqs = world.start_many(0, &birds);
         world.run(Duration::from_secs(2));
@@ -375,8 +377,9 @@ fn a_delayed_duplicate_starts_nothing() {
 fn an_undo_that_overtakes_its_start_cancels_it() {
     let mut flock = Direct::of(2);
     let birds = flock.names_of(1, "bird", 2);
-    // Keep an older request open. The owner discards any request that is older than all open ones,
-    // so without this it would drop the late start as a duplicate.
+    // Keep an older request unanswered. The owner discards any request that is older than all
+    // unanswered ones. So without this request, the owner would drop the delayed start request as a
+    // duplicate.
     let older = flock.start(&birds[0], 0);
     flock.feed(0, older);
     flock.bring();
@@ -421,8 +424,8 @@ fn starts_are_reported_only_while_somebody_listens() {
         nests.hatch();
     }
     assert_eq!(nests.nest(1).count(), 3);
-    // Nest 1 has no event subscriber, so it emits no `Started` events. It must hatch its birds all
-    // the same.
+    // Nest 1 has no event subscriber, so it emits no `Started` events. It must still hatch its
+    // birds.
     let start = nests.start(&theirs[0], 4);
     nests.feed(0, start);
     nests.pass(Duration::from_millis(100));

@@ -32,8 +32,8 @@ fn without(bug: Bug, seeds: std::ops::RangeInclusive<u64>, story: impl Fn(u64) -
     assert!(shown.any(|shown| shown == Err(bug.invariant())), "{} goes unnoticed", bug.name());
 }
 
-/// A flock of this many nests that start at the same time. One in `stalls` frames is delayed; 0
-/// delays none.
+/// A flock of this many nests that start at the same time. On average, one in `stalls` frames is
+/// delayed. 0 disables these delays.
 fn crowd(seed: u64, nests: usize, stalls: u64) -> World {
     let mut world = World::new(seed);
     world.set_stalls(stalls);
@@ -90,8 +90,8 @@ fn a_goodbye_announces_a_leave_at_once() {
         let req = world.leave(7);
         let left = |world: &World| matches!(world.answers.get(&req), Some(Answer::Left { .. }));
         assert!(world.run_until(Duration::from_secs(10), left), "seed {seed}");
-        // The leaving nest closes its links only ten milliseconds later. Until then, the other
-        // nests can learn of the leave only from its goodbye message.
+        // The nest that left keeps its links open for another 10 ms. So within 8 ms, only its
+        // goodbye message can tell the other nests that it is gone.
         world.run_until(Duration::from_millis(8), |world| {
             world
                 .running()
@@ -276,7 +276,8 @@ fn a_restarted_nest_replaces_its_previous_incarnation_at_once() {
 }
 
 /// Invariant L5: when a partition heals, a bird moves at most once. In this test, both sides run an
-/// instance of every bird. After the heal, one of the two is on the wrong nest and must move.
+/// instance of every bird. Once the partition heals, one of the two instances is on the wrong nest
+/// and must move.
 #[test]
 fn a_heal_moves_no_bird_twice() {
     let birds = names(300);
@@ -309,7 +310,8 @@ fn every_planted_bug_of_membership_has_a_unique_name() {
     }
 }
 
-/// A flock in which the birds of a leaving nest stop so slowly that its leave times out.
+/// A flock of three nests with up to 40 birds. A leaving nest gets `leave_for` to hand over its
+/// birds.
 fn slow_leaver(seed: u64, leave_for: Duration) -> World {
     let config = Config { leave_for, ..Config::default() };
     let mut world = World::with(seed, config);
@@ -343,8 +345,8 @@ fn a_bird_that_could_not_be_handed_over_ends_before_it_hatches_elsewhere() {
 fn one_of_several_nests_with_the_same_name_joins_after_the_previous_one_left() {
     without(Bug::ImpatientSuccessors, 1..=5, |seed| {
         let mut world = slow_leaver(seed, Duration::from_secs(30));
-        // Freeze a nest to slow down the leave: no bird can move meanwhile. The leave then outlasts
-        // the time that a joining nest normally spends searching for a flock.
+        // Freeze nest 1, so that no bird can move and nest 2 is slow to leave. Leaving then takes
+        // longer than a joining nest normally searches for a flock.
         world.freeze(1, Duration::from_secs(4));
         world.leave(2);
         let successors = [world.add_successor(2), world.add_successor(2)];

@@ -8,9 +8,9 @@ use crate::common::{flock, names};
 
 const BIRDS: usize = 40;
 
-/// Kills one nest and makes another leave during a database outage. Some birds therefore change
-/// owners again before they could hatch. Returns how many birds run after the outage, and whether
-/// an invariant broke.
+/// Kills one nest and makes another leave during a database outage. So some birds change owners a
+/// second time while they still wait to hatch. Returns how many birds run after the outage, and
+/// whether an invariant broke.
 fn outage(seed: u64) -> (usize, bool) {
     let mut world = flock(seed, 4, &names(BIRDS));
     world.take_store_away(Duration::from_secs(20));

@@ -1,5 +1,5 @@
-//! Balance of the ring, changes of the placement rule, and deploys that change which nests can run
-//! a bird.
+//! Tests how evenly the ring spreads birds, and what happens when the placement rule changes or a
+//! deploy changes which nests can run a bird.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

@@ -18,7 +18,8 @@ fn paced(seed: u64, config: Config) -> World {
     World::with(seed, Config { moves_at_once: 2, ..config })
 }
 
-/// Returns the entry for the nest on `host` in the view of the nest on `seen_by`.
+/// Returns what the nest on `seen_by` knows about the nest on `host`: that member's entry in its
+/// view.
 fn member(world: &World, seen_by: usize, host: usize) -> Member {
     let view = world.nest(seen_by).expect("the host runs a nest").view();
     let id = world.nest(host).expect("the host runs a nest").id();
@@ -214,8 +215,8 @@ fn a_cool_down_lets_nests_that_join_one_by_one_take_their_shares_together() {
             }
         }
         assert_eq!(weights(&world), 8, "seed {seed}");
-        // Two ring changes can be slightly less than `COOL` apart, because a nest learns of a
-        // change one round trip late. So only require half of `COOL`.
+        // A nest learns of a ring change one round trip late, so two changes can be slightly less
+        // than `COOL` apart. Therefore only require a gap of `COOL / 2`.
         let rushed = rings.windows(2).skip(1).find(|w| w[1].0 - w[0].0 < COOL / 2);
         assert_eq!(rushed, None, "seed {seed}: {rings:?}");
         assert!(rings.len() <= 4, "seed {seed}: {rings:?}");

@@ -8,7 +8,7 @@ use flock_proto::{Answer, BirdName, Input, ReqId, Why};
 
 use crate::direct::{Direct, SPECIES};
 
-/// Lets a user on nest `by` start these birds.
+/// Sends start requests for these birds, as a user on nest `by`.
 fn start(flock: &mut Direct, by: usize, birds: &[BirdName], or_get: bool) -> Vec<(usize, ReqId)> {
     let deadline = flock.now + Duration::from_secs(9);
     let ask = |name: &BirdName| {
@@ -21,7 +21,7 @@ fn start(flock: &mut Direct, by: usize, birds: &[BirdName], or_get: bool) -> Vec
     asked
 }
 
-/// Lets a user on nest `by` stop these birds.
+/// Sends stop requests for these birds, as a user on nest `by`.
 fn stop(flock: &mut Direct, by: usize, birds: &[BirdName]) -> Vec<(usize, ReqId)> {
     let deadline = flock.now + Duration::from_secs(9);
     let ask = |name: &BirdName| {
@@ -160,8 +160,8 @@ fn start_or_get_waits_for_a_bird_that_is_about_to_hatch() {
 fn the_first_hatch_of_a_bird_may_be_on_the_nest_it_moved_to() {
     let mut flock = Direct::of(3);
     let birds = flock.names_of(1, "bird", 40);
-    // Half of the birds begin to hatch. The others wait until the previous birds of their names
-    // have ended.
+    // Half of the birds begin to hatch. Each of the others must wait, because an earlier bird with
+    // the same name is still shutting down.
     let (hatch, wait) = birds.split_at(20);
     start(&mut flock, 0, wait, false);
     flock.hatch();

@@ -16,7 +16,7 @@ fn world(seed: u64, hosts: usize) -> World {
     flock_on(World::with(seed, Config { retire_after: AFTER, ..Config::default() }), hosts, &[])
 }
 
-/// Starts birds. In the simulator, a first hatch sometimes fails, so this retries until all have
+/// Starts birds. The simulator makes some new birds fail to hatch, so this retries until all have
 /// started.
 fn start_all(world: &mut World, host: usize, birds: &[BirdName]) {
     let mut left = birds.to_vec();
@@ -126,8 +126,8 @@ fn a_live_nest_that_a_user_declared_dead_rejoins() {
         start_all(&mut world, 0, &birds);
         world.run(Duration::from_secs(2));
         world.cut(&[2], &[0, 1]);
-        // Nest 2's metadata lists the peers that it has no link to. So the cut makes it update its
-        // metadata several times.
+        // Nest 2's metadata lists the peers that it has no link to. So it updates its metadata
+        // several times during the partition.
         world.run(Duration::from_secs(7));
         let req = world.forget(0, 2);
         assert_eq!(world.answers.get(&req), Some(&Answer::Forgotten), "seed {seed}");

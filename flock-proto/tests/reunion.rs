@@ -8,13 +8,14 @@ use flock_proto::{BirdName, Input, NestState};
 
 use crate::direct::Direct;
 
-/// The last state of an instance that ends.
+/// The final state that an instance of this bird returns when it ends.
 fn state_of(name: &BirdName) -> Bytes {
     Bytes::copy_from_slice(name.as_str().as_bytes())
 }
 
-/// Nest 0 receives nest 1's registry, and finds that nest 1's birds win the name conflicts. So it
-/// ends its own birds. At that point it doesn't see nest 1 as `Up` yet, so it still owns the names.
+/// Nest 0 receives nest 1's registry, and finds that nest 1's birds win the name conflicts. So nest
+/// 0 ends its own birds. At that point nest 0 still owns the names, because it doesn't see nest 1
+/// as `Up` yet.
 #[test]
 fn states_of_instances_that_end_while_two_flocks_meet_are_merged() {
     let mut flocks = Direct::none();

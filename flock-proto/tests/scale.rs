@@ -49,7 +49,8 @@ fn let_move(flock: &mut Direct, state: Option<&Bytes>) -> u64 {
     moved
 }
 
-/// Compares the entries visited per bird, for few and for many birds.
+/// Runs `walk` with few birds and with many. Checks that the number of entries visited per bird
+/// stays roughly the same.
 fn compare(walk: impl Fn(usize) -> (u64, u64)) {
     let each = [FEW, MANY].map(|birds| {
         let (entries, birds) = walk(birds);

@@ -10,8 +10,8 @@ use crate::common::{flock, flock_on, names};
 
 const SEEDS: u64 = 20;
 
-/// The number of seeds for tests of a single join or leave. Random simulations can't check which
-/// birds such a change moves, because their joins and leaves overlap.
+/// The number of seeds for tests in which a single nest joins or leaves. Only such tests can check
+/// which birds move as a result: in random simulations, several membership changes overlap.
 const MANY: u64 = 200;
 
 fn homes(world: &World) -> BTreeMap<BirdName, Vec<usize>> {
@@ -232,7 +232,7 @@ fn after_a_conflict_one_record_remains_in_every_registry() {
             nests.map(|nest| (nest.count(), nest.records())).collect::<Vec<_>>()
         };
         let count = |host| world.nest(host).map_or(0, |nest| nest.count());
-        // In the simulator, some first hatches fail.
+        // The bounds are loose, because the simulator makes some new birds fail to hatch.
         assert!(count(0) > 10 && count(2) > 10, "seed {seed}");
         world.heal();
         let met = |w: &World| records(w).iter().any(|(names, all)| all > names);
@@ -309,8 +309,8 @@ fn a_half_open_control_link_is_replaced() {
         let mut world = flock(seed, 2, &birds);
         world.deafen(0, 1);
         world.run(Duration::from_secs(5));
-        // A start succeeds only after a second nest has received the record. There is no third
-        // nest, so this needs a working link between the two.
+        // Test the link by starting a bird. The request succeeds only after a second nest has
+        // stored the bird's record, and this flock has just two nests.
         let late = names(21).split_off(20);
         let started = (0..5).any(|_| {
             let req = world.start(0, &late[0]);

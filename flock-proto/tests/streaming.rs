@@ -8,8 +8,9 @@ use flock_proto::{Answer, BirdName, Bug, Config, RegistryConfig, ReqId, plant};
 
 const BIRDS: usize = 3000;
 
-/// Settings that force a slow transfer of the whole registry. The operation log is too short for a
-/// new nest to catch up. Small messages make the transfer take over a hundred round trips.
+/// Settings that force a slow transfer of the whole registry. The operation log is so short that a
+/// new nest can't catch up by replaying it. Messages are so small that the transfer takes more than
+/// a hundred round trips.
 fn slow_streams() -> Config {
     let registry = RegistryConfig {
         log_len: 32,
@@ -43,7 +44,8 @@ fn done(world: &World, asked: &[(ReqId, BirdName)]) -> BTreeSet<BirdName> {
 }
 
 /// Adds a third nest to a flock with many birds, while users start and stop birds. `bug`, if given,
-/// is active from the join on. Returns an error if the registries or birds are wrong at the end.
+/// is switched on when the nest joins. Returns an error if the registries or birds are wrong at the
+/// end.
 fn tell(seed: u64, bug: Option<Bug>) -> Result<(), String> {
     let mut world = World::with(seed, slow_streams());
     for _ in 0..2 {
@@ -98,7 +100,7 @@ fn tell(seed: u64, bug: Option<Bug>) -> Result<(), String> {
     if stopped.intersection(&now).next().is_some() {
         return Err("a stop was lost".into());
     }
-    // With fewer starts during the transfer, the test would prove nothing.
+    // The test is meaningful only if enough birds were started during the transfer.
     assert!(amid >= 20, "only {amid} starts came during the transfer");
     let moved = world.hosts_by_bird().into_values().filter(|at| *at == [fresh]).count();
     assert!(moved > BIRDS / 6, "only {moved} birds moved meanwhile");

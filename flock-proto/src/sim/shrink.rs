@@ -7,8 +7,9 @@ use std::time::Duration;
 use crate::sim::perform::perform;
 use crate::sim::script::{Line, Script};
 
-/// Removes all steps and pauses that aren't needed to break the same invariant. `look` is called
-/// after each attempt with the number of remaining lines, and ends the search by returning `false`.
+/// Removes every line and pause that the script doesn't need in order to break the same invariant.
+/// `look` is called after each attempt with the number of remaining lines, and ends the search by
+/// returning `false`.
 ///
 /// Returns the script unchanged if it doesn't break an invariant.
 pub fn shrink(script: &Script, mut look: impl FnMut(usize) -> bool) -> Script {
@@ -36,7 +37,8 @@ pub fn shrink(script: &Script, mut look: impl FnMut(usize) -> bool) -> Script {
                 return Script { lines, ..script.clone() };
             }
         }
-        // Repeat the pass over single lines until it removes no more lines.
+        // Halve the number of lines to remove at once. At one line, repeat until a pass removes
+        // nothing.
         if part > 1 {
             part = part.div_ceil(2);
         } else if lines.len() == before {

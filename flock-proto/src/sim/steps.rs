@@ -66,8 +66,8 @@ impl World {
         true
     }
 
-    /// Schedules a timer event for the nest's next deadline. Does nothing if an earlier event is
-    /// pending, because the timer is re-armed when that event fires.
+    /// Schedules a timer event for the nest's next deadline. Does nothing if the timer is already
+    /// set to fire by then, because firing re-arms it.
     pub(super) fn arm(&mut self, host: usize) {
         let it = &mut self.hosts[host];
         let Some(nest) = &it.nest else { return };
@@ -79,8 +79,8 @@ impl World {
         }
     }
 
-    /// Schedules a timer event, unless the host already has one at this time. Outdated events stay
-    /// in the queue, and only re-arm the timer when they fire.
+    /// Schedules a timer event, unless the host already has one at this time. Outdated timer events
+    /// aren't cancelled: they stay in the queue, and merely re-arm the timer when they fire.
     fn plan_timer(&mut self, host: usize, at: Time) {
         let it = &mut self.hosts[host];
         if it.timers.insert(at) {
@@ -146,8 +146,8 @@ impl World {
         let (sender, from) = link.ends[1 - side];
         let Some(&(at, _)) = link.lanes[side].frames.front() else { return };
         let frozen = self.hosts[host].frozen_until;
-        // Do nothing if the frame is delayed, the connection is cut, or the link is still opening.
-        // A later event will deliver the frame.
+        // Do nothing if the frame is delayed, the network between the hosts is down, or the link is
+        // still opening. A later event will deliver the frame.
         let opening = link.greeting && link.kind == LinkKind::Data;
         if at > self.now || opening || self.net.is_cut(sender, host) {
             return;

@@ -47,8 +47,8 @@ impl World {
         if it.nest.is_none() || self.net.is_walled(host, target) {
             return Some(false);
         }
-        // The operating system accepts connections for a frozen process, but the process doesn't
-        // answer the handshake.
+        // A frozen process counts as not responding. Its operating system accepts the connection,
+        // but the process doesn't answer the handshake.
         (it.frozen_until <= self.now).then_some(true)
     }
 
@@ -101,7 +101,8 @@ impl World {
             // that end.
             self.net.remove(known);
         }
-        // The link opens first at the dialled end. The dialling end learns of it after the latency.
+        // The accepting nest sees the link open at once. The dialling nest sees it one network
+        // latency later.
         let delay = self.latency();
         let link = self.net.add(LinkKind::Control, [(host, id), (target, other)], self.now + delay);
         if let Some(link) = self.net.link_mut(link) {
@@ -114,7 +115,7 @@ impl World {
         self.feed(target, Input::LinkOpened { peer, dialled: None });
     }
 
-    /// Checks whether the name of the nest on `host` is already taken in the view of `target`.
+    /// Checks whether `target` knows another nest with the same name as the nest on `host`.
     ///
     /// - `None`: the name is free.
     /// - `Some(true)`: a joining or leaving nest has the name, so it may soon be free.
@@ -228,7 +229,8 @@ impl World {
         }
     }
 
-    /// Notifies one end that the link is closed, after all frames in transit to that end.
+    /// Notifies one end that the link is closed. The notification arrives after all frames that are
+    /// already in transit to that end.
     pub(super) fn break_end(&mut self, id: LinkId, side: usize) {
         let delay = self.latency();
         let Some(link) = self.net.link(id) else { return };
@@ -244,8 +246,8 @@ impl World {
         let delay = delay.max(behind.since(self.now));
         let (host, sender) = (link.ends[side].0, link.ends[1 - side].0);
         if self.net.is_cut(sender, host) {
-            // The notification can't arrive while the connection is cut. The end notices the closed
-            // link after a delay, as if by a timeout.
+            // The network between the hosts is down, so the notification can't arrive. Simulate a
+            // timeout instead: this end notices the closed link after a delay.
             return self.later(Duration::from_secs(1), host, Later::LinkGone(id, side));
         }
         self.later(delay, host, Later::LinkGone(id, side));

@@ -43,14 +43,14 @@ pub struct World {
     pub(super) store_back: Time,
     /// On average, a bird takes one checkpoint per this many calls. 0 disables checkpoints.
     pub(super) standby: u64,
-    /// A separate random generator for optional behaviour. A seed's other random choices are
-    /// therefore the same with and without this behaviour.
+    /// A separate random generator for optional features, such as slow hatches and checkpoints.
+    /// Enabling them therefore doesn't consume numbers from the main generator.
     pub(super) whims: Rng,
-    /// Whether `Rebalancing::Passive` applies only to every second host. With that setting, new
-    /// nests take over birds only when a user asks for a rebalance.
+    /// Whether `Rebalancing::Passive` applies only to every second host. A passive nest that joins
+    /// takes over birds only when a user asks for a rebalance.
     pub(super) passive_by_halves: bool,
-    /// Extra seeds for new nests, which always use the first two hosts as well. If `None`, the
-    /// extra seed is a random running nest.
+    /// Hosts that new nests use as seeds, in addition to the first two hosts. If `None`, a random
+    /// running nest is added instead.
     pub(super) seeds: Option<Vec<usize>>,
     pub(super) variety: super::placement::Variety,
     pub(super) next_number: u64,
@@ -62,12 +62,14 @@ pub struct World {
     pub ended: BTreeMap<u64, CallEnd>,
     /// The reminders that have fired and been handled, as `(bird, key)`.
     pub reminded: Vec<(BirdName, BirdName)>,
-    /// The calls whose effects birds have saved before they ended as idle.
+    /// The numbers of the calls that were saved. A bird saves the effects of its calls when it
+    /// shuts down for being idle.
     pub saved: BTreeSet<u64>,
     pub(super) checks: Checks,
     /// How often each kind of event occurred. The key is a short name of the kind.
     pub events: BTreeMap<&'static str, u64>,
-    /// Every time a nest was declared dead: the host that declared it, and the dead nest's name.
+    /// One entry for each time a nest was declared dead: the reporting host, and the dead nest's
+    /// name.
     pub downs: Vec<(usize, NestName)>,
     /// The number and the total bytes of frames that arrived over control links.
     pub frames: (u64, u64),
@@ -231,7 +233,7 @@ impl World {
         self.seeds = Some(seeds);
     }
 
-    /// Makes one in `one_in` later frames stall for 200 to 1,000 ms. 0 disables stalls.
+    /// From now on, stalls one in `one_in` frames for 200 to 1,000 ms. 0 disables stalls.
     pub const fn set_stalls(&mut self, one_in: u64) {
         self.stalls = one_in;
     }
@@ -242,7 +244,7 @@ impl World {
         self.store_back = self.now + span;
     }
 
-    /// Makes one in `one_in` later hatches take up to two more seconds. 0 disables slow hatches.
+    /// From now on, delays one in `one_in` hatches by up to two seconds. 0 disables slow hatches.
     pub const fn set_slow_hatches(&mut self, one_in: u64) {
         self.slow_hatches = one_in;
     }
@@ -269,8 +271,8 @@ impl World {
         req
     }
 
-    /// A user on `host` asks for a rebalance, in which all nests take over their shares of the
-    /// birds.
+    /// A user on `host` asks for a rebalance, so that nests that are waiting for birds take them
+    /// over.
     pub fn rebalance(&mut self, host: usize) -> ReqId {
         let req = self.next_req();
         let up = self.up();
@@ -384,7 +386,7 @@ impl World {
         self.rng.pick(&running).cloned()
     }
 
-    /// Removes an instance that has ended. Messages that waited for the instance are routed again.
+    /// Removes an instance that has ended. Its queued messages are routed again.
     pub(super) fn drop_life(&mut self, host: usize, name: &BirdName) {
         let Some(entry) = self.hosts[host].body.table.remove(name) else { return };
         if entry.state.lives() {

@@ -18,7 +18,7 @@ pub struct LifeId(pub NestId, pub Fence);
 pub struct Moment(pub LifeId, pub Option<u64>);
 
 impl Moment {
-    /// Whether `other` is the same state, or an earlier state of the same instance.
+    /// Whether both states belong to the same instance, and `other` is no newer than `self`.
     pub fn covers(&self, other: &Self) -> bool {
         self.0 == other.0 && self.reach() >= other.reach()
     }
@@ -40,9 +40,9 @@ pub struct Snapshot {
     /// The sequence number of the checkpoint; `None` for the final state of an instance.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub number: Option<u64>,
-    /// The snapshots of earlier instances that were restored or merged into this state. Merging
-    /// them again would count their content twice. One entry per instance, the most recent last,
-    /// and at most [`Snapshot::PAST`].
+    /// Identifies the snapshots that were restored or merged into this state. Merging one of them
+    /// again would count its content twice. The list has one entry per earlier instance, oldest
+    /// first, and holds at most [`Snapshot::PAST`] entries.
     #[serde(default, skip_serializing_if = "Vec::is_empty", deserialize_with = "sparing")]
     pub past: Vec<Moment>,
     /// The state as the bird's code encoded it.
@@ -51,7 +51,8 @@ pub struct Snapshot {
 
 impl Snapshot {
     /// The maximum length of `past`. Each move of the bird adds an entry, and a full list drops its
-    /// oldest. So a duplicate snapshot is detected unless the bird has since moved `PAST` times.
+    /// oldest entry. So after `PAST` more moves, an old snapshot is no longer recognised as a
+    /// duplicate.
     pub const PAST: usize = 32;
 
     /// The identifier of this state.
@@ -59,8 +60,8 @@ impl Snapshot {
         Moment(self.life, self.number)
     }
 
-    /// Whether this snapshot already includes the state `moment`, so that merging that state would
-    /// count it twice.
+    /// Whether this snapshot already includes the state that `moment` identifies. If so, merging
+    /// that state would count it twice.
     pub fn has(&self, moment: &Moment) -> bool {
         self.past.iter().chain([&self.moment()]).any(|known| known.covers(moment))
     }

@@ -40,7 +40,7 @@ pub const HEADER: usize = 28;
 /// with different views could relay a frame in a circle. The sender of a dropped frame retries.
 pub const MAX_HOPS: u8 = 3;
 
-/// Why bytes aren't a valid frame.
+/// An error from decoding a control frame.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum FrameError {
@@ -124,13 +124,13 @@ frames! {
     14 Probed(Probed),
     /// The sender has left the flock for good.
     15 Goodbye(()),
-    /// Confirms that a joining nest is in the sender's member list. Also lists what the joining
-    /// nest needs before it becomes `Up`: registry operations, and confirmations from other nests.
+    /// Confirms that a joining nest is in the sender's member list. Also tells the joining nest
+    /// which registry operations and other confirmations it needs to become `Up`.
     16 Held(Held),
     /// Tells the receiver that the sender suspects it to be dead, so that the receiver can refute
     /// the suspicion.
     17 Suspected(Suspected),
-    /// The protocol features that the sender supports beyond the first release.
+    /// Announces the sender's protocol features. Lists only features added after the first release.
     18 Knows(Knows),
     /// Tells a joining nest that it can't become `Up`, because the flock has no quorum.
     19 KeptOut(KeptOut),
@@ -146,7 +146,8 @@ frames! {
     24 RangesWanted(RangesWanted),
     /// Requests registry operations that the sender lacks.
     25 OpsWanted(OpsWanted),
-    /// Lists birds to hand over, if they don't all fit into the `Seal` frame that follows.
+    /// Part of a list of birds to hand over. Sent ahead of a `Seal` frame if the list is too long
+    /// for that frame.
     29 Listing(Listing),
     /// A barrier after a membership change: confirms the sender's member list and version vector.
     /// Also lists the birds that the sender will hand over to the receiver.
@@ -170,14 +171,14 @@ frames! {
     37 Checkpoint(Checkpoint),
     /// The answer to `Checkpoint`.
     38 Checkpointed(Checkpointed),
-    /// The receiver can delete its copy of a checkpoint.
+    /// Tells the receiver to delete its copy of a checkpoint.
     39 Forget(Forget),
-    /// Users' requests about names that the receiver owns.
+    /// Users' requests to start, stop or revive birds, sent to the owner of the birds' names.
     42 Requests(Requests),
     /// The answers to `Requests`.
     43 Responses(Responses),
-    /// Asks the nest that made some requests for the exclusive right to execute them. A retried
-    /// request may have reached several nests, and only one may execute it.
+    /// Asks the requesting nest for the exclusive right to execute its requests. A retried request
+    /// may have reached several nests, and only one may execute it.
     44 Claims(Claims),
     /// The answer to `Claims`.
     45 Claimed(Claimed),
@@ -191,8 +192,8 @@ frames! {
     /// Passes a start request on to the nest that will run the bird. The sender has already
     /// registered the bird. The receiver hatches it and answers the request.
     49 Delegated(super::Delegated),
-    /// Asks the name's owner on the hash ring to start a bird on demand. The call itself stays
-    /// queued at the sender.
+    /// Asks the name's owner on the hash ring to start a bird on demand. The call that triggered
+    /// this frame stays queued at the sender.
     50 FirstCall(crate::FirstCall),
     /// Changed reminders, or the answer to `RemindersWanted`.
     51 Reminders(super::Reminders),
@@ -257,8 +258,8 @@ impl Header {
 /// The body of [`Frame::Heartbeat`], which keeps an idle link open.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Heartbeat {
-    /// A digest of the sender's metadata about all members. If the receiver's own digest differs,
-    /// it replies with a `Roster` message.
+    /// A digest of all the member metadata that the sender has. If the receiver's own digest
+    /// differs, it replies with a `Roster` message.
     pub cards: u64,
 }
 
@@ -272,8 +273,8 @@ pub struct Swim {
     pub clock: Option<u64>,
 }
 
-/// The metadata that a member publishes about itself. If a nest receives two versions for the same
-/// incarnation, it keeps the one with the greater `version`.
+/// The metadata that a member publishes about itself. For each incarnation, other nests keep the
+/// metadata with the greatest `version`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Card {
     /// The nest's incarnation.
@@ -292,17 +293,17 @@ pub struct Card {
     pub unlinked: Vec<NestId>,
     /// Whether the nest has left the flock gracefully.
     pub left: bool,
-    /// Whether the nest is rejoining with running birds, because it was unreachable for so long
-    /// that the flock forgot its previous incarnation.
+    /// Whether the nest is rejoining while it still runs birds. That happens when a nest was
+    /// unreachable for so long that the flock forgot its previous incarnation.
     #[serde(default)]
     pub renewed: bool,
-    /// The weight that the nest will get at the next rebalance, or 0 if it isn't waiting for one. A
-    /// waiting nest publishes a `weight` of 0. So older releases, which ignore this field, still
-    /// compute the same ring.
+    /// The nest's pending weight, which takes effect at the next rebalance. 0 if the nest isn't
+    /// waiting for a rebalance. While it waits, the nest publishes a `weight` of 0, so older
+    /// releases compute the same ring even though they ignore this field.
     #[serde(default, skip_serializing_if = "is_default")]
     pub due: u32,
-    /// How many rebalances users have requested on this nest. An increase signals all waiting nests
-    /// to switch to their `due` weight and take over birds.
+    /// How many rebalances users have requested on this nest. When the number grows, every nest
+    /// with a pending weight (`due`) applies that weight and takes over birds.
     #[serde(default, skip_serializing_if = "is_default")]
     pub rebalances: u64,
     /// Increases whenever the nest changes this metadata.
@@ -357,15 +358,15 @@ pub struct Knows {
 pub struct KeptOut {
     /// How many nests are up.
     pub up: u32,
-    /// Known members of the flock that aren't up. The list contains only the first
-    /// [`MAX_MISSING`](Self::MAX_MISSING) nests by name.
+    /// Known members of the flock that aren't up. The list is sorted by name and truncated to
+    /// [`MAX_MISSING`](Self::MAX_MISSING) entries.
     #[serde(deserialize_with = "sparing")]
     pub missing: Vec<NestName>,
 }
 
 impl KeptOut {
-    /// The maximum number of nests in `missing`. These are enough for an operator to see what is
-    /// wrong.
+    /// The maximum number of nests in `missing`. That many are enough for an operator to see what
+    /// is wrong.
     pub const MAX_MISSING: usize = 32;
 }
 
@@ -408,7 +409,8 @@ pub struct Acked {
 /// The body of [`Frame::OpsWanted`], which requests missing registry operations.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct OpsWanted {
-    /// The sender's last known sequence number for each nest. All later operations are requested.
+    /// For each nest, the sequence number of its last operation known to the sender. The sender
+    /// requests all later operations.
     pub after: BTreeMap<NestId, u64>,
 }
 
@@ -438,8 +440,8 @@ pub struct Seal {
     /// every other nest.
     pub vector: Option<Vector>,
     /// Asks the receiver to reply with its own `Seal` for this member list. The sender may have
-    /// missed that `Seal` while it considered the receiver dead. The receiver can't know this, so
-    /// it must be asked.
+    /// missed the first copy while it considered the receiver dead. The receiver can't detect that,
+    /// so it wouldn't resend the frame by itself.
     pub wanted: bool,
     /// The birds that must move from the sender to the receiver under this member list. Includes
     /// birds that are already stopped but not yet handed over.
@@ -449,8 +451,8 @@ pub struct Seal {
     #[serde(default)]
     pub parts: u32,
     /// The sender's placement [`Rule`](crate::Rule) as a number. 0 if the sender runs an old
-    /// release without `Profile` frames. The hash in `view` covers this rule too, as well as all
-    /// members' profiles.
+    /// release without `Profile` frames. The rule and all members' profiles are also inputs to the
+    /// hash in `view`.
     #[serde(default, skip_serializing_if = "is_default")]
     pub rule: u8,
 }
@@ -482,14 +484,14 @@ pub struct Ready {
 pub struct Depart {
     /// The bird, with the fencing token of the instance that ended.
     pub life: Life,
-    /// For each crash within the restart window, how long ago it was.
+    /// The age of each of the bird's crashes within the restart window.
     #[serde(deserialize_with = "sparing")]
     pub crashes: Vec<Duration>,
     /// The bird's state, and states of other instances to merge.
     #[serde(default, skip_serializing_if = "Carried::is_nothing")]
     pub carried: Carried,
-    /// Whether the bird is in the registry but has never run. If it fails to hatch on the receiver,
-    /// the user's start request fails.
+    /// Whether the bird is in the registry but has never run. If such a bird fails to hatch on the
+    /// receiver, the user's start request fails.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub unhatched: bool,
 }
@@ -525,10 +527,11 @@ pub struct Ended {
     #[serde(default)]
     pub fence: Fence,
     /// The sequence number of the sender's registry operation that ended the bird. The receiver
-    /// must apply that operation before it handles this frame, or it would hatch the bird again.
+    /// must apply that operation before handling this frame. Otherwise the receiver would hatch the
+    /// bird again.
     #[serde(default)]
     pub after: u64,
-    /// The instance's final state, if it was ended as a duplicate. The surviving instance merges
+    /// The final state of an instance that was ended as a duplicate. The surviving instance merges
     /// this state.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub left: Option<Snapshot>,

@@ -47,7 +47,7 @@ const CALL_HEAD: usize = 65;
 const SHORT_NAME: usize = 63;
 
 /// Identifies a call in the calling nest's table of pending calls. The generation changes whenever
-/// the slot is used again, so a late reply never ends another call.
+/// the slot is used again, so a late reply can't be mistaken for the reply to a newer call.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub struct CallId {
     /// The index in the table.
@@ -63,7 +63,8 @@ pub enum CallKind {
     Call,
     /// A message without a reply.
     Cast,
-    /// A message that is returned to its origin to be routed again. It certainly wasn't delivered.
+    /// An undelivered message, returned to the calling nest to be routed again. The bird has
+    /// definitely not received it.
     Retry {
         /// Whether the message is a call; otherwise it is a cast.
         call: bool,
@@ -127,21 +128,21 @@ pub enum DataFrame<'a> {
     Call(CallHead<'a>, &'a [u8]),
     /// A reply and its payload.
     Reply(ReplyHead, &'a [u8]),
-    /// Tells the calling nest that the sender has forwarded the call to the given nest. From then
-    /// on, the caller doesn't treat the call as lost if its link to the sender breaks.
+    /// Tells the calling nest that the sender has forwarded the call to the given nest. The call no
+    /// longer depends on the sender, so it doesn't fail if the link to the sender breaks.
     ///
     /// The header's `code` holds the call's hop count. If a call is forwarded several times, the
     /// highest count marks the latest notification.
     ///
-    /// A nest ID of 0 is special: the sender forwarded the call, but that link then broke. The
-    /// call's outcome is unknown.
+    /// A nest ID of 0 is special: the sender forwarded the call, but then lost its link to the next
+    /// nest. The call's outcome is unknown.
     Passed(ReplyHead, NestId),
-    /// The caller has stopped waiting for this call. If the call still waits for the bird, it
-    /// needn't be handled. Only the fields that identify the call and its destination are valid.
+    /// The caller has stopped waiting for this call. If the call is still queued, the bird may skip
+    /// it. Only the fields that identify the call and its destination are valid.
     Cancelled(CallHead<'a>),
 }
 
-/// Why bytes aren't a valid frame of the data plane.
+/// An error from decoding the header of a data frame.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum HeadError {
@@ -161,7 +162,7 @@ pub enum HeadError {
 }
 
 impl<'a> DataFrame<'a> {
-    /// Decodes a frame without its length prefix.
+    /// Decodes a frame. The length prefix must already be stripped.
     ///
     /// # Errors
     /// [`HeadError`] says what is wrong with the header. The payload isn't checked.
@@ -219,7 +220,7 @@ impl<'a> DataFrame<'a> {
 
 impl CallHead<'_> {
     /// Appends the header. The caller must append the payload next. A name of more than 255 bytes
-    /// is cut, but validated names are never that long.
+    /// is truncated, but validated names are never that long.
     #[inline(always)]
     pub fn write(&self, out: &mut impl BufMut) {
         let kind = match self.kind {

@@ -1,8 +1,8 @@
 //! Decodes the bodies of control frames with serde.
 //!
-//! This decoder exists to save build time. rmp-serde generates code for every combination of Rust
-//! type and MessagePack value, which would double this crate's build time. This decoder accepts a
-//! list or map only where the type expects one, so each type adds little code.
+//! This module has its own decoder, because rmp-serde's would double the crate's build time.
+//! rmp-serde generates code for every combination of Rust type and MessagePack value. Our decoder
+//! accepts a list or map only where the type expects one, so each type adds little code.
 
 use serde::de::value::Error;
 use serde::de::{

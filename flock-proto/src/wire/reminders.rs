@@ -6,7 +6,7 @@ use crate::wire::walk::sparing;
 use crate::{BirdName, Dot, Hlc, SpeciesId};
 
 /// One entry of the replicated map of reminders. If two entries have the same `bird` and `key`, the
-/// greater `(set, due, birth)` wins.
+/// one with the greater tuple `(set, due, birth)` wins.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ReminderEntry {
     /// The bird's name.
@@ -21,7 +21,7 @@ pub struct ReminderEntry {
     pub set: Hlc,
     /// When the reminder fires next, in microseconds since the Unix epoch. `u64::MAX` in a tombstone.
     pub due: u64,
-    /// The repeat interval in microseconds; 0 fires only once.
+    /// The repeat interval in microseconds, or 0 for a reminder that fires only once.
     pub every: u64,
 }
 
@@ -55,8 +55,8 @@ pub struct Reminders {
 pub struct RemindersDigest {
     /// A digest of the sender's reminders.
     pub digest: u64,
-    /// Whether the receiver must resolve any difference before it uses its reminders again. Set,
-    /// for example, after birds have changed owners.
+    /// If set and the digests differ, the receiver must sync with the sender before it uses its
+    /// reminders again. Set, for example, after birds have changed owners.
     pub urgent: bool,
 }
 
@@ -65,7 +65,8 @@ pub struct RemindersDigest {
 pub struct RemindersWanted {
     /// The first hash bucket of reminders to compare.
     pub from: u16,
-    /// `(bucket, digest)` for the sender's non-empty buckets, ascending and starting at `from`.
+    /// `(bucket, digest)` for each of the sender's non-empty buckets, in ascending order. Buckets
+    /// below `from` are omitted.
     #[serde(deserialize_with = "sparing")]
     pub digests: Vec<(u16, u64)>,
 }

@@ -1,5 +1,5 @@
-//! Requests to start, stop or revive a bird, which go to the nest that owns the bird's name, and
-//! their answers. Both are batched into frames.
+//! Requests to start, stop or revive a bird, and their answers. A request goes to the nest that
+//! owns the bird's name. Requests and answers are batched into frames.
 
 use std::time::Duration;
 
@@ -21,8 +21,8 @@ pub struct Requests {
     /// Acknowledges that `origin` has the receiver's registry operations up to this sequence
     /// number. 0 if the requests were forwarded.
     pub known: u64,
-    /// All requests of `origin` with lower ids have been answered. The receiver ignores delayed
-    /// copies of them.
+    /// The id of the oldest request of `origin` that is still unanswered. The receiver ignores
+    /// delayed copies of requests with lower ids.
     pub oldest: u64,
     /// The requests in the order in which they were made.
     #[serde(deserialize_with = "sparing")]
@@ -38,8 +38,8 @@ pub struct Request {
     pub name: BirdName,
     /// The requested action.
     pub wish: Wish,
-    /// An idempotency key, the same for each retry. The registry record of a started bird contains
-    /// the key, so that a retried start isn't executed twice.
+    /// An idempotency key, the same for each retry. A start request stores its key in the new
+    /// bird's registry record, so that a retry doesn't start the bird again.
     pub token: u64,
     /// Whether this is a retry. The first answer may have been lost.
     pub again: bool,
@@ -68,19 +68,19 @@ pub enum Wish {
     Undo {
         /// The id of the start request to cancel.
         start: u64,
-        /// The idempotency key of the start.
+        /// The idempotency key of that start request.
         token: u64,
     },
 }
 
-/// The body of [`Frame::Claims`](super::Frame::Claims). Asks the nest that made some requests for
-/// the exclusive right to execute them, so that a retried request isn't executed twice.
+/// The body of [`Frame::Claims`](super::Frame::Claims). Asks the requesting nest for the exclusive
+/// right to execute its requests, so that a retried request isn't executed twice.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Claims {
     /// The requests that the sender wants to execute, by the ids that the receiver assigned.
     #[serde(deserialize_with = "sparing")]
     pub ids: Vec<u64>,
-    /// The sequence number of this message. Version 0.1.0 sends none.
+    /// The sequence number of this message. `None` if the sender runs version 0.1.0.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub number: Option<u64>,
 }
@@ -113,7 +113,7 @@ pub struct Responses {
     #[serde(deserialize_with = "sparing")]
     pub responses: Vec<Response>,
     /// The registry operations that resulted from the requests. They travel with the answers, so
-    /// that two nests have them before a user sees an answer.
+    /// that each operation is stored on two nests before a user sees its answer.
     pub delta: Option<Delta>,
 }
 
@@ -164,7 +164,8 @@ pub enum Outcome {
     NoQuorum,
     /// No nest has the species and the labels that the bird needs.
     NoEligibleNest,
-    /// The start request requires labels, but a member runs an older version without labels.
+    /// The start request requires labels, but a member runs an older version that doesn't support
+    /// them.
     OldNests,
 }
 

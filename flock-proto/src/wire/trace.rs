@@ -33,13 +33,14 @@ impl TraceContext {
         matches!(frame, [_, KIND, ..])
     }
 
-    /// Encodes the frame without its length prefix.
+    /// Encodes the frame. The result doesn't include the length prefix.
     pub fn encode(&self) -> Vec<u8> {
         let state = if self.state.len() <= MAX_STATE { self.state.as_bytes() } else { &[] };
         [&[WIRE_VERSION, KIND][..], &self.trace, &self.span, &[self.flags], state].concat()
     }
 
-    /// Decodes a frame without its length prefix. `None` if it isn't a valid trace context.
+    /// Decodes a frame whose length prefix is already stripped. Returns `None` if the frame isn't a
+    /// valid trace context.
     pub fn decode(frame: &[u8]) -> Option<Self> {
         let (&trace, rest) = frame.strip_prefix(&[WIRE_VERSION, KIND])?.split_first_chunk()?;
         let (&span, rest) = rest.split_first_chunk()?;

@@ -8,8 +8,8 @@ use crate::wire::decode::{Decoder, Value};
 /// allocate a gigabyte.
 pub const MAX_DEPTH: usize = 32;
 
-/// Maximum number of values in a payload that nests of release 0.1.0 can read. Each element of a
-/// list counts.
+/// Nests of release 0.1.0 reject a payload with more values than this. Each element of a list
+/// counts as a value.
 const MAX_VALUES: usize = 4 << 20;
 
 /// A control frame's body may contain `FEW + length / BYTES_EACH` values, not counting field names.
@@ -20,8 +20,7 @@ const BYTES_EACH: usize = 5;
 
 /// Checks whether nests of release 0.1.0 can read a payload.
 ///
-/// # Errors
-/// Returns a description of the problem unless all of these hold:
+/// # Errors Returns a description of the problem if the payload breaks one of these rules:
 ///
 /// - The bytes are exactly one complete MessagePack value.
 /// - The value isn't nested too deeply, and contains at most 4 Mi values.
@@ -92,8 +91,8 @@ impl<'de, T: serde::Deserialize<'de>> serde::de::Visitor<'de> for Sparing<T> {
         let mut all = Vec::new();
         while let Some(next) = seq.next_element()? {
             if all.len() == all.capacity() {
-                // Grow by a quarter instead of doubling, because a list may have fewer elements
-                // than it claims.
+                // Grow by a quarter instead of doubling, to limit the wasted memory if the list has
+                // fewer elements than it claims.
                 let more = seq.size_hint().map_or(usize::MAX, |more| more + 1);
                 all.reserve_exact(more.min((all.len() / 4).max(8)));
             }

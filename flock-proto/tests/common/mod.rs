@@ -27,7 +27,7 @@ pub(crate) fn flock_on(mut world: World, nests: usize, birds: &[BirdName]) -> Wo
     assert!(world.run_until(Duration::from_secs(10), |w| w.up().len() == nests));
     world.run(Duration::from_secs(2));
     for name in birds {
-        // In the simulator, a first hatch sometimes fails. Retry, as a user would.
+        // The simulator makes some new birds fail to hatch. Retry, as a user would.
         loop {
             let req = world.start(0, name);
             assert!(world.run_until(Duration::from_secs(5), |w| w.answers.contains_key(&req)));

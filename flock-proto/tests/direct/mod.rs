@@ -19,8 +19,8 @@ pub(crate) struct Direct {
     nests: Vec<Nest>,
     /// Frames in transit: sender, receiver, bytes.
     pub(crate) wire: VecDeque<(usize, usize, Bytes)>,
-    /// Pending hatches and pending ends. The test completes them with [`Direct::hatch`] and
-    /// [`Direct::end`].
+    /// Birds that were told to hatch, and birds that were told to end. They finish when the test
+    /// calls [`Direct::hatch`] or [`Direct::end`].
     pub(crate) hatching: Vec<(usize, BirdName, Fence)>,
     pub(crate) ending: Vec<(usize, BirdName, Fence)>,
     pub(crate) answers: BTreeMap<(usize, ReqId), Answer>,
@@ -30,13 +30,13 @@ pub(crate) struct Direct {
     pub(crate) comparisons: usize,
     /// The `Started` events of each nest.
     pub(crate) started: Vec<(usize, BirdName)>,
-    /// The reason of each bird's last hatch.
+    /// Why each bird last hatched.
     pub(crate) why: BTreeMap<BirdName, Why>,
-    /// Birds that their nests have told to stop for a move.
+    /// Birds that were told to stop so that they can move to another nest.
     pub(crate) departing: Vec<(usize, BirdName, Fence)>,
-    /// The states that birds were told to merge, each from a duplicate instance.
+    /// The states of duplicate instances, which the surviving birds were told to merge.
     pub(crate) merged: Vec<(usize, BirdName, Bytes)>,
-    /// The last `Effect::WallClock` of each nest: `ahead` and `system`.
+    /// The fields `ahead` and `system` of each nest's last `Effect::WallClock`.
     pub(crate) clocks: BTreeMap<usize, (i64, Option<i64>)>,
     /// Reports of wrong clocks: the nest that reports, the nest with the wrong clock, and the
     /// difference in milliseconds.
@@ -44,7 +44,7 @@ pub(crate) struct Direct {
     /// How far each nest's clock is ahead of `now`.
     ahead: Vec<Duration>,
     dead: BTreeSet<usize>,
-    /// Nests to and from which no frames are delivered. The frames stay in transit.
+    /// Frames to and from these nests are held back. They stay in transit.
     pub(crate) muted: BTreeSet<usize>,
     /// The events `NestLeft` and `NestDown`, each with the nest that reported it.
     pub(crate) gone: Vec<(usize, Event)>,
@@ -258,8 +258,8 @@ impl Direct {
         }
     }
 
-    /// Stops all birds that nests want to move. The birds leave no snapshot. If a bird to move
-    /// hasn't hatched yet, its hatch is cancelled.
+    /// Stops all birds in `departing`, without a snapshot. If such a bird hasn't hatched yet, its
+    /// hatch is cancelled.
     pub(crate) fn depart(&mut self) {
         for (at, name, fence) in std::mem::take(&mut self.departing) {
             self.hatching.retain(|(on, other, _)| *on != at || *other != name);

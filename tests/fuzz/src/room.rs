@@ -4,7 +4,7 @@ use std::alloc::{GlobalAlloc, Layout, System};
 use std::sync::atomic::{AtomicIsize, Ordering::Relaxed};
 
 /// `USED`: bytes in use. `MOST`: the peak of `USED` since the last call of [`within`]. Fuzz targets
-/// are single-threaded, so the two updates can't race.
+/// are single-threaded, so the two counters needn't be updated atomically together.
 static USED: AtomicIsize = AtomicIsize::new(0);
 static MOST: AtomicIsize = AtomicIsize::new(0);
 

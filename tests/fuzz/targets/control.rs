@@ -8,9 +8,9 @@ use libfuzzer_sys::fuzz_target;
 fuzz_target!(|bytes: &[u8]| {
     let passed = Header::pass_on(bytes);
     assert!(passed.is_none_or(|frame| frame[3] <= MAX_HOPS && frame[4..] == bytes[4..]));
-    // The memory limit grows with the input, because one byte may decode to an 8-byte number. It
-    // also allows 3 MiB for lists. Lists nest up to three deep, and by default serde preallocates
-    // up to 1 MiB per list.
+    // The memory limit grows with the input, because one byte may decode to an 8-byte number. The
+    // limit includes another 3 MiB for lists: they can be three levels deep, and by default serde
+    // preallocates up to 1 MiB per list.
     let read = within(64 * bytes.len() + (3 << 20) + (64 << 10), || Frame::decode(bytes));
     let (Ok(header), Ok(frame)) = (Header::decode(bytes), read) else { return };
     let written = frame.encode(header);

@@ -2,11 +2,12 @@
 //!
 //! There are two kinds of step:
 //!
-//! - A *due* step happens sooner or later, in any order with the others. For example, a frame
-//!   arrives, or a nest learns about another nest.
-//! - A *chance* step, such as a crash, may never happen. The configuration limits how often it can.
+//! - A *due* (inevitable) step happens sooner or later, in any order with the others. For example,
+//!   a frame arrives, or a nest learns about another nest.
+//! - A *chance* (optional) step, such as a crash, may never happen. The configuration limits the
+//!   number of these steps.
 //!
-//! The flock is at rest when no step is due.
+//! The flock is quiescent (*at rest*) when no inevitable step is left.
 
 use crate::config::Policy;
 use crate::register::Ops;
@@ -24,23 +25,23 @@ pub enum Action {
     Deliver { from: u8, to: u8 },
     /// A nest receives all registry operations that another nest knows.
     Gossip { from: u8, to: u8 },
-    /// A nest receives one registry operation from the nest that issued it, perhaps before earlier
-    /// operations of other nests.
+    /// A nest receives one registry operation directly from its author. The operation may overtake
+    /// earlier operations of other nests.
     Push { to: u8, op: u8 },
     /// The placement rule changes.
     ChangeRule,
     /// A nest learns the current placement rule.
     LearnRule { me: u8 },
-    /// A nest sends a new `Seal` message to confirm its view again. The receiver couldn't accept
-    /// the previous one, because the sender still lacked some registry operations.
+    /// A nest confirms its view again with a new `Seal` message. The receiver couldn't accept the
+    /// previous message, because the sender lacked some registry operations at the time.
     Reseal { from: u8, to: u8 },
     /// A nest learns another nest's state: joining, up, leaving or left. The other nest may be in a
     /// later state by now.
     Learn { me: u8, other: u8, card: Card },
     /// A member confirms that it has added a joining nest to its view.
     Hold { me: u8, joiner: u8 },
-    /// A nest declares another nest dead, because that nest has crashed or the network between them
-    /// is cut.
+    /// A nest declares another nest dead, because that nest has crashed or a partition separates
+    /// the two.
     LoseSight { me: u8, other: u8 },
     /// A nest notices that another nest, which it had declared dead, is alive.
     SeeAgain { me: u8, other: u8 },
@@ -62,8 +63,8 @@ pub enum Action {
     Repeat { request: u8 },
     /// A nest has had no quorum for too long, so it stops its birds.
     StopBirds { me: u8 },
-    /// A nest stops waiting for unreachable nests, which have had enough time to stop their birds.
-    /// It may now take over these birds.
+    /// A nest stops waiting for unreachable nests, because they have had enough time to stop their
+    /// birds. The waiting nest may now take over those birds.
     CeaseWaiting { me: u8 },
     /// A nest starts, and connects to a member.
     Join { me: u8, contact: u8 },
@@ -83,7 +84,7 @@ pub enum Action {
     Ask { request: u8 },
     /// A request is sent again although its answer may still arrive.
     RepeatEarly { request: u8 },
-    /// The network is cut in two.
+    /// The network splits into two partitions.
     Cut,
 }
 
@@ -115,9 +116,9 @@ impl Step<'_> {
         next
     }
 
-    /// Returns a `Push` step that delivers just one of the operations of a `Gossip` step: the
-    /// oldest one issued by the sender itself. Returns `None` unless the `Gossip` step carries
-    /// several.
+    /// Returns a `Push` step that delivers only part of a `Gossip` step: the oldest of the sender's
+    /// own operations. Returns `None` if the `Gossip` step carries only one operation, or none of
+    /// the sender's own.
     fn push_instead_of(&self, due: Action) -> Option<Action> {
         let Action::Gossip { from, to } = due else { return None };
         let new = self.nest(from.into()).known & !self.nest(to.into()).known;

@@ -47,7 +47,7 @@ impl Step<'_> {
         let known = self.nest(me).known;
         let Some(winner) = self.winner_birth(me, name) else { return false };
         if winner != birth {
-            // Another record of this name has won a conflict, so this bird must end.
+            // Another bird with the same name has won a conflict, so this bird must end.
             return self.follows(Rule::LosersEnd) && self.end(me, name);
         }
         let mut done = false;
@@ -147,8 +147,8 @@ impl Step<'_> {
         self.set_phase(me, name, Phase::Ending)
     }
 
-    /// Removes an instance that was told to end and has finished, and reports the end to the name's
-    /// owner.
+    /// Removes an instance that has finished shutting down, and tells the name's owner that the
+    /// instance has ended.
     pub(crate) fn on_over(&mut self, me: Id, name: Name) {
         if let Some(bird) = self.here_mut(me, name).bird.take() {
             self.follow_up(me, name, bird);
@@ -179,7 +179,7 @@ impl Step<'_> {
     }
 
     /// Tells the name's owner that an instance has ended here. If the instance lost a conflict,
-    /// also records it in `lost`, so that the report can be repeated.
+    /// also records the instance in `lost`, so that the report can be repeated.
     fn follow_up(&mut self, me: Id, name: Name, bird: Bird) {
         let left = self.left_by(me, name, bird);
         self.report_ended(me, name, bird.life, left);
@@ -253,7 +253,7 @@ impl Step<'_> {
         }
     }
 
-    /// Stops waiting for the nest `from` to hand over or end its instance of this bird.
+    /// Stops waiting for the instance of this bird on the nest `from` to be handed over or to end.
     pub(crate) fn unlist(&mut self, me: Id, name: Name, from: Id) {
         self.here_mut(me, name).listed[from] = None;
     }
@@ -279,8 +279,8 @@ impl Step<'_> {
         }
     }
 
-    /// Restores the registry record of a bird that still runs here. Another instance ended by
-    /// itself and removed the record, but the local instance must keep running.
+    /// Restores the registry record of a bird that still runs here. The record was removed because
+    /// another instance ended by itself, but the local instance must keep running.
     pub(crate) fn outlive(&mut self, me: Id, name: Name) {
         let Some(bird) = self.here(me, name).bird.filter(|bird| bird.phase == Phase::Running)
         else {

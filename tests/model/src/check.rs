@@ -1,5 +1,5 @@
 //! Checks the model's invariants: in every state, for every answer to a user, and whenever the
-//! flock is at rest.
+//! flock is quiescent.
 
 use crate::actions::letter;
 use crate::config::{Policy, Wish};
@@ -28,15 +28,17 @@ impl Step<'_> {
         }
     }
 
-    /// Records a violation if the configuration forbids retries (`Config::prompt`).
+    /// Called when a request needs a retry. That is a violation if the configuration forbids
+    /// retries (`Config::prompt`).
     pub(crate) fn check_retry(&mut self, request: usize) {
         if self.config.prompt {
             self.fail("no delay", format!("request {request} needs a retry"));
         }
     }
 
-    /// Checks that no bird runs on two nests. Two nests are exempt if they may have declared each
-    /// other dead. With the policy `Majority`, a partition alone doesn't exempt them.
+    /// Checks that no bird runs on two nests. Duplicates are tolerated if the two nests may have
+    /// declared each other dead. With the policy `Majority`, a partition alone doesn't excuse a
+    /// duplicate.
     fn check_lives(&mut self, name: Name) {
         let lives: Vec<Id> =
             self.running().filter(|&id| self.here(id, name).bird.is_some()).collect();
@@ -86,8 +88,7 @@ impl Step<'_> {
         }
     }
 
-    /// Checks a bird that stops in order to move: its new owner must have been ready to take the
-    /// bird over.
+    /// Checks that a bird stops for a move only after its new owner was ready to take it over.
     pub(crate) fn check_departing(&mut self, me: Id, owner: Id, name: Name) {
         if !self.world.were_ready[me].has(owner) {
             let what = format!(
@@ -99,7 +100,7 @@ impl Step<'_> {
     }
 
     /// Checks that a nest has a valid reason to end a bird whose registry record was removed. A
-    /// user's stop is valid. It isn't enough that another instance ended by itself.
+    /// user's stop request is a valid reason. Another instance ending by itself is not.
     pub(crate) fn check_end(&mut self, me: Id, name: Name, birth: u8) {
         let known = self.nest(me).known;
         let ops = self
@@ -123,7 +124,7 @@ impl Step<'_> {
     }
 
     /// Checks that a nest is right to treat a name as free. The nest is wrong if a bird of this
-    /// name exists, or if a peer has reported a live one in a `Seal` message.
+    /// name exists, or if a peer has reported a live bird of this name in a `Seal` message.
     pub(crate) fn check_denial(&mut self, me: Id, name: Name) {
         if self.is_whole() && self.is_sure(name) {
             self.fail(
@@ -191,7 +192,8 @@ impl Step<'_> {
         }
     }
 
-    /// Checks that a start request isn't refused because of a bird that the request itself started.
+    /// Checks that a start request never fails with "already exists" because of the bird that it
+    /// started itself.
     pub(crate) fn check_refusal(&mut self, request: usize, born: Option<u8>) {
         if born == Some(request as u8) {
             self.fail(
@@ -201,16 +203,16 @@ impl Step<'_> {
         }
     }
 
-    /// Checks that a start isn't executed twice. An earlier execution counts only if a running nest
-    /// still knows its registry operation.
+    /// Checks that a start request isn't executed twice. An earlier execution counts only if a
+    /// running nest still knows its registry operation.
     pub(crate) fn check_start(&mut self, request: usize) {
         let parted = self.world.apart
             || self.config.budget.crashes > 0
             || self.config.side != 0
             || self.config.budget.misjudged > 0;
         let known = self.running().fold(0, |known, id| known | self.nest(id).known);
-        // After a view change, a second start is allowed if another user stopped the bird before
-        // the request was answered.
+        // After a view change, the request may start the bird a second time. This is allowed only
+        // if another user stopped the bird before the request was answered.
         let changed = self.running().any(|id| self.nest(id).entered > 1);
         let again = self.world.register.each(known).any(|(birth, op)| {
             let same = op.deed == Deed::Start && op.request == Some(request as u8);
@@ -221,7 +223,8 @@ impl Step<'_> {
         }
     }
 
-    /// Checks an answer that a user receives. After a stop, no nest may still run the stopped bird.
+    /// Checks an answer that a user receives. Once a stop request is answered, no nest may still
+    /// run the stopped bird.
     pub(crate) fn check_answer(&mut self, request: usize, outcome: Outcome, op: Option<u8>) {
         let whole = self.is_whole();
         let name = self.config.requests[request].name;
@@ -248,8 +251,8 @@ impl Step<'_> {
         }
     }
 
-    /// Whether the flock can't have split: the configuration has no partition and no false failure
-    /// detection, and no nest has formed a separate flock.
+    /// Whether the flock is certain to be in one piece. The configuration must allow neither a
+    /// partition nor false failure detection, and no nest may have formed a separate flock.
     const fn is_whole(&self) -> bool {
         self.config.side == 0 && self.config.budget.misjudged == 0 && !self.world.apart
     }
@@ -272,7 +275,7 @@ impl Step<'_> {
         })
     }
 
-    /// Checks what must hold when the flock is at rest, which means that nothing more happens by
+    /// Checks what must hold when the flock is quiescent, which means that nothing more happens by
     /// itself.
     pub(crate) fn check_rest(&mut self) {
         let running: Vec<Id> = self.running().collect();
@@ -372,8 +375,8 @@ impl Step<'_> {
             (Wish::Start, Outcome::Started) => {
                 let birth = self.world.register.op(op).birth;
                 let over = self.world.register.is_over(birth);
-                // If the name was started on both sides of a partition, one of the two birds must
-                // end.
+                // If each side of a partition started a bird with this name, one of the two birds
+                // must end.
                 let replaced =
                     self.world.register.each(known).any(|(_, by)| {
                         by.writes() && by.birth != birth && by.covers >> op & 1 == 1
@@ -393,9 +396,9 @@ impl Step<'_> {
                 let is_back = stopped
                     .map(|(_, op)| op.birth)
                     .any(|birth| self.is_alive(first, it.name, birth));
-                // A stopped bird may legitimately reappear after a partition. If the other side
-                // resolved a conflict, it wrote a new record for the bird, and the stop removed
-                // only the old one.
+                // A stopped bird may legitimately reappear after a partition. The other side may
+                // have resolved a conflict by writing a new record for the bird. The stop request
+                // removed only the old record.
                 let register = &self.world.register;
                 let rewritten = register
                     .each(register.records(known, it.name))
@@ -442,8 +445,8 @@ impl Step<'_> {
         }
     }
 
-    /// Returns the state updates on a nest, one bit each. Includes running birds, and the stored
-    /// states of birds that no nest can run.
+    /// Returns the updates contained in this nest's bird states, one bit each. Covers the states of
+    /// running birds, and the states stored for birds that no nest can run.
     fn lives_memory(&self, id: Id) -> u8 {
         let names = &self.nest(id).names;
         let running = names.iter().filter_map(|here| here.bird).map(|bird| bird.memory);

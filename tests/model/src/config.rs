@@ -24,10 +24,10 @@ pub enum Wish {
 /// When a user may send a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum When {
-    /// The user may send the request at any time. Requests are sent in list order, except while the
-    /// network is cut.
+    /// The user may send the request at any time. Requests are sent in list order, except during a
+    /// partition.
     Ever,
-    /// The user may send the request only while the network is cut.
+    /// The user may send the request only during a partition.
     Cut,
 }
 
@@ -42,7 +42,7 @@ pub struct Request {
     pub at: Id,
     /// When the user may send the request.
     pub when: When,
-    /// For a start: the nests that can't run the bird, one bit each.
+    /// For a start request: the nests that can't run the bird, one bit each.
     pub ineligible: u8,
 }
 
@@ -63,7 +63,8 @@ pub struct Config {
     pub birds: u8,
     /// How often each kind of event may happen.
     pub budget: Budget,
-    /// The nests on one side of the network partition, one bit each; 0 if the network is never cut.
+    /// The nests on one side of the network partition, one bit each; 0 if there is never a
+    /// partition.
     pub side: u8,
     /// Whether the nests in `side` are frozen during the partition, like processes after `SIGSTOP`.
     pub frozen: bool,
@@ -72,8 +73,8 @@ pub struct Config {
     /// Whether birds take their states along when they move.
     pub migrates: bool,
     /// Whether nests announce which birds they can run. If `false`, any nest can run any bird, and
-    /// a stop removes the record at once. That models a real flock in which some nest still runs
-    /// version 0.1.0.
+    /// a stop request removes the record at once. That models a real flock in which some nest still
+    /// runs version 0.1.0.
     pub profiles: bool,
     /// For each bird that exists at the beginning: the nests that can't run it, one bit each.
     pub ineligible: [u8; NAMES],
@@ -84,8 +85,8 @@ pub struct Config {
 }
 
 impl Config {
-    /// A configuration with this many nests, in which no event may happen yet. Each bit of `up` is
-    /// a nest that is up, and each bit of `birds` is a name that has a bird.
+    /// A configuration with this many nests, and no events allowed yet. `up` and `birds` are bit
+    /// sets: the nests that are initially up, and the names that initially have a bird.
     pub fn new(called: &'static str, nests: usize, up: u8, birds: u8) -> Self {
         let names = if birds > 1 { NAMES } else { 1 };
         Self { called, nests, up, names, birds, ..Self::default() }
@@ -133,7 +134,7 @@ impl Config {
         self
     }
 
-    /// Lets requests be sent again this many times although nothing was lost.
+    /// Allows up to this many spurious retries, which resend a request although nothing was lost.
     pub const fn repeats(mut self, repeats: u8) -> Self {
         self.budget.repeats = repeats;
         self
@@ -147,13 +148,13 @@ impl Config {
         self
     }
 
-    /// Lets the network be cut once, between these nests (one bit each) and the others.
+    /// Allows one network partition, between these nests (one bit each) and the others.
     pub const fn cut(mut self, side: u8) -> Self {
         self.side = side;
         self
     }
 
-    /// Freezes the nests that were passed to [`Self::cut`] while the network is cut.
+    /// Freezes the nests that were passed to [`Self::cut`] for the duration of the partition.
     pub const fn frozen(mut self) -> Self {
         self.frozen = true;
         self
@@ -181,12 +182,12 @@ impl Config {
         self.with(Wish::Stop, name, at, When::Ever)
     }
 
-    /// Lets a user of this nest start a bird while the network is cut.
+    /// Lets a user of this nest start a bird during the partition.
     pub fn start_in_cut(self, name: Name, at: Id) -> Self {
         self.with(Wish::Start, name, at, When::Cut)
     }
 
-    /// Lets a user of this nest stop a bird while the network is cut.
+    /// Lets a user of this nest stop a bird during the partition.
     pub fn stop_in_cut(self, name: Name, at: Id) -> Self {
         self.with(Wish::Stop, name, at, When::Cut)
     }
@@ -223,8 +224,8 @@ impl Config {
         self
     }
 
-    /// The nests that may run the bird started by `request`, or the initial bird `name` if
-    /// `request` is `None`.
+    /// The nests that may run a bird. The bird is the one that `request` starts. If `request` is
+    /// `None`, it is the initial bird called `name`.
     pub(crate) fn eligible(&self, name: Name, request: Option<usize>) -> Set {
         Set(!request.map_or(self.ineligible[name], |request| self.requests[request].ineligible))
     }

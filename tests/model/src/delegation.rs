@@ -44,7 +44,8 @@ impl Step<'_> {
                 || !self.follows(Rule::RunnersAnswerFirstClaim))
     }
 
-    /// Answers a start whose bird won't hatch here, because the bird is gone or no nest can run it.
+    /// Answers a start request if its bird won't hatch here: either the bird is gone, or no nest
+    /// can run it.
     pub(crate) fn answer_unhatched(&mut self, me: Id, request: usize, birth: Birth) -> bool {
         let name = self.name_of(request);
         if !self.may_decide(me, name) {

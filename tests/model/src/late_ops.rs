@@ -4,8 +4,8 @@
 //! operation reaches the majority side late. If nests differ in which birds they can run, that
 //! operation can change the name's owner.
 //!
-//! Meanwhile, a nest on the majority side may run an instance of the bird. That nest reports the
-//! instance to the new owner only after it has received the late operation.
+//! Meanwhile, a nest on the majority side may run an instance of the bird. Until that nest receives
+//! the late operation, it doesn't report the instance to the new owner.
 
 use crate::config::Policy;
 use crate::rules::Rule;
@@ -17,8 +17,8 @@ impl Step<'_> {
         self.config.profiles && self.config.policy == Policy::Majority
     }
 
-    /// From now on, a member's confirmation of the view counts only if the member had all the
-    /// registry operations that this nest currently has.
+    /// Makes this nest reject view confirmations from members that are behind. From now on, a
+    /// confirmation counts only if its sender had every registry operation that this nest has now.
     pub(crate) fn require_informed_seals(&mut self, me: Id, rule: Rule) {
         if self.minds_late_ops() && self.follows(rule) {
             let gained = if self.is_uniform(me) { 0 } else { (1 << NAMES) - 1 };
@@ -28,14 +28,15 @@ impl Step<'_> {
         }
     }
 
-    /// Whether the nest `id` lacked operations in `must_know` when it last confirmed the view.
+    /// Whether the nest `id` was missing any of the operations in `must_know` when it last
+    /// confirmed the view.
     pub(crate) fn is_uninformed(&self, me: Id, id: Id) -> bool {
         let nest = self.nest(me);
         nest.seals[id].is_some_and(|kept| nest.must_know & !kept.knew != 0) && !self.is_uniform(me)
     }
 
-    /// Whether the nest `to` waits for a newer `Seal` message that `me` can now send. A real nest
-    /// would request that message periodically.
+    /// Whether `me` should send `to` a newer `Seal` message: `to` is waiting for one, and `me` now
+    /// has the required operations. A real nest would request that message periodically.
     pub(crate) fn owes_seal(&self, me: Id, to: Id) -> bool {
         let (nest, them, pair) = (self.nest(me), self.nest(to), (me as u8, to as u8));
         self.is_uninformed(to, me)

@@ -52,9 +52,9 @@ impl Step<'_> {
         self.round(joiner);
     }
 
-    /// Rule 5: whether a joining nest may become a full member. The joining nest needs two things
-    /// from every member: a confirmation that it is in the member's view, and the member's registry
-    /// operations. This includes members that it has only heard of through others.
+    /// Rule 5: whether a joining nest may become a full member. Every member must confirm that the
+    /// joining nest is in its view, even members known only through other nests. The joining nest
+    /// must also have those members' registry operations.
     pub(crate) fn may_come_up(&self, me: Id) -> bool {
         let nest = self.nest(me);
         if nest.card(me) != Card::Joining {
@@ -159,8 +159,9 @@ impl Step<'_> {
     /// A nest crashes, and loses everything that no other nest has.
     pub(crate) fn crash(&mut self, me: Id) {
         self.world.budget.crashes -= 1;
-        // The sender's copy of a bird doesn't count as safe if the bird was being handed over to
-        // the crashed nest. The hand-over may have completed just before the crash.
+        // If another nest was handing a bird over to the crashed nest, ignore the sender's copy of
+        // the state. The hand-over may have completed just before the crash, so the state may be
+        // lost.
         let safe = |snap: &Snap| snap.sent_to != Some(me as u8);
         let others = self.running().filter(|&id| id != me);
         let elsewhere = others.fold(0, |all, id| all | self.memory_of(id, safe));
@@ -170,8 +171,8 @@ impl Step<'_> {
         self.world.frames.retain(|(_, to, _)| usize::from(*to) != me);
     }
 
-    /// A nest declares another nest dead. If that nest has really crashed, its frames in transit
-    /// are lost.
+    /// A nest declares another nest dead. If `other` has really crashed, its frames in transit to
+    /// `me` are lost.
     pub(crate) fn lose_sight(&mut self, me: Id, other: Id) {
         let nest = self.nest_mut(me);
         nest.alive.remove(other);
@@ -233,8 +234,8 @@ impl Step<'_> {
         }
     }
 
-    /// The network is cut in two. Links between the sides break, and frames in transit over them
-    /// are lost.
+    /// Partitions the network. Links between the two sides break, and their frames in transit are
+    /// lost.
     pub(crate) fn cut(&mut self) {
         self.world.cut = Cut::Now;
         for one in 0..NESTS {

@@ -2,7 +2,8 @@
 
 use std::hash::{Hash, Hasher};
 
-/// A fast hash function for small numbers. It needs no protection against chosen input.
+/// A fast hash function for small numbers. Its input is trusted, so it needn't resist hash
+/// flooding.
 #[derive(Debug, Default)]
 pub(crate) struct Mix(u64);
 

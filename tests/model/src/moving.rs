@@ -1,7 +1,8 @@
 //! Both sides of a bird's move from its old owner to its new owner (rules 3 and 4 in `rules.rs`).
 //!
-//! The old owner ends the instance and keeps its identity and state as a `Snap`. It sends both in a
-//! `Depart` message, and drops the `Snap` once the new owner has acknowledged the message.
+//! The old owner ends the instance and keeps its identity and state as a `Snap`. It sends the
+//! identity and state in a `Depart` message, and drops the `Snap` once the new owner has
+//! acknowledged the message.
 
 use crate::rules::Rule;
 use crate::state::{Carried, Frame, Id, Life, Name, Offer, Phase, Snap, View};
@@ -112,8 +113,8 @@ impl Step<'_> {
         }
     }
 
-    /// Handles a `Refused` message, whose sender doesn't own the bird's name in its own view. Marks
-    /// the bird as unsent, so that it is handed over again.
+    /// Handles a `Refused` message: the peer doesn't regard itself as the owner of the bird's name.
+    /// Marks the bird as unsent, so that it is handed over again.
     pub(crate) fn on_refused(&mut self, me: Id, from: Id, name: Name, life: Life, view: View) {
         if !self.is_my_snap(me, name, life) {
             return;
@@ -188,8 +189,8 @@ impl Step<'_> {
     }
 
     /// Accepts all pending hand-overs for this name, and merges their states. If no instance runs
-    /// here yet, returns the state to hatch from. `winner` is the bird that holds the name, and its
-    /// latest instance supplies that state.
+    /// here yet, returns the state to hatch from. That state comes from the latest instance of
+    /// `winner`, the bird that holds the name.
     pub(crate) fn take_offers(&mut self, me: Id, name: Name, winner: Option<u8>) -> Option<Before> {
         let mut best: Option<Offer> = None;
         let mut others = Vec::new();
@@ -238,7 +239,7 @@ impl Step<'_> {
     }
 
     /// Refuses the pending hand-overs for a name that this nest doesn't own. If a sender is gone,
-    /// this nest keeps the bird's state, because it may be the only copy.
+    /// this nest keeps the bird's state, because no other copy may be left.
     pub(crate) fn return_offers(&mut self, me: Id, name: Name) -> bool {
         if self.here(me, name).offers.is_empty() {
             return false;

@@ -1,9 +1,9 @@
 //! Finds the owner of a name when nests differ in which birds they can run.
 //!
 //! The hash ring gives each name an order of nests. An unused name belongs to the first nest in
-//! that order. An existing bird belongs to the first nest that can run it, or to the very first
-//! nest if none can. The bird's registry record says which nests can run it. So a registry
-//! operation can change the owner without a view change.
+//! that order. An existing bird belongs to the first nest that can run it. If no nest can, the bird
+//! is assigned like an unused name. The bird's registry record says which nests can run it. So a
+//! registry operation can change the owner without a view change.
 
 use crate::register::Ops;
 use crate::rules::Rule;
@@ -18,7 +18,8 @@ impl Step<'_> {
         self.config.eligible(start.name.into(), start.request.map(usize::from))
     }
 
-    /// Whether all nests in this nest's ring can run the same birds.
+    /// Whether all nests can run the same birds. Considers only the nests in the ring, as `me` sees
+    /// it.
     pub(crate) fn is_uniform(&self, me: Id) -> bool {
         self.config.is_uniform(self.nest(me).view)
     }
@@ -35,8 +36,8 @@ impl Step<'_> {
         view.ring_owner(name)
     }
 
-    /// If this nest has an instance of a bird that another nest owns, returns that owner. The
-    /// instance must be reported there. Always `None` if all nests can run the same birds.
+    /// Returns the owner to which this nest must report its instance of the bird. `None` if this
+    /// nest has no instance or is itself the owner, or if all nests can run the same birds.
     pub(crate) fn destination(&self, me: Id, name: Name) -> Option<u8> {
         let lists = !self.is_uniform(me) && self.here(me, name).has_instance();
         self.owner(me, name).filter(|&owner| lists && owner != me).map(|owner| owner as u8)
@@ -48,7 +49,8 @@ impl Step<'_> {
         if self.is_uniform(me) { 0 } else { self.world.register.of(self.nest(me).known, me) }
     }
 
-    /// Handles a name whose owner may have changed without a view change.
+    /// Called when a name's owner may have changed although the view hasn't. Refuses hand-overs if
+    /// this nest has lost the name, and reports any local instance to the new owner.
     pub(crate) fn follow_owner(&mut self, me: Id, name: Name) {
         if !self.owns(me, name) && self.follows(Rule::FormerOwnersRefuse) {
             self.return_offers(me, name);

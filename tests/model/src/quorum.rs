@@ -12,8 +12,8 @@ use crate::state::{Card, Id, NAMES, NESTS, Name, Set, View};
 use crate::step::Step;
 
 impl Step<'_> {
-    /// Whether this nest has a quorum: its view contains more than half of the nests whose last
-    /// known state is `Up`. Always true for a joining nest, and with `Policy::Available`.
+    /// Whether this nest has a quorum. Of all nests last known to be `Up`, more than half must be
+    /// in its view. Always true for a joining nest, and with `Policy::Available`.
     pub(crate) fn sees_majority(&self, me: Id) -> bool {
         let nest = self.nest(me);
         let known = nest.cards.iter().filter(|card| **card == Card::Up).count();
@@ -52,7 +52,7 @@ impl Step<'_> {
         }
     }
 
-    /// Whether an unreachable nest owned this name, and may still run its bird.
+    /// Whether the bird may still run on an unreachable nest that used to own its name.
     pub(crate) fn may_run_on_missing(&self, me: Id, name: Name) -> bool {
         let nest = self.nest(me);
         let owned = |id: Id| self.owner_in(me, nest.last_seen[id], name) == Some(id);
@@ -138,7 +138,8 @@ impl Step<'_> {
         self.round(me);
     }
 
-    /// Whether a frozen nest may still have this bird, although other nests have taken it over.
+    /// Whether a frozen nest still has an instance of this bird. Other nests may have taken the
+    /// bird over meanwhile.
     pub(crate) fn may_live_on_frozen(&self, name: Name) -> bool {
         self.config.frozen
             && (0..NESTS)

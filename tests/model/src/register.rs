@@ -1,9 +1,9 @@
 //! A simple registry: a list of operations, of which each nest knows some.
 //!
-//! An operation writes a record or removes one. Either way, it supersedes (*covers*) the name's
-//! existing records, as far as its author knew them. Each nest derives its records from the
-//! operations that it knows. The model leaves out how nests exchange operations: a nest may get all
-//! operations of another nest at any moment.
+//! An operation writes a record or removes one. Either way, it supersedes (*covers*) all records of
+//! that name that its author knew. Each nest derives its records from the operations that it knows.
+//! The model leaves out how nests exchange operations: a nest may get all operations of another
+//! nest at any moment.
 
 use crate::state::{Birth, Id, Name};
 
@@ -20,7 +20,8 @@ pub(crate) enum Deed {
     Start,
     /// Replaces conflicting records with one record of the winning bird.
     Overwrite,
-    /// Writes the record again for a bird that ended on another nest but still runs here.
+    /// Restores a bird's record. The bird ended on another nest, but still runs on the author's
+    /// nest.
     ReAdd,
     /// Replaces the records with one that marks the bird as being stopped.
     Mark,
@@ -54,7 +55,8 @@ impl Op {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub(crate) struct Register {
     ops: Vec<Op>,
-    /// Records that mark a bird as stopping. They lose a conflict even against an older record.
+    /// Records that mark a bird as stopping. In a conflict, they lose to any unmarked record, even
+    /// an older one.
     pub(crate) yielding: Ops,
 }
 

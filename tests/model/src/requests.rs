@@ -75,7 +75,7 @@ impl Step<'_> {
         }
     }
 
-    /// Sends unanswered requests again if the name has a new owner.
+    /// Resends each unanswered request whose bird has a new owner.
     pub(crate) fn resend_asks_to_new_owners(&mut self, me: Id) {
         for request in 0..self.config.requests.len() {
             let owner = self.owner(me, self.name_of(request)).map(|owner| owner as u8);
@@ -163,8 +163,8 @@ impl Step<'_> {
                 false
             }
             Stage::Hatching(op, birth) => self.check_hatched(me, request, op, birth),
-            // Only the name's owner is told when instances on other nests end, and this nest is no
-            // longer the owner. So drop the request. It will be resent to the new owner.
+            // This nest no longer owns the name, so it won't be told when instances on other nests
+            // end. Drop the request. The requesting nest will resend it to the new owner.
             Stage::Ending(_) | Stage::Stopping(_) if !self.owns(me, name) => {
                 self.forget(me, request)
             }
@@ -185,7 +185,7 @@ impl Step<'_> {
     ///
     /// - The nest has a quorum, and the members have confirmed its view.
     /// - The nest has the start operation of every instance that peers reported for the name.
-    /// - Earlier stops for the name are complete.
+    /// - Earlier stop requests for the name are complete.
     pub(crate) fn may_decide(&self, me: Id, name: Name) -> bool {
         let listed = &self.here(me, name).listed;
         let known =
@@ -350,16 +350,17 @@ impl Step<'_> {
             return false;
         }
         if !self.owns(me, name) {
-            // The new owner hatches the bird. When the request is sent again, the new owner
-            // recognises it by the idempotency key in the bird's record.
+            // This nest no longer owns the name, so drop the request. The new owner hatches the
+            // bird. It recognises a retry of the request by the idempotency key in the bird's
+            // record.
             return self.forget(me, request);
         }
         let another = bird.is_none_or(|bird| bird.life.birth != birth);
         if self.config.profiles {
             return another && self.answer_unhatched(me, request, birth);
         }
-        // Another user may have stopped the bird before it hatched. The start then counts as
-        // successful.
+        // Another user may have stopped the bird before it hatched. The start request then counts
+        // as successful.
         another
             && !self.is_alive(me, name, birth)
             && self.answer_held(me, request, op, Outcome::Started)
@@ -478,7 +479,8 @@ impl Step<'_> {
         }
     }
 
-    /// Completes requests whose answer had to wait until this nest knew the registry operation.
+    /// Completes requests with their buffered answers, once this nest has received each answer's
+    /// registry operation.
     pub(crate) fn finish_responses(&mut self, me: Id) {
         for request in 0..self.config.requests.len() {
             if self.asker(request) == me
@@ -497,7 +499,7 @@ impl Step<'_> {
         self.check_answer(request, outcome, op);
     }
 
-    /// Whether the network is cut between two nests.
+    /// Whether a network partition separates two nests.
     pub(crate) fn is_parted(&self, one: Id, other: Id) -> bool {
         self.world.cut == Cut::Now && self.config.side(one) != self.config.side(other)
     }

@@ -37,8 +37,8 @@ rules! {
     /// A `Seal` message for a view that the receiver hasn't entered yet is kept until the receiver
     /// enters that view.
     KeepSeals,
-    /// If a nest lacks a peer's `Seal` message for the current view, it asks for that message when
-    /// it sends its own.
+    /// When a nest sends a peer a `Seal` message, it also asks for the peer's `Seal` message if it
+    /// has none for the current view.
     AskForSeals,
     /// A `Seal` message lists not only running birds, but also birds that have stopped and wait to
     /// be handed over.
@@ -51,8 +51,8 @@ rules! {
     /// A `Seal` message expires when the receiver's view changes. If the same view recurs, the
     /// receiver needs a new message.
     SealsOnce,
-    /// A `Seal` message confirms a view only once the receiver has all registry operations that the
-    /// sender had.
+    /// A `Seal` message doesn't count until the receiver has caught up with all registry operations
+    /// that the sender had.
     CoverSeals,
     /// While a new member's `Seal` message is outstanding, a nest doesn't start or stop any bird.
     /// This applies even to names that the nest already owned.
@@ -67,7 +67,7 @@ rules! {
     // Rule 3: after a view change, the new owner of a name waits for the instances that other nests
     // list in their `Seal` messages.
     /// If a `Seal` message lists a bird, the new owner starts or stops this bird only after the
-    /// sender has handed it over or reported its end.
+    /// sender has handed it over or reported that it has ended.
     AwaitListed,
     /// If peers report several birds of one name, the new owner waits until each was handed over or
     /// has ended. Waiting only for the winner of the conflict isn't enough.
@@ -96,7 +96,7 @@ rules! {
     AwaitReady,
     /// The old owner ignores a `Ready` message that answers a `Seal` message from an earlier view.
     FreshReady,
-    /// A nest hands a bird over only to an owner that has confirmed the nest's current view.
+    /// A nest hands a bird over only after the new owner has confirmed the same view.
     DepartToSealed,
     /// If a peer refuses a hand-over, its last `Seal` message becomes invalid. The refusal shows
     /// that the peer's view has changed. (No tested configuration fails without this rule: see
@@ -110,12 +110,11 @@ rules! {
     /// If the receiver of a hand-over disappears without answering, the bird may be handed over to
     /// another nest.
     FreeSnaps,
-    /// After handing a bird over to a running nest, the sender waits for the answer before it may
-    /// hatch the bird itself. (No tested configuration fails without this rule: see
-    /// `docs/internals/model-checker.md`.)
+    /// While a hand-over to a running nest is unanswered, the sender may not hatch the bird itself.
+    /// (No tested configuration fails without this rule: see `docs/internals/model-checker.md`.)
     SentSnapsWait,
-    /// If a nest can't take over a bird and the sender is gone, the nest keeps the bird's state and
-    /// hands the bird on. (No tested configuration fails without this rule: see
+    /// A nest may have to refuse a bird whose sender is gone. It then keeps the bird's state, and
+    /// passes the bird on to the owner. (No tested configuration fails without this rule: see
     /// `docs/internals/model-checker.md`.)
     KeepOrphans,
     /// A nest that refuses a hand-over answers the sender even if the sender isn't in its view,
@@ -130,8 +129,7 @@ rules! {
     LivesByNest,
 
     // Rule 5: when a nest may finish joining or leaving.
-    /// A joining nest becomes a full member only once it is in the view of every member that it
-    /// knows.
+    /// A joining nest becomes a full member only after every known member has added it to its view.
     JoinerHeld,
     /// A joining nest also needs the confirmation of members that it knows only from other nests'
     /// member lists.
@@ -142,8 +140,8 @@ rules! {
     JoinerKnows,
     /// A leaving nest stays until it has nothing left to hand over or to answer.
     LeaverIdle,
-    /// A leaving nest stays until every other nest has confirmed the leaving nest's own view. (No
-    /// tested configuration fails without this rule: see `docs/internals/model-checker.md`.)
+    /// A leaving nest stays until every other nest has confirmed the same view. (No tested
+    /// configuration fails without this rule: see `docs/internals/model-checker.md`.)
     LeaverAgreed,
     /// A leaving nest stays until every other nest knows all registry operations that the leaving
     /// nest knows.
@@ -156,22 +154,22 @@ rules! {
     /// An answer carries the request's registry operation and all earlier operations of the sender.
     /// (No tested configuration fails without this rule: see `docs/internals/model-checker.md`.)
     WholePrefix,
-    /// A bird's registry record keeps the idempotency key of the request that started the bird, so
-    /// that a repeated start is recognised.
+    /// A start request stores its idempotency key in the bird's registry record, so that a retry is
+    /// recognised.
     KeepTokens,
     /// If a request was sent several times, only one copy is executed. The requesting nest chooses
     /// which, by granting a `Claim` message.
     ClaimCopies,
-    /// A nest sends a `Claim` message before it resends a cached answer. Otherwise the requesting
-    /// nest might ignore the answer, because another nest may have owned the name in the meantime
-    /// and claimed the request.
+    /// A nest sends a `Claim` message before it resends a cached answer. Another nest may have
+    /// owned the name in the meantime and claimed the request. Without a new claim, the requesting
+    /// nest would then ignore the answer.
     ClaimAnswers,
     /// A nest remembers its answers, and doesn't execute an answered request again.
     RememberAnswers,
     /// If a `Seal` message lists a bird, the receiver waits for the bird's start operation before
     /// it executes requests for that name.
     KnowListed,
-    /// A stop is answered only after the instance has ended.
+    /// A stop request is answered only after the instance has ended.
     StopAfterEnd,
 
     // Rules that apply after a partition.
@@ -188,13 +186,12 @@ rules! {
     // Rules for the states of birds, which must survive a move or a conflict.
     /// A bird that moves takes its state along.
     CarryStates,
-    /// A bird that loses a conflict leaves its state to the winner.
+    /// When a bird loses a conflict, its state is passed to the winner.
     LeaveStates,
     /// A `Seal` message supersedes the sender's buffered `Ended` messages, except those that carry
     /// a bird's state.
     SealsKeepStates,
-    /// If another instance of a bird has left its state, this state is merged into the running
-    /// instance.
+    /// The final state of any other instance of a bird is merged into the running instance.
     MergeStates,
     /// A state that was already merged isn't merged again.
     MergeOnce,
@@ -207,8 +204,8 @@ rules! {
     /// A nest takes over the birds of unreachable nests only after those nests have had enough time
     /// to stop them.
     MajorityWaits,
-    /// After stopping its birds for lack of a quorum, a nest restarts them only once all members
-    /// have confirmed its view again. The nest can't know whether it was declared dead meanwhile.
+    /// A nest that stopped its birds for lack of a quorum can't know whether it was declared dead.
+    /// So it restarts them only after all members have confirmed its view again.
     SettleAnew,
     /// A `Seal` message lists the unreachable nests that may still run birds, so that the receiver
     /// waits for them too. A new member might otherwise never hear of these nests.
@@ -225,13 +222,13 @@ rules! {
     /// The placement rule has a version number. So if the rule changes from A to B and back,
     /// delayed `Seal` messages from the first A are ignored.
     VersionRules,
-    /// A nest doesn't use newly owned names until all members have confirmed its view. If nests
-    /// differ in which birds they can run, the ring alone doesn't tell which names are new. So the
-    /// nest checks each name's current record against every view since the last confirmed one. The
-    /// name is new if any of these views gives it another owner.
+    /// A nest may act on a newly owned name only after all members have confirmed its view. If
+    /// nests differ in which birds they can run, the ring alone doesn't tell which names are newly
+    /// owned. So the nest computes each name's owner from its current record, in every view since
+    /// the last confirmed one. If any of these owners is another nest, the name is newly owned.
     GainInMixed,
-    /// `GainInMixed` also applies when the nests differed only in the previous view, and can all
-    /// run the same birds in the new one.
+    /// `GainInMixed` also applies right after a mixed view, even if all nests in the new view can
+    /// run the same birds.
     GainAfterMixed,
     /// A nest remembers the instances that peers report, even if another nest owns the name. A
     /// later record may make this nest the owner. Applies if nests differ in which birds they can
@@ -243,8 +240,8 @@ rules! {
     /// If a name's owner changes without a view change, each nest reports its instance to the new
     /// owner in a new `Seal` message.
     ResealNewOwners,
-    /// If a name's owner changes without a view change, each nest withdraws its report of an
-    /// instance. It sends the former owner a `Seal` message without that instance.
+    /// If a name's owner changes without a view change, each nest with an instance of the bird
+    /// tells the former owner. It sends a new `Seal` message that no longer lists the instance.
     ResealFormerOwners,
     /// If a name's owner changes without a view change, the former owner refuses its queued
     /// hand-overs. (No tested configuration fails without this rule: see
@@ -257,12 +254,12 @@ rules! {
     /// The state of an instance that lost a conflict is passed to each new owner of the name.
     LostStatesFollowOwners,
     /// Under the policy `Majority`, a nest waits before it takes over a bird from an unreachable
-    /// nest. It also waits if the bird was on that nest because of placement constraints, rather
-    /// than because of the hash ring.
+    /// nest. This includes birds that were placed there by their constraints rather than by the
+    /// hash ring.
     AwaitMissingRunners,
-    /// When a nest receives a registry operation from a non-member, it needs new confirmations of
-    /// its view. Each member must have that operation before it confirms. Applies under the policy
-    /// `Majority`, if nests differ in which birds they can run.
+    /// When a nest receives a registry operation from a non-member, all members must confirm its
+    /// view again. A confirmation counts only if its sender already has that operation. Applies
+    /// under the policy `Majority`, if nests differ in which birds they can run.
     ResealAfterLateOps,
     /// After a new member has appeared, a confirmation of the view counts only if its sender had
     /// the new member's registry operations. Applies under the policy `Majority`, if nests differ
@@ -279,12 +276,11 @@ rules! {
     /// stored and handed over together with the bird's main state.
     UnplacedKeepLeftovers,
 
-    // Rules for stops in two steps: the owner marks the record as stopping, and removes it once the
-    // instance has ended.
-    /// If a bird's owner isn't the name's first nest on the hash ring, a stop marks the record
-    /// first and removes it later.
+    // Rules for stopping a bird in two steps: the owner marks the record as stopping, and removes
+    // it once the instance has ended.
+    /// A bird is stopped in two steps if its owner isn't the name's first nest on the hash ring.
     RunnersMark,
-    /// If a bird is moving, a stop marks its record first and removes it later.
+    /// A bird is stopped in two steps if it is moving.
     MarkMovingBirds,
     /// A record that is marked as stopping loses every conflict with an unmarked record.
     MarksLose,
@@ -300,8 +296,8 @@ rules! {
 
     // Rules for delegated requests. The hash ring assigns a name to its *ring owner*. If that nest
     // can't run the bird, another nest does: the *runner*.
-    /// If a nest writes a new bird's record but can't run the bird, it delegates the request to a
-    /// nest that can. That nest answers.
+    /// If a nest writes a new bird's record but can't run the bird, it delegates the request to the
+    /// runner. The runner answers the request.
     DelegateStarts,
     /// The receiver of a delegated start request keeps it until the bird's record arrives.
     AwaitDelegatedRecords,
@@ -311,14 +307,14 @@ rules! {
     /// The requester accepts a delegated answer only if it has granted exactly one `Claim` message
     /// for the request.
     RunnersAnswerFirstClaim,
-    /// A request may be forwarded back to the requester. The requester may own the name without
-    /// having known it when it sent the request. Applies if nests differ in which birds they can
-    /// run.
+    /// A request may be forwarded back to the requester. The requester may have been the owner all
+    /// along, without knowing that when it sent the request. Applies if nests differ in which birds
+    /// they can run.
     ForwardToRequesters,
-    /// A request that was sent only once isn't resent on a view change. The first copy needs no
-    /// permission from the requester, so both copies could be executed: the first receiver can lose
-    /// the name and regain it without a `Seal` message. Applies if nests differed in which birds
-    /// they could run when the request was sent.
+    /// A view change doesn't resend a request that was sent only once. Otherwise both copies could
+    /// be executed, because the first copy needs no permission from the requester. Its receiver
+    /// could lose the name, regain it without a `Seal` message, and then execute that copy too.
+    /// Applies if nests differed in which birds they could run when the request was sent.
     PinFirstCopies,
     /// Once a nest stops owning a name, it ignores replies to its earlier `Claim` messages.
     FreshGrants,

@@ -1,5 +1,5 @@
-//! The configurations: small ones, which every test run checks completely, large ones, which take
-//! minutes, and vast ones, which are only checked with random runs.
+//! The configurations, in three sizes. Every test run checks the small ones completely. The large
+//! ones take minutes to check. The vast ones are only sampled with random runs.
 
 mod placement;
 

@@ -1,7 +1,7 @@
 //! The barrier after a view change (rules 1, 2 and 4 in `rules.rs`). Each nest sends every member a
 //! `Seal` message, which lists the registry operations that it knows and the birds that it must
-//! hand over. A nest that has all these messages and operations is *settled*: it may start and stop
-//! birds.
+//! hand over. A nest is *settled* once it has every member's message and the operations listed
+//! there. It may then start and stop birds.
 
 use crate::register::Ops;
 use crate::rules::Rule;
@@ -169,9 +169,9 @@ impl Step<'_> {
             if let Some(mut kept) = due {
                 kept.readied = true;
                 if self.config.profiles {
-                    // Record that this nest is ready for the rest of this view. A registry change
-                    // may assign it more of the peer's birds, and those need no second `Ready`
-                    // message.
+                    // Record that this nest stays ready until the view changes. A registry change
+                    // may later assign more of the peer's birds to this nest. The peer may hand
+                    // those over without a second `Ready` message.
                     self.world.were_ready[id].insert(me);
                 }
                 self.nest_mut(me).seals[id] = Some(kept);

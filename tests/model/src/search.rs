@@ -66,7 +66,7 @@ impl Model {
         Self { config, rules: Rules::all() }
     }
 
-    /// The initial state: all nests agree on the members, and the flock is at rest.
+    /// The initial state: all nests agree on the members, and the flock is quiescent.
     pub(crate) fn first(&self) -> World {
         let config = &self.config;
         let up = (0..NESTS).filter(|id| config.up >> id & 1 == 1);
@@ -208,8 +208,8 @@ impl Model {
 
     /// Follows random runs for this many steps in total. A run ends when no step is possible.
     pub fn walk(&self, seed: u64, steps: u64) -> Walked {
-        /// A run picks an optional step, such as a crash, only about one time in six. Otherwise it
-        /// would use up most of these steps right at its beginning.
+        /// A run picks an optional step, such as a crash, only about one time in six. Otherwise the
+        /// run would spend most of its budget for optional steps at the very beginning.
         const CHANCES: u64 = 6;
         /// Maximum length of a run. A longer run counts as a livelock.
         const LONGEST: usize = 2000;
@@ -326,8 +326,8 @@ impl Search {
         found
     }
 
-    /// Looks for a livelock, which is a cycle in `edges`, with a topological sort. Returns a state
-    /// on the cycle, or one that can be reached from it.
+    /// Uses a topological sort to find a cycle in `edges`. Such a cycle is a livelock. Returns a
+    /// state on the cycle, or one that can be reached from it.
     fn find_cycle(&self) -> Option<u32> {
         let states = self.ways.len();
         let mut to_here = vec![0_u32; states];

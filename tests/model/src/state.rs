@@ -60,8 +60,8 @@ impl FromIterator<Id> for Set {
     }
 }
 
-/// A nest's membership state. Only the nest itself changes it, and only forwards in the order of
-/// these variants.
+/// A nest's membership state. Only the nest itself changes its state. The state advances in the
+/// order of these variants, and never goes back.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Card {
     /// The nest isn't known.
@@ -77,8 +77,8 @@ pub enum Card {
     Left,
 }
 
-/// A nest's view: the nests in the ring, those that are leaving, and the placement rule. Each nest
-/// has two bits, and the upper byte is the rule's version.
+/// A nest's view: the nests in the ring, those that are leaving, and the placement rule. The lower
+/// byte holds two bits per nest, and the upper byte holds the rule's version.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub(crate) struct View(pub u16);
 
@@ -128,7 +128,8 @@ impl View {
         (0..NESTS).filter(|&id| self.is_up(id)).collect()
     }
 
-    /// The nest to which the ring assigns a name. It is the owner while no bird has the name.
+    /// The nest to which the ring assigns a name. That nest owns the name as long as the name is
+    /// unused.
     pub(crate) fn ring_owner(self, name: Name) -> Option<Id> {
         self.first(name, Set::ALL)
     }
@@ -159,7 +160,7 @@ pub(crate) type Lives = u64;
 /// The state that an instance left behind.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct Snapshot {
-    /// The instance that left this state, as a set with one element.
+    /// The instance that had this state, as a set with one element.
     pub(crate) life: Lives,
     /// The instances whose states were merged into this state.
     pub(crate) past: Lives,
@@ -232,7 +233,8 @@ pub(crate) struct Offer {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct Lost {
     pub(crate) life: Life,
-    /// The owner to which the end was last reported. Used only with `Config::profiles`.
+    /// The owner that was last told that this instance has ended. Used only with
+    /// `Config::profiles`.
     pub(crate) reported_to: Option<u8>,
     /// The state that the instance left behind.
     pub(crate) left: Option<Snapshot>,
@@ -248,9 +250,9 @@ pub(crate) struct Here {
     /// Birds that other nests want to hand over.
     pub(crate) offers: Vec<Offer>,
     /// For each peer: the instance that the peer listed in its `Seal` message. Cleared when the
-    /// peer hands the bird over or reports its end.
+    /// peer hands the bird over or reports that it has ended.
     pub(crate) listed: [Option<Life>; NESTS],
-    /// States that other instances left, and that haven't been merged into an instance yet.
+    /// The final states of other instances, which haven't been merged into an instance yet.
     pub(crate) leftovers: Vec<Snapshot>,
     /// The instances that this nest has taken over from other nests.
     pub(crate) accepted: Lives,
@@ -304,7 +306,7 @@ pub(crate) struct Ended {
     pub(crate) life: Life,
     /// The registry operations that the receiver must have before it applies this report.
     pub(crate) after: Ops,
-    /// The state that the instance left for the bird that won the conflict.
+    /// The instance's final state, for the bird that won the conflict to merge.
     pub(crate) left: Option<Snapshot>,
 }
 
@@ -370,8 +372,8 @@ pub(crate) struct Served {
     pub(crate) again: bool,
     pub(crate) claim: Claim,
     pub(crate) stage: Stage,
-    /// Whether the request was delegated to this nest by a nest that had the requester's permission
-    /// to execute it.
+    /// Whether another nest delegated the request to this nest, after obtaining the requester's
+    /// permission to execute it.
     pub(crate) delegated: bool,
 }
 
@@ -400,8 +402,9 @@ pub(crate) struct Nest {
     /// the previous owner may still run them.
     pub(crate) gained: u8,
     /// This nest's earlier views, kept until all members confirm the current one. A name counts as
-    /// newly owned (see `gained`) if any of these views would give it another owner. Views are
-    /// added only if nests differ in which birds they can run, before or after the change.
+    /// newly owned (see `gained`) if any of these views would give it another owner. A view change
+    /// adds an entry only if the old or the new view is mixed: its nests differ in which birds they
+    /// can run.
     pub(crate) since: Vec<View>,
     /// New members whose `Seal` messages this nest still waits for.
     pub(crate) newcomers: Set,
@@ -421,8 +424,8 @@ pub(crate) struct Nest {
     /// The requests that this nest has received and not yet answered.
     pub(crate) served: [Option<Served>; REQUESTS],
     /// For each request: the number that this nest puts in its `Claim` messages. A reply must echo
-    /// it. The number grows when this nest passes the request to a new owner, which invalidates
-    /// earlier claims.
+    /// it. The number grows when this nest passes the request to a new owner, so that replies to
+    /// earlier claims are ignored.
     pub(crate) claim_numbers: [u8; REQUESTS],
     /// For each start request that this nest has delegated to another nest: the new bird.
     pub(crate) delegated: [Option<Birth>; REQUESTS],
@@ -524,8 +527,8 @@ pub(crate) struct Ask {
     /// Whether the request was resent because no answer had arrived. If so, a receiver needs the
     /// requesting nest's permission to execute it.
     pub(crate) repeated: bool,
-    /// If set, a view change doesn't resend the request. The first copy needs no permission to
-    /// execute, so a second copy could make the request execute twice.
+    /// If set, the request isn't resent when the view changes. The first copy can be executed
+    /// without permission, so resending could make the request execute twice.
     pub(crate) pinned: bool,
     /// The nest that has permission to execute the request. Answers from other nests are ignored.
     pub(crate) decider: Option<u8>,
@@ -539,13 +542,13 @@ pub(crate) struct Ask {
     pub(crate) answer: Option<(Outcome, Option<u8>)>,
 }
 
-/// The state of the network. It can be cut once.
+/// Whether the network is partitioned. A run has at most one partition.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub(crate) enum Cut {
-    /// The network hasn't been cut.
+    /// There has been no partition yet.
     #[default]
     Not,
-    /// The network is cut in two.
+    /// The network is partitioned.
     Now,
     /// The two sides of the network are connected again.
     Healed,
@@ -585,11 +588,12 @@ pub(crate) struct World {
     pub(crate) frames: Vec<(u8, u8, Frame)>,
     /// For each nest: the nests to which it has no link.
     pub(crate) broken: [Set; NESTS],
-    /// Whether a nest has become a member without knowing other members. If so, there are two
-    /// flocks until they meet.
+    /// Whether a nest has finished joining without knowing any of the existing members. If so,
+    /// there are two flocks until they meet.
     pub(crate) apart: bool,
     pub(crate) cut: Cut,
-    /// The version of the placement rule, which each nest learns in a step of its own.
+    /// The current version of the placement rule. Each nest learns of a new version in a separate
+    /// step.
     pub(crate) rule: u8,
     /// The last fencing token that was used on each side of the network partition.
     pub(crate) fences: [u8; 2],

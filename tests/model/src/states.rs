@@ -17,7 +17,8 @@ pub(crate) struct Before {
 impl Before {
     /// Builds the initial states from `snap`, the data of an unfinished hand-over. `birth`
     /// identifies the bird that is about to hatch. If `snap` comes from the same bird, the new
-    /// instance continues from the saved state. Otherwise, it starts afresh and merges that state.
+    /// instance continues from the saved state. Otherwise, the new instance starts empty, and the
+    /// saved state is merged into it.
     pub(crate) fn kept(snap: Snap, birth: u8) -> Self {
         let carried = if snap.life.birth == birth {
             snap.carried
@@ -122,8 +123,9 @@ impl Step<'_> {
         }
     }
 
-    /// Called when a state was merged before. `Rule::MergeOnce` skips such a state. Without that
-    /// rule, the state is merged twice, so this function records a violation.
+    /// Called for a state that has already been merged. With `Rule::MergeOnce`, the caller skips
+    /// the state. Without that rule, the state is merged twice, so this function records a
+    /// violation.
     fn check_merged_once(&mut self, name: Name, state: &Snapshot) {
         if !self.follows(Rule::MergeOnce) {
             self.fail(

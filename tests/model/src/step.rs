@@ -29,7 +29,7 @@ pub(crate) struct Step<'m> {
     pub(crate) world: World,
     /// The first violation in this step.
     pub(crate) violation: Option<Violation>,
-    /// The nests that get a new `Seal` message at the end of the current round.
+    /// The nests to which a new `Seal` message is sent at the end of the current round.
     pub(crate) outdated: Set,
 }
 
@@ -144,9 +144,9 @@ impl<'m> Step<'m> {
         let birth = birth.unwrap_or(next);
         let mut op = Op { deed, name: name as u8, origin: me as u8, birth, covers, request };
         if self.config.profiles && !op.writes() {
-            // Also remove the record that each bird was started with, even if it was replaced
-            // since. Another nest may receive this removal before the replacement, and would
-            // otherwise keep the original record.
+            // Also remove each bird's original record, even if a newer record has replaced it.
+            // Another nest may receive this removal before the replacement, and would otherwise
+            // keep the original record.
             self.world.register.each(covers).for_each(|(_, it)| op.covers |= 1 << it.birth);
         }
         let yields = deed == Deed::Mark && self.follows(Rule::MarksLose);
@@ -200,8 +200,8 @@ impl<'m> Step<'m> {
         }
     }
 
-    /// Lists the instances that this nest must hand over to the nest `to`, indexed by name. These
-    /// are the local instances, running or stopped, whose names `to` owns.
+    /// Lists the instances that this nest must hand over to the nest `to`, indexed by name. A local
+    /// instance, running or stopped, is listed if `to` owns its name.
     pub(crate) fn listing_for(&self, me: Id, to: Id) -> [Option<Life>; NAMES] {
         let mut listing = [None; NAMES];
         for (name, listed) in listing.iter_mut().enumerate().take(self.config.names) {

@@ -41,7 +41,8 @@ impl Step<'_> {
                 || (moves && self.follows(Rule::MarkMovingBirds)))
     }
 
-    /// Retries a stop if a concurrent operation has overwritten the record's "stopping" mark.
+    /// Executes a stop request again if a concurrent operation has overwritten the record's
+    /// "stopping" mark.
     pub(crate) fn check_stop(&mut self, me: Id, request: usize, birth: Birth) -> bool {
         let name = self.name_of(request);
         if !self.may_decide(me, name) || self.is_stopping(me, name) {
@@ -53,7 +54,7 @@ impl Step<'_> {
         }
     }
 
-    /// Completes a stop: removes the bird's record after its last instance has ended.
+    /// Finishes stopping a bird: removes its record after its last instance has ended.
     pub(crate) fn finish_stop(&mut self, me: Id, name: Name, birth: Birth) {
         let register = &self.world.register;
         let records = register.each(register.records(self.nest(me).known, name));

@@ -19,7 +19,8 @@ impl Step<'_> {
 
     fn enter(&mut self, me: Id, view: View) {
         // A new member stops counting as a newcomer once its `Seal` message has confirmed the
-        // current view. Check this first, because changing the view invalidates those messages.
+        // current view. Check for such members now, because the view change below invalidates their
+        // messages.
         self.drop_sealed_newcomers(me);
         let before = self.nest(me).view;
         let gone = Set(before.members().0 & !view.members().0);
@@ -54,8 +55,8 @@ impl Step<'_> {
             if !self.owns(me, name) {
                 // This nest doesn't own the name, so it stops waiting for the bird and refuses any
                 // queued hand-overs. The refusals must go out before the `Seal` messages below. A
-                // refused peer gets its bird back, and must list the bird in its own `Seal`
-                // message.
+                // peer whose hand-over is refused keeps the bird, and must list it in its own
+                // `Seal` message.
                 self.here_mut(me, name).listed = [None; NESTS];
                 self.return_offers(me, name);
             }

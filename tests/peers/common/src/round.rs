@@ -13,7 +13,7 @@ use crate::{Call, Found, Order, Task};
 /// Duration of the warm-up before each measurement. It lets both processes adapt their batch sizes.
 pub const WARM: Duration = Duration::from_millis(100);
 
-/// With several callers, only one in this many latencies is recorded.
+/// With several callers, latency is sampled: one call in this many is recorded.
 const SAMPLE: u64 = 16;
 
 /// How long to wait for outstanding replies after a round ends. Unanswered calls count as failed.

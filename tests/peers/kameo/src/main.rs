@@ -20,7 +20,8 @@ use tokio::sync::oneshot;
 /// The name under which the actor is registered.
 const NAME: &str = "echo";
 
-/// Maximum number of concurrent calls. Excess calls fail, so the default of 100 is too low.
+/// Maximum number of concurrent calls. The default of 100 is too low for this benchmark, and calls
+/// above the limit fail.
 const STREAMS: usize = 4096;
 
 #[derive(Serialize, Deserialize)]

@@ -1,5 +1,5 @@
-//! The benchmark program for murmer: calls over QUIC to an actor on another node, found by its
-//! label.
+//! The benchmark program for murmer. The caller looks up an actor on another node by label, and
+//! calls it over QUIC.
 
 use std::time::Duration;
 

@@ -1,5 +1,5 @@
-//! The benchmark program for ractor_cluster: calls to an actor on another node, found by its
-//! process group.
+//! The benchmark program for ractor_cluster. The caller looks up an actor on another node by
+//! process group, and calls it.
 
 use std::net::{IpAddr, Ipv4Addr};
 use std::time::Duration;
