@@ -77,10 +77,10 @@ pub use crate::bird::wire_name::{all_distinct, last_segment};
 ///
 /// # Crashes
 ///
-/// A panic in the bird's code ends the current instance of this bird only. The call that panicked
-/// fails with [`CallError::Crashed`](crate::CallError::Crashed). Calls that wait in the inbox are
-/// handled by the next instance, and other birds on the thread aren't affected. After a panic,
-/// actix's hooks (`stopping`, `stopped`) don't run.
+/// A panic in the bird's code ends only the bird's current instance. The call that panicked fails
+/// with [`CallError::Crashed`](crate::CallError::Crashed). Calls that wait in the inbox are handled
+/// by the next instance, and other birds on the thread aren't affected. After a panic, actix's
+/// hooks (`stopping`, `stopped`) don't run.
 ///
 /// Three kinds of crash abort the whole process, so Flock can't contain them:
 ///
@@ -108,9 +108,9 @@ pub use crate::bird::wire_name::{all_distinct, last_segment};
 /// them. If it blocks for a second, the nest logs a warning with the bird and the message. Run
 /// blocking code in `tokio::task::spawn_blocking`.
 ///
-/// A future spawned by `actix::spawn` runs on the bird's own thread. The birds of a nest share a
-/// separate actix `System`. Services from actix's registry (`SystemService`) run on the first
-/// thread of that `System`. An `Arbiter` that a bird starts ends with the nest.
+/// A future spawned by `actix::spawn` runs on the bird's own thread. Each nest has its own actix
+/// `System`, which all its birds share. Services from actix's registry (`SystemService`) run on the
+/// first thread of that `System`. Any `Arbiter` started by a bird stops when the nest shuts down.
 ///
 /// If a bird stops this `System` or its own thread's `Arbiter`, the whole nest shuts down at once,
 /// as if the process had been killed. The nest logs an error, and the birds hatch on other nests.
@@ -172,9 +172,10 @@ pub trait Bird: Actor<Context = Context<Self>> + SpeciesInfo {
     /// doesn't apply to a species whose `hatch` always finishes without waiting.
     ///
     /// # Errors
-    /// If the first hatch of a new bird returns an error, panics or takes longer than 30 s, the
-    /// start fails with [`RequestError::HatchFailed`](crate::RequestError::HatchFailed), and the
-    /// name is free again. In a later hatch:
+    /// The first hatch of a new bird isn't retried. If it returns an error, panics or takes longer
+    /// than 30 s, the start request fails with
+    /// [`RequestError::HatchFailed`](crate::RequestError::HatchFailed), and the name is free again.
+    /// In a later hatch:
     ///
     /// - After an error, or after 30 s, `hatch` is called again, without a limit on the number of
     ///   attempts. The first delay is 50 ms. Each further delay is twice as long, up to about 10 s.
@@ -187,11 +188,12 @@ pub trait Bird: Actor<Context = Context<Self>> + SpeciesInfo {
     /// Saves the state of a bird that is about to end because it is
     /// [idle](crate::Builder::idle_after). The bird handles no message until the future resolves.
     ///
-    /// This doesn't run before a move or a stop. [`Migrate`] keeps the state across moves.
+    /// This method isn't called when the bird moves or is stopped. To keep the state across moves,
+    /// implement [`Migrate`].
     ///
     /// # Errors
-    /// After an error, or after [`drain_timeout`](crate::Builder::drain_timeout), the bird keeps
-    /// running and tries again after the next idle timeout.
+    /// If saving fails or takes longer than [`drain_timeout`](crate::Builder::drain_timeout), the
+    /// bird keeps running. It tries again after the next idle timeout.
     fn before_idle_end(&mut self) -> actix::ResponseFuture<anyhow::Result<()>> {
         Box::pin(std::future::ready(Ok(())))
     }
@@ -267,8 +269,8 @@ pub enum Never {}
 ///
 /// Never change a wire name while nests of different builds share a flock: the builds would not
 /// recognize each other's messages. Without `as "…"` the wire name is the last segment of the
-/// type's path. Two messages of one species must not have the same wire name, or wire names with
-/// the same hash. This doesn't compile:
+/// type's path. Within a species, each message needs a unique wire name with a unique hash. So the
+/// following doesn't compile:
 ///
 /// ```compile_fail,E0080
 /// # use actix::prelude::*; use flock_actix::{Bird, Hatching, bird}; use serde::*;

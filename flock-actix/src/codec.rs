@@ -1,4 +1,4 @@
-//! Encodes and decodes messages, answers, arguments and states of birds.
+//! Encodes and decodes the messages, answers, arguments and state snapshots of birds.
 //!
 //! Either a value arrives unchanged, or the sender gets an error:
 //!
@@ -10,7 +10,7 @@
 //!
 //! The parts:
 //!
-//! - `format`: bytes, limits and errors of the format.
+//! - `format`: the format's marker bytes, limits and errors.
 //! - `write`: encodes messages and answers. `read`: decodes all values.
 //! - `kept`: encodes the values that nests store.
 

@@ -10,11 +10,11 @@
 //! - `pending_calls`: the calls that wait for their outcome.
 //! - `send`: finds the inbox or the link for a message.
 //! - `receive`: handles the frames that arrive over links.
-//! - `bird_table`, `bird_entry`: the names that this nest knows, and the state and the inbox of one
-//!   name.
+//! - `bird_table`: the bird names that this nest knows.
+//! - `bird_entry`: the state and inbox for one name.
 //! - `envelope`: a message on its way, for example in an inbox.
 //! - `decode`: decodes messages and answers, and binds the `BirdRef`s in them to this nest.
-//! - `unanswered_calls`: the calls in progress of one instance.
+//! - `unanswered_calls`: the calls that one instance of a bird is still handling.
 //! - `reply`: sends answers to their callers.
 //!
 //! When something goes wrong:
@@ -24,7 +24,7 @@
 //!
 //! Birds:
 //!
-//! - `effects`: starts and ends birds as the core decides, and reports their ends to the core.
+//! - `effects`: starts and ends birds as the core decides, and tells the core when one has ended.
 //! - `first_calls`: which calls start a bird on demand.
 //! - `reminders`: delivers reminders.
 //! - `species`: the species that this nest can run, and the limit on their hatches.
@@ -159,17 +159,17 @@ pub(crate) struct DataPlane {
     parked: Mutex<VecDeque<Parked>>,
     /// The total size of queued messages from other nests. Only large messages are counted.
     waiting_bytes: WaitingBytes,
-    /// The entries of the bird table that have no running instance. A periodic check retries or
-    /// expires them.
+    /// The entries of the bird table that have no running instance. A periodic check fails their
+    /// overdue calls, retries unanswered lookups, and removes expired entries.
     ageing: Mutex<Vec<Arc<Entry>>>,
     /// Approximate number of bird lookups that wait for the nest's core.
     waiting: AtomicUsize,
     /// Former ids of this nest. Calls made under these ids still get their answers.
     former: Mutex<Vec<NestId>>,
     forwarded: Mutex<Forwarded>,
-    /// Links to peers that have left the flock, each with a deadline. Such a peer may have
-    /// forwarded our calls, so closing its link doesn't fail them. Instead, the peer has until the
-    /// deadline to report where each call went. Calls without a report then fail.
+    /// Links to peers that have left the flock, each with a deadline. Our calls over such a link
+    /// don't fail when it closes, because the peer may have forwarded them. The peer has until the
+    /// deadline to report where each call went. After that, the unreported calls fail.
     parted: Mutex<Vec<(LinkId, Time)>>,
     /// Runs user code outside of birds, such as the `drop` of messages, so that this code can't
     /// block the control thread. Not set in simulations, which use the calling thread instead.
@@ -272,8 +272,8 @@ impl DataPlane {
 
     /// Whether `id` is this nest's current id or one of its former ids.
     ///
-    /// A former id doesn't count if it now belongs to another member. For example, two nests start
-    /// with the same id, this nest picks a new one, and the other nest keeps the old one.
+    /// A former id doesn't count if it now belongs to another member. This can happen after an id
+    /// collision: this nest picks a new id, and the other nest keeps the old one.
     #[inline]
     fn is_me(&self, id: NestId) -> bool {
         id == self.me() || self.was_me(id)
@@ -298,7 +298,7 @@ impl DataPlane {
         self.view.load_full()
     }
 
-    /// How many received frames could not be decoded since start.
+    /// How many received frames couldn't be decoded since the nest started.
     pub(crate) fn bad_frames(&self) -> u64 {
         self.bad_frames.load(Ordering::Relaxed)
     }
@@ -307,8 +307,8 @@ impl DataPlane {
         self.bad_frames.fetch_add(1, Ordering::Relaxed);
     }
 
-    /// How many casts (messages that need no answer) were dropped since start, because there was no
-    /// room for them or they couldn't be encoded.
+    /// How many casts (messages that need no answer) were dropped since the nest started. A cast is
+    /// dropped if there is no room for it or it can't be encoded.
     pub(crate) fn lost_casts(&self) -> u64 {
         self.lost_casts.load(Ordering::Relaxed)
     }
@@ -333,8 +333,8 @@ impl DataPlane {
         envelope.fail(CallError::Overloaded);
     }
 
-    /// Resolves at `deadline`. Resolves earlier if this nest's leave times out, because all birds
-    /// must then end at once.
+    /// Resolves at `deadline`, or earlier if this nest takes too long to leave the flock. In that
+    /// case all birds must end at once.
     pub(crate) async fn out_of_time(&self, deadline: tokio::time::Instant) {
         let mut cut_short = self.cut_short.subscribe();
         tokio::select! {
@@ -387,9 +387,11 @@ impl DataPlane {
         Hlc(self.hlc.load(Ordering::Relaxed))
     }
 
-    /// Returns the link to use for the peer `to`. If the peer is the call's destination, `bird` is
-    /// the hash of the bird's name, which selects the peer's worker thread. Otherwise, for example
-    /// if the peer only relays the frame, `bird` is `None`.
+    /// Returns the link to use for the peer `to`.
+    ///
+    /// If the peer is the call's destination, pass the hash of the bird's name as `bird`. The hash
+    /// selects the peer's worker thread. Otherwise pass `None`, for example if the peer only relays
+    /// the frame.
     fn link(&self, to: NestId, bird: Option<u64>) -> Option<Arc<dyn DataLink>> {
         self.links.get()?.data(to, bird)
     }

@@ -30,9 +30,11 @@ pub(crate) struct Account {
     funds: Option<Funds>,
 }
 
-/// A cached balance, and the fencing token under which it was read. Other accounts' birds can only
-/// add money to this account. So the real balance is at least `cents`, as long as no newer token
-/// exists.
+/// A cached balance, and the fencing token under which it was read.
+///
+/// The real balance is at least `cents`, because other accounts' birds can only add money to this
+/// account. This stops being true once a newer fencing token exists: another instance of this bird
+/// may then have spent money.
 struct Funds {
     cents: i64,
     fence: Fence,
@@ -86,8 +88,9 @@ async fn pay(
     fence: Fence,
     funds: Option<Funds>,
 ) -> Result<(Outcome, Option<Funds>)> {
-    // Read the balance if the fencing token has changed, because another instance may have spent
-    // money during a partition. Also read it before declining, because money may have arrived.
+    // Don't trust the cached balance if the fencing token has changed: another instance may have
+    // spent money during a partition. Don't decline a transfer based on the cache either, because
+    // money may have arrived since. In both cases, read the balance from the database.
     let approved = funds.is_some_and(|funds| funds.fence == fence && funds.cents >= transfer.cents)
         || store.claim(transfer.payer, fence).await?.is_some_and(|cents| cents >= transfer.cents);
     let (outcome, balance) = store.record(&transfer, approved, fence).await?;

@@ -30,7 +30,8 @@ pub(crate) fn run(transfers: usize, cuts: usize, kills: usize) -> Result<serde_j
     let cluster = Cluster::start(&[("DATABASE_URL", &postgres.url())])?;
     println!("{transfers} transfers between {ACCOUNTS} accounts on 3 nests");
 
-    // The transfers are split into equal batches. One fault or repair happens during each batch.
+    // The transfers are split into equal batches. Each batch either injects one fault (a partition
+    // or a killed nest) or recovers from the previous fault.
     let (begun, mut books, mut step) = (Instant::now(), Books::default(), 0);
     let mut under_load = |title: String, event: &(dyn Fn() -> Result<()> + Sync)| {
         println!("  {title}");

@@ -1,4 +1,4 @@
-//! The connections to PostgreSQL, and the two queries of an account.
+//! The PostgreSQL connection pool, and the two queries that an account's bird runs.
 
 use anyhow::{Result, bail};
 use deadpool_postgres::tokio_postgres::NoTls;
@@ -25,7 +25,8 @@ impl Store {
         Ok(row.map(|row| row.get("balance")))
     }
 
-    /// Records a decision. Returns the outcome, and the payer's balance if the account exists.
+    /// Records the transfer as approved or declined. Returns the outcome and the payer's balance
+    /// (`None` if the account doesn't exist).
     pub(crate) async fn record(
         &self,
         transfer: &Transfer,

@@ -1,4 +1,4 @@
-//! Three servers on this machine, and the faults that a demonstration causes.
+//! Runs three servers on this machine, and injects faults for the demonstrations.
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -8,7 +8,7 @@ use anyhow::{Context as _, Result, ensure};
 use crate::retry;
 use crate::server::Server;
 
-/// The names of the nests. The names are fixed, so each run places the birds in the same way.
+/// The names of the nests. They are fixed, so that each bird lands on the same nest in every run.
 pub const NESTS: [&str; 3] = ["nest-1", "nest-2", "nest-3"];
 
 /// A flock of child processes, each running this program. Dropping the cluster kills them.

@@ -1,7 +1,7 @@
 //! Runs the demonstrations of the examples `ticker`, `bank` and `limiter`. A service of your own
 //! doesn't need this crate.
 //!
-//! - `cluster`: three servers, which a demonstration kills, restarts and cuts off.
+//! - `cluster`: three servers, which a demonstration kills, restarts and partitions.
 //! - `server`: one child process.
 //! - `control`: executes the demonstration's commands inside a child process.
 //! - `http`: an HTTP client.

@@ -5,7 +5,7 @@ use std::process::Command;
 /// Runs `program` without arguments.
 ///
 /// # Panics
-/// If the program fails, or if its standard output isn't the first `text` block of `readme`.
+/// If the program fails, or if its standard output differs from the first `text` block in `readme`.
 #[track_caller]
 pub fn assert_output(program: &str, readme: &str) {
     let (_, block) = readme.split_once("```text\n").expect("the README has no text block");

@@ -1,4 +1,4 @@
-//! A child process that runs `serve` of the current program.
+//! A child process that runs the current program with the `serve` subcommand.
 
 use std::io::{self, BufRead as _, BufReader, Write as _};
 use std::process::{Child, Command, Stdio};

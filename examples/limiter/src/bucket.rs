@@ -7,8 +7,8 @@ use actix::prelude::*;
 use flock_actix::{Bird, Hatching, Migrate, OnDemand, SnapshotError, bird};
 use serde::{Deserialize, Serialize};
 
-/// A bucket holds up to `requests` tokens. It refills at a steady rate, from empty to full in
-/// `per`.
+/// A bucket holds up to `requests` tokens and refills at a steady rate. `per` is the time it takes
+/// to refill an empty bucket.
 #[derive(Clone, Copy, Serialize, Deserialize)]
 pub(crate) struct Limit {
     pub(crate) requests: NonZeroU32,

@@ -31,8 +31,8 @@ pub(crate) fn run() -> Result<()> {
 
     println!("{owner} is cut off: the bucket doesn't answer {}", others[0]);
     cluster.cut(owner)?;
-    // The bucket is unreachable for only about six seconds, until another nest replaces it. Send
-    // both requests concurrently, so that both arrive within that time.
+    // Both requests must arrive while the bucket is unreachable, so send them concurrently. After
+    // about six seconds, another nest starts a replacement bucket.
     thread::scope(|scope| {
         let closed = scope.spawn(|| status(&cluster, others[0], "/closed", "alice"));
         println!("  /open: {}", status(&cluster, others[0], "/open", "alice")?);

@@ -39,8 +39,8 @@ async fn serve(name: &str, http: &str, nest: &str, seeds: &[&str]) -> Result<()>
     let limit = Limit { requests: setting("LIMIT_REQUESTS", "5")?, per };
     let deadline = Duration::from_millis(setting("LIMIT_DEADLINE_MS", "100")?);
     let nest = Flock::builder("limiter").name(name).bind(nest).seeds(seeds.iter().copied());
-    // Keep an idle bucket until it has refilled, which takes `per`. New buckets start full, so
-    // stopping one earlier would give its API key extra tokens.
+    // The idle timeout equals the refill time (`per`), so a bucket is full by the time it stops.
+    // Stopping it sooner would give its API key extra tokens, because a new bucket starts full.
     let flock = nest.species::<Bucket>().idle_after::<Bucket>(per).join().await?;
 
     let shared = flock.clone();

@@ -15,7 +15,7 @@ pub struct Room {
     users: BTreeSet<String>,
 }
 
-// Nests know this species as "room". Its birds accept the message `Join`.
+// Declares the species: nests identify it by the name "room", and it accepts the message `Join`.
 bird!(Room as "room", migrates { Join });
 
 impl Actor for Room {
@@ -67,7 +67,7 @@ impl Migrate for Room {
         Ok(Self { users: users? })
     }
 
-    /// Runs after a network partition, if both sides had this room.
+    /// Runs when a network partition heals, if each side was running its own instance of this room.
     fn merge(&mut self, users: Self::Snapshot) {
         self.users.extend(users);
     }

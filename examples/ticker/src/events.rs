@@ -38,7 +38,8 @@ fn last_event_id(request: &HttpRequest) -> Result<Option<i64>> {
 
 struct Subscription {
     ticker: BirdRef<Ticker>,
-    /// Suspends the ticker's idle timeout, which could otherwise expire while the client stalls.
+    /// Suspends the ticker's idle timeout. Otherwise the ticker could end while a slow client is
+    /// still connected.
     _awake: KeepAwake,
     /// The last position that was sent to the client.
     after: Option<i64>,

@@ -1,4 +1,4 @@
-//! The users' positions, in one SQLite file that all nests share.
+//! Stores each user's position in the price series, in one SQLite file that all nests share.
 
 use std::sync::{Arc, Mutex, PoisonError};
 

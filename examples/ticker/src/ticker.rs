@@ -11,7 +11,8 @@ use crate::store::Store;
 /// A ticker ends this long after its last client has disconnected.
 pub(crate) const IDLE_AFTER: Duration = Duration::from_secs(30);
 
-/// Requests the price that follows position `after`. If `after` is `None`, requests a new price.
+/// Requests the price that follows position `after`. With `None`, requests the first price that the
+/// ticker hasn't sent yet.
 ///
 /// Callers can safely retry with the same position, because they get the same price again.
 #[derive(Clone, Copy, Message, Serialize, Deserialize)]

@@ -20,7 +20,7 @@ use crate::serve::Orders;
 use crate::ticker;
 
 /// How long to wait for the flock to settle; it normally needs far less. The flock has settled when
-/// each bird runs on exactly one nest and all nests know where.
+/// each bird runs on exactly one nest and every nest knows each bird's location.
 pub const PATIENCE: Duration = Duration::from_secs(30);
 
 /// The state that all steps of the tour share.
@@ -146,7 +146,7 @@ impl Stage {
 pub struct Answers {
     /// The positions of the birds that answered.
     pub positions: BTreeMap<String, u64>,
-    /// The errors of the birds that failed.
+    /// The error for each bird whose request failed.
     pub failures: BTreeMap<String, String>,
 }
 
@@ -158,8 +158,8 @@ impl Answers {
     }
 }
 
-/// Starts or calls every bird, depending on `deed`. The requests are spread evenly over the given
-/// nests.
+/// Sends every bird one request, either to start it or to call it (`deed` says which). The requests
+/// are spread evenly over the given nests.
 pub async fn each(nests: &[&Nest], names: &[String], deed: Deed) -> anyhow::Result<Answers> {
     let part = |nth: usize| names.iter().skip(nth).step_by(nests.len()).cloned().collect();
     let parts = nests.iter().enumerate().map(|(nth, nest)| nest.each(part(nth), deed));

@@ -36,7 +36,7 @@ pub struct Outcome {
     pub position: Result<u64, String>,
 }
 
-/// Starts or calls each of these birds, depending on `deed`. The outcomes are in no particular
+/// Starts or calls each of these birds (`deed` says which). The outcomes are in no particular
 /// order.
 pub async fn each(flock: &Flock, names: Vec<String>, deed: Deed) -> Vec<Outcome> {
     let width = match deed {
@@ -68,7 +68,8 @@ pub async fn each(flock: &Flock, names: Vec<String>, deed: Deed) -> Vec<Outcome>
 pub async fn forever(flock: Flock, names: Vec<String>) {
     let mut turn = 0.0_f64;
     loop {
-        // Adding the golden ratio modulo 1 spreads the values of `turn` evenly over 0..1.
+        // A low-discrepancy sequence: repeatedly adding the golden ratio (modulo 1) covers the
+        // range 0..1 evenly.
         turn = (turn + 0.618_034).fract();
         if let Some(name) = names.get((turn.powi(4) * names.len() as f64) as usize) {
             let (flock, name) = (flock.clone(), name.clone());

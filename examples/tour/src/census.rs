@@ -70,8 +70,11 @@ pub struct Settled {
     pub missing: Option<String>,
 }
 
-/// Waits until the flock has settled. These nests must see each other and no other members. Each
-/// bird must run on exactly one nest, and all nests must know where.
+/// Waits until the flock has settled, which means:
+///
+/// - The given nests see each other, and no other members.
+/// - Each bird runs on exactly one nest.
+/// - Every nest knows each bird's location.
 pub async fn settle(
     nests: &[&Nest],
     names: &[String],

@@ -27,7 +27,7 @@ pub struct Nest {
     pub name: String,
     /// The address on which the nest listens.
     pub address: String,
-    /// The URL of the nest's live page.
+    /// The URL of the nest's live page (its web dashboard).
     pub page: String,
     /// The process id.
     pub pid: u32,
@@ -84,7 +84,7 @@ impl Nest {
         Ok(self.process.kill().await?)
     }
 
-    /// Makes the nest start or call each of these birds, depending on `deed`.
+    /// Makes the nest start or call each of these birds (`deed` says which).
     pub async fn each(&self, names: Vec<String>, deed: Deed) -> anyhow::Result<Vec<Outcome>> {
         self.ask(Command::Each { names, deed }).await
     }

@@ -25,7 +25,7 @@ pub struct Figures {
     pub kill: Kill,
     /// Results of starting the killed nest again.
     pub join: Join,
-    /// Results of cutting the flock in two and healing it.
+    /// Results of partitioning the flock and then healing the partition.
     pub partition: Partition,
 }
 
@@ -49,7 +49,7 @@ pub struct Kill {
 /// Results of a nest joining.
 #[derive(Clone, Debug, Default, Serialize)]
 pub struct Join {
-    /// Birds that run on another nest than before.
+    /// Birds that moved to a different nest.
     pub moved: usize,
     /// Birds that moved, but not to the nest that joined.
     pub moved_between_old_nests: usize,
@@ -59,17 +59,16 @@ pub struct Join {
     pub doubled: usize,
 }
 
-/// Results of cutting the flock in two and healing it.
+/// Results of partitioning the flock and then healing the partition.
 #[derive(Clone, Debug, Default, Serialize)]
 pub struct Partition {
-    /// Birds that answered on the smaller side of the cut.
+    /// Birds that answered on the smaller side of the partition.
     pub side_a: usize,
-    /// Birds that answered on the larger side of the cut.
+    /// Birds that answered on the larger side of the partition.
     pub side_b: usize,
-    /// Birds that answered after the heal.
+    /// Birds that answered after the partition healed.
     pub after_heal: usize,
-    /// Birds that had two instances on the same side of the partition, or still had two after the
-    /// heal.
+    /// Birds that ran twice on one side of the partition, or still ran twice after it healed.
     pub doubled: usize,
 }
 
@@ -78,8 +77,8 @@ impl Figures {
     pub fn broken_promises(&self) -> Vec<String> {
         let Self { kill, join, partition, birds, .. } = self;
         let shares: f64 = self.share.values().sum();
-        // In a flock with few birds, it's fine if none moved: the hash ring may assign none of them
-        // to the new nest.
+        // With only a few birds, the hash ring may assign none to the new nest. So a small flock
+        // passes even if no bird moved.
         let moved_to_newcomer = join.moved > 0 || *birds < 30;
         let promises = [
             (self.calls_ok == *birds, "not every ticker answered its first call"),

@@ -30,12 +30,12 @@ impl Words {
         Self::from(words)
     }
 
-    /// The next argument, as the value of `option`.
+    /// Takes the next argument, which is the value of `option`.
     pub fn value(&mut self, option: &str) -> Result<String, Misuse> {
         self.next().ok_or_else(|| Misuse(format!("{option} needs a value")))
     }
 
-    /// The next argument, parsed as the value of `option`.
+    /// Takes the next argument, which is the value of `option`, and parses it.
     pub fn parse<T: FromStr>(&mut self, option: &str) -> Result<T, Misuse>
     where
         T::Err: std::fmt::Display,

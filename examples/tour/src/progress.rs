@@ -32,18 +32,18 @@ impl Progress {
         };
     }
 
-    /// Prints a permanent line to standard error.
+    /// Prints a line to standard error. Unlike a progress line, it is never overwritten.
     pub fn note(&self, what: &str) {
         self.wipe();
         let _ = writeln!(std::io::stderr(), "{what}");
     }
 
-    /// Prints a permanent line to standard error, aligned with the results.
+    /// Like `note`, but indents the line to align it with the results.
     pub fn detail(&self, what: &str) {
         self.note(&format!("{:INDENT$}{what}", ""));
     }
 
-    /// Prints results. A title begins a new step, and an empty title continues the current step.
+    /// Prints results. Pass a `title` to begin a new step, or `""` to continue the current one.
     pub fn act(&self, title: &str, what: &str) {
         self.wipe();
         let gap = if title.is_empty() { "" } else { "\n" };

@@ -9,19 +9,19 @@ use serde_json::Value;
 
 use crate::calls::Deed;
 
-/// A nest's first line, sent once it has joined the flock.
+/// The first line that a nest sends to the tour, once it has joined the flock.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Hello {
     /// The nest's address, as `host:port`.
     pub address: String,
-    /// The URL of the nest's live page.
+    /// The URL of the nest's live page (its web dashboard).
     pub page: String,
 }
 
 /// A request from the tour to a nest.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Question {
-    /// Identifies the reply. Replies may arrive in another order than requests.
+    /// Matches the reply to this request, because replies can arrive out of order.
     pub id: u64,
     /// What the nest is asked to do.
     pub command: Command,
@@ -47,9 +47,10 @@ pub enum Command {
     Nests,
     /// Simulate a partition: stop exchanging messages with the named nests.
     Cut(Vec<String>),
-    /// End all cuts.
+    /// End all simulated partitions.
     Heal,
-    /// Call these birds at a moderate rate until the nest ends, so that the live page shows traffic.
+    /// Keep calling these birds at a moderate rate, so that the live page shows traffic. The calls
+    /// continue until the nest exits.
     KeepCalling(Vec<String>),
 }
 

@@ -52,8 +52,8 @@ pub fn run(orders: Orders) -> anyhow::Result<()> {
     runtime.block_on(serve(orders, questions))
 }
 
-/// Reads requests on a separate thread. Standard input closes when the tour ends. The thread then
-/// exits the process, even if the async runtime is stuck.
+/// Reads requests from standard input on a separate thread. When the tour ends, standard input
+/// closes and that thread terminates the process. This works even if the async runtime is stuck.
 fn listen(orders: &Orders) -> anyhow::Result<mpsc::UnboundedReceiver<Question>> {
     let (tell, questions) = mpsc::unbounded_channel();
     let folder = orders.folder.clone();

@@ -58,8 +58,8 @@ impl Bird for Ticker {
     type Args = Symbol;
 
     async fn hatch(symbol: Symbol, bird: &Hatching) -> anyhow::Result<Self> {
-        // The store has every position that earlier instances of this ticker acknowledged, even if
-        // they ran on another nest or crashed.
+        // Resume from the stored position. Earlier instances saved each position before they
+        // answered, so no progress is lost if the ticker has moved or crashed.
         let store = Store::here()?;
         let position = store.load(bird.name().as_str()).await?;
         Ok(Self { name: bird.name().to_string(), symbol, position, store })

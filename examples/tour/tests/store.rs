@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 
 use tour::store::{Store, StoreError};
 
-/// Users have files in this format, so the fixture must never change.
+/// A store file in format version 1. Never change this fixture: users have such files on disk.
 const FORMAT_1: &str = include_str!("fixtures/format-1.txt");
 
 #[tokio::test]

@@ -49,7 +49,7 @@ fn no_nest_survives_a_killed_tour() {
     let temp = TempFolder::new("killed");
     let (mut tour, nests) = tour_with_three_nests(&temp.0);
     assert!(nests.iter().all(|pid| runs(*pid)));
-    // SIGKILL: the tour can't clean up, so its nests must.
+    // After SIGKILL the tour can't clean up, so its nests have to do the cleanup.
     tour.kill().unwrap();
     tour.wait().unwrap();
     wait_until("all nests to end", || !nests.iter().any(|pid| runs(*pid)));

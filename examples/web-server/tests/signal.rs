@@ -76,7 +76,7 @@ impl Drop for Server {
     }
 }
 
-/// Starts a nest in the test's own process, for the server under test to join.
+/// Starts a nest in the test's own process. The server under test joins this nest.
 async fn other_nest() -> Flock {
     let nest = web_server::builder().expect("FLOCK_KEY is invalid").name("other");
     let nest = nest.species::<Visits>().form_after(Duration::ZERO);

@@ -48,13 +48,13 @@ use crate::supervision::bird_supervisor::{species, start_supervisors};
 use crate::supervision::watchdog::Watchdog;
 use crate::transport::{Identity, LinkConfig, Links};
 
-/// The upper limit of [`Builder::snapshot_bytes`]. A moving bird's state must fit in one frame.
-/// After a partition, the same frame may also carry unmerged snapshots from the bird's other
-/// instances.
+/// The upper limit of [`Builder::snapshot_bytes`]. It is well below the maximum frame size, because
+/// a moving bird's state is sent in one frame and may have to share it. After a partition, that
+/// frame can also carry unmerged snapshots from the bird's other instances.
 const MAX_SNAPSHOT_BYTES: usize = 4 << 20;
 
-/// How long a nest without seeds waits before it founds a flock. This gives a restarted nest time
-/// to be found by its old peers, which dial it once a second.
+/// How long a nest without seeds waits before it founds a flock. If the nest has just restarted,
+/// its former peers are dialling it once a second, and the wait lets them get through.
 const LISTEN_TIME: Duration = Duration::from_millis(1500);
 
 /// The upper limit of [`Builder::drain_timeout`].
@@ -175,8 +175,8 @@ impl Builder {
     /// Adds a species that this nest can run.
     pub fn species<B: Bird>(mut self) -> Self {
         // Two species must not share a wire name, so the nest refuses to start if a name is added
-        // twice. That includes the harmless case of adding the same species twice. Telling the two
-        // cases apart would mean comparing function pointers, which is unreliable.
+        // twice. Adding the same species twice would be harmless, but is refused too. Recognizing
+        // that case would mean comparing function pointers, which is unreliable.
         let before = self.species.insert(SpeciesId::of(B::SPECIES), species::<B>());
         if B::IMPLEMENTS_MIGRATE && B::MIGRATION.is_none() {
             tracing::warn!(
@@ -228,9 +228,10 @@ impl Builder {
     /// Default: no overall limit. Whatever the setting, at most 256 birds move to any one nest at a
     /// time.
     ///
-    /// This setting applies to rebalancing: moves caused by a nest taking its share or changing its
-    /// weight. It is ignored when this nest leaves, or when a partition has healed. A bird keeps
-    /// running and answering calls while it waits to move.
+    /// This limit applies only to rebalancing, which happens when a nest takes its share of the
+    /// birds or changes its weight. It doesn't apply when this nest leaves, or when birds move
+    /// after a partition has healed. A bird keeps running and answering calls while it waits to
+    /// move.
     pub const fn moves_at_once(mut self, most: usize) -> Self {
         self.config.moves_at_once = most;
         self
@@ -263,7 +264,7 @@ impl Builder {
     /// The name may still belong to a nest that is leaving, or to an unreachable nest that hasn't
     /// been declared dead yet. Default: 60 s.
     ///
-    /// If the other nest is alive and isn't leaving, `join` doesn't wait and fails with
+    /// If the name belongs to a live nest that isn't leaving, `join` doesn't wait. It fails with
     /// [`StartError::NameTaken`].
     pub const fn wait_for_name(mut self, wait: Duration) -> Self {
         self.config.wait_for_name = wait;
@@ -318,7 +319,7 @@ impl Builder {
     /// take longer fail with [`CallError::Interrupted`](crate::CallError::Interrupted). Default:
     /// 5 s.
     pub const fn drain_timeout(mut self, wait: Duration) -> Self {
-        // Capped, so that the current time plus this time can't overflow.
+        // Cap the timeout, so that adding it to the current time can't overflow.
         self.settings.drain_timeout =
             if wait.as_secs() < MAX_DRAIN_TIMEOUT.as_secs() { wait } else { MAX_DRAIN_TIMEOUT };
         self
@@ -327,11 +328,11 @@ impl Builder {
     /// Sets which sides of a network partition may run birds. Give all nests the same policy.
     /// Default: [`Policy::Available`], which lets each side run them.
     ///
-    /// On a side that isn't allowed to run birds, starts and stops fail with
-    /// [`RequestError::NoQuorum`](crate::RequestError::NoQuorum). After
-    /// [`stable_after`](Self::stable_after) the birds there stop, and calls fail with
-    /// [`CallError::NoQuorum`](crate::CallError::NoQuorum). The other side waits eight seconds
-    /// longer than `stable_after`, and then hatches these birds.
+    /// On a side that isn't allowed to run birds, requests to start or stop a bird fail with
+    /// [`RequestError::NoQuorum`](crate::RequestError::NoQuorum). Once
+    /// [`stable_after`](Self::stable_after) has elapsed, the birds on that side stop, and calls
+    /// fail with [`CallError::NoQuorum`](crate::CallError::NoQuorum). The other side waits for
+    /// `stable_after` plus eight seconds, and then hatches these birds.
     ///
     /// The policy counts unreachable nests as members, too. A nest stops counting once it has
     /// [left](crate::Flock::leave), has been [forgotten](crate::Flock::forget), or has been gone
@@ -341,8 +342,9 @@ impl Builder {
         self
     }
 
-    /// Sets the expected number of nests for [`Policy::Majority`]. A side of a partition needs more
-    /// than half of this number, even if it has never seen that many nests. Default: 0.
+    /// Sets the expected number of nests for [`Policy::Majority`]. To run birds, a side of a
+    /// partition needs more than half of this number, even if it has only ever seen fewer nests.
+    /// Default: 0.
     ///
     /// This matters if nests start during a partition. They have never seen the other side, so
     /// without this setting each side considers itself the majority.
@@ -356,16 +358,16 @@ impl Builder {
     pub const fn stable_after(mut self, wait: Duration) -> Self {
         self.config.stable_after = wait;
         // The losing side of a partition must stop its birds before the winning side hatches them.
-        // The losing side may notice the partition up to 8 s later, so the winning side waits that
-        // much longer.
+        // The losing side may be up to 8 s slower to notice the partition, so the winning side
+        // waits an extra 8 s.
         self.config.take_over_after = wait.saturating_add(Duration::from_secs(8));
         self
     }
 
     /// Sets the maximum expected clock skew between nests. Default: 500 ms.
     ///
-    /// This matters for [fenced](crate::bird!) species. When a nest dies, such birds wait this long
-    /// before they hatch elsewhere. The wait ensures that their new
+    /// This matters for [fenced](crate::bird!) species. When a nest dies, its fenced birds wait
+    /// this long before they hatch elsewhere. The wait ensures that their new
     /// [fencing tokens](crate::Hatching::fence) are greater than the old ones.
     pub const fn clock_skew(mut self, most: Duration) -> Self {
         self.config.clock_skew = most;
@@ -373,7 +375,7 @@ impl Builder {
     }
 
     /// Sets whether this nest reports [ready](crate::Health::ready) while it is the flock's only
-    /// member. The setting matters only if the seeds list other nests. Default: true.
+    /// member. The setting matters only if the seed list contains other nests. Default: true.
     pub const fn ready_when_alone(mut self, ready: bool) -> Self {
         self.settings.ready_when_alone = ready;
         self

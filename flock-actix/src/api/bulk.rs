@@ -42,8 +42,8 @@ pub struct StartMany<B: Bird> {
 
 /// The names of a bulk request. A name that is given twice is requested once.
 struct List<T> {
-    /// All names in input order. Each has an index into `requests`, or an error if the name or its
-    /// data is invalid.
+    /// All names in input order. Each has an index into `requests`, or an error if the name is
+    /// invalid or its arguments can't be encoded.
     names: Vec<(String, Result<usize, RequestError>)>,
     requests: Vec<(BirdName, T)>,
 }
@@ -67,17 +67,18 @@ impl<T> List<T> {
     }
 }
 
-/// Builds the outcome for each name from the results of the requests (`ends`). For a request that
-/// succeeded, `found` supplies the outcome of the name's first occurrence, and `repeated` supplies
-/// the error for each duplicate.
+/// Builds the outcome for each name. `ends` holds the result of each request.
+///
+/// A name can occur several times, but has only one request. If that request succeeded, the first
+/// occurrence gets the outcome from `found`, and each duplicate gets the error from `repeated`.
 fn outcomes<T>(
     names: Vec<(String, Result<usize, RequestError>)>,
     ends: &[End],
     found: impl Fn(&str) -> Result<T, RequestError>,
     repeated: impl Fn(&str) -> RequestError,
 ) -> Outcomes<T> {
-    // A name's first occurrence refers to the next unseen request (`at == next`). A duplicate
-    // refers to an earlier request (`at < next`).
+    // Requests are numbered in the order in which their names first occur. So `at == next` marks
+    // the first occurrence of a name, and `at < next` marks a duplicate.
     let mut next = 0;
     let outcome = |(name, request): (String, Result<usize, RequestError>)| {
         let outcome = request.and_then(|at| {
@@ -126,8 +127,9 @@ impl<B: Bird> StartMany<B> {
         self
     }
 
-    /// If any start fails, stops the birds that this call has started, and doesn't start the
-    /// remaining ones. The rollback gets its own timeout, equal to the timeout for the starts.
+    /// Rolls the batch back if any bird fails to start. The birds that this call has already
+    /// started are stopped, and the remaining ones aren't started. The rollback gets a fresh
+    /// timeout of the same length as the original one.
     ///
     /// The outcome of each bird says what happened to it:
     ///
@@ -151,8 +153,9 @@ impl<B: Bird> StartMany<B> {
 
     async fn run(self) -> Outcomes<BirdRef<B>> {
         let Self { flock, birds: List { names, requests }, within, roll_back, labels, .. } = self;
-        // There are fewer requests than names if a name is invalid or repeated, or if its arguments
-        // can't be encoded. With `roll_back`, this fails the whole batch, so no bird is started.
+        // With `roll_back`, one bad entry fails the whole batch before any bird is started. An
+        // entry is bad if its name is invalid or repeated, or if its arguments can't be encoded.
+        // Such entries get no request of their own, so there are then fewer requests than names.
         let ends = if let Err(error) = labelled(Bytes::new(), &labels) {
             vec![End::unanswered(error); requests.len()]
         } else if roll_back && requests.len() < names.len() {
@@ -182,8 +185,8 @@ impl<B: Bird> StartMany<B> {
     }
 }
 
-/// Undoes the starts that succeeded. Also undoes those that timed out, because they may still
-/// succeed. `starts[i]` must belong to `names[i]`.
+/// Rolls back the start requests that succeeded. Also rolls back those that timed out, because they
+/// may still succeed. `starts[i]` must be the result for `names[i]`.
 async fn undo(
     flock: &Flock,
     within: Duration,
@@ -193,7 +196,7 @@ async fn undo(
     let may_run = |end: &End| matches!(end.outcome, Ok(()) | Err(RequestError::TimedOut));
     let begun = names.iter().zip(starts).filter(|(_, start)| may_run(start));
     let begun = begun.filter_map(|((name, _), start)| {
-        // Never fails: the name was checked before the start.
+        // Never fails: the name was validated before its start request was sent.
         let name = BirdName::new(name).ok()?;
         Some(((name, start.req), start))
     });
@@ -206,8 +209,8 @@ async fn undo(
             Ok(()) | Err(RequestError::NoSuchBird) if ran => RequestError::RolledBack,
             Ok(()) | Err(RequestError::NoSuchBird) => RequestError::Withdrawn,
             Err(error) if ran => RequestError::NotRolledBack(Box::new(error)),
-            // The start timed out and couldn't be undone. `TimedOut` tells the caller that the bird
-            // may still start.
+            // The start request timed out and couldn't be rolled back. `TimedOut` tells the caller
+            // that the bird may still start.
             Err(_) => RequestError::TimedOut,
         });
     }
@@ -250,16 +253,15 @@ impl Flock {
     /// # }
     /// ```
     ///
-    /// The deadline, 10 s unless set, applies to all birds together. Set a longer one for hundreds
+    /// The deadline, 10 s by default, applies to all birds together. Set a longer one for hundreds
     /// of thousands of names, or for slow hatches. Dropping the future doesn't stop birds that have
-    /// already started, and starts in progress may still succeed.
+    /// already started, and requests in flight may still succeed.
     ///
     /// # Errors
     /// Each bird has an outcome of its own, with the errors of [`start`](Self::start). An invalid
     /// name, or arguments that can't be encoded, affect only that bird. A name that is given twice
-    /// is started once, with the arguments given first. The duplicate gets
-    /// [`AlreadyExists`](RequestError::AlreadyExists) if that start succeeded, and the start's
-    /// error otherwise.
+    /// is started once, with the arguments given first. If the bird starts, the duplicate gets
+    /// [`AlreadyExists`](RequestError::AlreadyExists). Otherwise both get the same error.
     pub fn start_many<B: Bird>(
         &self,
         birds: impl IntoIterator<Item = (impl Into<String>, B::Args)>,
@@ -271,8 +273,8 @@ impl Flock {
     ///
     /// # Errors
     /// Each bird has an outcome of its own, with the errors of [`stop`](Self::stop). A name that is
-    /// given twice is stopped once. The duplicate gets [`NoSuchBird`](RequestError::NoSuchBird) if
-    /// that stop succeeded, and the stop's error otherwise.
+    /// given twice is stopped once. If the bird stops, the duplicate gets
+    /// [`NoSuchBird`](RequestError::NoSuchBird). Otherwise both get the same error.
     pub fn stop_many(&self, names: impl IntoIterator<Item = impl Into<String>>) -> StopMany {
         let flock = self.clone();
         let List { names, requests } =

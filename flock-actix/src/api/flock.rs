@@ -44,8 +44,8 @@ impl Flock {
         Self::keeping(plane, Arc::new(Keeper(core)))
     }
 
-    /// Returns the nest's core, its state machine. `None` in tests that run a data plane without a
-    /// core.
+    /// Returns the nest's core (its state machine). `None` only in tests that run the data plane on
+    /// its own.
     pub(crate) fn core(&self) -> Option<&Core> {
         let core: &dyn Any = &*self.plane().nest;
         core.downcast_ref()
@@ -71,7 +71,7 @@ impl Flock {
     /// the nest is shut down.
     ///
     /// Calls are faster from these threads, because each answer arrives directly on the calling
-    /// thread. Don't block them: the birds share them.
+    /// thread. Don't block these threads, or you block the birds too.
     pub fn arbiters(&self) -> Vec<ArbiterHandle> {
         let parts = self.core().and_then(|core| core.parts());
         parts.map(|parts| parts.threads.arbiters()).unwrap_or_default()
@@ -80,10 +80,10 @@ impl Flock {
     /// Starts a bird on the nest that the hash ring picks. Nests that can't run the bird are
     /// skipped.
     ///
-    /// Await the returned request. It resolves after the bird has hatched and two nests have stored
-    /// its name (one, in a flock of one nest). From then on, the bird can be called from every nest
-    /// that isn't cut off. Every nest stores `args` for as long as the bird exists, so keep them
-    /// small.
+    /// Await the returned request. It resolves after the bird has hatched and two nests have
+    /// registered it (one, in a single-nest flock). From then on, the bird can be called from every
+    /// nest, unless a partition is in the way. Every nest stores `args` for as long as the bird
+    /// exists, so keep them small.
     ///
     /// # Errors
     /// - [`AlreadyExists`](RequestError::AlreadyExists): the name is taken by a bird of any
@@ -194,8 +194,8 @@ impl Flock {
         }
     }
 
-    /// True if the caller is a bird, or runs on one of the nest's own threads. Such a caller can't
-    /// wait for these threads to end.
+    /// True if the caller is a bird, or runs on one of the nest's own threads. Such a caller must
+    /// not wait for the nest's threads to end, because it would be waiting for itself.
     pub(crate) fn is_within(&self, parts: &NestParts) -> bool {
         !self.keeps_nest() || parts.threads.are_here()
     }
@@ -222,7 +222,7 @@ impl Flock {
         self.core().ok_or(RequestError::Closed)?.ask(within, make).await
     }
 
-    /// Sends a request that returns nothing when it succeeds, such as a stop.
+    /// Sends a request that has no return value, such as a request to stop a bird.
     pub(crate) async fn request(
         &self,
         within: Duration,
@@ -231,7 +231,7 @@ impl Flock {
         self.outcome(self.ask(within, make).await?)
     }
 
-    /// Converts an answer into a result. Data in a successful answer is dropped.
+    /// Converts the core's answer into a `Result`, discarding any data that a success carries.
     pub(crate) fn outcome(&self, answer: Answer) -> Result<(), RequestError> {
         match answer {
             Answer::Started { .. }

@@ -18,7 +18,8 @@ pub struct BirdInfo {
     pub nest: Option<NestName>,
     /// The wire name of the bird's species; `None` if this nest doesn't know the species.
     pub species: Option<String>,
-    /// The last crash, if the bird is grounded (not restarted after too many crashes).
+    /// The reason for the last crash, if the bird is grounded. A grounded bird has crashed too
+    /// often and is no longer restarted.
     pub grounded: Option<String>,
 }
 
@@ -32,10 +33,11 @@ pub struct Whereabouts {
     pub species: Option<String>,
     /// The bird's creation id. A later bird of the same name has a different id.
     pub birth: flock_proto::Dot,
-    /// The last crash, if the bird is grounded (not restarted after too many crashes).
+    /// The reason for the last crash, if the bird is grounded. A grounded bird has crashed too
+    /// often and is no longer restarted.
     pub grounded: Option<String>,
-    /// Why the last hatch failed, if it is being retried. Only the bird's own nest knows the
-    /// reason; other nests report `None`.
+    /// Why the last attempt to hatch failed, while the nest is still retrying. Only the bird's own
+    /// nest knows the reason; other nests report `None`.
     pub retrying: Option<String>,
     /// The nest labels that were required when the bird was started.
     pub labels: Vec<String>,
@@ -54,8 +56,8 @@ pub struct NestInfo {
     /// Whether the failure detector suspects that the nest is dead. A suspected nest is declared
     /// down unless it answers within a few seconds.
     pub suspected: bool,
-    /// The nest's [weight](crate::Builder::weight), which determines its share of the birds. 0
-    /// until the nest takes its share.
+    /// The nest's [weight](crate::Builder::weight), which determines its share of the birds. This
+    /// is 0 while the nest is still waiting to take its share.
     pub weight: u32,
     /// The nest's pending weight, which takes effect when the nest takes its share of the birds
     /// (see [`Rebalancing`](crate::Rebalancing)). Once the nest has its share, this is 0.
@@ -101,7 +103,7 @@ pub struct Counters {
     /// Birds that this nest handed over to other nests.
     pub moves: u64,
     /// How many times this nest's registry (the replicated list of all birds) was repaired. A
-    /// repair is needed if two replicas differ although they received the same operations.
+    /// repair is needed when two replicas have received the same operations but still differ.
     pub repairs: u64,
     /// Checkpoints that this nest holds at the moment for birds on other nests (see
     /// [`Standby`](crate::Standby)).

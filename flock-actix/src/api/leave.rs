@@ -9,13 +9,13 @@ use crate::error::RequestError;
 use crate::flock::Flock;
 use crate::runtime::signals::Signals;
 
-/// What ended [`Flock::run_until_signal`].
+/// The reason why [`Flock::run_until_signal`] returned.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Ended {
     /// A signal came, and the nest has left the flock.
     Left(Departure),
-    /// A second signal interrupted the graceful leave, and the nest shut down immediately. Its
+    /// A second signal arrived while the nest was leaving, so the nest shut down immediately. Its
     /// remaining birds hatch on other nests, as if it had died.
     CutShort,
 }
@@ -29,10 +29,10 @@ impl Flock {
     /// and the waiting calls follow it to its new nest. Each bird moves as soon as it can, so a
     /// slow bird doesn't delay the others.
     ///
-    /// The last nest of a flock, and a [local](crate::Builder::local) nest, can't hand their birds
-    /// over. The birds finish the calls that they have begun, within the [drain
-    /// timeout](crate::Builder::drain_timeout), and end. Other calls fail with
-    /// [`Leaving`](crate::CallError::Leaving).
+    /// The last nest of a flock has nowhere to send its birds, and neither does a
+    /// [local](crate::Builder::local) nest. Their birds get the
+    /// [drain timeout](crate::Builder::drain_timeout) to finish the calls in progress, and then
+    /// end. Other calls fail with [`Leaving`](crate::CallError::Leaving).
     ///
     /// A bird that can't be handed over within [30 s](crate::Builder::leave_timeout) ends here, and
     /// hatches on another nest as if this nest had died. [`Departure::left_behind`] lists these
@@ -43,10 +43,10 @@ impl Flock {
     /// [`OutcomeUnknown`](crate::CallError::OutcomeUnknown), and the thread runs until the process
     /// ends. You should therefore exit the process after this call.
     ///
-    /// Once begun, the leave continues even if this future is dropped, as long as a handle to the
-    /// nest exists. Further calls, even after the leave, return the same outcome. If you await the
-    /// future on one of the nest's [own threads](Self::arbiters), it resolves just before that
-    /// thread ends.
+    /// Dropping this future doesn't stop the nest from leaving, as long as a handle to the nest
+    /// exists. Calling `leave` again returns the same outcome, even after the nest has left. If you
+    /// await the future on one of the nest's [own threads](Self::arbiters), it resolves just before
+    /// that thread ends.
     ///
     /// # Errors
     /// [`RequestError::Closed`] if the nest was shut down before it had left.

@@ -23,8 +23,8 @@ impl<B> Start<B> {
 }
 
 impl<B> StartOrGet<B> {
-    /// Runs a new bird only on nests with this [label](crate::Builder::label). An existing bird
-    /// keeps its own labels.
+    /// Restricts the bird to nests with this [label](crate::Builder::label). If the bird already
+    /// exists, it keeps its own labels instead.
     pub fn on(mut self, label: impl Into<String>) -> Self {
         self.labels.push(label.into());
         self

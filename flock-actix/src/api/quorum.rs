@@ -36,12 +36,12 @@ impl Flock {
     /// Declares a nest dead for good, so that [`Policy::Majority`](crate::Policy::Majority) no
     /// longer counts it. This nest informs all nests that it can reach.
     ///
-    /// Call this only if you *know* that the nest is dead. A nest that is merely cut off keeps
-    /// running. When it reaches the other nests again, it has to join as a new nest.
+    /// Call this only if you *know* that the nest is dead. If it is merely unreachable, it keeps
+    /// running, and has to join as a new nest when it reconnects.
     ///
     /// # Errors
     /// - [`RequestError::NoSuchNest`]: this nest knows no nest of this name.
-    /// - [`RequestError::NestAlive`]: this nest is still in contact with that nest.
+    /// - [`RequestError::NestAlive`]: this nest is still in contact with the named nest.
     pub async fn forget(&self, nest: &str) -> Result<(), RequestError> {
         let nest = NestName::new(nest)?;
         self.request(DEADLINE, |req, _| Input::Forget { req, nest }).await

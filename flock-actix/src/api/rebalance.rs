@@ -9,8 +9,8 @@ use crate::api::request::DEADLINE;
 use crate::error::RequestError;
 use crate::flock::Flock;
 
-/// How many bird names [`Flock::plan`] examines in one step. Short steps delay other requests to
-/// this nest by only a few milliseconds.
+/// How many bird names [`Flock::plan`] examines in one step. Other requests to this nest wait
+/// during a step, so a step is kept to a few milliseconds.
 const NAMES_PER_STEP: usize = 4096;
 
 /// A hypothetical change to the flock. Pass it to [`Flock::plan`] to see which birds would move.
@@ -29,7 +29,7 @@ pub enum Change {
     /// The nest of this name leaves or dies. If that nest had a share of the birds, its departure
     /// also triggers a rebalance: every nest still waiting for a share gets one.
     Leave(String),
-    /// A nest gets another weight.
+    /// A nest's weight changes.
     Weight {
         /// The nest's name.
         nest: String,

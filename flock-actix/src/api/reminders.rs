@@ -14,12 +14,12 @@ const MIN_PERIOD: Duration = Duration::from_millis(100);
 /// A handle that lets a bird set, cancel and list its reminders. Get it from
 /// [`Hatching::reminders`], and store it in the bird.
 ///
-/// A due reminder arrives as the message [`Reminder`], at least once, on whichever nest runs the
-/// bird. It wakes a sleeping (passivated) bird. A bird's reminders are deleted when it is stopped
-/// or stops itself.
+/// When a reminder fires, the bird receives the message [`Reminder`], on whichever nest it runs.
+/// Delivery is at least once, and wakes a sleeping (passivated) bird. A bird's reminders are
+/// deleted when it is stopped or stops itself.
 ///
-/// The futures do nothing until they are awaited. They don't borrow the handle, so a handler can
-/// return them as a `ResponseFuture`.
+/// The futures that this handle returns do nothing until they are awaited. They don't borrow the
+/// handle, so a handler can return them as a `ResponseFuture`.
 #[derive(Clone, Debug)]
 pub struct Reminders {
     flock: Flock,
@@ -47,8 +47,8 @@ impl Hatching {
 }
 
 impl Reminders {
-    /// Sets a reminder, or replaces the one with this name. Resolves when two nests have it (one, in
-    /// a flock of one nest). A time in the past fires at once.
+    /// Sets a reminder, or replaces the one with this name. Resolves once two nests have stored the
+    /// reminder (one, in a single-nest flock). If `at` is in the past, the reminder fires at once.
     ///
     /// # Errors
     /// - [`NoReminderHandler`](RequestError::NoReminderHandler): `bird!` doesn't list [`Reminder`].

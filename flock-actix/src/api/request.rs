@@ -19,7 +19,7 @@ pub(crate) type Pending<T> = Pin<Box<dyn Future<Output = T> + Send>>;
 #[must_use = "a request does nothing until it is awaited"]
 pub struct Request<T = Result<(), RequestError>> {
     within: Duration,
-    /// The labels that a start asks for.
+    /// The nest labels that the bird requires. Only used by requests that start a bird.
     pub(super) labels: Vec<String>,
     run: Run<T>,
 }
@@ -47,7 +47,8 @@ impl<T> Request<T> {
         Self::with_labels(|within, _| run(within))
     }
 
-    /// Like [`Request::new`], for a start. `run` also receives the labels.
+    /// Like [`Request::new`], but for a request that starts a bird. `run` also receives the nest
+    /// labels that the bird requires.
     pub(crate) fn with_labels<F: Future<Output = T> + Send + 'static>(
         run: impl FnOnce(Duration, Vec<String>) -> F + Send + Sync + 'static,
     ) -> Self {

@@ -30,14 +30,15 @@ impl Standby {
     /// No checkpoints: the state is lost with the process.
     pub const OFF: Self = Self { when: When::Never, spread: false };
 
-    /// Checkpoints only when the bird requests them by [`Checkpoints::checkpoint`].
+    /// Takes a checkpoint only when the bird calls [`Checkpoints::checkpoint`].
     pub const WHEN_ASKED: Self = Self { when: When::Asked, spread: false };
 
     /// Takes a periodic checkpoint at most once per `period`. The bird can request more.
     ///
-    /// A periodic checkpoint is taken only if the bird has received or answered a message since the
-    /// previous one. The effects of a call are checkpointed within one `period`. Other changes, for
-    /// example in `run_interval`, don't trigger a checkpoint. Request one after such a change.
+    /// A periodic checkpoint is skipped unless the bird has received or answered a message since
+    /// the previous checkpoint. So the effects of a call are checkpointed within one `period`, but
+    /// other changes (made in `run_interval`, for example) don't trigger a checkpoint. Request one
+    /// explicitly after such a change.
     pub const fn every(period: Duration) -> Self {
         Self { when: When::Every(period), spread: false }
     }
@@ -87,7 +88,7 @@ impl Checkpoints {
     /// requested inside the response would fail with [`TimedOut`](CheckpointError::TimedOut).
     ///
     /// # Errors
-    /// Each [`CheckpointError`] means that no other nest is known to hold this state.
+    /// After any [`CheckpointError`], assume that no other nest holds this state.
     /// [`TimedOut`](CheckpointError::TimedOut) is returned after 5 s, the default deadline of
     /// calls.
     pub fn checkpoint(

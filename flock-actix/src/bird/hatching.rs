@@ -68,8 +68,8 @@ impl From<Why> for HatchWhy {
 /// # fn main() {}
 /// ```
 pub struct Hatching {
-    /// Gives access to the bird's name, nest and flock. Holding the entry avoids cloning the nest's
-    /// shared `Arc`s for each bird, which would make all threads contend for the reference counts.
+    /// Gives access to the bird's name, nest and flock. The alternative is to clone the nest's
+    /// shared `Arc`s for each bird, but then all threads would contend for their reference counts.
     pub(crate) entry: Arc<Entry>,
     pub(crate) why: HatchWhy,
     pub(crate) attempt: u32,
@@ -119,13 +119,14 @@ impl Hatching {
     /// Returns a handle to the bird's fencing token. Send the token with each write, so that a
     /// store can reject writes from an older instance on another nest.
     ///
-    /// Read the token again before each write. After a crash, the next instance on the same nest
-    /// has the same token. [`Fence`] describes the limits of this protection.
+    /// The token can change while the bird runs, so read it before each write. It doesn't change
+    /// when the bird crashes and restarts on the same nest. [`Fence`] describes the limits of this
+    /// protection.
     pub fn fence(&self) -> FenceHandle {
         self.fence.clone()
     }
 
-    /// Returns a handle with which the bird keeps itself from becoming idle.
+    /// Returns a handle that lets the bird suspend its idle timeout.
     pub fn awake(&self) -> super::Awake {
         super::Awake(self.entry.awake())
     }

@@ -140,8 +140,8 @@ fn handle<B: Hears<M>, M: Wire>(
     }
     let span = spans::are_on().then(|| traced_response::instrument::<B, M::Result>(&mut response));
     let Some(response) = response else { return answer_to.finish(Err(CallError::Interrupted)) };
-    // Even a cast needs this channel, which signals that the handler has finished. A bird waits for
-    // its handlers to finish before it moves to another nest.
+    // A cast has no answer, but still needs this channel to signal that the handler has finished.
+    // The bird waits for that signal before it moves to another nest.
     let (to, mut from) = oneshot::channel();
     response.handle(ctx, Some(to));
     match from.try_recv() {
@@ -153,7 +153,8 @@ fn handle<B: Hears<M>, M: Wire>(
     }
 }
 
-/// Takes the answer directly from a synchronous response, to avoid allocating a channel.
+/// Returns the answer if the handler responded synchronously. This fast path avoids allocating a
+/// channel.
 fn ready_answer<M: Wire, R: 'static>(response: &mut Option<R>) -> Option<M::Result> {
     let response: &mut dyn Any = response;
     if let Some(result) = response.downcast_mut::<Option<MessageResult<M>>>() {

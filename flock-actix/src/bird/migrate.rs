@@ -21,11 +21,15 @@ use crate::runtime::panics::caught;
 /// [`Builder::species`](crate::Builder::species) logs a warning.
 ///
 /// The snapshot is taken after in-flight calls finish and before any later call begins, so it
-/// includes the effects of all answered calls. The state is lost if the bird crashes, and if its
-/// nest dies without a [checkpoint](Self::STANDBY). It is also lost if the snapshot can't be taken
-/// in time, is larger than [`snapshot_bytes`](crate::Builder::snapshot_bytes), or can't be decoded.
-/// Then `hatch` builds the bird, and [`Event::StateLost`](crate::Event::StateLost) gives the
-/// reason.
+/// includes the effects of all answered calls.
+///
+/// If the state is lost, `hatch` builds the bird instead. This happens in these cases:
+///
+/// - The bird crashes.
+/// - Its nest dies, and the bird has no [checkpoint](Self::STANDBY).
+/// - The snapshot can't be taken in time, exceeds
+///   [`snapshot_bytes`](crate::Builder::snapshot_bytes), or can't be restored.
+///   [`Event::StateLost`](crate::Event::StateLost) gives the reason.
 ///
 /// ```
 /// # use actix::prelude::*;
@@ -145,8 +149,8 @@ impl SnapshotError {
         &self.bytes
     }
 
-    /// Decodes the snapshot as another type, for example that of an earlier build. A
-    /// [`BirdRef`](crate::BirdRef) in it isn't bound to a flock.
+    /// Decodes the snapshot as another type, such as the snapshot type of an earlier build. Any
+    /// [`BirdRef`](crate::BirdRef) in the result is unbound: it isn't attached to a flock.
     ///
     /// # Errors
     /// The snapshot can't be decoded as this type either.

@@ -1,5 +1,5 @@
-//! Records metrics and spans for a call if it fails, is sampled or is traced. Other calls are only
-//! counted.
+//! Records metrics and spans for calls that are sampled, traced or unsuccessful. All other calls
+//! are only counted.
 
 use flock_proto::{CallId, Time};
 use tracing::Span;

@@ -150,8 +150,9 @@ impl<B, M: Wire> Outgoing<B, M> {
     /// Sets how long to wait for the answer after the message was sent. The default is 5 s. After
     /// that time, or up to 40 ms later, the call fails with [`CallError::TimedOut`].
     ///
-    /// A call to another nest must reach its handler within 71 minutes, even if you set a longer
-    /// deadline. Otherwise it is never handled. The message header can't hold a longer time.
+    /// A call to another nest is never handled if it takes more than 71 minutes to reach its
+    /// handler. This applies even with a longer deadline, because 71 minutes is the longest timeout
+    /// that fits in the message header.
     pub fn deadline(mut self, within: Duration) -> Self {
         if let Deferred::Unsent(Some(call)) = &mut self.0 {
             call.deadline = Some(within);
@@ -203,7 +204,7 @@ pub(super) enum Deferred<T, R> {
 }
 
 impl<T, R> Deferred<T, R> {
-    /// Sends the call, unless it was sent already, and returns its reply.
+    /// Sends the call, unless it was already sent. Returns the future for its answer.
     pub(super) fn at_once(self, send: impl FnOnce(T) -> Reply<R>) -> Reply<R> {
         match self {
             Self::Unsent(call) => call.map_or_else(|| Reply::failed(CallError::Interrupted), send),
@@ -413,8 +414,9 @@ impl<R> Future for Reply<R> {
         self.room = None;
         let Some(to) = self.to.take() else { return Poll::Ready(outcome) };
         let Some(plane) = to.home() else { return Poll::Ready(outcome) };
-        // A reply from another nest removes the call from the pending calls. So a call that is
-        // still pending was completed locally, and must be removed here.
+        // Find out whether the call was local or remote. A reply from another nest has already
+        // removed the call from `pending_calls`. So if the call is still there, it was completed
+        // locally and must be removed now.
         let mut route = CallRoute::Remote;
         if self.completion.is_pending_call() {
             route = CallRoute::Local;

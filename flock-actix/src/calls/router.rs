@@ -53,7 +53,7 @@ impl<B: Hears<M>, M: Wire> Handler<Call<B, M>> for Router {
             // order.
             Some(message) => caught(|| to.send(message).at_once()).unwrap_or_else(|panic| {
                 tracing::error!("the code of a message for {} {panic}", to.name());
-                // The call may have been sent before the panic.
+                // The outcome is unknown, because the call may have been sent before the panic.
                 Reply::failed(CallError::OutcomeUnknown)
             }),
             None => {
@@ -133,8 +133,8 @@ const MOST: usize = 1 << 20;
 /// Counts the messages queued for routers: each message holds a clone of this `Arc`.
 static QUEUED: LazyLock<Arc<()>> = LazyLock::new(Arc::default);
 
-/// A message for a router, with its clone of [`QUEUED`]. `None` if too many messages were waiting
-/// when it was created.
+/// A message for a router. It holds a clone of [`QUEUED`], so that it counts towards the limit.
+/// `None` if the limit was already reached when the message was created.
 #[derive(Debug)]
 pub(crate) struct Queued<M>(Option<(M, Arc<()>)>);
 

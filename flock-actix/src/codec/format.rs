@@ -13,7 +13,7 @@ pub(super) const EXTENDED: u8 = 2;
 pub(super) const SOME: u8 = 3;
 /// A list of `u8`. The bytes follow as a MessagePack `bin`.
 pub(super) const BYTE_LIST: u8 = 4;
-/// A number that neither `u64` nor `i64` can hold. Its 16 bytes follow.
+/// Marks a number that fits in neither `u64` nor `i64`. The number's 16 bytes follow.
 pub(super) const U128: u8 = 5;
 pub(super) const I128: u8 = 6;
 
@@ -45,8 +45,8 @@ pub(crate) fn is_readable(format: Format, payload: &[u8]) -> bool {
 pub(super) struct Depth {
     /// The number of lists and maps around the value.
     levels: u8,
-    /// The number of `Some`s around the value. They have their own limit, because a type like
-    /// `struct Chain(Option<Box<Chain>>)` nests without lists and maps.
+    /// The number of `Some`s around the value. This count needs its own limit, because a type like
+    /// `struct Chain(Option<Box<Chain>>)` can nest deeply without any list or map.
     somes: u16,
 }
 
@@ -108,7 +108,7 @@ impl fmt::Write for Short {
             return Ok(());
         }
         self.0.push('…');
-        // Stops the formatting.
+        // Return an error so that the formatter stops writing.
         Err(fmt::Error)
     }
 }

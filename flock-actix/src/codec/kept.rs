@@ -30,9 +30,9 @@ pub(crate) fn keep<T: Serialize + DeserializeOwned>(
     let plain = carried_by_plain(&notes, scratch)
         .and_then(|()| read_back::<T>(scratch, &notes))
         .and_then(|back| {
-            // If a type called `is_human_readable`, the value may have changed in the round trip,
-            // so compare it with the original. For example, an `IpAddr` in an untagged enum may
-            // come back as a list.
+            // A type that calls `is_human_readable` can decode successfully and still come back
+            // changed. For example, an `IpAddr` in an untagged enum may come back as a list. So in
+            // that case, compare the decoded value with the original.
             if !notes.asked_for_humans.get() || are_alike(value, &back)? {
                 return Ok(());
             }
@@ -52,8 +52,8 @@ pub(crate) fn keep<T: Serialize + DeserializeOwned>(
     Ok(Kept { bytes, flaw })
 }
 
-/// Whether two values encode to the same bytes, in any order. The order is ignored because equal
-/// `HashMap`s may write their entries in different orders.
+/// Whether two values encode to the same bytes, ignoring the order of the bytes. The order is
+/// ignored because equal `HashMap`s may write their entries in different orders.
 fn are_alike<T: Serialize>(one: &T, other: &T) -> Result<bool, String> {
     let sorted = |value: &T| {
         let mut bytes = Vec::new();

@@ -1,8 +1,8 @@
 //! Decodes serde values.
 //!
-//! Each value takes at least one byte. So a list or map is rejected if it declares more values than
-//! there are bytes left. The check also counts the values that enclosing lists and maps still
-//! expect. This stops a small payload from causing a huge allocation, even by nesting lists.
+//! A small payload must not be able to cause a huge allocation. Each value takes at least one byte,
+//! so a list or map is rejected if it declares more values than there are bytes left. The values
+//! still missing from the enclosing lists and maps count too, so nesting can't defeat this check.
 //!
 //! - This file decodes all values except enum variants.
 //! - `variant`: decodes enum variants.
@@ -167,7 +167,7 @@ fn text(bytes: &[u8]) -> Result<&str, Error> {
 struct Reader<'r, 'de> {
     input: &'r mut Input<'de>,
     depth: Depth,
-    /// How many more values must follow this one to complete the enclosing lists and maps.
+    /// How many values the enclosing lists and maps still expect after this value.
     owed: u32,
 }
 
@@ -227,7 +227,7 @@ impl<'de> Reader<'_, 'de> {
         self.deserialize_any(visitor)
     }
 
-    /// Decodes a list or map, which contains this many values.
+    /// Decodes a list or map. `left` is the number of values that it declares.
     #[inline]
     fn parts<R>(
         self,
@@ -392,9 +392,9 @@ impl<'de> Deserializer<'de> for Reader<'_, 'de> {
 /// A list or map that is being decoded.
 struct Parts<'r, 'de> {
     input: &'r mut Input<'de>,
-    /// The depth of the values.
+    /// The nesting depth of the values inside this list or map.
     depth: Depth,
-    /// How many more values must follow this list or map to complete the enclosing ones.
+    /// How many values the enclosing lists and maps still expect after this list or map.
     owed: u32,
     /// How many values of the list or map have not been decoded yet.
     left: u32,

@@ -339,8 +339,8 @@ fn stored_values_are_plain_if_nests_of_the_first_release_can_read_them() {
         assert!(kept.flaw.is_some() || read::<Shape>(&kept.bytes).unwrap() == value, "{value:?}");
     }
     assert!(plain > 200 && extended > 40, "{plain}, {extended}");
-    // `Id` calls `is_human_readable`, but decodes from both bytes and text. So it survives the
-    // round trip, and the plain format must be used.
+    // `Id` calls `is_human_readable`, but it can be decoded from both bytes and text. It therefore
+    // survives the round trip, so `keep` should choose the plain format.
     #[derive(Serialize, Deserialize)]
     #[serde(tag = "kind")]
     enum Args {

@@ -33,7 +33,7 @@ thread_local! {
     static SCRATCH: Cell<Vec<u8>> = const { Cell::new(Vec::new()) };
 }
 
-/// An encoded value. Dropping it returns the buffer to the thread for reuse.
+/// An encoded value. On drop, its buffer goes back to a thread-local slot for reuse.
 pub(crate) struct Encoded(pub(crate) Vec<u8>);
 
 impl Encoded {
@@ -194,8 +194,8 @@ impl<'w> Writer<'w> {
         Parts::begin(self.output, self.depth.in_list()?, kind, said)
     }
 
-    /// Writes a 128-bit number. In the extended format, only numbers that don't fit into 64 bits
-    /// are written in this way.
+    /// Writes a 128-bit number as 16 bytes. The extended format uses this method only for numbers
+    /// that don't fit into 64 bits.
     fn wide(self, mark: u8, number: [u8; 16]) -> Result<(), Error> {
         if self.output.format == Format::Plain {
             return self.serialize_bytes(&number);

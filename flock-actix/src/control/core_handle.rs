@@ -25,8 +25,8 @@ use crate::transport::Links;
 use crate::transport::interface;
 use crate::transport::interface::ControlSink;
 
-/// Backpressure: while the core's queue holds more bytes than this, the control connections that
-/// feed it stop reading.
+/// The size limit of the core's queue, in bytes. Above it, the nest stops reading from its control
+/// connections, which applies backpressure to its peers.
 const MAX_QUEUED: usize = 64 << 20;
 
 /// Assumed size of a queued input in addition to its payload, in bytes.
@@ -36,7 +36,8 @@ const OVERHEAD: usize = 128;
 /// until other tasks on the control thread have run.
 const BYTES_PER_STEP: usize = 256 << 10;
 
-/// A handle to the core (the nest's state machine) and the components that shut down with it.
+/// A handle to the core (the nest's state machine). It also holds the components that must shut
+/// down together with the core.
 pub(crate) struct Core {
     actor: Addr<NestActor>,
     clock: Clock,
@@ -46,7 +47,8 @@ pub(crate) struct Core {
     closed: watch::Sender<bool>,
     pub(crate) leave: Leave,
     pub(crate) status: Mutex<Status>,
-    /// Forwards live-page queries and replies from other nests to the `inspector` module.
+    /// Passes messages from other nests to the `inspector` module. These are the live page's
+    /// queries and the replies to them.
     pub(crate) posts: OnceLock<mpsc::Sender<(flock_proto::NestId, bytes::Bytes)>>,
     /// The state of the `http` module. Type-erased, because `control` must not depend on `http`.
     #[cfg(feature = "http")]
@@ -55,7 +57,8 @@ pub(crate) struct Core {
     /// scrapes and the live page, for example.
     #[cfg(feature = "metrics")]
     pub(crate) inspections: Mutex<flock_proto::Histogram>,
-    /// Lets shutdown wait for the HTTP server, which drops its receiver after closing its port.
+    /// Lets the nest wait for its HTTP server at shutdown. The server holds a receiver, and drops
+    /// it after closing its port.
     pub(crate) server: watch::Sender<()>,
 }
 
@@ -85,7 +88,8 @@ type MakeInputs = Box<dyn FnOnce(ReqId, &mut Vec<Input>) + Send>;
 /// Requests to the nest's core that are sent together.
 pub(crate) struct RequestBatch {
     pub(crate) count: usize,
-    /// Creates the core's inputs, with consecutive request ids that start at the given id.
+    /// Builds the core's input for each request. It receives the id of the first request, and
+    /// numbers the others consecutively.
     pub(crate) make: MakeInputs,
     pub(crate) answers: mpsc::UnboundedSender<Answered>,
     /// The offset of this batch in the caller's full list of requests.
@@ -210,8 +214,8 @@ impl Core {
     /// Like [`Core::shut_down`], but the threads keep running.
     pub(crate) fn close(&self) {
         let Some(parts) = self.parts.get() else { return };
-        // The queue is closed first. Otherwise the core would be told that each bird has ended, and
-        // would believe that the birds stopped themselves.
+        // Close the queue first. Closing the data plane ends all birds, and if the core heard about
+        // that, it would conclude that the birds had stopped themselves.
         self.close_inbox();
         if let Some(plane) = parts.plane.upgrade() {
             plane.close();
@@ -230,7 +234,7 @@ impl Core {
         let Some(mut ended) = parts.threads.worker_ended.clone() else { return };
         let core = Arc::downgrade(self);
         parts.threads.executors.control.spawn(async move {
-            // An error means that all worker threads have ended.
+            // Ignore the error: it means that all worker threads have ended.
             let _ = ended.wait_for(|ended| *ended).await;
             let Some(core) = core.upgrade().filter(|core| !*core.closed.borrow()) else { return };
             let plane = core.parts().and_then(|parts| parts.plane.upgrade());
@@ -247,7 +251,7 @@ impl Core {
     /// blocking.
     pub(crate) async fn ended(&self) {
         if let Some(parts) = self.parts.get() {
-            // An error means that the control thread has ended, too.
+            // Ignore the error: it means that the control thread has ended, too.
             let _ = parts.threads.ended.clone().wait_for(|ended| *ended).await;
             self.server.closed().await;
         }
@@ -256,7 +260,8 @@ impl Core {
     fn send(&self, messages: impl IntoIterator<Item = CoreMessage>) {
         let mut inbox = lock(&self.inbox);
         if inbox.closed {
-            // Release the lock before dropping the requests, because that wakes the requesters.
+            // Release the lock first, because dropping the requests wakes the tasks that wait for
+            // them.
             drop(inbox);
             return drop(messages);
         }
@@ -290,8 +295,8 @@ impl Core {
     /// Returns the time that the core should treat as "now". This is the send time of the oldest
     /// queued input, or the real time if the queue is empty.
     ///
-    /// With the real time, a core that has fallen behind would declare peers dead while their
-    /// frames are still waiting in its queue.
+    /// If the core always used the real time, then after falling behind it would declare peers dead
+    /// while their frames are still queued.
     pub(crate) fn time(&self) -> Time {
         let now = self.clock.now();
         lock(&self.inbox).messages.front().map_or(now, |(sent, _)| now.min(*sent))

@@ -42,8 +42,8 @@ pub(crate) struct Hub {
     pub(crate) journal: journal::Journal,
 }
 
-/// Rate limits for events that peers can trigger at will. Suppressed events are still counted in
-/// [`Counters`](crate::Counters).
+/// Rate limits for the events that a peer could trigger arbitrarily often. Suppressed events are
+/// still counted in [`Counters`](crate::Counters).
 #[derive(Debug, Default)]
 struct RateLimits {
     bad_frames: LogLimiter,
@@ -92,7 +92,8 @@ impl RateLimits {
 struct Recent {
     /// The latest events. Empty while there are no readers.
     events: VecDeque<Event>,
-    /// How many events have been reported while there were readers, including those in `events`.
+    /// The total number of events reported so far, whether or not they are still in `events`.
+    /// Events aren't counted while there are no readers.
     count: u64,
     readers: usize,
     closed: bool,
@@ -130,8 +131,8 @@ impl Hub {
         self.changed.notify_waiters();
     }
 
-    /// Whether anybody would see debug-level events, such as the start of a bird: an `Events`
-    /// reader, the live page or the log.
+    /// Whether anybody would see debug-level events, such as a bird starting. They can be seen by
+    /// an `Events` reader, on the live page or in the log.
     pub(crate) fn has_audience(&self) -> bool {
         #[cfg(feature = "http")]
         if self.journal.is_watched() {
@@ -160,8 +161,8 @@ impl Hub {
     }
 }
 
-/// A reader of events. It receives all events that occur after its creation by
-/// [`Flock::events`](crate::Flock::events).
+/// A reader of events, created by [`Flock::events`](crate::Flock::events). It receives all events
+/// from then on.
 #[derive(Debug)]
 pub struct Events {
     hub: Arc<Hub>,

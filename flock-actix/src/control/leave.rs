@@ -1,7 +1,7 @@
 //! How a nest leaves its flock.
 //!
-//! The first call spawns a task on the nest's control thread. The task keeps running even if its
-//! caller gives up, and all callers get the same outcome.
+//! The first call to `Flock::leave` spawns a task on the nest's control thread. The task keeps
+//! running even if that caller stops waiting, and all callers get the same outcome.
 
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
@@ -12,8 +12,8 @@ use tokio::sync::watch;
 use crate::control::core_handle::{Core, NestParts};
 use crate::error::RequestError;
 
-/// The deadline for the leave request. Effectively infinite: `Builder::leave_timeout` expires much
-/// earlier.
+/// The deadline for the request that tells the core to leave the flock. It is effectively infinite,
+/// because `Builder::leave_timeout` expires much earlier.
 const ANSWER_DEADLINE: Duration = Duration::from_secs(24 * 60 * 60);
 
 /// The timeout for each of the two shutdown steps after a nest has left:
@@ -31,7 +31,7 @@ pub struct Departure {
     pub left_behind: Vec<BirdName>,
 }
 
-/// The outcome of a nest's leave. The cell is empty until the leave begins.
+/// The outcome of leaving the flock. The cell is empty until the nest begins to leave.
 #[derive(Debug, Default)]
 pub(crate) struct Leave(OnceLock<watch::Receiver<Option<Result<Departure, RequestError>>>>);
 
@@ -40,15 +40,15 @@ impl Leave {
         self.0.get().is_some()
     }
 
-    /// Waits for the outcome of the leave, and returns whether the leave succeeded. Returns false
-    /// if no leave has begun.
+    /// Waits until the nest has finished leaving, and returns whether it succeeded. Returns false
+    /// at once if the nest hasn't begun to leave.
     async fn succeeds(&self) -> bool {
         let Some(mut outcome) = self.0.get().cloned() else { return false };
         let left = outcome.wait_for(Option::is_some).await;
         left.is_ok_and(|left| matches!(&*left, Some(Ok(_))))
     }
 
-    /// Returns a receiver for the outcome. The first call begins the leave.
+    /// Returns a receiver for the outcome. The first call makes the nest begin to leave.
     ///
     /// Drop the receiver right after reading the outcome. The nest delays stopping its threads
     /// until all callers have dropped their receivers.
@@ -99,7 +99,8 @@ impl Core {
         Ok(Departure { left_behind })
     }
 
-    /// Resolves if the nest shuts down without having left.
+    /// Resolves if the nest shuts down without leaving the flock first. Never resolves if the nest
+    /// leaves successfully.
     pub(crate) async fn failed(&self) {
         self.closed().await;
         if self.leave.succeeds().await {

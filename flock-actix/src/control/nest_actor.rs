@@ -25,7 +25,7 @@ use crate::runtime::lock;
 use crate::spans;
 use crate::transport::Links;
 
-/// The maximum number of birds that are sent to the worker threads at once.
+/// The maximum number of birds in one batch for the worker threads to start.
 const MAX_STARTED_TOGETHER: usize = 64;
 
 /// Roughly how many bytes the control thread allocates for a bird: its record in the registry and
@@ -55,12 +55,12 @@ pub(crate) struct NestActor {
     timer: Option<(Time, SpawnHandle)>,
     /// Whether anybody receives events, as last reported to the core.
     audience: bool,
-    /// The counts of lost casts and lost answers as of the last log line, and the earliest time for
-    /// the next log line.
+    /// Two values for logging lost messages: the counts of lost casts and lost answers when they
+    /// were last logged, and the earliest time to log them again.
     lost: ([u64; 2], Time),
     /// A copy of `Status::has_settled`, which can be read without the lock.
     has_settled: bool,
-    /// The spans of the birds that are moving away.
+    /// The tracing span of each bird that is moving to another nest.
     moves: BTreeMap<BirdName, tracing::Span>,
 }
 
@@ -96,7 +96,8 @@ impl NestActor {
         &self.nest
     }
 
-    /// Returns a receiver for the cause of this bird's end. `None` if there is no such bird.
+    /// Returns a receiver that reports why the bird ended, once it has. `None` if there is no such
+    /// bird.
     pub(crate) fn watch(&mut self, name: BirdName) -> Option<oneshot::Receiver<Cause>> {
         self.nest.find(&name)?;
         let (watcher, watch) = oneshot::channel();
@@ -187,7 +188,7 @@ impl NestActor {
             Effect::Dial { address } => self.links.dial(address),
             Effect::NotJoined { seeds } => self.end_joining(Err(StartError::NotJoined { seeds })),
             Effect::HangUp { peer, why } => {
-                // The text is escaped, because it may contain a name that another nest sent.
+                // Escape `why`, because it may contain an untrusted name from another nest.
                 tracing::info!(%peer, "closing the links to this peer: {}", why.escape_debug());
                 self.links.disconnect(peer);
             }
@@ -209,7 +210,8 @@ impl NestActor {
                     HatchOrder { name, fence, species, args, why, crashes, snapshot, merges };
                 self.starting.extend(self.plane.add_instance(order));
                 if self.starting.len() >= MAX_STARTED_TOGETHER {
-                    // The workers start these birds while this thread prepares the next ones.
+                    // Send a full batch now, so that the workers start these birds while this
+                    // thread prepares the next batch.
                     self.plane.start_instances(self.starting.drain(..));
                     heap::make_room(MAX_STARTED_TOGETHER * BYTES_PER_BIRD);
                 }

@@ -46,7 +46,8 @@ impl PendingRequests {
         first
     }
 
-    /// Stores the core's answer to one request until [`send_answers`](Self::send_answers).
+    /// Buffers the core's answer to one request. [`send_answers`](Self::send_answers) sends it
+    /// later.
     pub(crate) fn answer(&mut self, req: ReqId, answer: Answer) {
         let Some((&first, batch)) = self.batches.range_mut(..=req).next_back() else { return };
         if batch.unsent.is_empty() {

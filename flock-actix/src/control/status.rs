@@ -14,7 +14,8 @@ pub(crate) struct Status {
     pub(crate) has_settled: bool,
     pub(crate) lacks_quorum: bool,
     pub(crate) lacks_species: bool,
-    /// How many of this nest's birds can't run, because no nest has their species and labels.
+    /// How many of this nest's birds can't run anywhere, because no nest has both their species and
+    /// the labels that they require.
     pub(crate) unplaced: usize,
     /// Each seed and the result of dialling it. Empty unless this nest is the only member.
     pub(crate) unreached_seeds: Vec<(String, String)>,

@@ -66,8 +66,8 @@ pub(crate) struct Entry {
     news: AtomicBool,
     /// Set once the entry has been removed from the table.
     gone: AtomicBool,
-    /// Set while the instance waits for the next message because the inbox was empty. Written under
-    /// the lock.
+    /// Set while the instance is waiting for a message after finding the inbox empty. Only written
+    /// while `state` is locked.
     asleep: AtomicBool,
     pub(crate) home: Arc<DataPlane>,
     pub(crate) hash: u64,
@@ -99,9 +99,10 @@ pub(crate) struct State {
 struct Rare {
     /// Commands that the instance hasn't handled yet.
     commands: VecDeque<Command>,
-    /// A hatch that must wait until the current instance has ended.
+    /// A pending request to hatch the bird again once the current instance has ended.
     next: Option<HatchOrder>,
-    /// Wakes senders blocked on a full inbox when it has room again or the phase changes.
+    /// Senders wait on this while the inbox is full. It is notified when the inbox has room again
+    /// or the phase changes.
     room: Option<Arc<Notify>>,
     /// How many times the bird was restarted on this nest, and the reason for the last restart.
     restarts: (u32, String),
@@ -268,8 +269,8 @@ impl Entry {
         state.phase == Phase::Running && state.inbox.is_empty() && !state.is_kept_awake()
     }
 
-    /// Cancels an idle end if a guard from `Awake::keep` was taken during the save. Returns whether
-    /// the instance continues.
+    /// Keeps an idle instance from ending if a guard from `Awake::keep` was taken while the bird
+    /// was saving its state. Returns whether the instance keeps running.
     pub(crate) fn cancel_idle_end(&self) -> bool {
         self.with(|state| state.is_kept_awake() && !state.has_news() && state.enter(Phase::Running))
     }
@@ -285,7 +286,7 @@ impl Entry {
         });
     }
 
-    /// Marks an instance as running after its first poll.
+    /// Marks the instance as running. Call this after its first poll.
     pub(crate) fn run(&self) {
         let mut state = lock(&self.state);
         if state.enter(Phase::Running) {
@@ -356,11 +357,11 @@ impl Entry {
 
 #[derive(Clone, Debug)]
 pub(crate) enum Command {
-    /// End, because the bird no longer runs on this nest.
+    /// End the instance, because the bird no longer runs on this nest.
     End(EndWhy),
-    /// End, because the bird moves to another nest.
+    /// End the instance, because the bird is moving to another nest.
     Depart,
-    /// End, because the bird is idle.
+    /// End the instance, because the bird is idle.
     Idle,
     /// Merge this state, which comes from another instance of the bird.
     Merge(Bytes),
@@ -369,7 +370,8 @@ pub(crate) enum Command {
 /// The instance's side of its command queue. Once this is dropped, further commands are refused.
 pub(crate) struct Commands {
     pub(crate) entry: Arc<Entry>,
-    /// The instance's fencing token. The entry recognises the instance by this `Arc`.
+    /// The instance's fencing token. The entry also uses the address of this `Arc` to tell
+    /// instances apart.
     pub(crate) fence: Arc<AtomicU64>,
 }
 
@@ -391,8 +393,8 @@ impl Commands {
 
     /// Polls for the next command. Returns `None` once the queue is closed. If the queue is empty,
     /// the task is woken when a command arrives.
-    // An empty poll may skip registering the waker. That is safe because only the bird's own task
-    // polls, so the waker registered earlier is still the right one.
+    // If there are no commands, this may return `Pending` without registering the waker. That is
+    // safe: only the bird's own task polls, so the waker from an earlier poll is still valid.
     pub(crate) fn poll(&mut self, cx: &Context<'_>) -> Poll<Option<Command>> {
         if !self.entry.news.load(Ordering::Acquire) {
             return Poll::Pending;
@@ -435,10 +437,10 @@ impl Drop for Commands {
 
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct InboxLimits {
-    /// Number of calls and casts.
+    /// The maximum number of queued calls and casts.
     pub(crate) messages: usize,
-    /// Total size of messages from other nests, in bytes. An empty inbox accepts one message of any
-    /// size.
+    /// The maximum total size of messages from other nests, in bytes. An empty inbox accepts one
+    /// message of any size.
     pub(crate) bytes: usize,
 }
 
@@ -447,7 +449,7 @@ pub(crate) struct InboxLimits {
 #[derive(Default)]
 pub(crate) struct Inbox {
     first: Option<Envelope>,
-    /// Empty if `first` is `None`.
+    /// The messages after the first one. Always empty while `first` is `None`.
     rest: Option<Box<Rest>>,
 }
 

@@ -23,8 +23,8 @@ pub(super) struct Books {
     pub(super) fenced: usize,
 }
 
-/// Sends one transfer for each key. Halfway through, one client calls `event` while the other
-/// clients keep sending.
+/// Sends one transfer for each idempotency key in `keys`. Halfway through, one client runs the
+/// `event` callback (which kills a nest, for example) while the other clients keep sending.
 pub(super) fn send_during(
     cluster: &Cluster,
     keys: Range<usize>,

@@ -10,7 +10,8 @@ use std::process::{Child, Command};
 use anyhow::{Context as _, Result, ensure};
 use harness::{TempDir, retry};
 
-/// The server's user and group id when we run as root. PostgreSQL refuses to run as root.
+/// The user id and group id of `nobody`. PostgreSQL refuses to run as root, so if we are root, we
+/// start it as this user.
 const NOBODY: u32 = 65534;
 
 pub(super) struct Postgres {

@@ -29,8 +29,9 @@ pub async fn play(stage: &mut Stage) -> anyhow::Result<Partition> {
     stage.show.now("healing");
     let healed_at = Instant::now();
     try_join_all(stage.nests.iter().map(|nest| nest.done(Command::Heal))).await?;
-    // Right after the heal, each bird still runs on both sides. `settled.doubled` includes these
-    // expected duplicates, so ignore it. Look for duplicates after the flock has settled instead.
+    // Ignore `settled.doubled`. It lists the duplicates seen during the wait, and those are
+    // expected: when the partition heals, each bird still runs on both sides. Only duplicates that
+    // remain after the flock has settled count as failures.
     let settled = settle(&stage.all(), &stage.names, PATIENCE).await?;
     let seconds = healed_at.elapsed().as_secs_f64();
     stage.complain(settled.missing);

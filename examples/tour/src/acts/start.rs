@@ -42,8 +42,8 @@ pub async fn play(stage: &mut Stage) -> anyhow::Result<Figures> {
     Ok(Figures { nests: NESTS.len(), birds, started_ms, calls_ok, share, ..Figures::default() })
 }
 
-/// Asks the first nest for each nest's share of the birds. Records a complaint if a reported bird
-/// count is wrong.
+/// Asks the first nest how the birds are distributed over the nests. Records a problem if its count
+/// for a nest differs from the number of birds that really run there.
 async fn shares(stage: &mut Stage) -> anyhow::Result<BTreeMap<String, f64>> {
     let all = stage.names.len();
     let mut shares = BTreeMap::new();

@@ -114,8 +114,8 @@ async fn run(join: Vec<String>, command: Command) -> anyhow::Result<bool> {
     Ok(well)
 }
 
-/// Waits until a connection to or from a peer is refused, and returns the reason (for example, only
-/// one side has a key).
+/// Waits until an incoming or outgoing connection is refused, and returns the reason. For example,
+/// one nest may have a key while the other has none.
 async fn refused(mut events: Events) -> String {
     loop {
         match events.recv().await {

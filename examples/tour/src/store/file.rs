@@ -25,7 +25,7 @@ use anyhow::{Context as _, bail, ensure};
 const MAGIC: &str = "flock ticker positions format ";
 const VERSION: &str = "1";
 
-/// The digits of a position: enough for any `u64`.
+/// The number of digits in a stored position: enough for any `u64`.
 const DIGITS: usize = 20;
 
 /// Lines are padded to a multiple of this length, so that a position never crosses a page boundary.
@@ -120,8 +120,8 @@ impl Locked<'_> {
         parse_position(&digits).with_context(|| damaged(offset))
     }
 
-    /// Saves a position, unless a greater one is stored. This keeps an outdated instance of a
-    /// ticker from moving the position back.
+    /// Saves a position, unless a greater one is already stored. So an outdated instance of a
+    /// ticker can't move the position backwards.
     ///
     /// During a partition, both sides run the ticker and write to this file. The store accepts
     /// writes from both, because the tour wants both sides to answer. To allow only one writer, you

@@ -21,21 +21,23 @@ impl Builder {
         self
     }
 
-    /// Sets the idle timeout of this species. A bird ends after `time` without messages or pending
-    /// replies. The timeout may fire up to 25% late. Default: never.
+    /// Sets the idle timeout of this species. A bird ends once it has been idle for `time`. It is
+    /// idle while it receives no messages and has no replies pending. The timeout may fire up to
+    /// 25% late. Default: never.
     ///
     /// The next call or [reminder](crate::Reminders) hatches the bird again. Its state is lost,
     /// unless [`Bird::before_idle_end`] saves it. Timers and spawned futures don't keep a bird
     /// awake, but [`Awake`](crate::Awake) does.
     ///
-    /// An idle timeout also changes what happens when a nest dies. A bird with a checkpoint
-    /// restarts right away. A bird without one hatches only when it is next needed.
+    /// An idle timeout also changes how these birds recover when their nest dies. A bird with a
+    /// checkpoint restarts right away. A bird without one hatches only when it is next needed.
     pub fn idle_after<B: Bird>(mut self, time: Duration) -> Self {
         self.idle_times.push((B::SPECIES, time));
         self
     }
 
-    /// Validates the labels and the zone. Copies the hosting rules of each species into `hosting`.
+    /// Validates the labels and the zone, and applies the idle timeouts to their species. Then
+    /// copies each species' rules into `self.hosting`.
     pub(super) fn prepare_hosting(&mut self) -> Result<(), StartError> {
         let mut texts = self.hosting.labels.iter().chain(&self.hosting.zone);
         if let Some(bad) = texts.find(|text| NestName::new(text).is_err()) {

@@ -22,7 +22,7 @@ pub(super) struct HttpSettings {
     access: Access,
 }
 
-/// The HTTP parts of a nest that is about to start.
+/// The HTTP site and its optional listener, both prepared before the nest starts.
 pub(super) struct Prepared(Site, Option<TcpListener>);
 
 impl Builder {
@@ -44,8 +44,8 @@ impl Builder {
         self
     }
 
-    /// Sets the host names under which the live page may be opened. `localhost` and IP addresses
-    /// are always allowed.
+    /// Sets the host names that may appear in the live page's URL. `localhost` and IP addresses are
+    /// always allowed.
     pub fn http_hosts(mut self, names: impl IntoIterator<Item = impl Into<String>>) -> Self {
         self.http.access.hosts = names.into_iter().map(Into::into).collect();
         self

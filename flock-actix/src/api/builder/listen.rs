@@ -46,8 +46,8 @@ impl Builder {
     /// without one refuse each other.
     ///
     /// The nest's [name](Self::name) must be in its certificate. If you set no name and the
-    /// certificate contains exactly one name, the nest uses that one. With both a key and
-    /// certificates, the start fails with `StartError::KeyAndCertificate`.
+    /// certificate contains exactly one name, the nest uses that one. If you set both a key and
+    /// certificates, the nest fails to start with `StartError::KeyAndCertificate`.
     #[cfg(feature = "tls")]
     pub fn tls(mut self, certificates: Tls) -> Self {
         self.tls = Some(certificates);
@@ -73,8 +73,8 @@ impl Builder {
         Ok(())
     }
 
-    /// Checks that the nest's name is in its certificate. Otherwise other nests would refuse this
-    /// nest. A nest without a name takes the name from its certificate, if there is exactly one.
+    /// Checks that the nest's name is in its certificate, because peers would refuse the nest
+    /// otherwise. If no name is set and the certificate contains exactly one, uses that name.
     pub(super) fn check_certificate(&mut self) -> Result<(), StartError> {
         #[cfg(feature = "tls")]
         if let Some(tls) = &self.tls {
@@ -99,8 +99,8 @@ impl Builder {
         executors: &Executors,
     ) -> Result<Listener, StartError> {
         let (host, bind) = (self.host.clone(), self.bind.clone());
-        // The DNS lookup and the bind run on the control thread. They need tokio, and the caller
-        // may use another runtime.
+        // Resolve and bind the address on the control thread. Both steps need tokio, and the caller
+        // may be using another runtime.
         let found = executors
             .control
             .spawn(async move { sockets::resolve(&host, &bind, LOOKUP_TIMEOUT).await })

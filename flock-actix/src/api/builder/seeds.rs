@@ -38,7 +38,8 @@ impl Builder {
     }
 }
 
-/// Returns why a text isn't `host:port`, or `None` if it is.
+/// Checks that `seed` has the form `host:port`. Returns the problem, or `None` if the seed is
+/// valid.
 fn fault(seed: &str) -> Option<&'static str> {
     if seed.contains(|c: char| c.is_whitespace() || ",;".contains(c)) {
         return Some("it looks like several addresses: pass each as a seed of its own");

@@ -99,7 +99,7 @@ impl fmt::Debug for SomeFailed {
 impl fmt::Display for SomeFailed {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{} of {} failed", self.failed.len(), self.of)?;
-        // A rolled back start is a consequence of another failure, not a cause.
+        // Rollback errors are never the root cause: some other failure triggered the rollback.
         let is_cause = |e: &RequestError| {
             !matches!(e, RequestError::RolledBack | RequestError::NotRolledBack(_))
         };

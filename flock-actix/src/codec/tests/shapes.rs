@@ -1,4 +1,4 @@
-//! An enum with values of many types, and random values of it.
+//! A test enum whose variants cover many types, and a generator of random values for it.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -148,8 +148,8 @@ impl Shape {
             }),
             _ => {
                 let shape = Self::random(dice, deep - 1);
-                // serde buffers the values of untagged enums, and can't decode 128-bit numbers from
-                // that buffer.
+                // Don't put 128-bit numbers in an untagged enum. serde decodes such enums through a
+                // buffer that doesn't support these numbers.
                 match format!("{shape:?}").contains("Wide") {
                     true => shape,
                     false => Self::Untagged(Untagged::Named { shape: shape.into() }),

@@ -14,8 +14,9 @@ pub(super) const BIN: [u8; 3] = [0xc4, 0xc5, 0xc6];
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Kind {
     List,
-    /// A list of `u8`, written as bytes. serde doesn't announce the type of a list's elements. So a
-    /// long list starts as a byte list, and is converted when an element isn't a `u8`.
+    /// A list of `u8`, written as raw bytes. serde doesn't announce the type of a list's elements,
+    /// so the encoder assumes that a long list contains bytes. If an element turns out not to be a
+    /// `u8`, the encoder rewrites the list as an ordinary one.
     ByteList,
     Map,
     JsonNumber,
@@ -97,7 +98,7 @@ pub(in crate::codec) struct Parts<'w> {
 }
 
 impl<'w> Parts<'w> {
-    /// Starts a list, map or struct, whose contents have this depth.
+    /// Starts a list, map or struct. `depth` is the nesting depth of its contents.
     #[inline]
     pub(super) fn begin(
         output: &'w mut Output,

@@ -1,4 +1,4 @@
-//! The recent events of this nest with sequence numbers, for the live page.
+//! A numbered log of this nest's recent events, which the live page displays.
 
 use std::collections::VecDeque;
 use std::sync::Mutex;
@@ -17,7 +17,8 @@ const KEPT: usize = 2048;
 /// The maximum number of entries that one read returns from each queue.
 const PER_READ: usize = 512;
 
-/// After each read of the journal, the live page counts as open for this many seconds.
+/// After each read of the journal, assume for this many seconds that somebody is watching the live
+/// page.
 const WATCHED_FOR: u8 = 5;
 
 #[derive(Debug, Default)]
@@ -46,11 +47,11 @@ struct Entry {
 #[derive(Clone, Debug)]
 enum Content {
     Event(Event),
-    /// What an operator did through the API.
+    /// An action that an operator performed through the HTTP API.
     Action(String),
 }
 
-/// An entry as the API shows it.
+/// A journal entry in the form that the HTTP API returns.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct Line {
     pub(crate) time_ms: u64,

@@ -19,8 +19,8 @@ const MAX_LINES: u32 = 8;
 /// [`LAST_PAUSE`].
 const FIRST_PAUSE: Duration = Duration::from_secs(10);
 
-/// The longest delay between summaries of suppressed events. The rate limit for a kind of event
-/// also resets after this long without such an event.
+/// The longest delay between summaries of suppressed events. Also, if a kind of event doesn't occur
+/// for this long, its rate limit is reset.
 const LAST_PAUSE: Duration = Duration::from_secs(600);
 
 /// Writes events to the log, with a limit for each kind of event.
