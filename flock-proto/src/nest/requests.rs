@@ -44,9 +44,9 @@ pub(crate) struct Requests {
     served: NameMap<LiteMap<Key, Box<Served>>>,
     /// The number of requests in `served`.
     serving: usize,
-    /// Requests that are waiting for permission to execute, each with its bird's name. The
-    /// requesting nest grants permission in a `Claimed` message. It permits only one nest at a
-    /// time, so that duplicates on other nests aren't executed.
+    /// Requests that are waiting for permission to execute, each with its bird's name. After a
+    /// retry, the same request may be waiting on several nests. So each nest asks the request's
+    /// sender first, and the sender lets only one of them execute it (`Claimed`).
     claimed: BTreeMap<Key, BirdName>,
     claims_sent: u64,
     /// Registry operations that all members must acknowledge before a stop request can continue.

@@ -134,7 +134,7 @@ impl View {
     }
 
     /// The hash ring of the `Up` members. If they all have weight 0, the ring uses the weights
-    /// planned for the next rebalance (`due`). Otherwise no name would have an owner.
+    /// planned for the next rebalance (`due`), so that names still have owners.
     pub fn ring(&self) -> &Ring {
         &self.placement.ring
     }

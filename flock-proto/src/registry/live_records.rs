@@ -134,7 +134,7 @@ impl LiveRecords {
         after.map_or(self.total(), |after| self.sum_below(after)) - self.sum_below(*hashes.start())
     }
 
-    /// Returns the digest and the number of the records whose hashes are lower than `hash`.
+    /// Counts the records whose hashes are lower than `hash`, and computes their combined digest.
     fn sum_below(&self, hash: u64) -> Sum {
         let (mut sum, mut at, mut depth) = (Sum::default(), 0, 0);
         while let Some(first) = self.tree.first_part(at) {
