@@ -248,7 +248,9 @@ pub enum RequestError {
 #[non_exhaustive]
 pub enum CallError {
     /// No bird of this name exists. Nothing was handled.
-    #[error("no bird of this name exists")]
+    #[error(
+        "no bird of this name exists; start it, or check that `OnDemand::args` accepts the name"
+    )]
     NoSuchBird,
     /// The bird's species doesn't match the type of the [`BirdRef`](crate::BirdRef). Nothing was
     /// handled.

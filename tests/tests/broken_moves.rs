@@ -172,7 +172,12 @@ fn a_bird_that_is_stopped_during_its_move_runs_nowhere_afterwards() {
     assert_eq!(all_count_on(&nests, &birds, &mut call_ledger, &BTreeSet::new()), 0);
     for nest in ["nest-0", "nest-1", "nest-2"] {
         for gone in nests.raise_once(nest, &held, SOON) {
-            assert_eq!(gone.told, Err("no bird of this name exists".into()), "{}", gone.name);
+            assert_eq!(
+                gone.told,
+                Err(flock_actix::CallError::NoSuchBird.to_string()),
+                "{}",
+                gone.name
+            );
         }
     }
 }

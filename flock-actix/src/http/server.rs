@@ -29,7 +29,7 @@ pub(crate) fn start(flock: Flock, listener: TcpListener) -> io::Result<()> {
 async fn serve(flock: &Flock, listener: TcpListener) -> io::Result<()> {
     tracing::info!(
         nest = flock.name(),
-        "serving probes and metrics at http://{}/",
+        "serving the live page, probes and metrics at http://{}/",
         listener.local_addr()?
     );
     let (served, watched) = (flock.clone(), flock.clone());

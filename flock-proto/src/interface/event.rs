@@ -160,7 +160,7 @@ pub enum Event {
     /// event is repeated at growing intervals.
     Alone {
         /// A text in two parts. The first is this nest's situation: it is still joining, has
-        /// founded its own flock, or has lost its flock. The second lists the seeds with their last
+        /// founded its own flock, or has lost its peers. The second lists the seeds with their last
         /// dial errors.
         why: String,
     },

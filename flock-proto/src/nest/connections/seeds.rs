@@ -141,7 +141,7 @@ impl Nest {
             self.connections.reminder = Some((self.now + pause, (pause * 2).min(LAST_REMINDER)));
             let state = match self.state {
                 NestState::Joining => "it is still joining, and keeps dialling",
-                _ if self.joining.had_contact() => "it has lost its flock, and keeps dialling",
+                _ if self.joining.had_contact() => "its peers are gone, and it keeps dialling",
                 _ => "it has founded a flock of its own, and keeps dialling",
             };
             self.report(Event::Alone { why: format!("{state}: {}", why.join("; ")) });
