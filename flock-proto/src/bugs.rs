@@ -62,7 +62,7 @@ bugs! {
     EarlyRestarts "early-restarts" "I1",
     /// Bug: when an instance ends, only the bird's current owner is notified. A former owner keeps
     /// waiting for the instance to end.
-    UntoldFormerOwners "untold-former-owners" "I5",
+    UntoldFormerOwners "untold-former-owners" "L4",
     /// Bug: a bird's state is dropped if no nest can run the bird.
     DroppedUnplaced "dropped-unplaced" "I15",
     /// Bug: calls follow a cached route after the bird's record has changed.

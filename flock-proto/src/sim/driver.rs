@@ -298,6 +298,12 @@ impl World {
         if whole && self.checks.lives_of(&name) > 0 {
             let mut others = self.hosts_seen_by(host);
             others.retain(|other| self.hosts_seen_by(*other).contains(&host));
+            if self.nest(host).is_some_and(|nest| !nest.view().is_uniform()) {
+                // The winner of a name conflict may need another nest than the loser. That nest
+                // hatches the winner without waiting for the loser to end.
+                let birth_on = |other: usize| self.hosts[other].body.table.get(&name)?.birth;
+                others.retain(|&other| birth_on(other) == Some(birth));
+            }
             self.checks.check_meeting(&name, host, &others);
         }
         self.checks.check_ended(&name, birth);

@@ -227,7 +227,9 @@ impl World {
         self.checks.wakes = self.checks.wakes.max(self.now + span);
         self.freeze_long(host, span);
         self.hosts[host].skew -= span.as_micros() as i64;
-        self.checks.on_sleep(host, span);
+        for deadline in self.checks.on_sleep(host, span) {
+            self.later(deadline.since(self.now), host, Later::Sweep);
+        }
         self.later(span + DEADLINE, host, Later::Sweep);
         self.later(span, host, Later::SystemClock);
     }

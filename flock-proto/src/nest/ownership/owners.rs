@@ -66,7 +66,7 @@ impl Nest {
         if let Some(snap) = snap.filter(|_| !planted(Bug::DroppedUnplaced)) {
             // Include any checkpoint stored here, because it may be newer than the state that
             // another nest has offered.
-            let mut snap = self.with_copy(record, Why::NestLost, snap);
+            let mut snap = self.with_copy(record, Why::Move, snap);
             // Issue a new fencing token. With the old token, the next owner could mistake the
             // hand-over for a duplicate.
             snap.fence = self.next_fence(name, snap.fence);

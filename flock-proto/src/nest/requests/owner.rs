@@ -263,6 +263,7 @@ impl Nest {
         let bird = self.ownership.bird(name).map(|bird| bird.birth);
         let snap = self.ownership.snap(name).map(|snap| snap.birth);
         let listed = self.agreement.listed(name).map(|(_, listed)| listed.birth);
+        let listed = listed.filter(|&it| !planted(Bug::DeniedBirths) || self.registry.covers(it));
         let mut births = bird.into_iter().chain(snap).chain(listed);
         births.all(|birth| self.registry.is_alive(name, birth))
     }

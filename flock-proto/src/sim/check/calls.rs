@@ -62,10 +62,14 @@ impl Checks {
     }
 
     /// Extends the deadlines of a host's calls, because its clocks stop while the machine sleeps.
-    pub(in crate::sim) fn on_sleep(&mut self, host: usize, span: Duration) {
-        for made in self.made.values_mut().filter(|made| made.host == host) {
+    /// Returns the new deadlines.
+    pub(in crate::sim) fn on_sleep(&mut self, host: usize, span: Duration) -> Vec<Time> {
+        let calls = self.made.values_mut().filter(|made| made.host == host);
+        let extend = |made: &mut Made| {
             made.deadline += span;
-        }
+            made.deadline
+        };
+        calls.map(extend).collect()
     }
 
     fn latest_end(&self, made: &Made) -> Time {

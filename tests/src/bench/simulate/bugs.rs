@@ -86,6 +86,9 @@ mod hunt {
         for bug in bugs {
             let kind = plot.kind.unwrap_or_else(|| fit_for(bug));
             let seconds = seconds.unwrap_or_else(|| length_of(kind));
+            // This bug needs many requests for one name, which a small flock makes more likely.
+            let is_small = bug == Bug::UntoldFormerOwners && !options.is_given("--names");
+            let plot = if is_small { Plot { nests: 3, names: 4, ..plot } } else { plot };
             hunted.push(hunt(bug, &Plot { kind: Some(kind), seconds, ..plot }, first..last));
             let (done, name) = (hunted.len(), bug.name());
             progress.now(format_args!("{done} of {of} bugs, the last was {name}"));
