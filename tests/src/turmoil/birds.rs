@@ -99,7 +99,10 @@ impl Bird for Fussy {
 
     async fn hatch(_: u64, bird: &Hatching) -> anyhow::Result<Self> {
         tokio::time::sleep(Duration::from_millis(ledger::below(300))).await;
-        anyhow::ensure!(ledger::below(4) > 0, "random failure");
+        if ledger::below(4) == 0 {
+            ledger::hatch_fails(bird.name().as_str(), bird.nest().as_str(), bird.why());
+            anyhow::bail!("random failure");
+        }
         Ok(Self(Life::begin(bird)))
     }
 }

@@ -55,6 +55,9 @@ pub(super) struct Ledger {
     /// For each bird and nest, the times at which the nest restarted the bird after crashes. The
     /// list is cleared when the bird starts on the nest for another reason, such as a move.
     restarts: BTreeMap<(String, String), Vec<u64>>,
+    /// Each bird and nest whose first hatch there has failed. Flock retries such a hatch with the
+    /// reason `Crash`, although no instance has crashed.
+    retried: BTreeSet<(String, String)>,
     /// The fencing token of each bird's latest instance.
     fences: BTreeMap<String, Fence>,
     requests: Requests,
@@ -82,6 +85,7 @@ impl Ledger {
             lives: BTreeMap::new(),
             last_life: 0,
             restarts: BTreeMap::new(),
+            retried: BTreeSet::new(),
             fences: BTreeMap::new(),
             requests: Requests::new(),
         }
@@ -100,8 +104,9 @@ impl Ledger {
     /// Checks that a nest doesn't restart a bird more often than the limit allows (invariant I12).
     fn count_restart(&mut self, bird: &str, nest: &str, why: HatchWhy) {
         let now = self.now;
+        let is_first = self.retried.remove(&(bird.into(), nest.into()));
         let restarts = self.restarts.entry((bird.into(), nest.into())).or_default();
-        if why != HatchWhy::Crash {
+        if is_first || why != HatchWhy::Crash {
             return restarts.clear();
         }
         restarts.retain(|at| now - at < RESTART_WINDOW);
@@ -234,6 +239,13 @@ pub(super) fn request_ended(number: u64, host: &str, outcome: Result<(), super::
             _ => {}
         }
     });
+}
+
+/// Records a failed hatch, so that its retry doesn't count as a restart.
+pub(super) fn hatch_fails(bird: &str, nest: &str, why: HatchWhy) {
+    if why != HatchWhy::Crash {
+        with(|ledger| ledger.retried.insert((bird.into(), nest.into())));
+    }
 }
 
 /// Records a new instance of a bird, checks the bird's restart limit, and returns the instance's
