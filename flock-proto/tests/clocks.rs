@@ -97,6 +97,28 @@ fn fences_grow_even_if_the_clock_is_set_back() {
     assert!(fence_on(&mut flock, 0, "wren") > before);
 }
 
+/// Timestamps never decrease, so those of a nest that has set its clock back still show the old
+/// time. They must not keep the other nests from correcting their clocks.
+#[test]
+fn clocks_are_set_back_on_one_nest_after_the_other() {
+    let mut flock = Direct::none();
+    flock.add(HOUR, |_, _| {});
+    flock.add(HOUR, |_, _| {});
+    flock.come_up();
+    let corrected = (-HOUR_MICROS, None);
+    flock.muted.insert(1);
+    flock.feed(0, Input::SystemClock { ahead: -HOUR_MICROS });
+    flock.pass(Duration::from_secs(3));
+    flock.add(Duration::ZERO, |_, _| {});
+    flock.pass(Duration::from_millis(500));
+    assert_eq!(flock.clocks.get(&0), Some(&corrected));
+    flock.muted.clear();
+    flock.pass(Duration::from_secs(5));
+    flock.feed(1, Input::SystemClock { ahead: -HOUR_MICROS });
+    flock.pass(Duration::from_secs(5));
+    assert_eq!(flock.clocks.get(&1), Some(&corrected));
+}
+
 /// While a virtual machine is suspended, none of its clocks advances. The clocks are corrected when
 /// the machine continues.
 #[test]

@@ -175,17 +175,33 @@ impl Nest {
         self.clocks.wall.is_system(self.now, clock) && !self.is_system_clock_wrong()
     }
 
+    /// Runs once a second. Sends the system clock's time to all peers if this nest's timestamps
+    /// don't show that time.
+    ///
+    /// This is the case during a dispute, and also after the nest has adopted an earlier time,
+    /// because timestamps never decrease. Without the report, peers would count these timestamps as
+    /// votes for the old time, and would never adopt the new time themselves.
+    pub(super) fn send_system_clock(&mut self) {
+        let wall = &self.clocks.wall;
+        let stamps_are_ahead =
+            self.last_stamp().time() > self.wall_time() + self.config.max_clock_skew;
+        let Some(system) = wall.disputed().or(stamps_are_ahead.then_some(wall.ahead())) else {
+            return;
+        };
+        let reads = SystemClock { micros: self.now.shifted(system).as_micros() };
+        // Members without a direct link get this nest's timestamps through a relay.
+        let peers: BTreeSet<NestId> =
+            self.connections.linked().chain(self.view().others()).collect();
+        self.send_to_all(peers, &Frame::SystemClock(reads));
+    }
+
     /// Runs once a second, and acts only while a large jump of the system clock is unconfirmed.
-    /// Sends the new time to all peers, and reports `ClockSkew` if the peers' clocks show that the
-    /// jump was wrong.
+    /// Reports `ClockSkew` if the peers' clocks show that the jump was wrong.
     pub(super) fn settle_dispute(&mut self) {
         let Some(system) = self.clocks.wall.disputed() else { return };
         let now = self.now;
         self.clocks.dispute.sides.retain(|_, (_, at)| now < *at + HEARD_FOR);
         self.clocks.dispute.doubters.retain(|_, at| now < *at + HEARD_FOR);
-        let reads = SystemClock { micros: now.shifted(system).as_micros() };
-        let peers: Vec<NestId> = self.connections.linked().collect();
-        self.send_to_all(peers, &Frame::SystemClock(reads));
         if self.is_system_clock_wrong() && !self.clocks.dispute.reported {
             self.clocks.dispute.reported = true;
             let ahead_ms = system.saturating_sub(self.clocks.wall.ahead()) / 1000;

@@ -159,6 +159,7 @@ impl Nest {
             self.send_reminders_digest(with, false);
         }
         self.retire_dead();
+        self.send_system_clock();
         self.settle_dispute();
         self.retry_checkpoints();
         self.maintain_demand();
