@@ -10,6 +10,7 @@
 //! - `rebalance`: decides when birds move to new nests, and how many.
 //! - `quorum`: waits until enough nests are up, and forgets dead nests.
 //! - `leave`: leaves the flock.
+//! - `without_http`: makes the compiler name the feature `http` if it is missing.
 
 pub(crate) mod builder;
 pub(crate) mod bulk;
@@ -21,3 +22,5 @@ pub(crate) mod quorum;
 pub(crate) mod rebalance;
 pub(crate) mod reminders;
 pub(crate) mod request;
+#[cfg(not(feature = "http"))]
+mod without_http;

@@ -295,7 +295,7 @@ pub enum CallError {
     /// [on-demand](crate::OnDemand) bird fails, the nest doesn't try again until the next call.
     ///
     /// Callers that run an older Flock version get [`TimedOut`](Self::TimedOut) instead.
-    #[error("the bird could not hatch; try again later: {}", Shown(reason))]
+    #[error("the bird could not hatch: {}", Shown(reason))]
     NotHatched {
         /// Why the last hatch failed.
         reason: String,

@@ -142,7 +142,10 @@ impl Nest {
             let state = match self.state {
                 NestState::Joining => "it is still joining, and keeps dialling",
                 _ if self.joining.had_contact() => "its peers are gone, and it keeps dialling",
-                _ => "it has founded a flock of its own, and keeps dialling",
+                _ => {
+                    "it has founded a flock of its own (check the seeds; `Builder::join_only` \
+                     makes this an error), and keeps dialling"
+                }
             };
             self.report(Event::Alone { why: format!("{state}: {}", why.join("; ")) });
         }
