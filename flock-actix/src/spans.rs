@@ -8,12 +8,14 @@ use flock_proto::{BirdName, NestName};
 use tracing::field::Empty;
 use tracing::{Level, Span, debug_span};
 
-/// Whether the subscriber wants Flock's spans.
+use crate::runtime::log_interest::may_want_debug;
+
+/// Whether the subscriber may want Flock's spans.
 #[inline(always)]
 pub(crate) fn are_on() -> bool {
     #[cold]
     fn is_target_on() -> bool {
-        tracing::span_enabled!(Level::DEBUG)
+        may_want_debug!(SPAN)
     }
     tracing::level_enabled!(Level::DEBUG) && is_target_on()
 }

@@ -70,7 +70,7 @@ fn install_subscriber() -> InMemorySpanExporter {
 }
 
 #[tokio::test]
-async fn one_trace_covers_a_call_over_two_nests_and_a_healthy_flock_logs_no_warning() {
+async fn one_trace_covers_a_call_over_two_nests_and_the_log_has_exactly_the_expected_warnings() {
     let exporter = install_subscriber();
     let spans = || exporter.get_finished_spans().unwrap();
     let flock = TestFlock::with(2, |nest| nest.species::<Counter>().species::<Proxy>()).await;
@@ -80,6 +80,8 @@ async fn one_trace_covers_a_call_over_two_nests_and_a_healthy_flock_logs_no_warn
     far.send(Add(1)).instrument(info_span!("call")).await.unwrap();
     info_span!("cast").in_scope(|| far.do_send(Add(1)));
     let routed = info_span!("router").in_scope(|| Call::new(&near, Add(1)));
+    drop(Call::new(&near, Add(1)));
+    tracing::warn!("the program's own warning");
     nest.router().send(routed).await.unwrap().unwrap();
     for expected in [
         &["call", "flock.call", "flock.handle nest-1", "flock.call", "flock.handle nest-0"][..],
@@ -104,6 +106,11 @@ async fn one_trace_covers_a_call_over_two_nests_and_a_healthy_flock_logs_no_warn
     wait_for("flock.join", "nest", "nest-1").await;
     wait_for("flock.hatch", "bird", &name).await;
 
+    // A healthy flock logs no warning. The log has a per-layer filter, which must lose neither the
+    // program's warnings nor Flock's.
+    let log = || fs::read_to_string(WARNINGS).unwrap();
+    assert!(log().lines().count() == 1 && log().contains("the program's own warning"), "{}", log());
+
     // A nest that runs the first release of Flock doesn't announce tracing support in its
     // handshake. Calls to that nest therefore carry no trace context, and the handler there begins
     // a new trace.
@@ -116,5 +123,5 @@ async fn one_trace_covers_a_call_over_two_nests_and_a_healthy_flock_logs_no_warn
     near.send(Add(1)).await.unwrap();
     assert_eq!(wait_for("flock.handle", "nest", "old").await.parent_span_id, SpanId::INVALID);
     assert_eq!(old.counters().await.unknown_frames, 0);
-    assert_eq!(fs::read_to_string(WARNINGS).unwrap(), "");
+    assert!(log().contains("old runs an older version"), "{}", log());
 }

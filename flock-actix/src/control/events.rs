@@ -14,6 +14,7 @@ use tokio::sync::Notify;
 
 use crate::control::events::log::EventLog;
 use crate::runtime::lock;
+use crate::runtime::log_interest::may_want_debug;
 use crate::transport::LogLimiter;
 
 /// How many unread events are kept for readers. A reader that is further behind loses the oldest
@@ -138,7 +139,7 @@ impl Hub {
         if self.journal.is_watched() {
             return true;
         }
-        lock(&self.recent).readers > 0 || tracing::enabled!(tracing::Level::DEBUG)
+        lock(&self.recent).readers > 0 || may_want_debug!(EVENT)
     }
 
     pub(crate) fn listen(self: &Arc<Self>) -> Events {

@@ -1,0 +1,27 @@
+//! Asks whether the `tracing` subscriber may want a module's debug output.
+//!
+//! Don't use `tracing::enabled!` or `span_enabled!` for this. A per-layer filter of
+//! `tracing-subscriber` stores its answer to these macros, and applies it to the thread's next
+//! event. The layer then drops that event, even if it is a warning or belongs to the application.
+
+/// False if the subscriber rejects all debug-level spans or events of the calling module. The
+/// argument is `SPAN` or `EVENT`. A filter that decides case by case always counts as interested.
+macro_rules! may_want_debug {
+    ($kind:ident) => {{
+        use tracing_core::callsite::DefaultCallsite;
+        use tracing_core::{Kind, Level, Metadata};
+
+        static CALLSITE: DefaultCallsite = DefaultCallsite::new(&METADATA);
+        static METADATA: Metadata<'static> = tracing_core::metadata! {
+            name: "interest",
+            target: module_path!(),
+            level: Level::DEBUG,
+            fields: &[],
+            callsite: &CALLSITE,
+            kind: Kind::$kind.hint(),
+        };
+        tracing::level_enabled!(Level::DEBUG) && !CALLSITE.interest().is_never()
+    }};
+}
+
+pub(crate) use may_want_debug;
