@@ -22,5 +22,6 @@ mod scale;
 mod scenarios;
 mod seals;
 mod simulator;
+mod standby;
 mod stories;
 mod streaming;

@@ -32,6 +32,8 @@ pub(crate) struct Direct {
     pub(crate) started: Vec<(usize, BirdName)>,
     /// Why each bird last hatched.
     pub(crate) why: BTreeMap<BirdName, Why>,
+    /// The last state from which each bird was restored.
+    pub(crate) restored: BTreeMap<BirdName, Bytes>,
     /// Birds that were told to stop so that they can move to another nest.
     pub(crate) departing: Vec<(usize, BirdName, Fence)>,
     /// The states of duplicate instances, which the surviving birds were told to merge.
@@ -77,6 +79,7 @@ impl Direct {
             comparisons: 0,
             started: Vec::new(),
             why: BTreeMap::new(),
+            restored: BTreeMap::new(),
             departing: Vec::new(),
             merged: Vec::new(),
             clocks: BTreeMap::new(),
@@ -300,7 +303,8 @@ impl Direct {
                     }
                 }
                 Effect::Dial { address } => self.dial(at, address),
-                Effect::Hatch { name, fence, why, .. } => {
+                Effect::Hatch { name, fence, why, snapshot, .. } => {
+                    self.restored.extend(snapshot.map(|state| (name.clone(), state)));
                     self.why.insert(name.clone(), why);
                     self.hatching.push((at, name, fence));
                 }

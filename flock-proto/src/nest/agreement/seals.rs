@@ -109,6 +109,17 @@ impl Nest {
         self.resend_asks(None);
     }
 
+    /// Makes this nest wait for new `Seal` messages if the nest `gone` disappeared before it had
+    /// handed over all its birds.
+    ///
+    /// This nest already owns those birds, so it would otherwise hatch them at once. But their
+    /// checkpoints may be on a third nest, which lists them in its next `Seal` message.
+    pub(crate) fn await_checkpoints_of(&mut self, gone: NestId) {
+        if !self.listed_by(gone).is_empty() {
+            self.agreement.gained.add_all();
+        }
+    }
+
     pub(crate) fn send_seal(&mut self, to: NestId) {
         let wanted = self.is_seal_wanted(to);
         self.send_seal_and(to, wanted);

@@ -137,6 +137,7 @@ impl Nest {
         self.out.push(Effect::Publish(view.clone()));
         for gone in before.members().iter().filter(|m| view.member(m.id).is_none()) {
             self.note_gone(gone.id, &gone.name);
+            self.await_checkpoints_of(gone.id);
             self.forget_member(gone.id);
         }
         for new in view.members().iter().filter(|m| before.member(m.id).is_none()) {

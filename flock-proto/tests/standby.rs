@@ -1,0 +1,40 @@
+//! Tests in which a nest dies while its birds' checkpoints are on other nests.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use flock_proto::Input;
+
+use crate::direct::Direct;
+
+/// The new nest already owns the birds' names when their old nest dies, so it gains nothing by that
+/// death. It must still wait for the checkpoints, which a third nest holds.
+#[test]
+fn birds_keep_their_checkpoints_if_their_nest_dies_before_it_hands_them_over() {
+    let mut flock = Direct::of(2);
+    for name in flock.names_of(1, "robin", 30) {
+        let start = flock.start(&name, 1);
+        flock.feed(1, start);
+    }
+    flock.pass(Duration::from_millis(100));
+    let birds = flock.hatching.clone();
+    flock.hatch();
+    let state = Bytes::from_static(b"acknowledged");
+    for (at, name, fence) in birds {
+        flock.feed(at, Input::Checkpoint { name, fence, number: 1, snapshot: Some(state.clone()) });
+    }
+    flock.bring();
+    assert_eq!(flock.nest(0).copies().0, 30);
+
+    flock.add(Duration::ZERO, |_, _| {});
+    flock.come_up();
+    flock.pass(Duration::from_secs(1));
+    assert!(!flock.departing.is_empty(), "no hand-over has begun");
+    flock.kill(1);
+    flock.pass(Duration::from_secs(2));
+
+    assert_eq!(flock.hatching.len(), 30);
+    for (_, name, _) in &flock.hatching {
+        assert_eq!(flock.restored.get(name), Some(&state), "{name}");
+    }
+}
