@@ -70,7 +70,7 @@ fn install_subscriber() -> InMemorySpanExporter {
 }
 
 #[tokio::test]
-async fn one_trace_covers_a_call_over_two_nests_and_the_log_has_exactly_the_expected_warnings() {
+async fn one_trace_covers_a_call_over_two_nests_and_only_expected_warnings_are_logged() {
     let exporter = install_subscriber();
     let spans = || exporter.get_finished_spans().unwrap();
     let flock = TestFlock::with(2, |nest| nest.species::<Counter>().species::<Proxy>()).await;
@@ -80,6 +80,7 @@ async fn one_trace_covers_a_call_over_two_nests_and_the_log_has_exactly_the_expe
     far.send(Add(1)).instrument(info_span!("call")).await.unwrap();
     info_span!("cast").in_scope(|| far.do_send(Add(1)));
     let routed = info_span!("router").in_scope(|| Call::new(&near, Add(1)));
+    // Creating a call asks the subscriber about spans. That must not suppress the next log line.
     drop(Call::new(&near, Add(1)));
     tracing::warn!("the program's own warning");
     nest.router().send(routed).await.unwrap().unwrap();
@@ -123,5 +124,9 @@ async fn one_trace_covers_a_call_over_two_nests_and_the_log_has_exactly_the_expe
     near.send(Add(1)).await.unwrap();
     assert_eq!(wait_for("flock.handle", "nest", "old").await.parent_span_id, SpanId::INVALID);
     assert_eq!(old.counters().await.unknown_frames, 0);
-    assert!(log().contains("old runs an older version"), "{}", log());
+    let log = log();
+    assert!(log.contains("old runs an older version"), "{log}");
+    // The nest `old` has only just joined, so it may report the departure of nest-1 as a failure.
+    let expected = ["the program's own warning", "old runs an older version", "nest-1 is down"];
+    assert!(log.lines().all(|line| expected.iter().any(|it| line.contains(it))), "{log}");
 }
