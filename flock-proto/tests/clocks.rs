@@ -97,8 +97,8 @@ fn fences_grow_even_if_the_clock_is_set_back() {
     assert!(fence_on(&mut flock, 0, "wren") > before);
 }
 
-/// Timestamps never decrease, so those of a nest that has set its clock back still show the old
-/// time. They must not keep the other nests from correcting their clocks.
+/// Nest 1 must be able to set its clock back after nest 0 has done so. Nest 0 still sends
+/// timestamps with the old time, because timestamps never decrease.
 #[test]
 fn clocks_are_set_back_on_one_nest_after_the_other() {
     let mut flock = Direct::none();

@@ -7,8 +7,8 @@ use flock_proto::Input;
 
 use crate::direct::Direct;
 
-/// The new nest already owns the birds' names when their old nest dies, so it gains nothing by that
-/// death. It must still wait for the checkpoints, which a third nest holds.
+/// Nest 1 dies while its birds are moving to nest 2. Nest 2 already owns these birds, but must wait
+/// for their checkpoints from nest 0 before it hatches them.
 #[test]
 fn birds_keep_their_checkpoints_if_their_nest_dies_before_it_hands_them_over() {
     let mut flock = Direct::of(2);

@@ -2,10 +2,10 @@
 //!
 //! Don't use `tracing::enabled!` or `span_enabled!` for this. A per-layer filter of
 //! `tracing-subscriber` stores its answer to these macros, and applies it to the thread's next
-//! event. The layer then drops that event, even if it is a warning or belongs to the application.
+//! event. If the answer was "disabled", the layer drops that event, whatever its level or source.
 
 /// False if the subscriber rejects all debug-level spans or events of the calling module. The
-/// argument is `SPAN` or `EVENT`. A filter that decides case by case always counts as interested.
+/// argument is `SPAN` or `EVENT`. Returns true if the subscriber's filter is dynamic.
 macro_rules! may_want_debug {
     ($kind:ident) => {{
         use tracing_core::callsite::DefaultCallsite;

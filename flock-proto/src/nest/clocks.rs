@@ -178,9 +178,9 @@ impl Nest {
     /// Runs once a second. Sends the system clock's time to all peers if this nest's timestamps
     /// don't show that time.
     ///
-    /// This is the case during a dispute, and also after the nest has adopted an earlier time,
-    /// because timestamps never decrease. Without the report, peers would count these timestamps as
-    /// votes for the old time, and would never adopt the new time themselves.
+    /// The timestamps show the old time while a jump of the system clock is unconfirmed. They also
+    /// do so after a confirmed backward jump, because timestamps never decrease. Without this
+    /// message, peers would conclude that the old time is right, and wouldn't correct their clocks.
     pub(super) fn send_system_clock(&mut self) {
         let wall = &self.clocks.wall;
         let stamps_are_ahead =

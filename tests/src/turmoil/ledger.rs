@@ -55,8 +55,8 @@ pub(super) struct Ledger {
     /// For each bird and nest, the times at which the nest restarted the bird after crashes. The
     /// list is cleared when the bird starts on the nest for another reason, such as a move.
     restarts: BTreeMap<(String, String), Vec<u64>>,
-    /// Each bird and nest whose first hatch there has failed. Flock retries such a hatch with the
-    /// reason `Crash`, although no instance has crashed.
+    /// `(bird, nest)` pairs for which the bird's first hatch on that nest has failed. Flock retries
+    /// such a hatch with the reason `Crash`, although no instance has crashed.
     retried: BTreeSet<(String, String)>,
     /// The fencing token of each bird's latest instance.
     fences: BTreeMap<String, Fence>,
