@@ -8,7 +8,7 @@ use anyhow::{Context as _, bail};
 use serde_json::Value;
 
 /// The target directory in which this program was built.
-pub(crate) fn target_dir() -> anyhow::Result<PathBuf> {
+pub fn target_dir() -> anyhow::Result<PathBuf> {
     let program = std::env::current_exe().context("the path of this program is unknown")?;
     // Tests are in `target/debug/deps`, programs in `target/debug`.
     let mut folders = program.ancestors().skip(1).filter(|folder| !folder.ends_with("deps"));
@@ -18,7 +18,7 @@ pub(crate) fn target_dir() -> anyhow::Result<PathBuf> {
 
 /// Builds the binary of `package` with its locked dependencies, and returns the binary's path. The
 /// build output goes to the subdirectory `folder` of [`target_dir`].
-pub(crate) fn build(
+pub fn build(
     package: &Path,
     folder: &str,
     options: impl IntoIterator<Item = impl AsRef<OsStr>>,
@@ -29,7 +29,7 @@ pub(crate) fn build(
 }
 
 /// The program `cargo`, without arguments.
-pub(crate) fn program() -> Command {
+pub fn program() -> Command {
     let mut cargo = Command::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
     // Remove the variables that `cargo run` has set. The build script of `ring` watches them. If
     // cargo inherited them, it would rebuild `ring` and every crate that depends on `ring`.
@@ -43,7 +43,7 @@ pub(crate) fn program() -> Command {
 }
 
 /// Runs a cargo command in this package. Returns what cargo printed to standard output.
-pub(crate) fn run(
+pub fn run(
     command: &str,
     package: &Path,
     folder: &str,

@@ -5,6 +5,7 @@
 //! - `diary_bird`: a bird with different state formats in two builds.
 //! - `checkpointing_bird`: a bird whose acknowledged state survives the death of its nest.
 //! - `protocol`: the messages between a test and its nests, which are child processes.
+//! - `nest_program`: what runs in such a process.
 //! - `nest`: one nest, seen from the test. `nests`: several nests, with checks of flock-wide
 //!   invariants.
 //! - `released`: nests of the released build. `deployment`: a rolling deployment between two
@@ -19,13 +20,11 @@
 //! - `cores`: simulated nests (only `flock-proto`), in one process.
 //! - `heap`: measures heap memory.
 //! - `turmoil` (feature): random scenarios for real nests on simulated hosts.
-//! - `bench`: the benches.
 //!
-//! The nests' program is `src/bin/nest-under-test.rs`. The tests are in `tests/`.
+//! The tests are in `tests/`, and the benches in `bench/`.
 
-pub mod bench;
 mod call_ledger;
-mod cargo;
+pub mod cargo;
 pub mod checkpointing_bird;
 pub mod cores;
 pub mod counter_bird;
@@ -36,8 +35,9 @@ pub mod heap;
 mod key;
 mod latency_proxy;
 mod nest;
+pub mod nest_program;
 mod nests;
-mod network;
+pub mod network;
 mod poll;
 pub mod protocol;
 mod released;
@@ -50,7 +50,7 @@ pub use deployment::{Deployment, Done};
 pub use key::{KEY, builder};
 pub use latency_proxy::LatencyProxy;
 pub use nest::{Nest, Pending};
-pub use nests::{Build, Census, Nests, agree, amiss, census, names};
+pub use nests::{Build, Census, Nests, agree, amiss, census, names, single};
 pub use network::{Network, allowed};
 pub use poll::{eventually, throughout};
 pub use released::{released_nest, test_released};

@@ -408,7 +408,8 @@ pub fn amiss(census: &Census, names: &[String]) -> Result<(), String> {
     ))
 }
 
-pub(crate) fn single(census: Census) -> BTreeMap<String, String> {
+/// The nest of each bird. If a bird runs on several nests, picks the first.
+pub fn single(census: Census) -> BTreeMap<String, String> {
     let home = |(bird, homes): (String, BTreeSet<String>)| Some((bird, homes.into_iter().next()?));
     census.into_iter().filter_map(home).collect()
 }

@@ -35,7 +35,7 @@ pub fn allowed() -> bool {
 ///
 /// # Errors
 /// The error says what is missing.
-pub(crate) fn possible() -> Result<(), String> {
+pub fn possible() -> Result<(), String> {
     Network::build(&[], 1)?.can_lose()
 }
 

@@ -11,6 +11,8 @@ pub mod counter_commands;
 pub mod diary_bird;
 #[path = "../../../src/key.rs"]
 mod key;
+#[path = "../../../src/nest_program.rs"]
+pub mod nest_program;
 #[path = "../../../src/protocol.rs"]
 pub mod protocol;
 

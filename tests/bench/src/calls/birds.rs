@@ -1,0 +1,219 @@
+//! Sends calls and casts to birds in another process. The calling nest runs no birds itself.
+
+use std::future::Future;
+use std::rc::Rc;
+use std::time::{Duration, Instant};
+
+use actix::Addr;
+use anyhow::{Context as _, ensure};
+use flock_actix::{BirdRef, Builder, Call, CallError, Flock, Router};
+use tokio::sync::oneshot;
+
+use super::echo::{Echo, FLOCK, Heard, Note, Ping, Pong};
+use super::meter::{CallCounts, Measured, Meter, SAMPLE};
+
+/// How calls are made.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Face {
+    /// The caller uses `bird.send(…)` on one of the nest's own threads, as a bird does when it
+    /// calls another bird.
+    Ref,
+    /// The caller uses `bird.send(…)` on a thread that doesn't belong to the nest.
+    Outside,
+    /// The caller sends a message to the [`Router`].
+    Router,
+}
+
+/// After bird `n`, a caller calls bird `n + STRIDE`. `STRIDE` is coprime with the number of birds,
+/// so each caller reaches all of them.
+const STRIDE: usize = 97;
+
+/// How many casts the caller sends before checking how many arrived. A burst this small never fills
+/// the link's buffer or the inbox.
+const BURST: usize = 32;
+
+/// Calls with a larger payload than this use `wait_when_full`, so a full link buffer doesn't make
+/// them fail.
+const LARGE: usize = 4096;
+
+/// The calling nest. It runs no birds itself, and holds references to the callee's birds.
+#[derive(Debug)]
+pub(crate) struct Caller {
+    flock: Flock,
+    birds: Rc<[BirdRef<Echo>]>,
+}
+
+impl Caller {
+    /// Joins the flock of the nest at address `at`, and starts `birds` birds on that nest.
+    pub(crate) async fn join(at: &str, birds: usize) -> anyhow::Result<Self> {
+        Self::join_as(flock_tests::builder(FLOCK)?, at, birds).await
+    }
+
+    pub(super) async fn join_as(nest: Builder, at: &str, birds: usize) -> anyhow::Result<Self> {
+        let flock = nest
+            .name("caller")
+            .seeds([at])
+            .weight(0)
+            .form_after(Duration::from_secs(60))
+            .species::<Echo>()
+            .join()
+            .await?;
+        let names = (0..birds).map(|n| (format!("bird/account/{n:08}"), ()));
+        let start = flock.start_many::<Echo>(names).deadline(Duration::from_secs(60));
+        let birds = start.await.into_result()?;
+        Ok(Self { flock, birds: birds.into() })
+    }
+
+    /// The nest that makes the calls.
+    pub(super) const fn nest(&self) -> &Flock {
+        &self.flock
+    }
+
+    /// Runs `in_flight` concurrent callers. Each calls one bird after the other.
+    pub(crate) async fn calls(
+        &self,
+        meter: &Meter,
+        in_flight: usize,
+        bytes: usize,
+        birds: usize,
+        face: Face,
+    ) -> anyhow::Result<Measured> {
+        let way = match face {
+            Face::Router => Way::Router(self.flock.router()),
+            _ if bytes > LARGE => Way::Patient,
+            Face::Ref | Face::Outside => Way::Ref,
+        };
+        let birds = self.birds.get(..birds).context("fewer birds were started")?.to_vec();
+        let meter = meter.clone();
+        let run = move || async move {
+            let counts = Rc::<CallCounts>::default();
+            let birds: Rc<[BirdRef<Echo>]> = birds.into();
+            let caller = |first| {
+                let (birds, counts, way) = (birds.clone(), counts.clone(), way.clone());
+                tokio::task::spawn_local(async move {
+                    call_on(&birds, first, bytes, &counts, &way, in_flight == 1).await;
+                })
+            };
+            let callers: Vec<_> = (0..in_flight).map(caller).collect();
+            let measured = meter.measure(&counts).await?;
+            for caller in callers {
+                caller.await?;
+            }
+            Ok(measured)
+        };
+        if face == Face::Outside { run().await } else { self.on_a_worker(run).await }
+    }
+
+    /// Runs `in_flight` concurrent senders, which send bursts of casts to one bird after another. A
+    /// cast is counted only after the bird has handled it.
+    pub(crate) async fn casts(
+        &self,
+        meter: &Meter,
+        in_flight: usize,
+        bytes: usize,
+        birds: usize,
+    ) -> anyhow::Result<Measured> {
+        ensure!(
+            birds.is_multiple_of(in_flight),
+            "the number of birds must be a multiple of the number of senders"
+        );
+        let birds = self.birds.get(..birds).context("fewer birds were started")?.to_vec();
+        let meter = meter.clone();
+        self.on_a_worker(move || async move {
+            let counts = Rc::<CallCounts>::default();
+            let caster = |first| {
+                let own: Vec<_> = birds.iter().skip(first).step_by(in_flight).cloned().collect();
+                let counts = counts.clone();
+                tokio::task::spawn_local(async move { cast_on(&own, bytes, &counts).await })
+            };
+            let casters: Vec<_> = (0..in_flight).map(caster).collect();
+            let measured = meter.measure(&counts).await?;
+            for caster in casters {
+                caster.await??;
+            }
+            Ok(measured)
+        })
+        .await
+    }
+
+    /// Runs `run` on one of the nest's worker threads, to mimic a bird calling other birds.
+    async fn on_a_worker<F: Future<Output = anyhow::Result<Measured>> + 'static>(
+        &self,
+        run: impl FnOnce() -> F + Send + 'static,
+    ) -> anyhow::Result<Measured> {
+        let worker =
+            self.flock.arbiters().into_iter().next().context("the nest has no worker thread")?;
+        let (tell, told) = oneshot::channel();
+        worker.spawn_fn(move || {
+            tokio::task::spawn_local(async move {
+                // Sending fails only if nobody waits for the result.
+                let _ = tell.send(run().await);
+            });
+        });
+        told.await.context("the worker has ended")?
+    }
+}
+
+#[derive(Clone, Debug)]
+enum Way {
+    Ref,
+    /// The caller uses `bird.send(…).wait_when_full()`: while the link's buffer is full, the call
+    /// waits instead of failing.
+    Patient,
+    Router(Addr<Router>),
+}
+
+impl Way {
+    async fn call(&self, to: &BirdRef<Echo>, ping: Ping) -> Result<Pong, CallError> {
+        match self {
+            Self::Ref => to.send(ping).await,
+            Self::Patient => to.send(ping).wait_when_full().await,
+            Self::Router(router) => {
+                let sent = router.send(Call::new(to, ping)).await;
+                sent.unwrap_or(Err(CallError::Leaving))
+            }
+        }
+    }
+}
+
+async fn call_on(
+    birds: &[BirdRef<Echo>],
+    first: usize,
+    bytes: usize,
+    counts: &CallCounts,
+    way: &Way,
+    alone: bool,
+) {
+    let data = vec![7; bytes];
+    let (mut at, mut calls) = (first % birds.len(), 0);
+    while let Some(bird) = birds.get(at).filter(|_| !counts.is_over()) {
+        calls += 1;
+        let begun = (alone || calls % SAMPLE == 0).then(Instant::now);
+        let ping = Ping { n: calls, data: data.clone() };
+        match way.call(bird, ping).await {
+            Ok(pong) if pong.n == calls && pong.data.len() == bytes => counts.add(1),
+            _ => counts.fail(1),
+        }
+        if let Some(begun) = begun {
+            counts.took(begun);
+        }
+        at = (at + STRIDE) % birds.len();
+    }
+}
+
+async fn cast_on(birds: &[BirdRef<Echo>], bytes: usize, counts: &CallCounts) -> anyhow::Result<()> {
+    let data = vec![7; bytes];
+    while !counts.is_over() {
+        for bird in birds {
+            for _ in 0..BURST {
+                bird.do_send(Note { data: data.clone() });
+            }
+            // A bird handles one nest's messages in order, so it handles the whole burst before it
+            // answers `Heard`.
+            let heard = bird.send(Heard).await?;
+            counts.add(heard);
+            counts.fail((BURST as u64).saturating_sub(heard));
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,170 @@
+//! The bird that is called, and the process that runs it.
+
+use std::io::{BufRead as _, BufReader, Write as _};
+use std::process::{Child as Process, Command, Stdio};
+
+use actix::{Actor, Context, Handler, Message, MessageResult};
+use anyhow::{Context as _, ensure};
+use flock_actix::{Bird, Hatching};
+use serde::{Deserialize, Serialize};
+
+/// A call that the bird answers with the same data.
+#[derive(Clone, Debug, Message, Serialize, Deserialize)]
+#[rtype(result = "Pong")]
+pub(crate) struct Ping {
+    pub(crate) n: u64,
+    #[serde(with = "serde_bytes")]
+    pub(crate) data: Vec<u8>,
+}
+
+/// The answer to a [`Ping`].
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct Pong {
+    pub(crate) n: u64,
+    #[serde(with = "serde_bytes")]
+    pub(crate) data: Vec<u8>,
+}
+
+/// A cast that the bird counts.
+#[derive(Clone, Debug, Message, Serialize, Deserialize)]
+#[rtype(result = "()")]
+pub(crate) struct Note {
+    #[serde(with = "serde_bytes")]
+    pub(crate) data: Vec<u8>,
+}
+
+/// Asks how many [`Note`]s the bird has handled since it was last asked.
+#[derive(Clone, Copy, Debug, Message, Serialize, Deserialize)]
+#[rtype(result = "u64")]
+pub(crate) struct Heard;
+
+/// Answers each [`Ping`] with the same data, and counts casts.
+#[derive(Debug, Default)]
+pub(crate) struct Echo {
+    heard: u64,
+}
+
+impl Actor for Echo {
+    type Context = Context<Self>;
+}
+
+impl Bird for Echo {
+    type Args = ();
+
+    async fn hatch((): (), _: &Hatching) -> anyhow::Result<Self> {
+        Ok(Self::default())
+    }
+}
+
+impl Handler<Ping> for Echo {
+    type Result = MessageResult<Ping>;
+
+    fn handle(&mut self, Ping { n, data }: Ping, _: &mut Context<Self>) -> Self::Result {
+        MessageResult(Pong { n, data })
+    }
+}
+
+impl Handler<Note> for Echo {
+    type Result = ();
+
+    fn handle(&mut self, note: Note, _: &mut Context<Self>) {
+        drop(note);
+        self.heard += 1;
+    }
+}
+
+impl Handler<Heard> for Echo {
+    type Result = MessageResult<Heard>;
+
+    fn handle(&mut self, Heard: Heard, _: &mut Context<Self>) -> Self::Result {
+        MessageResult(std::mem::take(&mut self.heard))
+    }
+}
+
+flock_actix::bird!(Echo as "echo" { Ping, Note, Heard });
+
+pub(crate) const FLOCK: &str = "flock-bench";
+
+/// The environment variable that sets the callee's number of worker threads. The default is 1.
+pub(super) const WORKERS: &str = "FLOCK_BENCH_WORKERS";
+
+/// Runs a nest that can hatch [`Echo`] birds, until the process ends.
+pub(crate) fn serve() -> anyhow::Result<()> {
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+    runtime.block_on(async {
+        let workers = std::env::var(WORKERS).ok().and_then(|workers| workers.parse().ok());
+        let nest = flock_tests::builder(FLOCK)?.workers(workers.unwrap_or(1));
+        let nest = nest.name("callee").species::<Echo>();
+        let flock = nest.join().await?;
+        println!("{}", flock.address().context("the nest has no address")?);
+        std::io::stdout().flush()?;
+        std::future::pending().await
+    })
+}
+
+/// A child process that runs this same program in another role, for instance as the called nest.
+/// Dropping this value kills the child. The child also exits by itself if its parent ends.
+#[derive(Debug)]
+pub(crate) struct Child {
+    process: Process,
+    /// The first line that the child printed: the address on which it listens.
+    pub(crate) says: String,
+}
+
+impl Child {
+    pub(crate) fn start(role: &str) -> anyhow::Result<Self> {
+        Self::start_by(role, |_| {})
+    }
+
+    pub(super) fn start_with(role: &str, vars: &[(&str, &str)]) -> anyhow::Result<Self> {
+        Self::start_by(role, |process| {
+            process.envs(vars.iter().copied());
+        })
+    }
+
+    /// Starts the child, passing the flock key in its environment. `None` means no key.
+    pub(super) fn start_keyed(role: &str, key: Option<&str>) -> anyhow::Result<Self> {
+        Self::start_by(role, |process| {
+            match key {
+                Some(key) => process.env(flock_tests::KEY, key),
+                None => process.env_remove(flock_tests::KEY),
+            };
+        })
+    }
+
+    fn start_by(role: &str, change: impl FnOnce(&mut Command)) -> anyhow::Result<Self> {
+        let program = std::env::current_exe().context("cannot find this program's file")?;
+        let mut process = Command::new(program);
+        change(process.arg(role).stdin(Stdio::piped()).stdout(Stdio::piped()));
+        let mut process = process.spawn().with_context(|| format!("cannot start {role}"))?;
+        let stdout = process.stdout.take().context("no standard output")?;
+        // From here on, an error drops `child`, which kills the process.
+        let mut child = Self { process, says: String::new() };
+        BufReader::new(stdout).read_line(&mut child.says)?;
+        child.says.truncate(child.says.trim_end().len());
+        ensure!(!child.says.is_empty(), "{role} ended during its start");
+        Ok(child)
+    }
+
+    pub(crate) fn pid(&self) -> u32 {
+        self.process.id()
+    }
+}
+
+impl Drop for Child {
+    fn drop(&mut self) {
+        let _ = self.process.kill();
+        let _ = self.process.wait();
+    }
+}
+
+/// Starts a thread that exits this process when its standard input closes, which happens when the
+/// parent process ends.
+pub(crate) fn end_with_the_parent() -> anyhow::Result<()> {
+    let wait = || {
+        for _ in std::io::stdin().lock().lines().map_while(Result::ok) {}
+        std::process::exit(0);
+    };
+    std::thread::Builder::new().name("parent".into()).spawn(wait)?;
+    Ok(())
+}

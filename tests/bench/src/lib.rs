@@ -1,0 +1,226 @@
+//! The program `bench`: each command measures one thing and prints its figures.
+//!
+//! A bench is a function from [`Options`] to a [`Report`]. It shows progress on standard error. The
+//! report is printed as a table or, with `--json`, as one JSON object on one line.
+//!
+//! - `options`: parses the command line.
+//! - `report`: prints the table or the JSON, and checks whether the figures are as promised.
+//! - `profile`: rebuilds the program if it isn't fully optimised.
+//! - `progress`: shows what the bench is doing.
+//! - `talk`: exchanges lines of text with child processes.
+//!
+//! The benches:
+//!
+//! - `registry`: a registry with a million names.
+//! - `simulate`: random scenarios for simulated nests.
+//! - `turmoil`: random scenarios for real nests on simulated hosts.
+//! - `membership`: how soon a hundred simulated nests notice joins, a crash and a healed partition.
+//! - `bulk`: one call that starts many birds, in real processes.
+//! - `rolling`: a rolling restart of real processes under load.
+//! - `deploy`: a rolling deployment from the released build to the current one and back, under
+//!   load.
+//! - `model`: a model checker for the ownership rules.
+//! - `kill`: time until the birds of a killed process run again.
+//! - `moves`: how fast birds and their states move when more nests join a single nest.
+//! - `split`: how real processes recover from a network partition.
+//! - `attack`: unauthenticated connections and malformed frames, sent to real nests.
+//! - `calls`: calls and casts between two processes, compared with plain TCP connections.
+//! - `peers`: the same calls, compared with other libraries.
+//! - `soak`: calls for several minutes, to find memory leaks and errors.
+//! - `calls::keyed`: calls with and without encryption.
+//! - `local`: calls within a thread, compared with actix's `Addr::send`.
+//! - `idle`: memory use of idle birds, and how fast birds start.
+//! - `demand`: the first call to an on-demand bird, and the per-call overhead of idle time-outs and
+//!   nest labels.
+//! - `demand::reminders`: many reminders, while a nest is killed.
+//! - `examples`: a million transfers in the bank example, and the latency that the rate limiter
+//!   example adds.
+//! - `watch` (feature `http`): the cost of metric scrapes, bird searches and the live web page.
+
+mod attack;
+pub mod bulk;
+mod calls;
+mod demand;
+mod deploy;
+mod examples;
+mod idle;
+mod kill;
+mod local;
+mod membership;
+mod model;
+mod moves;
+mod options;
+mod peers;
+mod profile;
+mod progress;
+mod registry;
+mod report;
+mod rolling;
+mod simulate;
+mod soak;
+mod split;
+mod talk;
+mod turmoil;
+#[cfg(feature = "http")]
+mod watch;
+
+use std::process::ExitCode;
+use std::time::Duration;
+
+use anyhow::Context as _;
+use flock_tests::protocol::Orders;
+use flock_tests::{Nest, Nests};
+
+pub use options::{Misuse, Options};
+pub use progress::Progress;
+pub use report::{Report, thousands};
+
+/// A command of the program `bench`.
+struct Bench {
+    name: &'static str,
+    /// What the bench measures, in a few words for the help text.
+    what: &'static str,
+    /// The options, each with its default.
+    options: &'static [(&'static str, &'static str)],
+    run: fn(&Options, &Progress) -> anyhow::Result<Report>,
+}
+
+/// All benches, in the order in which the help text lists them.
+const BENCHES: &[Bench] = &[
+    registry::BENCH,
+    membership::BENCH,
+    simulate::BENCH,
+    turmoil::BENCH,
+    model::BENCH,
+    bulk::BENCH,
+    kill::BENCH,
+    moves::BENCH,
+    rolling::BENCH,
+    deploy::BENCH,
+    split::BENCH,
+    attack::BENCH,
+    calls::BENCH,
+    peers::BENCH,
+    soak::BENCH,
+    calls::keyed::BENCH,
+    local::BENCH,
+    idle::BENCH,
+    demand::BENCH,
+    demand::reminders::BENCH,
+    examples::BANK,
+    examples::LIMITER,
+    #[cfg(feature = "http")]
+    watch::BENCH,
+];
+
+/// The subcommand that makes `bench` run as a nest. Benches use it to spawn their nests.
+pub const AS_NEST: &str = "nest-under-test";
+
+/// Runs this program as a bench's child process, such as a nest or an echo server. `word` is the
+/// program's first argument, and selects the kind of child. Returns `None` if `word` is unknown.
+pub fn play(word: &str) -> Option<anyhow::Result<()>> {
+    calls::play(word).or_else(|| soak::play(word)).or_else(|| demand::nest::play(word))
+}
+
+/// Starts this many nests on the loopback, each in its own process. Waits until they all see each
+/// other as up.
+///
+/// # Panics
+/// If a nest doesn't start in time.
+pub fn nests(count: usize) -> anyhow::Result<Nests> {
+    let mut nests = Nests::none(AS_NEST);
+    for _ in 0..count {
+        join(&mut nests)?;
+    }
+    nests.agree();
+    Ok(nests)
+}
+
+/// Starts one more nest, with all others as seeds. Returns its name.
+///
+/// # Panics
+/// If the nest doesn't start in time.
+fn join(nests: &mut Nests) -> anyhow::Result<String> {
+    let seeds: Vec<_> = nests.all().map(|nest| nest.address().into()).collect();
+    let name = format!("nest-{}", seeds.len());
+    nests.add(nest(name.clone(), seeds)?);
+    Ok(name)
+}
+
+/// Starts this program again as a nest.
+fn nest(name: String, seeds: Vec<String>) -> anyhow::Result<Nest> {
+    let program = std::env::current_exe().context("cannot find this program's file")?;
+    let program = program.to_str().context("the program's path isn't UTF-8")?;
+    Ok(Nest::start(&[program, AS_NEST], &Orders::on_loopback(name, seeds)))
+}
+
+fn median(times: impl Iterator<Item = Duration>) -> Duration {
+    let mut times: Vec<_> = times.collect();
+    times.sort();
+    times.get(times.len() / 2).copied().unwrap_or_default()
+}
+
+/// Runs the bench named on the command line. Exits with 0 if all figures meet their targets, 1 on a
+/// missed target or an error, and 2 on wrong usage.
+pub fn run(words: Vec<String>) -> ExitCode {
+    let mut words = words.into_iter();
+    let name = match words.next().as_deref() {
+        None | Some("--help" | "-h" | "help") => {
+            print!("{}", help());
+            return ExitCode::SUCCESS;
+        }
+        Some(name) => name.to_owned(),
+    };
+    let Some(bench) = BENCHES.iter().find(|bench| bench.name == name) else {
+        return misused(&Misuse(format!("unknown bench: {name}")));
+    };
+    let words: Vec<String> = words.collect();
+    if words.iter().any(|word| word == "--help" || word == "-h") {
+        print!("{}", usage(bench));
+        return ExitCode::SUCCESS;
+    }
+    let options = match Options::parse(bench.options, words) {
+        Ok(options) => options,
+        Err(misuse) => return misused(&misuse),
+    };
+    let progress = Progress::new();
+    let report = match profile::ensure_optimized().and_then(|()| (bench.run)(&options, &progress)) {
+        Ok(report) => report,
+        Err(e) => match e.downcast::<Misuse>() {
+            Ok(misuse) => return misused(&misuse),
+            Err(e) => {
+                progress.note(format_args!("{name}: {e:#}"));
+                return ExitCode::FAILURE;
+            }
+        },
+    };
+    progress.wipe();
+    report.print(bench.name, options.json());
+    if report.is_as_promised() { ExitCode::SUCCESS } else { ExitCode::FAILURE }
+}
+
+fn misused(misuse: &Misuse) -> ExitCode {
+    eprintln!("bench: {misuse}\nTry --help.");
+    ExitCode::from(2)
+}
+
+fn help() -> String {
+    let mut text = "\
+Measures flock and prints a table; with --json, prints the figures as one line.
+
+  cargo measure WHAT [--json] [options]
+
+"
+    .to_owned();
+    BENCHES.iter().for_each(|bench| text.push_str(&usage(bench)));
+    text
+}
+
+/// The help text of one bench: its name, its options with their defaults, and what it measures.
+fn usage(bench: &Bench) -> String {
+    let options = bench.options.iter().map(|(name, default)| match *default {
+        "" => format!(" [{name}]"),
+        default => format!(" [{name} {default}]"),
+    });
+    format!("  {}{}\n      {}\n", bench.name, options.collect::<String>(), bench.what)
+}
