@@ -7,7 +7,7 @@ use std::time::Duration;
 use flock_tests::Nests;
 use flock_tests::protocol::{Command, Kept};
 
-const NEST: &str = env!("CARGO_BIN_EXE_nest-under-test");
+use crate::NEST;
 
 fn add_up(all: &mut BTreeMap<String, Kept>, round: BTreeMap<String, Kept>) {
     for (name, kept) in round {

@@ -5,7 +5,8 @@ use std::time::{Duration, Instant};
 use flock_tests::protocol::{Command, NestSeen, Orders};
 use flock_tests::{Nest, Nests, eventually};
 
-const NEST: &str = env!("CARGO_BIN_EXE_nest-under-test");
+use crate::NEST;
+
 const SOON: Duration = Duration::from_secs(10);
 /// Far longer than any test waits.
 const LONG: Duration = Duration::from_secs(3600);

@@ -7,7 +7,8 @@ use flock_tests::{
     Nests, Network, allowed, amiss, census, eventually, names, released_nest, throughout,
 };
 
-const NEST: &str = env!("CARGO_BIN_EXE_nest-under-test");
+use crate::NEST;
+
 const SOON: Duration = Duration::from_secs(15);
 
 /// Starts three nests in a network of their own. The nests must be dropped before the network.

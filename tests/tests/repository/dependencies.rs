@@ -135,7 +135,7 @@ fn every_dependency_comes_from_crates_io_under_a_licence_that_is_allowed() {
         serde_json::from_slice(&output.stdout).expect("cargo's output isn't JSON");
     let packages = metadata["packages"].as_array().map_or(0, Vec::len);
     assert!(packages > 100, "only {packages} packages");
-    let rules = Rules::read(include_str!("../../deny.toml"));
+    let rules = Rules::read(include_str!("../../../deny.toml"));
     let complaints = complaints(&rules, &metadata);
     assert!(complaints.is_empty(), "see deny.toml:\n{}", complaints.join("\n"));
     // Check that `deny.toml` has no exceptions for packages that are no longer dependencies.

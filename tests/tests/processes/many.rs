@@ -6,7 +6,7 @@ use std::time::Duration;
 use flock_tests::protocol::{Bulk, Command};
 use flock_tests::{Nests, eventually, names};
 
-const NEST: &str = env!("CARGO_BIN_EXE_nest-under-test");
+use crate::NEST;
 
 /// Time-out, far longer than any step takes.
 const PATIENCE: Duration = Duration::from_secs(30);

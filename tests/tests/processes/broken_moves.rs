@@ -8,7 +8,8 @@ use flock_tests::counter_bird::Told;
 use flock_tests::protocol::{Command, Orders};
 use flock_tests::{CallLedger, Nests, amiss, eventually};
 
-const NEST: &str = env!("CARGO_BIN_EXE_nest-under-test");
+use crate::NEST;
+
 const SOON: Duration = Duration::from_secs(15);
 /// Each test runs this many rounds, because a single round may not interrupt a move at the right
 /// moment.

@@ -5,7 +5,8 @@ use std::time::Duration;
 
 use flock_tests::{Nests, names};
 
-const NEST: &str = env!("CARGO_BIN_EXE_nest-under-test");
+use crate::NEST;
+
 const SOON: Duration = Duration::from_secs(10);
 
 #[test]

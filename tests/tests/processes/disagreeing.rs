@@ -6,7 +6,8 @@ use std::time::{Duration, Instant};
 
 use flock_tests::{CallLedger, Nests, Network, allowed, throughout};
 
-const NEST: &str = env!("CARGO_BIN_EXE_nest-under-test");
+use crate::NEST;
+
 const SOON: Duration = Duration::from_secs(15);
 /// The deadline for calls that might be routed to an unreachable nest.
 const SHORT: Duration = Duration::from_millis(500);

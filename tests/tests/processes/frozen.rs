@@ -5,7 +5,8 @@ use std::time::{Duration, Instant};
 use flock_tests::protocol::{Command, NestSeen};
 use flock_tests::{Nest, Nests, amiss, census, eventually, names, throughout};
 
-const NEST: &str = env!("CARGO_BIN_EXE_nest-under-test");
+use crate::NEST;
+
 const SOON: Duration = Duration::from_secs(10);
 /// A freeze of this length is enough for the other nests to declare the frozen nest dead.
 const LONG: Duration = Duration::from_secs(12);

@@ -9,7 +9,8 @@ use std::time::{Duration, Instant};
 use flock_tests::protocol::Orders;
 use flock_tests::{Nests, eventually, names};
 
-const NEST: &str = env!("CARGO_BIN_EXE_nest-under-test");
+use crate::NEST;
+
 /// Flock promises that all birds answer again within this time.
 const RECOVERY: Duration = Duration::from_secs(3);
 

@@ -8,7 +8,8 @@ use flock_tests::{
     test_released,
 };
 
-const NEST: &str = env!("CARGO_BIN_EXE_nest-under-test");
+use crate::NEST;
+
 const BUILDS: [Build; 2] = [Build::Released, Build::Current];
 const SOON: Duration = Duration::from_secs(10);
 

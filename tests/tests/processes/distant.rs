@@ -4,7 +4,8 @@ use std::time::Duration;
 
 use flock_tests::{LatencyProxy, Nests, names};
 
-const NEST: &str = env!("CARGO_BIN_EXE_nest-under-test");
+use crate::NEST;
+
 const SOON: Duration = Duration::from_secs(20);
 
 /// Runs three nests, then adds and removes a fourth. `delay` is the one-way network latency.

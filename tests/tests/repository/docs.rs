@@ -124,16 +124,20 @@ fn every_guarantee_names_a_test_that_runs() {
 
 #[test]
 fn every_file_of_tests_belongs_to_a_test_program() {
-    for package in ["flock-actix", "flock-proto"] {
-        let listed =
-            read(format!("{package}/Cargo.toml")) + &read(format!("{package}/tests/main.rs"));
-        for file in files_below(vec![root().join(package).join("tests")], ".rs") {
+    for (package, folder) in [
+        ("flock-actix", "flock-actix/tests"),
+        ("flock-proto", "flock-proto/tests"),
+        ("tests", "tests/tests/processes"),
+        ("tests", "tests/tests/repository"),
+    ] {
+        let listed = read(format!("{package}/Cargo.toml")) + &read(format!("{folder}/main.rs"));
+        for file in files_below(vec![root().join(folder)], ".rs") {
             let name = file.file_stem().unwrap_or_default().to_string_lossy();
-            if name != "main" && file.parent().is_some_and(|folder| folder.ends_with("tests")) {
+            if name != "main" && file.parent().is_some_and(|it| it.ends_with(folder)) {
                 let ways = [format!("mod {name};"), format!("[[test]]\nname = \"{name}\"")];
                 assert!(
                     ways.iter().any(|it| listed.contains(it)),
-                    "add {name} to {package}/tests/main.rs"
+                    "add {name} to {folder}/main.rs"
                 );
             }
         }

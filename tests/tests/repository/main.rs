@@ -1,0 +1,5 @@
+//! Tests that read the files of the repository. They start no nest.
+
+mod dependencies;
+mod docs;
+mod layout;
