@@ -122,7 +122,7 @@ impl fmt::Display for Broken {
 
 /// The command that replays this seed's scenario and prints its trace.
 pub fn replay(seed: u64) -> String {
-    format!("cargo run --profile optimized -p flock-tests --features turmoil --bin story -- {seed}")
+    format!("cargo run --release -p flock-tests --features turmoil --bin story -- {seed}")
 }
 
 /// Like [`replay`], for nests with a key.

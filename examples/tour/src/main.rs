@@ -1,4 +1,4 @@
-//! The program that `cargo run --release` starts. See `--help`.
+//! The program that `cargo run` starts. See `--help`.
 
 fn main() -> std::process::ExitCode {
     tour::tour::main()

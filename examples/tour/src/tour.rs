@@ -13,7 +13,7 @@ const HELP: &str = "\
 Run three nests (processes) on this machine with a thousand tickers. One nest is killed and started
 again, then the flock is cut in two and healed. Each step prints what happened to the tickers.
 
-usage: cargo run --release -- [--once] [--json] [--birds N]
+usage: cargo run -- [--once] [--json] [--birds N]
 
   --birds N   number of tickers (default 1000)
   --once      don't pause between the steps, and exit at the end, even on a terminal
@@ -134,9 +134,9 @@ async fn stay(stage: &Stage) -> anyhow::Result<()> {
     let hint = format!(
         "\nThe nests stay up until Ctrl-C, and so does {page}
 Try these commands in another terminal:
-  cargo run --release --bin birds -- --join {address} call {}
-  cargo run --release --bin birds -- --join {address} whereis user-0001
-  cargo run --release --bin nest -- --listen 127.0.0.1:0 \\
+  cargo run --bin birds -- --join {address} call {}
+  cargo run --bin birds -- --join {address} whereis user-0001
+  cargo run --bin nest -- --listen 127.0.0.1:0 \\
     --store {} \\
     --join {address}",
         stage.names.len(),

@@ -83,8 +83,7 @@ fn run<T: DeserializeOwned>(
     progress.now(format_args!("building {example}"));
     // Always build the same set of packages, including `flock-bench`, so that all benches share one
     // build. A different set would enable different features, and cargo would recompile Flock.
-    let build =
-        "--profile optimized -p flock-bench -p bank -p limiter --bin".split(' ').chain([example]);
+    let build = "--release -p flock-bench -p bank -p limiter --bin".split(' ').chain([example]);
     let program = cargo::build(Path::new(env!("CARGO_MANIFEST_DIR")), ".", build)?;
 
     progress.now(format_args!("running {example}"));

@@ -5,7 +5,6 @@
 //!
 //! - `options`: parses the command line.
 //! - `report`: prints the table or the JSON, and checks whether the figures are as promised.
-//! - `profile`: rebuilds the program if it isn't fully optimised.
 //! - `progress`: shows what the bench is doing.
 //! - `talk`: exchanges lines of text with child processes.
 //!
@@ -51,7 +50,6 @@ mod model;
 mod moves;
 mod options;
 mod peers;
-mod profile;
 mod progress;
 mod registry;
 mod report;
@@ -184,7 +182,7 @@ pub fn run(words: Vec<String>) -> ExitCode {
         Err(misuse) => return misused(&misuse),
     };
     let progress = Progress::new();
-    let report = match profile::ensure_optimized().and_then(|()| (bench.run)(&options, &progress)) {
+    let mut report = match (bench.run)(&options, &progress) {
         Ok(report) => report,
         Err(e) => match e.downcast::<Misuse>() {
             Ok(misuse) => return misused(&misuse),
@@ -195,6 +193,9 @@ pub fn run(words: Vec<String>) -> ExitCode {
         },
     };
     progress.wipe();
+    if cfg!(debug_assertions) {
+        report.note("This is a debug build. For times and rates, use `cargo measure`.");
+    }
     report.print(bench.name, options.json());
     if report.is_as_promised() { ExitCode::SUCCESS } else { ExitCode::FAILURE }
 }

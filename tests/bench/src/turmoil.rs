@@ -170,7 +170,7 @@ fn report(seeds: u64, sum: &Sum) -> Report {
     }
     for seed in first.map(|violation| &violation.seed).into_iter().chain(&sum.differ) {
         report.note(format!(
-            "for the trace of seed {seed}: cargo run --profile optimized -p flock-tests --features turmoil --bin story -- {seed}"
+            "for the trace of seed {seed}: cargo run --release -p flock-tests --features turmoil --bin story -- {seed}"
         ));
     }
     report
@@ -178,9 +178,8 @@ fn report(seeds: u64, sum: &Sum) -> Report {
 
 /// Builds the program `story`. Returns its path.
 fn build() -> anyhow::Result<PathBuf> {
-    let cargo = std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into());
-    let built = Command::new(cargo)
-        .args(["build", "--profile", "optimized", "-p", "flock-tests", "--features", "turmoil"])
+    let built = flock_tests::cargo::program()
+        .args(["build", "--release", "-p", "flock-tests", "--features", "turmoil"])
         .args(["--bin", "story", "--message-format", "json-render-diagnostics"])
         .current_dir(env!("CARGO_MANIFEST_DIR"))
         .stderr(Stdio::inherit())

@@ -10,7 +10,9 @@ pub(super) fn run(options: &Options, progress: &Progress) -> anyhow::Result<Repo
     use anyhow::Context as _;
 
     progress.note(format_args!("building the program with planted bugs"));
-    let mut program = crate::profile::cargo_run("bench-with-bugs", "planted-bugs");
+    let mut program = flock_tests::cargo::program();
+    program.args(["run", "--release", "--manifest-path", env!("CARGO_MANIFEST_PATH")]);
+    program.args(["--bin", "bench-with-bugs", "--features", "planted-bugs", "--"]);
     let status = program.arg("simulate").args(options.words()).status();
     let status = status.context("cannot run the program with planted bugs")?;
     // The program with planted bugs has already printed the report.
