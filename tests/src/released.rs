@@ -50,7 +50,7 @@ fn kept() -> PathBuf {
 
 /// The folder of the program's package.
 fn package() -> PathBuf {
-    kept().join("nest")
+    kept().join("nest-0.1.0")
 }
 
 /// The options that make cargo use the released crates.
