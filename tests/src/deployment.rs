@@ -219,6 +219,7 @@ fn start(current: &[String], build: Build, name: &str, others: &Nests, weight: u
     let orders = Orders { weight, ..Orders::on_loopback(name, seeds) };
     match build {
         Build::Released => Nest::start(&[released_nest()], &orders),
+        Build::Of(release) => Nest::start(&[release.nest()], &orders),
         Build::Current => {
             let program: Vec<&str> = current.iter().map(String::as_str).collect();
             Nest::start(&program, &orders)

@@ -4,11 +4,12 @@
 //!   `counter_commands`: the commands that a nest executes with these birds.
 //! - `diary_bird`: a bird with different state formats in two builds.
 //! - `checkpointing_bird`: a bird whose acknowledged state survives the death of its nest.
+//! - `room_bird`: a bird that starts on demand, ends when it is idle, and has reminders.
 //! - `protocol`: the messages between a test and its nests, which are child processes.
 //! - `nest_program`: what runs in such a process.
 //! - `nest`: one nest, seen from the test. `nests`: several nests, with checks of flock-wide
 //!   invariants.
-//! - `released`: nests of the released build. `deployment`: a rolling deployment between two
+//! - `released`: nests of released versions. `deployment`: a rolling deployment between two
 //!   builds, under load.
 //! - `cargo`: builds programs of other packages on demand.
 //! - `network`: isolated networks that can lose packets. `latency_proxy`: a proxy that delays all
@@ -41,6 +42,8 @@ pub mod network;
 mod poll;
 pub mod protocol;
 mod released;
+#[cfg(feature = "since-0-1-1")]
+pub mod room_bird;
 pub mod samples;
 #[cfg(feature = "turmoil")]
 pub mod turmoil;
@@ -53,4 +56,4 @@ pub use nest::{Nest, Pending};
 pub use nests::{Build, Census, Nests, agree, amiss, census, names, single};
 pub use network::{Network, allowed};
 pub use poll::{eventually, throughout};
-pub use released::{released_nest, test_released};
+pub use released::{Release, released_nest, test_released};

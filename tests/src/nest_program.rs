@@ -154,6 +154,14 @@ async fn serve(
     if let Some(key) = orders.key {
         builder = builder.key(key.parse()?);
     }
+    #[cfg(feature = "since-0-1-1")]
+    if let Some(rooms) = orders.rooms {
+        builder = crate::room_bird::host(builder, rooms);
+    }
+    #[cfg(feature = "http")]
+    if orders.serves_http {
+        builder = builder.http("127.0.0.1:0");
+    }
     if !orders.bind.parse::<SocketAddr>()?.ip().is_loopback() {
         builder = builder.insecure();
     }
@@ -317,6 +325,14 @@ async fn answer(flock: &Flock, state: &Arc<State>, command: Command) -> Value {
             })
         }
         Command::Read(name) => json!(counter_commands::read(flock, &name, state.is_later).await),
+        #[cfg(feature = "since-0-1-1")]
+        Command::Room(command) => crate::room_bird::answer(flock, command).await,
+        #[cfg(not(feature = "since-0-1-1"))]
+        Command::Room(_) => Value::Null,
+        #[cfg(feature = "http")]
+        Command::HttpAddress => json!(flock.http_address()),
+        #[cfg(not(feature = "http"))]
+        Command::HttpAddress => Value::Null,
     }
 }
 

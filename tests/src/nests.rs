@@ -10,7 +10,7 @@ use crate::latency_proxy::LatencyProxy;
 use crate::nest::Nest;
 use crate::poll::eventually;
 use crate::protocol::{Answered, Bulk, Command, Loaded, NestSeen, Orders, Raised, Travels, Voice};
-use crate::released::released_nest;
+use crate::released::{Release, released_nest};
 
 /// The timeout for each attempt of a retried call.
 const DEADLINE: Duration = Duration::from_secs(1);
@@ -21,8 +21,10 @@ pub type Census = BTreeMap<String, BTreeSet<String>>;
 /// The build of a nest.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Build {
-    /// The release in `tests/released`.
+    /// The release that [`Release::tested`] selects.
     Released,
+    /// A particular release.
+    Of(Release),
     /// The build that is being tested.
     Current,
 }
@@ -103,6 +105,7 @@ impl Nests {
     pub fn join_of(&mut self, build: Build, name: &str, more: impl FnOnce(Orders) -> Orders) {
         let program = match build {
             Build::Released => released_nest(),
+            Build::Of(release) => release.nest(),
             Build::Current => self.program,
         };
         let seeds = self.nests.values().map(|nest| nest.address().into()).collect();

@@ -31,6 +31,19 @@ pub struct Orders {
     pub is_later: bool,
     /// The flock's key, as text.
     pub key: Option<String>,
+    /// If set, the nest runs `RoomBird`s. Needs version 0.1.1 or later.
+    pub rooms: Option<RoomOrders>,
+    /// Whether the nest serves HTTP on a free port of the loopback. Needs the feature `http`.
+    pub serves_http: bool,
+}
+
+/// How a nest runs `RoomBird`s.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct RoomOrders {
+    /// The nest's labels.
+    pub labels: Vec<String>,
+    /// The time after which an idle bird ends; `None` for never.
+    pub idle_after: Option<Duration>,
 }
 
 impl Orders {
@@ -51,6 +64,8 @@ impl Orders {
             leave_timeout: None,
             is_later: false,
             key: None,
+            rooms: None,
+            serves_http: false,
         }
     }
 }
@@ -198,6 +213,43 @@ pub enum Command {
     },
     /// How many panics, rejected frames and warnings this process has had. Answer: `Health`.
     Health,
+    /// A command for `RoomBird`s. Needs version 0.1.1 or later.
+    Room(RoomCommand),
+    /// Where the nest serves HTTP. Needs the feature `http`. Answer: `String`.
+    HttpAddress,
+}
+
+/// A command for `RoomBird`s. Except for `Log`, the answer maps each name to a `Result<_, String>`.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub enum RoomCommand {
+    /// Call each of these birds once. Result: `Visited`.
+    Visit(Vec<String>),
+    /// Make each of these birds set the reminder "air" with this period. Result: `()`.
+    Remind(Vec<String>, Duration),
+    /// Start these birds on nests with this label. Result: `()`.
+    StartOn(Vec<String>, String),
+    /// What the birds have done in this process. Answer: `RoomLog`.
+    Log,
+}
+
+/// A `RoomBird`'s answer to a call.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Visited {
+    /// The nest that runs the bird.
+    pub nest: String,
+    /// Number of calls that this instance has handled.
+    pub visits: u64,
+}
+
+/// What `RoomBird`s have done in one process.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub struct RoomLog {
+    /// How often a bird saved its state because it was idle.
+    pub idle_ends: u64,
+    /// The sum of the visits that these birds saved.
+    pub saved_visits: u64,
+    /// For each bird, the name and period of the last reminder that it handled.
+    pub reminded: BTreeMap<String, (String, Option<Duration>)>,
 }
 
 /// The results of calls at a steady pace.

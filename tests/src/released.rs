@@ -1,5 +1,5 @@
-//! Builds the nest program from the released version, so that tests can mix released and current
-//! nests. `tests/released/README.md` describes how the release is stored.
+//! Builds the nest program from a released version, so that tests can mix released and current
+//! nests. `tests/released/README.md` describes how the releases are stored.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -9,53 +9,100 @@ use anyhow::{Context as _, ensure};
 
 use crate::cargo;
 
-/// The released commit. The source archive is named after it.
-const COMMIT: &str = "0810eca";
-/// The folder below the target directory where the release is unpacked and built.
+/// The folder below the target directory where the releases are unpacked and built.
 const FOLDER: &str = "released";
 
-/// The program `nest-under-test`, built with the released crates. The first call in a checkout
-/// takes about a minute.
-///
-/// # Panics
-/// If the program can't be built.
-#[track_caller]
-pub fn released_nest() -> &'static str {
-    static PROGRAM: OnceLock<Result<String, String>> = OnceLock::new();
-    match PROGRAM.get_or_init(|| build().map_err(|e| format!("{e:#}"))) {
-        Ok(program) => program,
-        Err(e) => {
-            panic!("cannot build a nest of the released build (see tests/released/README.md): {e}")
+/// A released version of Flock.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Release {
+    /// Version 0.1.0.
+    V0_1_0,
+    /// Version 0.1.1.
+    V0_1_1,
+}
+
+impl Release {
+    const ALL: [Self; 2] = [Self::V0_1_0, Self::V0_1_1];
+
+    /// The version in the environment variable `FLOCK_RELEASE`, or else the newest.
+    ///
+    /// # Panics
+    /// If that version isn't released.
+    pub fn tested() -> Self {
+        let Ok(version) = std::env::var("FLOCK_RELEASE") else { return Self::V0_1_1 };
+        let release = Self::ALL.into_iter().find(|release| release.version() == version);
+        release.unwrap_or_else(|| {
+            panic!("FLOCK_RELEASE={version}: must be one of {:?}", Self::ALL.map(Self::version))
+        })
+    }
+
+    /// The program `nest-under-test`, built with this version. The first call in a checkout takes
+    /// about a minute.
+    ///
+    /// # Panics
+    /// If the program can't be built.
+    #[track_caller]
+    pub fn nest(self) -> &'static str {
+        static PROGRAMS: [OnceLock<Result<String, String>>; Release::ALL.len()] =
+            [const { OnceLock::new() }; _];
+        match PROGRAMS[self as usize].get_or_init(|| self.build().map_err(|e| format!("{e:#}"))) {
+            Ok(program) => program,
+            Err(e) => {
+                let version = self.version();
+                panic!("cannot build a nest of {version} (see tests/released/README.md): {e}")
+            }
         }
+    }
+
+    const fn version(self) -> &'static str {
+        match self {
+            Self::V0_1_0 => "0.1.0",
+            Self::V0_1_1 => "0.1.1",
+        }
+    }
+
+    /// The released commit. The source archive is named after it.
+    const fn commit(self) -> &'static str {
+        match self {
+            Self::V0_1_0 => "0810eca",
+            Self::V0_1_1 => "de0757b9",
+        }
+    }
+
+    /// The folder of the program's package.
+    fn package(self) -> PathBuf {
+        kept().join(format!("nest-{}", self.version()))
+    }
+
+    fn build(self) -> anyhow::Result<String> {
+        let program = cargo::build(&self.package(), FOLDER, released_crates(self)?)?;
+        program.into_os_string().into_string().ok().context("the program's path isn't UTF-8")
     }
 }
 
-/// Runs the tests in `tests/released/nest`, which check how a nest of the released build handles
-/// frames that it doesn't know.
+/// The nests' program of the release that [`Release::tested`] selects.
+#[track_caller]
+pub fn released_nest() -> &'static str {
+    Release::tested().nest()
+}
+
+/// Runs the tests in `tests/released/nest-0.1.0`, which check how a nest of the oldest release
+/// handles frames that it doesn't know.
 ///
 /// # Errors
 /// If the tests can't be built, or one fails. The error contains their output.
 pub fn test_released() -> anyhow::Result<()> {
-    cargo::run("test", &package(), FOLDER, released_crates()?).map(drop)
-}
-
-fn build() -> anyhow::Result<String> {
-    let program = cargo::build(&package(), FOLDER, released_crates()?)?;
-    program.into_os_string().into_string().ok().context("the program's path isn't UTF-8")
+    let oldest = Release::V0_1_0;
+    cargo::run("test", &oldest.package(), FOLDER, released_crates(oldest)?).map(drop)
 }
 
 fn kept() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("released")
 }
 
-/// The folder of the program's package.
-fn package() -> PathBuf {
-    kept().join("nest-0.1.0")
-}
-
 /// The options that make cargo use the released crates.
-fn released_crates() -> anyhow::Result<Vec<String>> {
-    let crates = unpack(&kept().join(COMMIT).with_extension("tar.gz"))?;
+fn released_crates(release: Release) -> anyhow::Result<Vec<String>> {
+    let crates = unpack(release.commit())?;
     let mut options = Vec::new();
     for name in ["flock-proto", "flock-actix"] {
         let path = crates.join(name);
@@ -67,16 +114,17 @@ fn released_crates() -> anyhow::Result<Vec<String>> {
 /// Unpacks the released sources below the target directory, if that hasn't been done yet. Safe to
 /// call from several processes: each unpacks into its own folder and renames it into place, and the
 /// first rename wins.
-fn unpack(archive: &Path) -> anyhow::Result<PathBuf> {
+fn unpack(commit: &str) -> anyhow::Result<PathBuf> {
     static ONE_AT_A_TIME: Mutex<()> = Mutex::new(());
     let _turn = ONE_AT_A_TIME.lock().unwrap_or_else(PoisonError::into_inner);
     let folder = cargo::target_dir()?.join(FOLDER);
-    let unpacked = folder.join(COMMIT);
+    let unpacked = folder.join(commit);
     if unpacked.exists() {
         return Ok(unpacked);
     }
-    let own = folder.join(format!("{COMMIT}.{}", std::process::id()));
+    let own = folder.join(format!("{commit}.{}", std::process::id()));
     std::fs::create_dir_all(&own).with_context(|| format!("{} can't be created", own.display()))?;
+    let archive = kept().join(format!("{commit}.tar.gz"));
     let tar = Command::new("tar").arg("-xzf").arg(archive).arg("-C").arg(&own).output();
     let tar = tar.context("cannot run `tar`")?;
     ensure!(tar.status.success(), "tar: {}", String::from_utf8_lossy(&tar.stderr));

@@ -1,4 +1,5 @@
 //! Tests a flock that mixes the released and current builds, as in a rolling deployment.
+//! `FLOCK_RELEASE` selects the released version.
 
 use std::time::Duration;
 
@@ -109,7 +110,8 @@ fn a_rolling_deployment_to_the_current_build_and_back_loses_nothing() {
 }
 
 #[test]
-fn nests_of_the_released_build_handle_unknown_frames_as_documented() {
+#[ignore = "builds the oldest release; .ci/long runs it"]
+fn nests_of_the_oldest_release_handle_unknown_frames_as_documented() {
     test_released().unwrap_or_else(|e| {
         panic!("see docs/internals/wire.md, \"What may change, and how\": {e:#}")
     });
