@@ -10,6 +10,8 @@
 //! - `traits`: the traits that each type implements.
 //! - `keys`, `certificates`, `testing`: the features `noise`, `tls` and `testing`.
 //! - `works`: tests that call the API at run time.
+//! - `v0_1_1`: what version 0.1.1 has added, including HTTP routes and metrics. The modules above
+//!   cover version 0.1.0.
 //!
 //! An assignment to a function pointer (`let _: fn(&Flock) -> &str = Flock::name;`) checks the
 //! exact signature. A `match` names all fields of a variant, because an additional field would
@@ -21,6 +23,16 @@
 #![allow(deprecated)]
 // Some arguments are borrowed needlessly, to check that the API also accepts references.
 #![allow(clippy::needless_borrows_for_generic_args)]
+
+/// Checks that each of these types implements all of these traits.
+macro_rules! implement {
+    ($($type:ty),+ $(,)? => $($trait:path),+) => {
+        const _: fn() = || {
+            fn check<T: $($trait +)+>() {}
+            $(check::<$type>();)+
+        };
+    };
+}
 
 mod birds;
 mod calls;
@@ -36,6 +48,7 @@ mod nests;
 #[cfg(feature = "testing")]
 mod testing;
 mod traits;
+mod v0_1_1;
 mod works;
 
 /// Checks the type of an expression, and returns its value.

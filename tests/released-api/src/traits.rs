@@ -24,16 +24,6 @@ use serde::de::DeserializeOwned;
 
 use crate::birds::{Add, Counter, Plain};
 
-/// Checks that each of these types implements all of these traits.
-macro_rules! implement {
-    ($($type:ty),+ $(,)? => $($trait:path),+) => {
-        const _: fn() = || {
-            fn check<T: $($trait +)+>() {}
-            $(check::<$type>();)+
-        };
-    };
-}
-
 /// A type that isn't `Send`. A reference to a bird is `Send` even if the bird isn't.
 type Local = Rc<u8>;
 
