@@ -1,4 +1,6 @@
 //! A single nest needs no network.
+// Sockets are listed in `/proc`.
+#![cfg(target_os = "linux")]
 
 mod common;
 

@@ -207,6 +207,10 @@ fn pids(told: &str) -> Vec<u32> {
 
 /// Whether the process is running. Zombie processes don't count.
 fn runs(pid: u32) -> bool {
+    if !cfg!(target_os = "linux") {
+        let ps = Command::new("ps").args(["-o", "stat=", "-p", &pid.to_string()]).output().unwrap();
+        return ps.status.success() && !ps.stdout.contains(&b'Z');
+    }
     let status = std::fs::read_to_string(format!("/proc/{pid}/status")).unwrap_or_default();
     status.lines().any(|line| line.starts_with("State:") && !line.contains('Z'))
 }

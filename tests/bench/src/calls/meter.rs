@@ -205,6 +205,7 @@ mod tests {
         assert_eq!(Latencies::of(&mut []), Latencies::default());
     }
 
+    #[cfg(target_os = "linux")]
     #[test]
     fn a_process_that_works_uses_the_cpu() {
         let before = cpu_of(std::process::id()).expect("cannot read this process's CPU time");
