@@ -16,7 +16,7 @@ use tokio::task::LocalSet;
 
 use super::calls::birds::{Caller, Face};
 use super::calls::echo::Child;
-use super::calls::meter::{Latencies, Machine, Measured, Meter, median, round};
+use super::calls::meter::{CROWDED, Latencies, Machine, Measured, Meter, median, round};
 use super::calls::{AS_CALLEE, BIRDS, WARM};
 use super::{Bench, Misuse, Options, Progress, Report, thousands};
 use program::{PEERS, Pair, Peer};
@@ -46,10 +46,6 @@ const BYTES: usize = 64;
 
 /// The minimum ratio of Flock's call rate to that of the fastest competing library.
 const TIMES: f64 = 6.0;
-
-/// If other processes use more than this share of the CPU time, the report says that the figures
-/// are unreliable.
-const CROWDED: f64 = 0.1;
 
 const FLOCK: &str = "flock";
 

@@ -71,7 +71,7 @@ impl Report {
         }
     }
 
-    fn table(&self, title: &str) -> String {
+    pub(super) fn table(&self, title: &str) -> String {
         let wide = |column: fn(&Row) -> &str| {
             self.rows.iter().map(|row| column(row).chars().count()).max().unwrap_or(0)
         };

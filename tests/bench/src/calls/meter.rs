@@ -11,6 +11,9 @@ use serde::Serialize;
 /// When many calls are in flight, only every 16th latency is recorded.
 pub(crate) const SAMPLE: u64 = 16;
 
+/// If other processes use more than this share of the CPU time, the figures are unreliable.
+pub(crate) const CROWDED: f64 = 0.1;
+
 /// Counters that the measured tasks update. All these tasks run on one thread.
 #[derive(Debug, Default)]
 pub(crate) struct CallCounts {
