@@ -53,13 +53,14 @@ fn tell_often(times: u64, bugs: &[Bug], story: fn(&mut Scene) -> Outcome) {
         scene.world.verdict().map_or(outcome, |broken| Err(format!("{broken:?}")))
     };
     let number = |variable| std::env::var(variable).ok().and_then(|it| it.parse().ok());
-    let seeds = number("FLOCK_SIM_SEED")
-        .map_or(1..=number("FLOCK_SIM_SEEDS").unwrap_or(times), |it| it..=it);
-    let failed: Vec<_> = seeds.clone().filter_map(|seed| Some((seed, run(seed).err()?))).collect();
+    let first = number("FLOCK_SIM_FIRST").unwrap_or(1);
+    let last = first + number("FLOCK_SIM_SEEDS").unwrap_or(times) - 1;
+    let seeds = number("FLOCK_SIM_SEED").map_or(first..=last, |it| it..=it);
+    let failed: Vec<_> = seeds.filter_map(|seed| Some((seed, run(seed).err()?))).collect();
     assert_eq!(failed, []);
     for &bug in bugs {
         plant(Some(bug));
-        assert!(seeds.clone().any(|seed| run(seed).is_err()), "{} was not noticed", bug.name());
+        assert!((1..=times).any(|seed| run(seed).is_err()), "{} was not noticed", bug.name());
     }
 }
 

@@ -1,6 +1,7 @@
 //! Random scenarios for real nests on simulated hosts.
 
 use std::num::NonZero;
+use std::ops::Range;
 use std::process::Command;
 use std::sync::Mutex;
 use std::time::Duration;
@@ -19,6 +20,12 @@ const ONCE_BROKEN: &[u64] = &[2, 22, 23, 38, 45, 57, 67, 84, 90, 161, 311, 342];
 
 fn number(variable: &str) -> Option<u64> {
     std::env::var(variable).ok().map(|n| n.parse().expect("the variable must be a number"))
+}
+
+/// The seeds to run: `count` seeds from 1, unless the environment selects others.
+fn seeds(count: u64) -> Range<u64> {
+    let first = number("FLOCK_TURMOIL_FIRST").unwrap_or(1);
+    first..first + number("FLOCK_TURMOIL_SEEDS").unwrap_or(count)
 }
 
 /// Runs these scenarios on all cores. Returns how often each kind of event happened, and the
@@ -43,8 +50,7 @@ fn tell_all(seeds: impl Iterator<Item = u64> + Send) -> (Deeds, Vec<(u64, Broken
 
 #[test]
 fn no_scenario_violates_an_invariant() {
-    let seeds = number("FLOCK_TURMOIL_SEEDS").unwrap_or(4);
-    let (did, mut broken) = tell_all((1..=seeds).chain(ONCE_BROKEN.iter().copied()));
+    let (did, mut broken) = tell_all(seeds(4).chain(ONCE_BROKEN.iter().copied()));
     broken.sort_by_key(|(seed, _)| *seed);
     if let Some((seed, broken)) = broken.first() {
         panic!("seed {seed}: {broken}\nreplay it:\n  {}", replay(*seed));
@@ -56,9 +62,8 @@ fn no_scenario_violates_an_invariant() {
 /// give the same trace.
 #[test]
 fn no_scenario_with_a_key_violates_an_invariant_and_traces_are_reproducible() {
-    let seeds = number("FLOCK_TURMOIL_SEEDS").unwrap_or(3);
     let mut all = Deeds::default();
-    for seed in 1..=seeds {
+    for seed in seeds(3) {
         let ScenarioResult { did, broken, .. } = run_with_key(seed);
         if let Some(broken) = broken {
             panic!("seed {seed}: {broken}\nreplay it:\n  {}", replay_keyed(seed));
