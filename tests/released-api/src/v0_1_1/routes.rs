@@ -38,7 +38,7 @@ async fn the_probes_and_the_page_are_at_their_released_paths() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn the_json_api_has_all_released_routes_and_fields() {
     let flock = TestFlock::with(2, watched).await;
     let (nest, mut shapes) = (flock.nest(0), Shapes::released());
@@ -114,11 +114,10 @@ fn read_until(flock: &TestFlock, shapes: &mut Shapes, may_lack: impl Fn(&str) ->
     let birds = ["room-1", "retrying", "grounded"].map(|name| format!("api/bird?name={name}"));
     let others = ["cluster", "nests", "ring", "birds?limit=2", "moves", "config"];
     let routes = [&birds[..], &others.map(|route| format!("api/{route}"))].concat();
-    let mut calls = Vec::new();
     until(|| {
         for nest in flock.nests() {
             // Rates and latencies need calls.
-            calls.push(nest.bird::<Room>("room-1").expect("a name").send(Add(1)).at_once());
+            tokio::spawn(nest.bird::<Room>("room-1").expect("a name").send(Add(1)));
             for route in &routes {
                 shapes.check(route.split('?').next().unwrap_or(route), &get(nest, route));
             }
