@@ -101,6 +101,7 @@
 // - `bird`: what the author of a bird implements.
 // - `flock`: the type `Flock`. Most of its methods are in `api`.
 // - `delivery`: the data plane, which carries a message to an inbox or a link.
+// - `store`: the databases that keep durable birds.
 // - `codec`: encodes and decodes messages.
 // - `transport`: the connections between nests. `security`: keys, certificates and encryption.
 // - `spans`: the spans for traces.
@@ -129,6 +130,7 @@ mod spans;
 mod supervision;
 mod transport;
 
+pub mod store;
 #[cfg(feature = "testing")]
 pub mod testing;
 #[cfg(test)]

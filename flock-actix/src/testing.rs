@@ -17,6 +17,7 @@ use crate::api::builder::Builder;
 use crate::flock::Flock;
 use crate::runtime::host::Host;
 use crate::runtime::sockets::dns::Resolver;
+pub use crate::store::memory::MemoryStore;
 
 #[cfg(feature = "noise")]
 #[doc(hidden)]

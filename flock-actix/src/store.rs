@@ -1,0 +1,90 @@
+//! Where [durable](crate::Stored) birds are kept: the [`Store`] trait and its back ends.
+//!
+//! Most programs only pass a URL to [`Builder::store`](crate::Builder::store). This module is for
+//! those that write a back end of their own.
+
+// For contributors:
+//
+// - `rows`: what a store holds.
+// - `error`: how an operation fails.
+// - `source`: turns a URL into a store.
+// - `memory`: the store of `TestFlock`.
+
+mod error;
+#[cfg(feature = "testing")]
+pub(crate) mod memory;
+mod rows;
+mod source;
+
+use std::fmt::Debug;
+use std::pin::Pin;
+use std::time::Duration;
+
+use flock_proto::BirdName;
+
+pub use crate::store::error::{StoreError, StoreErrorKind};
+pub use crate::store::rows::{
+    DueQuery, ListedBird, ListedNest, NestRow, Row, SLOTS, Status, WakeUp, Write,
+};
+pub use crate::store::source::StoreSource;
+
+/// How long a store keeps a row with [`Status::Deleted`], at least.
+///
+/// The first commit of a bird is accepted if the name has no row. Without this marker, a repeat of
+/// that commit would bring a deleted bird back.
+pub const MARKER_LIFE: Duration = Duration::from_secs(3600);
+
+/// The result of an operation of a [`Store`].
+pub type StoreFuture<'a, T> = Pin<Box<dyn Future<Output = Result<T, StoreError>> + Send + 'a>>;
+
+/// A database that holds one row for each durable bird, and one for each nest.
+///
+/// A store works on bytes and batches. Flock encodes states, groups commits and repeats failed
+/// operations. Several flocks may share a store, and none sees the rows of another.
+///
+/// Flock polls the futures on a tokio runtime, several at a time, and may drop them. They must not
+/// block the thread. Every operation sees all commits that returned before it began, whichever
+/// nest made them.
+pub trait Store: Debug + Send + Sync + 'static {
+    /// Connects, and creates the tables unless they exist. Each nest calls this before anything
+    /// else, and again if it fails with [`StoreErrorKind::Unavailable`]. Several nests may call it
+    /// at the same time.
+    fn open(&self) -> StoreFuture<'_, ()>;
+
+    /// Returns the rows of these names, in any order. Names without a row are left out. No name
+    /// occurs twice in `names`.
+    fn load<'a>(&'a self, flock: &'a str, names: &'a [BirdName]) -> StoreFuture<'a, Vec<Row>>;
+
+    /// Applies each write whose [condition](Write) holds, and returns for each whether it did. No
+    /// name occurs twice in `writes`. When the future resolves, the accepted writes survive a power
+    /// failure.
+    fn commit<'a>(&'a self, flock: &'a str, writes: &'a [Write]) -> StoreFuture<'a, Vec<bool>>;
+
+    /// Returns the birds that must wake, ordered by time and then by name. The cost must not grow
+    /// with the number of rows that aren't due.
+    fn due<'a>(&'a self, flock: &'a str, query: &'a DueQuery) -> StoreFuture<'a, Vec<WakeUp>>;
+
+    /// Returns up to `limit` birds of a species whose names come after `after`, in the order of the
+    /// names' bytes. Deleted birds are left out.
+    fn list<'a>(
+        &'a self,
+        flock: &'a str,
+        species: &'a str,
+        after: Option<&'a BirdName>,
+        limit: usize,
+    ) -> StoreFuture<'a, Vec<ListedBird>>;
+
+    /// Adds a nest's row, or replaces the row with the same id. Its age becomes zero.
+    fn announce<'a>(&'a self, flock: &'a str, nest: &'a NestRow) -> StoreFuture<'a, ()>;
+
+    /// Removes the row of the nest with this id, if there is one.
+    fn withdraw<'a>(&'a self, flock: &'a str, id: u64) -> StoreFuture<'a, ()>;
+
+    /// Returns the rows of all nests, in any order.
+    fn nests<'a>(&'a self, flock: &'a str) -> StoreFuture<'a, Vec<ListedNest>>;
+
+    /// Removes deletion markers and rows of nests that were last written more than `older_than`
+    /// ago, by the store's clock. A store may leave some for the next call. Flock passes at least
+    /// [`MARKER_LIFE`].
+    fn expire<'a>(&'a self, flock: &'a str, older_than: Duration) -> StoreFuture<'a, ()>;
+}

@@ -1,0 +1,177 @@
+//! A store in memory, which a test can make slow or unreliable.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use flock_proto::BirdName;
+use tokio::time::Instant;
+
+use crate::runtime::lock;
+use crate::store::{
+    DueQuery, ListedBird, ListedNest, NestRow, Row, Status, Store, StoreError, StoreErrorKind,
+    StoreFuture, WakeUp, Write,
+};
+
+/// A [`Store`] in memory, for tests. Its clones share their rows and their faults.
+#[derive(Clone, Debug, Default)]
+pub struct MemoryStore(Arc<Mutex<Memory>>);
+
+#[derive(Debug, Default)]
+struct Memory {
+    flocks: BTreeMap<String, Tables>,
+    delay: Duration,
+    is_away: bool,
+    answers_to_lose: usize,
+    commits: u64,
+}
+
+/// The rows of one flock, each with the time at which it was written.
+#[derive(Debug, Default)]
+struct Tables {
+    birds: BTreeMap<BirdName, (Row, Instant)>,
+    nests: BTreeMap<u64, (NestRow, Instant)>,
+}
+
+impl MemoryStore {
+    /// Makes an empty store.
+    pub fn new() -> Self {
+        Self::default()
+    }
+
+    /// Delays every operation that begins from now on by this much.
+    pub fn set_delay(&self, delay: Duration) {
+        lock(&self.0).delay = delay;
+    }
+
+    /// While `away` is true, every operation fails with [`StoreErrorKind::Unavailable`].
+    pub fn set_away(&self, away: bool) {
+        lock(&self.0).is_away = away;
+    }
+
+    /// Applies the next `commits` commits, but fails them with [`StoreErrorKind::OutcomeUnknown`].
+    pub fn lose_answers(&self, commits: usize) {
+        lock(&self.0).answers_to_lose = commits;
+    }
+
+    /// Returns how many commits the store has applied. One commit may write many rows.
+    pub fn commits(&self) -> u64 {
+        lock(&self.0).commits
+    }
+
+    fn run<'a, T>(
+        &'a self,
+        operation: impl FnOnce(&mut Memory) -> Result<T, StoreError> + Send + 'a,
+    ) -> StoreFuture<'a, T> {
+        Box::pin(async move {
+            let delay = lock(&self.0).delay;
+            if !delay.is_zero() {
+                tokio::time::sleep(delay).await;
+            }
+            let mut memory = lock(&self.0);
+            if memory.is_away {
+                return Err(StoreError::new(StoreErrorKind::Unavailable, "the test store is away"));
+            }
+            operation(&mut memory)
+        })
+    }
+
+    fn with_tables<'a, T>(
+        &'a self,
+        flock: &'a str,
+        operation: impl FnOnce(&mut Tables) -> T + Send + 'a,
+    ) -> StoreFuture<'a, T> {
+        self.run(move |memory| Ok(operation(memory.flocks.entry(flock.into()).or_default())))
+    }
+}
+
+impl Tables {
+    fn rows(&self) -> impl Iterator<Item = &Row> {
+        self.birds.values().map(|(row, _)| row)
+    }
+
+    fn write(&mut self, Write { seen, row }: &Write) -> bool {
+        let stamp = self.birds.get(&row.name).map(|(row, _)| row.stamp);
+        let is_accepted = stamp == *seen || stamp == Some(row.stamp);
+        if is_accepted {
+            self.birds.insert(row.name.clone(), (row.clone(), Instant::now()));
+        }
+        is_accepted
+    }
+}
+
+impl Store for MemoryStore {
+    fn open(&self) -> StoreFuture<'_, ()> {
+        self.run(|_| Ok(()))
+    }
+
+    fn load<'a>(&'a self, flock: &'a str, names: &'a [BirdName]) -> StoreFuture<'a, Vec<Row>> {
+        self.with_tables(flock, move |tables| {
+            names.iter().filter_map(|name| Some(tables.birds.get(name)?.0.clone())).collect()
+        })
+    }
+
+    fn commit<'a>(&'a self, flock: &'a str, writes: &'a [Write]) -> StoreFuture<'a, Vec<bool>> {
+        self.run(move |memory| {
+            let tables = memory.flocks.entry(flock.into()).or_default();
+            let accepted = writes.iter().map(|write| tables.write(write)).collect();
+            memory.commits += 1;
+            let Some(left) = memory.answers_to_lose.checked_sub(1) else { return Ok(accepted) };
+            memory.answers_to_lose = left;
+            Err(StoreError::new(StoreErrorKind::OutcomeUnknown, "the test store lost an answer"))
+        })
+    }
+
+    fn due<'a>(&'a self, flock: &'a str, query: &'a DueQuery) -> StoreFuture<'a, Vec<WakeUp>> {
+        self.with_tables(flock, move |tables| {
+            let mut due: Vec<_> = tables
+                .rows()
+                .filter(|row| row.species == query.species && query.slots.contains(&row.slot()))
+                .filter_map(|row| Some(WakeUp { at: row.wake_at?, name: row.name.clone() }))
+                .filter(|it| it.at <= query.until && Some(it) > query.after.as_ref())
+                .collect();
+            due.sort();
+            due.truncate(query.limit);
+            due
+        })
+    }
+
+    fn list<'a>(
+        &'a self,
+        flock: &'a str,
+        species: &'a str,
+        after: Option<&'a BirdName>,
+        limit: usize,
+    ) -> StoreFuture<'a, Vec<ListedBird>> {
+        self.with_tables(flock, move |tables| {
+            let rows = tables.rows().filter(|row| row.species == species && Some(&row.name) > after);
+            let rows = rows.filter(|row| row.status != Status::Deleted).take(limit);
+            rows.map(|row| ListedBird { name: row.name.clone(), status: row.status }).collect()
+        })
+    }
+
+    fn announce<'a>(&'a self, flock: &'a str, nest: &'a NestRow) -> StoreFuture<'a, ()> {
+        self.with_tables(flock, |tables| {
+            tables.nests.insert(nest.id, (nest.clone(), Instant::now()));
+        })
+    }
+
+    fn withdraw<'a>(&'a self, flock: &'a str, id: u64) -> StoreFuture<'a, ()> {
+        self.with_tables(flock, move |tables| drop(tables.nests.remove(&id)))
+    }
+
+    fn nests<'a>(&'a self, flock: &'a str) -> StoreFuture<'a, Vec<ListedNest>> {
+        self.with_tables(flock, |tables| {
+            let nests = tables.nests.values();
+            nests.map(|(row, at)| ListedNest { row: row.clone(), age: at.elapsed() }).collect()
+        })
+    }
+
+    fn expire<'a>(&'a self, flock: &'a str, older_than: Duration) -> StoreFuture<'a, ()> {
+        self.with_tables(flock, move |tables| {
+            let is_young = |at: &Instant| at.elapsed() <= older_than;
+            tables.birds.retain(|_, (row, at)| row.status != Status::Deleted || is_young(at));
+            tables.nests.retain(|_, (_, at)| is_young(at));
+        })
+    }
+}
