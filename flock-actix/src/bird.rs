@@ -330,6 +330,9 @@ macro_rules! bird {
         const MIGRATION: Option<$crate::__private::Migration<Self>> =
             Some($crate::__private::Migration::new());
     };
+    (@habit durable) => {
+        const DURABLE: bool = true;
+    };
     (@habit fenced) => {
         const FENCED: bool = true;
     };

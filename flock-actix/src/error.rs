@@ -9,6 +9,8 @@ use std::net::SocketAddr;
 
 use flock_proto::{NameError, NestName, Shown, Unheld};
 
+use crate::store::StoreError;
+
 /// Why a nest didn't start. A failed start leaves no threads or open sockets behind.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
@@ -118,6 +120,14 @@ pub enum StartError {
     /// [`idle_after`](crate::Builder::idle_after) names a species that wasn't added.
     #[error("the species {0:?} has an idle time, but wasn't added with `.species::<B>()`")]
     MissingSpecies(&'static str),
+    /// A species is durable, but the nest has no store.
+    #[error(
+        "the species {0:?} is durable, but the nest has no store; set one with `.store(\"sqlite:flock.db\")`"
+    )]
+    NoStore(&'static str),
+    /// The store can't be opened. The source says why.
+    #[error("can't open the store")]
+    Store(#[source] StoreError),
     /// The operating system refused to start a thread.
     #[error("can't start a thread; the process may have reached its thread limit")]
     Thread(#[source] io::Error),

@@ -4,12 +4,14 @@
 //! - `http`: health probes, metrics and the live page.
 //! - `listen`: the address to listen on, and the key or certificates.
 //! - `seeds`: the addresses through which a nest finds its flock.
+//! - `store`: the store that keeps durable birds.
 
 mod hosting;
 #[cfg(feature = "http")]
 mod http;
 pub(crate) mod listen;
 mod seeds;
+mod store;
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -44,6 +46,7 @@ use crate::security::cluster_key::ClusterKey;
 #[cfg(feature = "noise")]
 use crate::security::noise::Keyring;
 use crate::spans;
+use crate::store::StoreSource;
 use crate::supervision::bird_supervisor::{species, start_supervisors};
 use crate::supervision::watchdog::Watchdog;
 use crate::transport::{Identity, LinkConfig, Links};
@@ -102,6 +105,7 @@ pub struct Builder {
     /// The idle timeout of each species, keyed by the species' wire name.
     idle_times: Vec<(&'static str, Duration)>,
     hosting: flock_proto::Hosting,
+    store: Option<StoreSource>,
     duplicate: Option<&'static str>,
     weight: u32,
     workers: usize,
@@ -130,6 +134,7 @@ impl Builder {
             advertise: None,
             seeds: Vec::new(),
             species: SpeciesTable::default(),
+            store: None,
             duplicate: None,
             idle_times: Vec::new(),
             hosting: flock_proto::Hosting::default(),
@@ -449,9 +454,14 @@ impl Builder {
         if let Some(name) = &self.name {
             NestName::new(name)?;
         }
+        let store = self.check_store()?;
         let thread = self.name.as_deref().unwrap_or(&self.flock);
         let threads = Threads::start(&self.host, thread, self.workers).await;
         let threads = threads.map_err(StartError::Thread)?;
+        if let Some(store) = &store {
+            let opened = threads.executors.at(None).spawn(store::open(store.clone()));
+            opened.await.unwrap_or(Err(StartError::Closed))?;
+        }
         let listener =
             if networked { Some(self.open_listener(&threads.executors).await?) } else { None };
         // Give former peers time to dial this nest, but only if its port is fixed. With port 0 the

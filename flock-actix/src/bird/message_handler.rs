@@ -42,6 +42,8 @@ pub trait SpeciesInfo: Actor<Context = Context<Self>> {
     /// True if each new fencing token of a bird must be greater than all earlier ones, even after a
     /// crash of its nest.
     const FENCED: bool = false;
+    /// True if a store keeps the birds of this species.
+    const DURABLE: bool = false;
     /// Set if the species implements [`OnDemand`](crate::OnDemand).
     const DEMAND: Option<super::Demand> = None;
 }

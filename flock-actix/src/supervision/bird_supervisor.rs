@@ -50,6 +50,7 @@ pub(crate) fn species<B: Bird>() -> Species {
             labels: B::NEST_LABELS,
             on_demand: B::DEMAND.is_some(),
             sleeps: false,
+            durable: B::DURABLE,
             spread: B::MIGRATION.is_some_and(|migration| migration.standby.spread),
         },
         has_checkpoints: B::MIGRATION.is_some_and(|migration| migration.standby.is_on()),

@@ -29,6 +29,8 @@ pub struct SpeciesRules {
     pub on_demand: bool,
     /// Whether idle birds are passivated: they end, and hatch again only when they are needed.
     pub sleeps: bool,
+    /// Whether a store keeps these birds, so that an idle one needs no registry record.
+    pub durable: bool,
 }
 
 impl Hosting {
