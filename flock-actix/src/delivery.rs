@@ -26,7 +26,7 @@
 //!
 //! - `effects`: starts and ends birds as the core decides, and tells the core when one has ended.
 //! - `first_calls`: which calls start a bird on demand.
-//! - `reminders`: delivers reminders.
+//! - `reminders`: delivers reminders. `due`: the message of a reminder with a value.
 //! - `species`: the species that this nest can run, and the limit on their hatches.
 //! - `checkpoint_requests`: a bird's pending checkpoint requests.
 //!
@@ -37,6 +37,7 @@ pub(crate) mod bird_table;
 pub(crate) mod checkpoint_requests;
 mod deadlines;
 pub(crate) mod decode;
+pub(crate) mod due;
 pub(crate) mod effects;
 pub(crate) mod envelope;
 pub(crate) mod first_calls;

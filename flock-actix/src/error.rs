@@ -188,11 +188,15 @@ pub enum RequestError {
     /// The bird already has 64 reminders. Nothing changed.
     #[error("a bird can have at most {max} reminders; cancel some", max = flock_proto::MAX_REMINDERS)]
     TooManyReminders,
-    /// The species doesn't accept the message [`Reminder`](crate::Reminder). Nothing was sent.
+    /// The species doesn't accept the message [`Reminder`](crate::Reminder), or
+    /// [`Due`](crate::Due) with this type of value. Nothing was sent.
     #[error(
-        "the bird can't receive reminders; implement `Handler<Reminder>`, and add `Reminder` to the list in `bird!`"
+        "the bird can't receive reminders; implement `Handler<Reminder>` (for a value: `Handler<Due<T>>`), and add the message to the list in `bird!`"
     )]
     NoReminderHandler,
+    /// The value of a reminder is too large or can't be encoded. Nothing changed.
+    #[error("the reminder's value can't be stored: {}", Shown(.0))]
+    BadReminderValue(String),
     /// The nest that owns the name doesn't know this species, and no other nest can take the bird.
     /// Nothing changed.
     #[error(

@@ -155,6 +155,7 @@ pub use crate::calls::request::{Outgoing, Reply};
 pub use crate::calls::router::{Call, Cast, Router};
 pub use crate::control::events::Events;
 pub use crate::control::leave::Departure;
+pub use crate::delivery::due::{Due, Retry};
 pub use crate::delivery::reminders::Reminder;
 pub use crate::error::{CallError, CheckpointError, RequestError, StartError};
 pub use crate::flock::Flock;

@@ -56,7 +56,9 @@ pub use crate::bugs::{Bug, plant};
 pub use crate::calls::call_route::{Callee, Local, MAX_CALL_HOPS, Step, pass_on, route};
 pub use crate::calls::pending_calls::Pending;
 pub use crate::interface::config::{Config, Me, Policy, Rebalancing, RegistryConfig, SwimConfig};
-pub use crate::interface::demand::{FirstCall, ReminderRequest, ReminderWish};
+pub use crate::interface::demand::{
+    FirstCall, MAX_REMINDER_VALUE, ReminderRequest, ReminderWish, reminder_backoff,
+};
 pub use crate::interface::event::{Cause, Event, TooFew};
 pub use crate::interface::features::Features;
 pub use crate::interface::histogram::Histogram;

@@ -70,8 +70,8 @@ impl<B: Actor<Context = Context<B>>> MessageHandler<B> {
         }
     }
 
-    pub(crate) fn handles<M: 'static>(&self) -> bool {
-        self.message_type == TypeId::of::<M>()
+    pub(crate) const fn message_type(&self) -> TypeId {
+        self.message_type
     }
 
     /// The wire name of the message.

@@ -1,5 +1,6 @@
 //! What a nest knows about each species that it can run.
 
+use std::any::TypeId;
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
@@ -31,6 +32,8 @@ pub(crate) struct Species {
     pub(crate) idle_after: Option<Duration>,
     /// The message id of `Reminder`, if the species handles reminders.
     pub(crate) reminder: Option<MessageId>,
+    /// Returns the wire name of the message with this type, if the species accepts it.
+    pub(crate) message_of_type: fn(TypeId) -> Option<&'static str>,
     pub(crate) rules: flock_proto::SpeciesRules,
     /// Whether this species uses checkpoints (copies of a bird's state that another nest holds).
     pub(crate) has_checkpoints: bool,

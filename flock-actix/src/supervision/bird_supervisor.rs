@@ -7,6 +7,7 @@
 //! actix's own `Supervisor` isn't used, because it doesn't survive a panic in its actor and never
 //! creates a new actor value.
 
+use std::any::TypeId;
 use std::sync::Arc;
 
 use actix::prelude::*;
@@ -43,6 +44,9 @@ pub(crate) fn species<B: Bird>() -> Species {
     fn message<B: Bird>(id: MessageId) -> Option<&'static str> {
         B::HANDLERS.iter().find(|handler| handler.id() == id).map(MessageHandler::name)
     }
+    fn message_of_type<B: Bird>(of: TypeId) -> Option<&'static str> {
+        B::HANDLERS.iter().find(|handler| handler.message_type() == of).map(MessageHandler::name)
+    }
     Species {
         name: B::SPECIES,
         fenced: B::FENCED,
@@ -57,7 +61,8 @@ pub(crate) fn species<B: Bird>() -> Species {
         message: message::<B>,
         args_of_name: B::DEMAND.map(|demand| demand.0),
         idle_after: None,
-        reminder: B::HANDLERS.iter().find(|it| it.handles::<Reminder>()).map(MessageHandler::id),
+        reminder: message_of_type::<B>(TypeId::of::<Reminder>()).map(MessageId::of),
+        message_of_type: message_of_type::<B>,
         run: bird_task::run::<B>,
         hatch_limit: HatchLimit::default(),
         outage: Outage::default(),

@@ -1,9 +1,19 @@
 //! Inputs for on-demand birds (started by their first call) and reminders (replicated timers).
 
+use std::time::Duration;
+
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use crate::{BirdName, Fence, Hlc, ReqId, SpeciesId, Time};
+
+/// The largest encoded value of a reminder, in bytes.
+pub const MAX_REMINDER_VALUE: usize = 4096;
+
+/// How long a reminder waits after its handler has failed this many times in a row.
+pub fn reminder_backoff(failures: u32) -> Duration {
+    Duration::from_secs((1 << failures.saturating_sub(1).min(10)).min(600))
+}
 
 /// A call that starts its bird if the bird doesn't exist yet.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

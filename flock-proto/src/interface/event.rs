@@ -143,6 +143,15 @@ pub enum Event {
     },
     /// A reminder of this bird is due, but this build has no handler for it. The reminder is kept.
     ReminderNotHeard(BirdName),
+    /// The handler of a reminder returned an error. The reminder fires again after a pause.
+    ReminderFailed {
+        /// The bird that has the reminder.
+        bird: BirdName,
+        /// The reminder's name.
+        reminder: BirdName,
+        /// The error.
+        why: String,
+    },
     /// This member runs an older version of Flock. Until it leaves, newer features are off in the
     /// whole flock: placement ignores species and labels, calls don't start birds, idle birds keep
     /// running, and reminders can't be set.
@@ -286,6 +295,9 @@ impl Event {
             }
             Self::ReminderNotHeard(b) => {
                 write!(f, "a reminder of {b} is due; add `Reminder` to the list in `bird!`")
+            }
+            Self::ReminderFailed { bird, reminder, why } => {
+                write!(f, "the reminder {reminder} of {bird} failed and will fire again: {why}")
             }
             Self::NameTaken(n) => write!(f, "a second nest with the name {n} was refused"),
             Self::Refused { peer, why } => write!(f, "no connection with {peer}: {why}"),

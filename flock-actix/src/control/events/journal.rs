@@ -156,6 +156,7 @@ impl Entry {
             | Event::UnknownSpecies(bird)
             | Event::NotSaved { bird, .. }
             | Event::ReminderNotHeard(bird)
+            | Event::ReminderFailed { bird, .. }
             | Event::NoEligibleNest(bird)
             | Event::Hatching { bird, .. }
             | Event::Moved { bird, .. }

@@ -109,6 +109,7 @@ const fn occurs_in_masses(event: &Event) -> bool {
             | Event::UnknownSpecies(_)
             | Event::NotSaved { .. }
             | Event::ReminderNotHeard(_)
+            | Event::ReminderFailed { .. }
             | Event::NoEligibleNest(_)
             | Event::OldNest(_)
             | Event::NameTaken(_)
@@ -140,6 +141,7 @@ pub(super) const fn level(event: &Event) -> Level {
         | Event::UnknownSpecies(_)
         | Event::NotSaved { .. }
         | Event::ReminderNotHeard(_)
+        | Event::ReminderFailed { .. }
         | Event::NoEligibleNest(_)
         | Event::OldNest(_)
         | Event::NameTaken(_)
