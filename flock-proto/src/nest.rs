@@ -138,6 +138,7 @@ impl Nest {
             Input::Reminder(request) => self.on_reminder_request(*request),
             Input::Reminded { fired, handled } => self.on_reminded(*fired, handled),
             Input::Hatched { name, fence } => self.on_hatched(name, fence),
+            Input::Displaced { name, fence, species } => self.on_displaced(name, fence, species),
             Input::HatchFailed { name, fence, reason } => {
                 self.on_hatch_failed(name, fence, reason);
             }

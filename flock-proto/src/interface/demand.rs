@@ -28,6 +28,15 @@ pub struct FirstCall {
     pub made: Hlc,
 }
 
+/// How a bird's registry record came about. The driver compares this with the row of a durable bird.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Origin {
+    /// The idempotency key of the start request. `None` if a call has started or woken the bird.
+    pub request: Option<u64>,
+    /// The nest labels that the bird needs, besides those of its species.
+    pub labels: Vec<String>,
+}
+
 /// A bird's request about its own reminders.
 #[derive(Clone, Debug)]
 pub struct ReminderRequest {

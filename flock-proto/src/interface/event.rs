@@ -143,6 +143,24 @@ pub enum Event {
     },
     /// A reminder of this bird is due, but this build has no handler for it. The reminder is kept.
     ReminderNotHeard(BirdName),
+    /// An operation of the store has failed. Calls to durable birds wait or fail until
+    /// [`StoreWorks`](Self::StoreWorks).
+    StoreFails {
+        /// The store's error.
+        why: String,
+    },
+    /// The store works again after [`StoreFails`](Self::StoreFails).
+    StoreWorks,
+    /// Another instance of a durable bird has written its row. The instance on this nest drops what
+    /// it hadn't committed, and the bird hatches again from the store.
+    Superseded(BirdName),
+    /// A durable bird that is asleep should run, but didn't wake. This nest tries again.
+    NotWoken {
+        /// The bird that didn't wake.
+        bird: BirdName,
+        /// The error of the call that should have woken it.
+        why: String,
+    },
     /// The handler of a reminder returned an error. The reminder fires again after a pause.
     ReminderFailed {
         /// The bird that has the reminder.
@@ -295,6 +313,17 @@ impl Event {
             }
             Self::ReminderNotHeard(b) => {
                 write!(f, "a reminder of {b} is due; add `Reminder` to the list in `bird!`")
+            }
+            Self::StoreFails { why } => {
+                write!(f, "the store fails, and this nest keeps trying: {why}")
+            }
+            Self::StoreWorks => write!(f, "the store works again"),
+            Self::Superseded(b) => write!(
+                f,
+                "another instance of {b} has changed its row; it hatches again from the store"
+            ),
+            Self::NotWoken { bird, why } => {
+                write!(f, "{bird} didn't wake from the store, and this nest tries again: {why}")
             }
             Self::ReminderFailed { bird, reminder, why } => {
                 write!(f, "the reminder {reminder} of {bird} failed and will fire again: {why}")

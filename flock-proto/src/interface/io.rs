@@ -10,7 +10,7 @@ use bytes::Bytes;
 
 use crate::wire::ReminderEntry;
 use crate::{BirdName, Dot, Event, Fence, Hlc, NestId, NestName, ReqId, SpeciesId, Time, View};
-use crate::{FirstCall, ReminderRequest};
+use crate::{FirstCall, Origin, ReminderRequest};
 
 /// The nest at the other end of a link. The driver checked these values during the handshake.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -214,6 +214,16 @@ pub enum Input {
         /// The error that the bird's code returned.
         reason: String,
     },
+    /// A durable bird didn't hatch, because the store keeps another bird under its name. That bird
+    /// is asleep, so the registry didn't know it.
+    Displaced {
+        /// The bird's name.
+        name: BirdName,
+        /// The fencing token from [`Effect::Hatch`].
+        fence: Fence,
+        /// The species of the stored bird.
+        species: SpeciesId,
+    },
     /// An instance has ended: the bird ended itself, or the driver carried out [`Effect::End`].
     Ended {
         /// The bird's name.
@@ -304,6 +314,7 @@ impl Input {
                 | Self::Reminded { .. }
                 | Self::Hatched { .. }
                 | Self::HatchFailed { .. }
+                | Self::Displaced { .. }
                 | Self::Ended { .. }
                 | Self::Grounded { .. }
                 | Self::Departed { .. }
@@ -381,6 +392,9 @@ pub enum EndWhy {
     /// This nest leaves, and no other nest took over the bird in time. The instance must end at
     /// once, even in the middle of a call.
     LeftBehind,
+    /// The record of a durable bird is gone, but no stop is known. Another nest may have removed the
+    /// record because the bird was idle there. The bird stays in its store.
+    Unregistered,
 }
 
 /// Where the driver sends the calls for a bird that is missing from its table of local birds.
@@ -572,6 +586,8 @@ pub enum Effect {
         snapshot: Option<Bytes>,
         /// States of other instances, which the bird must merge before it handles messages.
         merges: Vec<Bytes>,
+        /// Set if the species is [durable](crate::SpeciesRules::durable).
+        origin: Option<Box<Origin>>,
     },
     /// Another instance of this bird has ended. Merge its state into the instance that runs or
     /// hatches here.

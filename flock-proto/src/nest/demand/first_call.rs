@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use crate::bugs::{Bug, planted};
 use crate::wire::Frame;
-use crate::{BirdName, FirstCall, Hlc, Needs, Nest, Record, Route};
+use crate::{BirdName, FirstCall, Hlc, Needs, Nest, Origin, Record, Route};
 
 /// The idempotency key shared by all on-demand starts. If two nests start the same name on demand,
 /// the equal keys make this count as one start instead of a conflict.
@@ -19,6 +19,11 @@ pub(crate) const ON_DEMAND: u64 = u64::from_le_bytes(*b"ondemand");
 /// How long a request to start a bird on demand is kept. The driver resends the request every
 /// second while calls wait for the bird.
 const KEPT_FOR: Duration = Duration::from_secs(3);
+
+pub(crate) fn origin(record: &Record) -> Origin {
+    let labels = record.needs().labels().map(String::from).collect();
+    Origin { request: Some(record.token).filter(|token| *token != ON_DEMAND), labels }
+}
 
 impl Nest {
     /// Handles the local driver's request to start a bird on demand for a waiting call.
@@ -136,8 +141,10 @@ impl Nest {
         self.demand.asleep.remove(name);
     }
 
-    /// Whether this bird starts on demand, so that a call could restart it after it was stopped.
+    /// Whether a call could restart this bird after it was stopped: it starts on demand, or wakes
+    /// from a store.
     pub(crate) fn is_on_demand(&self, record: &Record) -> bool {
-        record.token == ON_DEMAND || self.me.hosting.rules(record.species).on_demand
+        let rules = self.me.hosting.rules(record.species);
+        record.token == ON_DEMAND || rules.on_demand || rules.durable
     }
 }

@@ -3,7 +3,8 @@
 //!
 //! The registry doesn't say which birds are asleep. If a species may sleep, the owner hatches its
 //! birds only when needed: for a call, a request, a reminder, or a snapshot to restore. A sleeping
-//! bird is removed from the registry if it was started on demand and has no reminders.
+//! bird is removed from the registry if it has no reminders here, and a call can bring it back: it
+//! was started on demand, or a store keeps it.
 
 use std::time::Duration;
 
@@ -77,7 +78,9 @@ impl Nest {
         {
             return Some(Why::Wake);
         }
-        if record.token == ON_DEMAND && (!self.has_reminders(name) || planted(Bug::IdleDeletes)) {
+        let is_recreated =
+            record.token == ON_DEMAND || self.me.hosting.rules(record.species).durable;
+        if is_recreated && (!self.has_reminders(name) || planted(Bug::IdleDeletes)) {
             if self.may_remove_sleepers() {
                 self.demand.asleep.remove(name);
                 self.push_reminders();

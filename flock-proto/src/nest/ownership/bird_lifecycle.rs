@@ -9,6 +9,7 @@ use bytes::Bytes;
 use crate::bugs::{Bug, planted};
 use crate::collections::nest_map::NestMap;
 use crate::nest::Nest;
+use crate::nest::demand::first_call::origin;
 use crate::nest::ownership::in_transit::Snap;
 use crate::nest::snapshots::lineage::Lineage;
 use crate::placement::profile::without_labels;
@@ -267,6 +268,12 @@ impl Nest {
             crashes: snap.crashes,
             snapshot,
             merges,
+            origin: self
+                .me
+                .hosting
+                .rules(record.species)
+                .durable
+                .then(|| Box::new(origin(&record))),
         });
         if self.ownership.audience {
             self.report(Event::Hatching { bird: name.clone(), why });
@@ -323,6 +330,17 @@ impl Nest {
     pub(crate) fn on_hatch_failed(&mut self, name: BirdName, fence: Fence, reason: String) {
         let Some(bird) = self.take_bird(&name, fence) else { return };
         self.drop_unhatched(&name, bird.birth, &reason);
+        self.forget_instance(bird.life(&name), Vec::new());
+    }
+
+    /// Removes the record of a bird whose name belongs to a sleeping bird in the store. To the start
+    /// requests, the name was taken all along.
+    pub(crate) fn on_displaced(&mut self, name: BirdName, fence: Fence, species: SpeciesId) {
+        let Some(bird) = self.take_bird(&name, fence) else { return };
+        let change = self.registry.remove_birth(&name, bird.birth, Cause::Idle);
+        let op = change.is_some().then(|| self.registry.last_dot());
+        self.refuse_starts(&name, bird.birth, op, species);
+        self.on_own_change(change);
         self.forget_instance(bird.life(&name), Vec::new());
     }
 

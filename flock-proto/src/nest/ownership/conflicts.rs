@@ -24,7 +24,13 @@ impl Nest {
             if lost && planted(Bug::LivingLosers) {
                 return;
             }
-            return self.end(name, if lost { EndWhy::LostConflict } else { EndWhy::Stopped });
+            // A stop would end a durable bird in its store, too, so it must be certain.
+            let may_live_on = self
+                .ownership
+                .bird(name)
+                .is_some_and(|bird| !bird.ends_here && self.me.hosting.rules(bird.species).durable);
+            let why = if may_live_on { EndWhy::Unregistered } else { EndWhy::Stopped };
+            return self.end(name, if lost { EndWhy::LostConflict } else { why });
         }
         if self.is_stopped() || self.leaves_nobody() {
             return self.suspend(name);

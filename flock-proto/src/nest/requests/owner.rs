@@ -14,7 +14,7 @@ use crate::nest::Nest;
 use crate::nest::ownership::bird_lifecycle::Phase;
 use crate::registry::Grounding;
 use crate::wire::{Frame, Listed, MAX_HOPS, Outcome, Request, Requests, Response, Wish};
-use crate::{BirdName, Cause, Dot, Hlc, NestId, Time};
+use crate::{BirdName, Cause, Dot, Hlc, NestId, SpeciesId, Time};
 
 /// How many requests this nest handles at a time. Further requests are dropped, and the nests that
 /// sent them retry.
@@ -462,6 +462,25 @@ impl Nest {
     ) {
         for (key, _) in self.open_starts(name, birth).collect::<Vec<_>>() {
             let outcome = self.hatch_failed(reason);
+            self.answer(name, key, outcome, op);
+        }
+    }
+
+    /// Answers all start requests that wait for this bird, because a bird of `species` has the name.
+    pub(crate) fn refuse_starts(
+        &mut self,
+        name: &BirdName,
+        birth: Dot,
+        op: Option<Dot>,
+        species: SpeciesId,
+    ) {
+        for (key, _) in self.open_starts(name, birth).collect::<Vec<_>>() {
+            let outcome = match self.requests.served(name, key).map(|it| &it.request.wish) {
+                Some(Wish::Start { species: wanted, or_get: true, .. }) if *wanted == species => {
+                    Outcome::Started { fresh: false }
+                }
+                _ => Outcome::AlreadyExists { species },
+            };
             self.answer(name, key, outcome, op);
         }
     }
