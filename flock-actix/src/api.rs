@@ -3,6 +3,7 @@
 //! - `builder`: configures and starts a nest.
 //! - `flock`: starts, stops and finds birds.
 //! - `bulk`: starts, stops or revives many birds with one call.
+//! - `stored`: stops, deletes and lists the birds that a store keeps.
 //! - `request`: the type of the requests to start, stop or revive birds.
 //! - `info`: reports on birds and nests.
 //! - `placement`: restricts a bird to labelled nests, and predicts where a bird would run.
@@ -22,5 +23,6 @@ pub(crate) mod quorum;
 pub(crate) mod rebalance;
 pub(crate) mod reminders;
 pub(crate) mod request;
+mod stored;
 #[cfg(not(feature = "http"))]
 mod without_http;

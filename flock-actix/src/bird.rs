@@ -6,6 +6,7 @@
 //! - `hatching`: what `hatch` can read about the bird: its name, nest and fencing token, and why it
 //!   hatches.
 //! - `message_handler`: decodes a message, calls the actor's `Handler`, and passes on the answer.
+//! - `stored`: the state of a durable bird.
 //! - `migrate`: birds whose state moves with them to another nest.
 //! - `checkpoint`: copies of a bird's state on another nest.
 //! - `on_demand`: birds that the first call starts.
@@ -18,6 +19,7 @@ pub(crate) mod hatching;
 pub(crate) mod message_handler;
 mod migrate;
 mod on_demand;
+mod stored;
 mod traced_response;
 mod wire_name;
 
@@ -35,6 +37,7 @@ pub use crate::bird::hatching::{FenceHandle, Gone, HatchWhy, Hatching};
 pub use crate::bird::message_handler::{MessageHandler, SpeciesInfo};
 pub use crate::bird::migrate::{Migrate, MigrateProbe, Migration, NotMigrating, SnapshotError};
 pub use crate::bird::on_demand::{Demand, DemandProbe, NotOnDemand, OnDemand};
+pub use crate::bird::stored::{OldState, Stored};
 pub use crate::bird::wire_name::{all_distinct, last_segment};
 
 /// An actor with a name. It runs on the nest that owns the name, and is restarted after a crash.
@@ -259,8 +262,28 @@ pub enum Never {}
 ///
 /// `bird!(Counter as "counter" { Add, Take as "take.v2" });`
 ///
-/// `bird!(Counter as "counter", migrates { Add });` also moves the bird's state when the bird moves
-/// to another nest: see [`Migrate`].
+/// `bird!(Counter as "counter", durable { Add });` keeps the bird and its state in the nest's store:
+/// see [`Stored`].
+///
+/// `bird!(Counter as "counter", migrates { Add });` instead keeps the state in memory, and takes it
+/// along when the bird moves to another nest: see [`Migrate`]. A species can't be both:
+///
+/// ```compile_fail,E0080
+/// # use actix::prelude::*; use flock_actix::{Bird, Hatching, Migrate, SnapshotError, bird};
+/// # struct Counter;
+/// # impl Actor for Counter { type Context = Context<Self>; }
+/// # impl Bird for Counter {
+/// #     type Args = ();
+/// #     async fn hatch(_: (), _: &Hatching) -> anyhow::Result<Self> { Ok(Counter) }
+/// # }
+/// # impl Migrate for Counter {
+/// #     type Snapshot = ();
+/// #     fn snapshot(&mut self) {}
+/// #     fn restore(_: (), _: Result<(), SnapshotError>, _: &Hatching) -> anyhow::Result<Self> { Ok(Counter) }
+/// # }
+/// bird!(Counter as "counter", durable, migrates {});
+/// # fn main() {}
+/// ```
 ///
 /// `bird!(Ledger as "ledger", fenced { Post });` makes each new [fencing token](Hatching::fence) of
 /// a bird greater than all earlier ones. This holds even if the bird's previous nest crashed and
@@ -394,6 +417,11 @@ macro_rules! bird {
         const _: () = assert!(
             $crate::__private::all_distinct(<$b as $crate::__private::SpeciesInfo>::HANDLERS),
             "two messages of this bird share a wire name, or their wire names share a hash"
+        );
+        const _: () = assert!(
+            !<$b as $crate::__private::SpeciesInfo>::DURABLE
+                || <$b as $crate::__private::SpeciesInfo>::MIGRATION.is_none(),
+            "a durable bird gets its state from the store; remove `migrates`"
         );
     };
 }

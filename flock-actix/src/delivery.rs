@@ -1,7 +1,7 @@
 //! The data plane of a nest: delivers calls and casts to the inboxes of its birds, or sends them to
 //! other nests.
 //!
-//! Uses `transport::interface`, `codec`, `runtime` and `error`. Higher layers call it through
+//! Uses `transport::interface`, `codec`, `durable`, `runtime` and `error`. Higher layers call it through
 //! [`DataPlane`]: `calls` sends messages, `supervision` runs the birds, and `control` carries out
 //! what the core (the nest's state machine) decides.
 //!
@@ -15,7 +15,7 @@
 //! - `envelope`: a message on its way, for example in an inbox.
 //! - `decode`: decodes messages and answers, and binds the `BirdRef`s in them to this nest.
 //! - `unanswered_calls`: the calls that one instance of a bird is still handling.
-//! - `reply`: sends answers to their callers.
+//! - `reply`: sends answers to their callers. `gated_answers`: those of durable birds wait first.
 //!
 //! When something goes wrong:
 //!
@@ -26,6 +26,7 @@
 //!
 //! - `effects`: starts and ends birds as the core decides, and tells the core when one has ended.
 //! - `first_calls`: which calls start a bird on demand.
+//! - `stored_names`: finds and wakes the birds that sleep in the store.
 //! - `reminders`: delivers reminders. `due`: the message of a reminder with a value.
 //! - `species`: the species that this nest can run, and the limit on their hatches.
 //! - `checkpoint_requests`: a bird's pending checkpoint requests.
@@ -41,6 +42,7 @@ pub(crate) mod due;
 pub(crate) mod effects;
 pub(crate) mod envelope;
 pub(crate) mod first_calls;
+pub(crate) mod gated_answers;
 pub(crate) mod pending_calls;
 pub(crate) mod receive;
 mod relay;
@@ -49,6 +51,7 @@ pub(crate) mod reply;
 pub(crate) mod send;
 pub(crate) mod species;
 pub(crate) mod stats;
+mod stored_names;
 pub(crate) mod unanswered_calls;
 
 use std::collections::VecDeque;
@@ -70,6 +73,7 @@ use crate::delivery::pending_calls::PendingCalls;
 use crate::delivery::relay::Forwarded;
 use crate::delivery::send::Parked;
 use crate::delivery::species::{Species, SpeciesTable};
+use crate::durable::storage::Storage;
 use crate::error::CallError;
 use crate::runtime::clock::Clock;
 use crate::runtime::lock;
@@ -156,6 +160,8 @@ pub(crate) struct DataPlane {
     pub(crate) links: OnceLock<Arc<dyn Links>>,
     /// The supervisors of birds, one on each worker thread. Must be set before the first hatch.
     pub(crate) workers: OnceLock<Vec<Recipient<StartInstances>>>,
+    /// Set before the first hatch if the nest has a store.
+    pub(crate) storage: OnceLock<Arc<Storage>>,
     pending: PendingCalls,
     parked: Mutex<VecDeque<Parked>>,
     /// The total size of queued messages from other nests. Only large messages are counted.
@@ -215,6 +221,7 @@ impl DataPlane {
             table: BirdTable::new(),
             links: OnceLock::new(),
             workers: OnceLock::new(),
+            storage: OnceLock::new(),
             pending: PendingCalls::new(),
             parked: Mutex::default(),
             waiting_bytes: WaitingBytes::default(),
@@ -337,12 +344,16 @@ impl DataPlane {
     /// Resolves at `deadline`, or earlier if this nest takes too long to leave the flock. In that
     /// case all birds must end at once.
     pub(crate) async fn out_of_time(&self, deadline: tokio::time::Instant) {
-        let mut cut_short = self.cut_short.subscribe();
         tokio::select! {
-            // `wait_for` can't fail, because `self` owns the sender.
-            _ = cut_short.wait_for(|cut| *cut) => {}
+            () = self.cut_short() => {}
             () = tokio::time::sleep_until(deadline) => {}
         }
+    }
+
+    /// Resolves if this nest takes too long to leave the flock.
+    pub(crate) async fn cut_short(&self) {
+        // `wait_for` can't fail, because `self` owns the sender.
+        let _ = self.cut_short.subscribe().wait_for(|cut| *cut).await;
     }
 
     /// Whether any call or cast is still queued on this nest, either in an inbox or awaiting a

@@ -252,6 +252,13 @@ pub enum RequestError {
     /// The bird's arguments can't be encoded. Nothing was sent.
     #[error("the bird's arguments can't be encoded: {}", Shown(.0))]
     NotEncodable(String),
+    /// The request needs a store, but this nest has none. Nothing changed.
+    #[error("this nest has no store; set one with `Builder::store`")]
+    NoStore,
+    /// The store fails. The source says why. The request may have taken effect in part, and can be
+    /// repeated.
+    #[error("the store fails; repeat the request when it works again")]
+    Store(#[source] StoreError),
     /// This nest is shut down. The request may have taken effect.
     #[error("this nest is shut down")]
     Closed,
@@ -280,7 +287,7 @@ pub enum CallError {
     )]
     NotHeard,
     /// The bird crashed while handling the call. What the handler did before the crash isn't
-    /// undone. The restarted bird handles the other calls in its inbox.
+    /// undone, except for the last turn's changes to a [`Stored`](crate::Stored) state. The restarted bird handles the other calls in its inbox.
     #[error("the bird crashed while it handled the call; its nest has logged the panic")]
     Crashed,
     /// The bird crashed too often. It isn't restarted until [`Flock::revive`](crate::Flock::revive)
@@ -317,6 +324,9 @@ pub enum CallError {
     /// The link that carried the call broke before the answer arrived. The bird may have handled
     /// the call. A relayed call may end as [`TimedOut`](Self::TimedOut) instead, if the broken link
     /// is the one between the relaying nest and the bird's nest.
+    ///
+    /// For a [durable](crate::Stored) bird, the link may also be the one to its store: the bird has
+    /// ended without learning whether the call's change was committed.
     #[error("the link broke before the answer came; the bird may have handled the call")]
     OutcomeUnknown,
     /// The bird's inbox or a buffer on the way to it was full, so the bird hasn't handled the call.
@@ -336,7 +346,8 @@ pub enum CallError {
     #[error("not decodable (do all nests run compatible builds?): {}", Shown(.0))]
     NotDecodable(String),
     /// This nest can't encode the message, or the bird's nest can't encode the answer. In the
-    /// second case, the bird has handled the call.
+    /// second case, the bird has handled the call. Also returned if the call has left a
+    /// [`Stored`](crate::Stored) state that can't be stored; that change is undone.
     #[error("the message or its answer can't be encoded: {}", Shown(.0))]
     NotEncodable(String),
     /// The [`BirdRef`](crate::BirdRef) isn't bound to a flock, because it was deserialized outside
@@ -366,6 +377,16 @@ pub enum CallError {
     /// [policy](crate::Policy). Nothing was handled.
     #[error("too few nests are up for the flock's policy; start the missing ones")]
     NoQuorum,
+    /// The store of a [durable](crate::Stored) bird fails, or another instance has changed the
+    /// bird's state. The call has changed nothing in the store, so it is safe to repeat. If its
+    /// handler has run, effects outside the state aren't undone.
+    ///
+    /// Callers that run an older Flock version get [`OutcomeUnknown`](Self::OutcomeUnknown) instead.
+    #[error("nothing was stored, and the call can be repeated: {}", Shown(reason))]
+    NotStored {
+        /// The store's error, or why it has refused the change.
+        reason: String,
+    },
 }
 
 impl CallError {
@@ -390,6 +411,7 @@ impl CallError {
             Self::NoQuorum => "no_quorum",
             Self::OldNests => "old_nests",
             Self::NoEligibleNest => "no_eligible_nest",
+            Self::NotStored { .. } => "not_stored",
         }
     }
 
@@ -414,6 +436,7 @@ impl CallError {
             Self::UnknownSpecies => 14,
             Self::NoQuorum => 15,
             Self::NoEligibleNest => 16,
+            Self::NotStored { .. } => 17,
         }
     }
 
@@ -421,7 +444,9 @@ impl CallError {
     pub(crate) fn text(&self) -> &str {
         match self {
             Self::WrongSpecies { actual } => actual.as_deref().unwrap_or_default(),
-            Self::Grounded { reason } | Self::NotHatched { reason } => reason,
+            Self::Grounded { reason }
+            | Self::NotHatched { reason }
+            | Self::NotStored { reason } => reason,
             Self::NotDecodable(text) | Self::NotEncodable(text) => text,
             _ => "",
         }
@@ -448,6 +473,7 @@ impl CallError {
             14 => Self::UnknownSpecies,
             15 => Self::NoQuorum,
             16 => Self::NoEligibleNest,
+            17 => Self::NotStored { reason: text.into() },
             _ => Self::OutcomeUnknown,
         }
     }
@@ -582,7 +608,7 @@ mod tests {
     #[test]
     fn every_error_crosses_the_wire_unchanged() {
         let texts = ["", "why"];
-        for (code, text) in (1..=14).flat_map(|code| texts.map(|text| (code, text))) {
+        for (code, text) in (1..=17).flat_map(|code| texts.map(|text| (code, text))) {
             let error = CallError::from_code(code, text);
             assert_eq!(error.code(), code);
             assert_eq!(CallError::from_code(code, error.text()), error);

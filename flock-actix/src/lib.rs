@@ -95,12 +95,14 @@
 // - `api`: what a program calls on `Flock`: build, start, stop, find, leave, rebalance.
 // - `http`: probes, the JSON API and the live page. `inspector`: the state of the whole flock.
 // - `monitor`: health and metrics.
+// - `sleepers`: wakes the durable birds that exist only in the store.
 // - `control`: runs the nest's core, the state machine `flock_proto::Nest`.
 // - `calls`: calls to birds, from `BirdRef::send` to the answer.
 // - `supervision`: starts, restarts and ends birds.
 // - `bird`: what the author of a bird implements.
 // - `flock`: the type `Flock`. Most of its methods are in `api`.
 // - `delivery`: the data plane, which carries a message to an inbox or a link.
+// - `durable`: commits the state of durable birds, and holds their answers until then.
 // - `store`: the databases that keep durable birds.
 // - `codec`: encodes and decodes messages.
 // - `transport`: the connections between nests. `security`: keys, certificates and encryption.
@@ -115,6 +117,7 @@ mod calls;
 mod codec;
 mod control;
 mod delivery;
+mod durable;
 mod error;
 mod flock;
 #[cfg(feature = "http")]
@@ -126,6 +129,7 @@ mod monitor;
 mod pages;
 mod runtime;
 mod security;
+mod sleepers;
 mod spans;
 mod supervision;
 mod transport;
@@ -147,7 +151,7 @@ pub use crate::api::reminders::{Remind, Reminders};
 pub use crate::api::request::{Request, ReviveAll, Start, StartOrGet, StopMany};
 pub use crate::bird::{
     Awake, Bird, Checkpoints, Chirp, FenceHandle, Gone, HatchWhy, Hatching, Hears, KeepAwake,
-    Migrate, OnDemand, SnapshotError, Standby, Wire,
+    Migrate, OldState, OnDemand, SnapshotError, Standby, Stored, Wire,
 };
 pub use crate::calls::bird_ref::BirdRef;
 pub use crate::calls::recipient::{BirdRecipient, RecipientRequest};
@@ -157,6 +161,7 @@ pub use crate::control::events::Events;
 pub use crate::control::leave::Departure;
 pub use crate::delivery::due::{Due, Retry};
 pub use crate::delivery::reminders::Reminder;
+pub use crate::durable::reminders::Schedule;
 pub use crate::error::{CallError, CheckpointError, RequestError, StartError};
 pub use crate::flock::Flock;
 pub use crate::monitor::health::{Health, Problem};

@@ -13,7 +13,15 @@
 //! - `checkpointer`: takes the bird's checkpoints.
 //! - `idle_timer`: ends idle instances.
 //! - `watchdog`: warns if code blocks a worker thread.
+//!
+//! For durable birds:
+//!
+//! - `stored_bird`: loads the row before each instance, and waits for the last commit after it.
+//! - `admission`: decides when the bird may take its next message.
+//! - `alarm`: fires the bird's reminders.
 
+mod admission;
+mod alarm;
 pub(crate) mod bird_supervisor;
 mod bird_task;
 mod checkpointer;
@@ -22,4 +30,5 @@ mod hatch_reports;
 mod idle_timer;
 mod instance;
 mod restart_limit;
+mod stored_bird;
 pub(crate) mod watchdog;

@@ -118,10 +118,14 @@ type Describe = Box<dyn Fn(Builder) -> Builder + Send + Sync>;
 ///
 /// Messages and replies are encoded even between birds of the same nest. A type that can't be
 /// encoded therefore fails the test wherever the birds happen to run.
+///
+/// The nests that have a [durable](crate::Stored) species share a [store in memory](Self::store),
+/// unless their builders set another one.
 pub struct TestFlock {
     flock: String,
     nests: Vec<Option<Flock>>,
     describe: Describe,
+    store: MemoryStore,
 }
 
 impl TestFlock {
@@ -137,7 +141,8 @@ impl TestFlock {
         describe: impl Fn(Builder) -> Builder + Send + Sync + 'static,
     ) -> Self {
         let describe = Box::new(describe);
-        let mut flock = Self { flock: "test".into(), nests: Vec::new(), describe };
+        let mut flock =
+            Self { flock: "test".into(), nests: Vec::new(), describe, store: MemoryStore::new() };
         for i in 0..nests {
             flock.start_nest(&format!("nest-{i}")).await;
         }
@@ -174,12 +179,40 @@ impl TestFlock {
         let wait = if seeds.is_empty() { Duration::from_millis(20) } else { PATIENCE };
         let mut builder = Flock::builder(&self.flock).name(name).seeds(seeds).form_after(wait);
         builder.settings.encodes_all = true;
-        match tokio::time::timeout(PATIENCE, (self.describe)(builder).join()).await {
+        let builder = (self.describe)(builder).default_store(self.store.clone());
+        match tokio::time::timeout(PATIENCE, builder.join()).await {
             Ok(Ok(nest)) => self.nests.push(Some(nest)),
             Ok(Err(e)) => panic!("{name} doesn't start: {e:?}"),
             Err(_) => panic!("{name} isn't up after {PATIENCE:?}"),
         }
         self.nests.len() - 1
+    }
+
+    /// Returns the store of the durable birds. A test can make it slow, take it away, or let it lose
+    /// the answer to a commit.
+    pub const fn store(&self) -> &MemoryStore {
+        &self.store
+    }
+
+    /// Kills all nests at once, and starts them again with their names and numbers. Only what is in
+    /// the store survives. Returns when each nest sees all other nests as up.
+    ///
+    /// # Panics
+    /// If a nest doesn't start.
+    pub async fn restart_all(&mut self) {
+        let old = std::mem::take(&mut self.nests);
+        let cores = || old.iter().flatten().filter_map(Flock::core);
+        cores().for_each(|core| core.shut_down());
+        for core in cores() {
+            core.ended().await;
+        }
+        for nest in &old {
+            match nest {
+                Some(nest) => _ = self.start_nest(nest.name()).await,
+                None => self.nests.push(None),
+            }
+        }
+        self.agree().await;
     }
 
     /// Partitions the network between two groups of nests. `one` and `other` list the nests'

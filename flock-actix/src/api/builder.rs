@@ -46,7 +46,7 @@ use crate::security::cluster_key::ClusterKey;
 #[cfg(feature = "noise")]
 use crate::security::noise::Keyring;
 use crate::spans;
-use crate::store::StoreSource;
+use crate::store::{Store, StoreSource};
 use crate::supervision::bird_supervisor::{species, start_supervisors};
 use crate::supervision::watchdog::Watchdog;
 use crate::transport::{Identity, LinkConfig, Links};
@@ -285,8 +285,9 @@ impl Builder {
         self
     }
 
-    /// Sets the size limit for the state that moves with a bird (see [`Migrate`](crate::Migrate)).
-    /// A larger state is lost. Default: 1 MiB. The upper limit is 4 MiB.
+    /// Sets the size limit for the encoded state of a bird. A larger state of a bird that
+    /// [migrates](crate::Migrate) is lost when it moves. A [durable](crate::Stored) bird undoes the
+    /// change that makes its state larger. Default: 1 MiB. The upper limit is 4 MiB.
     pub const fn snapshot_bytes(mut self, most: usize) -> Self {
         self.settings.snapshot_bytes =
             if most < MAX_SNAPSHOT_BYTES { most } else { MAX_SNAPSHOT_BYTES };
@@ -481,7 +482,8 @@ impl Builder {
         #[cfg(feature = "http")]
         let http = self.prepare_http()?;
         let ((joining, joined), has_threads) = (oneshot::channel(), self.host.has_threads());
-        let flock = self.start_parts(threads, listener, address, name, advertised, joining).await?;
+        let named = (name, advertised);
+        let flock = self.start_parts(threads, listener, address, named, store, joining).await?;
         #[cfg(feature = "http")]
         http.start(&flock)?;
         let joined = joined.await.unwrap_or(Err(StartError::Closed));
@@ -497,8 +499,8 @@ impl Builder {
         threads: Threads,
         listener: Option<Listener>,
         address: Option<SocketAddr>,
-        name: NestName,
-        advertised: String,
+        named: (NestName, String),
+        store: Option<Arc<dyn Store>>,
         joining: oneshot::Sender<Result<(), StartError>>,
     ) -> Result<Flock, StartError> {
         let executors = threads.executors.clone();
@@ -506,7 +508,7 @@ impl Builder {
         let (data, watchdog) = (threads.data.clone(), Watchdog::new(threads.arbiters()));
         let start = move || {
             let (plane, core, links) =
-                self.assemble(executors, &workers, listener, name, advertised, joining);
+                self.assemble(executors, &workers, listener, named, store, joining);
             (plane, core, links, data.start(Router::default))
         };
         let (plane, core, links, router) =
@@ -531,8 +533,8 @@ impl Builder {
         executors: Executors,
         workers: &[Worker],
         listener: Option<Listener>,
-        name: NestName,
-        advertised: String,
+        (name, advertised): (NestName, String),
+        store: Option<Arc<dyn Store>>,
         joining: oneshot::Sender<Result<(), StartError>>,
     ) -> (Arc<DataPlane>, Arc<Core>, Arc<Links>) {
         let loopback_only = !self.insecure && !self.has_credentials();
@@ -561,6 +563,10 @@ impl Builder {
         let core = Arc::new(Core::new(context.address(), clock, self.events));
         let (view, settings) = (nest.view(), self.settings);
         let plane = DataPlane::new(name.clone(), view, self.species, settings, clock, core.clone());
+        if let Some(store) = store {
+            let clocks = (clock, system_clock.clone());
+            store::start(self.flock.clone(), store, clocks, (&plane, &core), &executors);
+        }
         let (flock, id) = (self.flock, nest.id());
         let identity =
             Identity { flock, nest: name, id, address: advertised, workers: executors.workers() };

@@ -67,6 +67,20 @@ impl<T> List<T> {
     }
 }
 
+impl List<Bytes> {
+    /// Replaces requests with errors. `errors` has the order of the requests, and may be shorter.
+    fn without(self, errors: &[Option<RequestError>]) -> Self {
+        if errors.iter().all(Option::is_none) {
+            return self;
+        }
+        let args = |at: usize| match errors.get(at) {
+            Some(Some(error)) => Err(error.clone()),
+            _ => Ok(self.requests[at].1.clone()),
+        };
+        Self::new(self.names.into_iter().map(|(name, request)| (name, request.and_then(args))))
+    }
+}
+
 /// Builds the outcome for each name. `ends` holds the result of each request.
 ///
 /// A name can occur several times, but has only one request. If that request succeeded, the first
@@ -152,7 +166,9 @@ impl<B: Bird> StartMany<B> {
     }
 
     async fn run(self) -> Outcomes<BirdRef<B>> {
-        let Self { flock, birds: List { names, requests }, within, roll_back, labels, .. } = self;
+        let Self { flock, birds, within, roll_back, labels, .. } = self;
+        let taken = flock.check_names::<B, _>(&birds.requests).await;
+        let List { names, requests } = birds.without(&taken);
         // With `roll_back`, one bad entry fails the whole batch before any bird is started. An
         // entry is bad if its name is invalid or repeated, or if its arguments can't be encoded.
         // Such entries get no request of their own, so there are then fewer requests than names.
@@ -281,7 +297,10 @@ impl Flock {
             List::new(names.into_iter().map(|name| (name.into(), Ok(()))));
         Request::new(|within| async move {
             let stop = |req, deadline, (name, ())| Input::Stop { req, name, deadline };
-            let ends = ask_all(&flock, within, requests, |_| 0, stop, false).await;
+            let ends = match flock.stop_with_store(&requests, within).await {
+                Some(outcomes) => outcomes.into_iter().map(End::of).collect(),
+                None => ask_all(&flock, within, requests, |_| 0, stop, false).await,
+            };
             outcomes(names, &ends, |_| Ok(()), |_| RequestError::NoSuchBird)
         })
     }

@@ -122,6 +122,11 @@ impl Flock {
         Request::with_labels(move |within, labels| async move {
             let (name, args) =
                 (name?, labelled(args.map_err(RequestError::NotEncodable)?, &labels)?);
+            if let Some(taken) =
+                flock.check_names::<B, ()>(&[(name.clone(), ())]).await.pop().flatten()
+            {
+                return Err(taken);
+            }
             let bird = BirdRef::new(name.clone(), Some(flock.plane().clone()));
             let species = SpeciesId::of(B::SPECIES);
             let start =
@@ -152,12 +157,27 @@ impl Flock {
     /// Calls in progress have 5 s ([`Builder::drain_timeout`]) to finish, then they fail with
     /// [`CallError::Interrupted`](crate::CallError::Interrupted).
     ///
+    /// A [durable](crate::Stored) bird loses its reminders, but its state stays in the store for the
+    /// next bird of this name. [`delete`](Self::delete) erases it. A sleeping durable bird hatches
+    /// in order to be stopped, which only a nest with a store can make it do.
+    ///
     /// # Errors
     /// [`NoSuchBird`](RequestError::NoSuchBird) if there is no bird of this name. After
     /// [`TimedOut`](RequestError::TimedOut) the bird may still be stopped. See [`RequestError`] for
     /// the other errors.
     pub fn stop(&self, name: &str) -> Request {
-        self.request_for(name, |req, name, deadline| Input::Stop { req, name, deadline })
+        let (flock, name) = (self.clone(), BirdName::new(name));
+        Request::new(move |within| async move {
+            let name = name?;
+            match flock
+                .stop_with_store(&[(name.clone(), ())], within)
+                .await
+                .and_then(|mut it| it.pop())
+            {
+                Some(stopped) => stopped,
+                None => flock.stop_registered(name, within).await,
+            }
+        })
     }
 
     /// Restarts a grounded bird.
@@ -174,14 +194,10 @@ impl Flock {
     ///
     /// See [`RequestError`] for the other errors.
     pub fn revive(&self, name: &str) -> Request {
-        self.request_for(name, |req, name, deadline| Input::Revive { req, name, deadline })
-    }
-
-    fn request_for(&self, name: &str, make: fn(ReqId, BirdName, Time) -> Input) -> Request {
         let (flock, name) = (self.clone(), BirdName::new(name));
         Request::new(move |within| async move {
             let name = name?;
-            flock.request(within, move |req, deadline| make(req, name, deadline)).await
+            flock.request(within, move |req, deadline| Input::Revive { req, name, deadline }).await
         })
     }
 

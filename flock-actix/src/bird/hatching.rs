@@ -9,6 +9,7 @@ use flock_proto::{BirdName, Fence, NestName, Why};
 use crate::bird::Checkpoints;
 use crate::delivery::bird_entry::Entry;
 use crate::delivery::checkpoint_requests::CheckpointRequests;
+use crate::durable::gate::Gate;
 use crate::flock::Flock;
 
 /// Why a bird hatches. See [`Hatching::why`].
@@ -26,8 +27,11 @@ pub enum HatchWhy {
     /// The previous instance on this nest crashed, or the previous hatch on this nest failed.
     Crash,
     /// The bird was [asleep](crate::Builder::idle_after) (passivated). A call or a reminder woke
-    /// it.
+    /// it. A [durable](crate::Stored) bird also wakes after all nests were down.
     Wake,
+    /// Another instance of this durable bird has changed its state, so the previous instance on this
+    /// nest was out of date.
+    Superseded,
 }
 
 impl From<Why> for HatchWhy {
@@ -75,6 +79,8 @@ pub struct Hatching {
     pub(crate) attempt: u32,
     pub(crate) fence: FenceHandle,
     pub(crate) checkpoints: Option<Arc<CheckpointRequests>>,
+    /// Set if the species is durable.
+    pub(crate) gate: Option<Arc<Gate>>,
 }
 
 impl Hatching {

@@ -3,21 +3,25 @@
 use std::any::{Any, TypeId};
 use std::fmt;
 use std::marker::PhantomData;
+use std::pin::Pin;
 use std::rc::Rc;
 use std::sync::Arc;
 
 use actix::dev::MessageResponse;
-use actix::{Actor, Context, MessageResult};
+use actix::{Actor, ActorContext, Context, MessageResult};
 use flock_proto::{MessageId, SpeciesId};
 use tokio::sync::oneshot;
 
 use crate::bird::traced_response;
 use crate::bird::{Bird, Hears, Migration, Wire};
 use crate::codec::{self, Format};
+use crate::delivery::due::Retry;
 use crate::delivery::envelope::{Append, CallInfo, EncodedCall, Envelope, TypedMessage};
 use crate::delivery::pending_calls::Completion;
 use crate::delivery::reply::{AnswerTo, Caller};
 use crate::delivery::unanswered_calls::LazyInFlight;
+use crate::delivery::{DataPlane, gated_answers};
+use crate::durable::firing::Outcome;
 use crate::error::CallError;
 use crate::runtime::activity;
 use crate::spans;
@@ -54,7 +58,11 @@ pub struct MessageHandler<B: Actor<Context = Context<B>>> {
     message_type: TypeId,
     id: MessageId,
     run: fn(&mut B, &mut Context<B>, &LazyInFlight, Box<EncodedCall>),
+    /// Set if the species is durable, whose reminders don't pass through the inbox.
+    fire: Option<Fire<B>>,
 }
+
+type Fire<B> = fn(&mut B, &mut Context<B>, &Arc<DataPlane>, &[u8]) -> Result<Outcome, CallError>;
 
 impl<B: Actor<Context = Context<B>>> MessageHandler<B> {
     /// Creates the handler for the message `M`.
@@ -67,7 +75,19 @@ impl<B: Actor<Context = Context<B>>> MessageHandler<B> {
             id: B::ID,
             message_type: TypeId::of::<M>(),
             run: handle_encoded::<B, M>,
+            fire: if B::DURABLE { Some(fire::<B, M>) } else { None },
         }
+    }
+
+    /// Runs the handler for the encoded message of a reminder.
+    pub(crate) fn fire(
+        &self,
+        bird: &mut B,
+        ctx: &mut Context<B>,
+        plane: &Arc<DataPlane>,
+        body: &[u8],
+    ) -> Result<Outcome, CallError> {
+        self.fire.ok_or(CallError::NotHeard)?(bird, ctx, plane, body)
     }
 
     pub(crate) const fn message_type(&self) -> TypeId {
@@ -128,6 +148,26 @@ fn handle_encoded<B: Hears<M>, M: Wire>(
     }
 }
 
+fn fire<B: Hears<M>, M: Wire>(
+    bird: &mut B,
+    ctx: &mut Context<B>,
+    plane: &Arc<DataPlane>,
+    body: &[u8],
+) -> Result<Outcome, CallError> {
+    let (message, (to, mut from)) = (plane.decode::<M>(body)?, oneshot::channel());
+    activity::handling(B::ID, || B::handle(bird, message, ctx)).handle(ctx, Some(to));
+    Ok(Box::new(move |task| {
+        // `unconstrained`, so that a result is seen in the turn in which it appears.
+        Pin::new(&mut tokio::task::unconstrained(&mut from)).poll(task).map(|result| {
+            let result = result.map_err(|_| "its handler was interrupted")?;
+            match (&result as &dyn Any).downcast_ref::<Result<(), Retry>>() {
+                Some(Err(retry)) => Err(retry.reason().to_owned()),
+                _ => Ok(()),
+            }
+        })
+    }))
+}
+
 /// Makes the bird handle a message. `answer_to` gets the answer, at once or when it is ready.
 fn handle<B: Hears<M>, M: Wire>(
     bird: &mut B,
@@ -136,21 +176,39 @@ fn handle<B: Hears<M>, M: Wire>(
     in_flight: &LazyInFlight,
     answer_to: AnswerTo<M::Result>,
 ) {
+    // The answer of a durable bird passes its gate. For other species this is a constant `None`.
+    let turns = if B::DURABLE { in_flight.get().and_then(|it| it.turns.as_ref()) } else { None };
+    let gate = turns.map(|turns| (turns, turns.version()));
+    let finish = |ctx: &Context<B>, answer_to: AnswerTo<M::Result>, outcome| match gate {
+        Some((turns, since)) if B::DURABLE => {
+            gated_answers::finish((turns, since), ctx.state().stopping(), answer_to, outcome);
+        }
+        _ => answer_to.finish(outcome),
+    };
     let mut response = Some(activity::handling(B::ID, || B::handle(bird, message, ctx)));
     if let Some(answer) = ready_answer::<M, _>(&mut response) {
-        return answer_to.finish(Ok(answer));
+        return finish(ctx, answer_to, Ok(answer));
     }
     let span = spans::are_on().then(|| traced_response::instrument::<B, M::Result>(&mut response));
-    let Some(response) = response else { return answer_to.finish(Err(CallError::Interrupted)) };
+    let Some(response) = response else {
+        return finish(ctx, answer_to, Err(CallError::Interrupted));
+    };
     // A cast has no answer, but still needs this channel to signal that the handler has finished.
     // The bird waits for that signal before it moves to another nest.
     let (to, mut from) = oneshot::channel();
     response.handle(ctx, Some(to));
     match from.try_recv() {
-        Ok(answer) => answer_to.finish(Ok(answer)),
-        Err(oneshot::error::TryRecvError::Closed) => answer_to.finish(Err(CallError::Interrupted)),
+        Ok(answer) => finish(ctx, answer_to, Ok(answer)),
+        Err(oneshot::error::TryRecvError::Closed) => {
+            finish(ctx, answer_to, Err(CallError::Interrupted))
+        }
         Err(oneshot::error::TryRecvError::Empty) => {
-            in_flight.get_or_init(Rc::default).follow(from, answer_to, span)
+            match (in_flight.get_or_init(Rc::default), gate) {
+                (in_flight, Some((turns, since))) if B::DURABLE => {
+                    gated_answers::follow((in_flight, turns), since, (from, answer_to), span);
+                }
+                (in_flight, _) => in_flight.follow(from, answer_to, span),
+            }
         }
     }
 }

@@ -303,7 +303,10 @@ impl<B: Hears<M>, M: Wire> Unsent<B, M> {
             id: info.id,
             room,
             callee: &const {
-                CalledSpecies { id: SpeciesId::of(B::SPECIES), on_demand: B::DEMAND.is_some() }
+                CalledSpecies {
+                    id: SpeciesId::of(B::SPECIES),
+                    on_demand: B::DEMAND.is_some() || B::DURABLE,
+                }
             },
             measurement,
             #[cfg(feature = "testing")]

@@ -18,6 +18,7 @@ use crate::control::status;
 use crate::delivery::DataPlane;
 use crate::delivery::bird_entry::Command;
 use crate::delivery::effects::{HatchOrder, InstanceOrder};
+use crate::durable::trust::Contact;
 use crate::error::StartError;
 use crate::runtime::clock::SystemClock;
 use crate::runtime::heap;
@@ -163,6 +164,9 @@ impl NestActor {
             match effect {
                 Effect::Tell(event) => {
                     self.notify_watchers(&event);
+                    if matches!(event, Event::Merged(_) | Event::Conflict { .. }) {
+                        self.renew_trust(|_| Contact::Split);
+                    }
                     if let Event::Moved { bird, to } = &event
                         && let Some(span) = self.moves.remove(bird)
                     {
@@ -204,10 +208,28 @@ impl NestActor {
                 self.links.rename(id);
             }
             Effect::Hatch {
-                name, fence, species, args, why, crashes, snapshot, merges, ..
+                name,
+                fence,
+                species,
+                args,
+                why,
+                crashes,
+                snapshot,
+                merges,
+                origin,
+                ..
             } => {
-                let order =
-                    HatchOrder { name, fence, species, args, why, crashes, snapshot, merges };
+                let order = HatchOrder {
+                    name,
+                    fence,
+                    species,
+                    args,
+                    why,
+                    crashes,
+                    snapshot,
+                    merges,
+                    origin,
+                };
                 self.starting.extend(self.plane.add_instance(order));
                 if self.starting.len() >= MAX_STARTED_TOGETHER {
                     // Send a full batch now, so that the workers start these birds while this
@@ -260,6 +282,14 @@ impl NestActor {
 
     fn update_status(&self) {
         lock(&self.core.status).update(&self.nest, self.plane.now());
+        self.renew_trust(status::contact);
+    }
+
+    /// Tells the durable birds whether another instance may be running unnoticed.
+    fn renew_trust(&self, contact: impl FnOnce(&Nest) -> Contact) {
+        if let Some(storage) = self.plane.storage.get() {
+            storage.trust.renew(self.plane.now(), contact(&self.nest));
+        }
     }
 
     /// Sends the result of `Builder::join` to its caller. Only the first call has an effect.

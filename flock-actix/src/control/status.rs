@@ -4,7 +4,9 @@
 use std::collections::BTreeMap;
 use std::time::Instant;
 
-use flock_proto::{LostNest, Nest, NestName, NestState, Time};
+use flock_proto::{LostNest, Nest, NestName, NestState, Time, Via};
+
+use crate::durable::trust::Contact;
 
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Status {
@@ -55,4 +57,17 @@ impl Status {
 
 pub(super) fn is_settled(nest: &Nest) -> bool {
     nest.view().my_state() == Some(NestState::Up) && nest.is_settled_everywhere()
+}
+
+/// Whether another nest may take over this nest's birds, or may have done so.
+pub(super) fn contact(nest: &Nest) -> Contact {
+    let view = nest.view();
+    let mut hosts = view.members().iter().filter(|member| member.state != NestState::Joining);
+    if nest.lost_nests().iter().any(|lost| !lost.has_ended) {
+        Contact::Split
+    } else if hosts.any(|member| !matches!(member.via, Via::Me | Via::Link)) {
+        Contact::Partial
+    } else {
+        Contact::Complete
+    }
 }

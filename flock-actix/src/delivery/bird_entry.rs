@@ -109,6 +109,16 @@ struct Rare {
     /// Each guard from `Awake::keep` holds a clone. The idle timeout can't end the bird while a
     /// guard exists.
     awake: Arc<()>,
+    look_up: LookUp,
+}
+
+/// The state of the search for a bird in the store.
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
+enum LookUp {
+    #[default]
+    None,
+    Running,
+    FoundNothing,
 }
 
 impl State {
@@ -139,6 +149,7 @@ impl State {
         self.instance = Some(instance);
         self.deaf = false;
         self.has_taken = false;
+        self.rare.iter_mut().for_each(|rare| rare.look_up = LookUp::None);
         self.phase = Phase::Hatching;
     }
 
@@ -165,6 +176,20 @@ impl State {
     #[cfg(feature = "http")]
     pub(crate) fn restarts(&self) -> (u32, String) {
         self.rare.as_ref().map(|rare| rare.restarts.clone()).unwrap_or_default()
+    }
+
+    /// Notes that the bird is being looked up in the store. Returns `false` if it already is.
+    pub(crate) fn begin_look_up(&mut self) -> bool {
+        std::mem::replace(&mut self.rare().look_up, LookUp::Running) != LookUp::Running
+    }
+
+    pub(crate) fn end_look_up(&mut self, found_nothing: bool) {
+        self.rare().look_up = if found_nothing { LookUp::FoundNothing } else { LookUp::None };
+    }
+
+    /// Whether the store had no bird of this name when it was looked up.
+    pub(crate) fn is_unstored(&self) -> bool {
+        self.rare.as_ref().is_some_and(|rare| rare.look_up == LookUp::FoundNothing)
     }
 
     fn rare(&mut self) -> &mut Rare {
@@ -348,6 +373,19 @@ impl Entry {
             state.wake_next(waker);
         }
         (envelope, others)
+    }
+
+    /// Puts a message that [`Self::pop`] has just returned back at the head of the inbox. Returns
+    /// the message if the entry has been removed meanwhile.
+    pub(crate) fn put_back(&self, envelope: Envelope) -> Option<Envelope> {
+        let mut state = lock(&self.state);
+        if state.phase == Phase::Gone {
+            return Some(envelope);
+        }
+        state.handled = state.handled.wrapping_sub(1);
+        let others = state.inbox.take();
+        [envelope].into_iter().chain(others).for_each(|envelope| state.inbox.push(envelope));
+        None
     }
 
     pub(crate) fn phase(&self) -> Phase {

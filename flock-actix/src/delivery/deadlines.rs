@@ -122,7 +122,7 @@ impl DataPlane {
 
     /// Returns `true` if the entry should keep waiting for the nest's core to locate its bird.
     /// While messages are queued, asks the core again every `ASK_EVERY`.
-    fn waits_on(&self, entry: &Entry, asked: Time, now: Time) -> bool {
+    fn waits_on(&self, entry: &Arc<Entry>, asked: Time, now: Time) -> bool {
         let view = self.view.load();
         if view.is_uniform() && view.owner(entry.hash).is_some_and(|owner| owner != view.me()) {
             return false;
@@ -136,7 +136,7 @@ impl DataPlane {
             state.phase = Phase::Waiting(now);
             Some(oldest)
         });
-        oldest.inspect(|info| self.want(entry.name.clone(), info)).is_some()
+        oldest.inspect(|info| self.want(entry, info)).is_some()
     }
 
     /// Records that this bird failed to hatch and will be retried. Calls to the bird wait for the

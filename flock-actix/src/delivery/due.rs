@@ -79,7 +79,8 @@ impl<T: Serialize + DeserializeOwned> Serialize for Due<T> {
 
 impl<'de, T: DeserializeOwned> Deserialize<'de> for Due<T> {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        let EncodedDue { name, due, every, attempt, value } = EncodedDue::deserialize(deserializer)?;
+        let EncodedDue { name, due, every, attempt, value } =
+            EncodedDue::deserialize(deserializer)?;
         let value = codec::decode(&value).map_err(D::Error::custom)?;
         Ok(Self { name, due, every, attempt, value })
     }

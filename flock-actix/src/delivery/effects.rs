@@ -7,7 +7,8 @@ use std::time::Duration;
 use actix::Message;
 use bytes::Bytes;
 use flock_proto::{
-    BirdName, EndWhy, Fence, Hlc, Input, NestId, NestName, Route, SpeciesId, Unheld, View, Why,
+    BirdName, EndWhy, Fence, Hlc, Input, NestId, NestName, Origin, Route, SpeciesId, Unheld, View,
+    Why,
 };
 
 use crate::delivery::bird_entry::{Command, Commands, Entry, InstanceHandle, Phase};
@@ -36,6 +37,8 @@ pub(crate) struct HatchOrder {
     pub(crate) snapshot: Option<Bytes>,
     /// States of other instances of the bird, merged before the bird handles its first message.
     pub(crate) merges: Vec<Bytes>,
+    /// Set if the species is durable.
+    pub(crate) origin: Option<Box<Origin>>,
 }
 
 /// Everything that a worker thread needs to start a bird.
@@ -69,6 +72,11 @@ pub(crate) enum InstanceEnd {
     NoSuchThing(String),
     /// The bird had no messages and no work for a while.
     Idle,
+    /// The instance of a durable bird no longer matches its row, so the bird must hatch again. This
+    /// isn't a crash.
+    Outdated,
+    /// The store keeps another bird under this name, of this species.
+    Displaced(SpeciesId),
 }
 
 impl DataPlane {
@@ -304,6 +312,11 @@ impl DataPlane {
         // a message runs user code.
         self.pending.fail_all(&CallError::Leaving);
         self.aside(waiting, |_, waiting| fail_all(waiting, &CallError::Leaving));
+        if let Some((abandoned, thread)) =
+            self.storage.get().map(|it| it.close()).zip(self.side_thread.get())
+        {
+            thread.spawn(async { drop(abandoned) });
+        }
     }
 
     /// Handles the end of an instance that its task won't restart. `crashes` holds how long ago
@@ -326,9 +339,13 @@ impl DataPlane {
         // its first message would otherwise be restarted forever by the same calls.
         let may_restart = matches!(end, InstanceEnd::Itself) && entry.with(|state| state.has_taken);
         let (phase, input, error) = match end {
-            InstanceEnd::Idle => return self.instance_idled(entry, fence),
+            // The bird's task hatches an outdated bird again, and doesn't report that.
+            InstanceEnd::Idle | InstanceEnd::Outdated => return self.instance_idled(entry, fence),
+            InstanceEnd::Displaced(species) => {
+                (Phase::Gone, Input::Displaced { name, fence, species }, None)
+            }
             InstanceEnd::NotHatched(reason)
-                if entry.species().is_some_and(|it| it.rules.on_demand) =>
+                if entry.species().is_some_and(|it| it.rules.on_demand || it.rules.durable) =>
             {
                 let error = CallError::NotHatched { reason: reason.clone() };
                 (Phase::Gone, Input::HatchFailed { name, fence, reason }, Some(error))
@@ -443,7 +460,7 @@ fn after(why: EndWhy) -> Option<CallError> {
     (why == EndWhy::Stopped).then_some(CallError::NoSuchBird)
 }
 
-pub(super) fn fail_all(messages: impl IntoIterator<Item = Envelope>, error: &CallError) {
+pub(crate) fn fail_all(messages: impl IntoIterator<Item = Envelope>, error: &CallError) {
     for message in messages {
         message.fail(error.clone());
     }

@@ -29,9 +29,22 @@ impl DataPlane {
         Ok(FirstCall { name: name.clone(), species, args, made })
     }
 
-    /// Asks the nest's core to locate the bird and, if this call allows it, to start the bird on
-    /// demand.
-    pub(super) fn want(&self, name: BirdName, info: &CallInfo) {
+    /// Asks the nest's core to locate the bird and, if this call allows it, to wake the bird from
+    /// the store or to start it on demand.
+    pub(super) fn want(&self, entry: &Arc<Entry>, info: &CallInfo) {
+        match self.storage_for(info) {
+            Some(storage) => self.look_up(storage, entry, *info),
+            None => self.want_unstored(entry.name.clone(), info),
+        }
+    }
+
+    /// Whether this call may wake its bird from the store, as far as is known.
+    fn may_wake(&self, entry: &Entry, info: &CallInfo) -> bool {
+        self.storage_for(info).is_some() && !entry.with(|state| state.is_unstored())
+    }
+
+    /// Like [`Self::want`], for a bird that isn't in the store.
+    pub(super) fn want_unstored(&self, name: BirdName, info: &CallInfo) {
         self.nest
             .tell(self.first_call(&name, info).map_or(Input::Wanted { name }, Input::FirstCall));
     }
@@ -45,7 +58,8 @@ impl DataPlane {
         owner: NestId,
     ) {
         for envelope in waiting {
-            let starts = self.first_call(&entry.name, envelope.info()).is_ok()
+            let info = envelope.info();
+            let starts = (self.may_wake(entry, info) || self.first_call(&entry.name, info).is_ok())
                 && !envelope.is_over(self.now());
             let hint = if starts { Local::Unknown } else { Local::Moved(owner) };
             if let Err(no_room) = self.dispatch_by(entry.name.as_str(), entry.hash, hint, envelope)
@@ -65,8 +79,13 @@ impl DataPlane {
         stopped: Hlc,
     ) {
         for envelope in waiting {
-            match self.first_call(&entry.name, envelope.info()) {
-                Ok(call) if call.made <= stopped => envelope.fail(CallError::NoSuchBird),
+            let info = envelope.info();
+            let starts = match self.may_wake(entry, info) {
+                true => Ok(info.made),
+                false => self.first_call(&entry.name, info).map(|call| call.made),
+            };
+            match starts {
+                Ok(made) if made <= stopped => envelope.fail(CallError::NoSuchBird),
                 Ok(_) if envelope.is_over(self.now()) => envelope.fail(CallError::TimedOut),
                 Ok(_) => self.dispatch_or_fail(entry.name.as_str(), envelope),
                 Err(error) => envelope.fail(error),

@@ -7,11 +7,13 @@ use std::time::{Duration, SystemTime};
 use actix::Message;
 use flock_proto::Input;
 use flock_proto::wire::ReminderEntry;
+use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use crate::codec;
 use crate::delivery::DataPlane;
 use crate::delivery::envelope::CallInfo;
+use crate::durable::reminders::StoredReminder;
 use crate::error::CallError;
 
 /// A reminder whose handler takes longer than this fires again.
@@ -32,6 +34,10 @@ pub struct Reminder {
 }
 
 impl Reminder {
+    pub(crate) fn of_stored(stored: &StoredReminder) -> Self {
+        Self { name: stored.name.to_string(), due: stored.due_time(), every: stored.period() }
+    }
+
     pub(crate) fn of(entry: &ReminderEntry) -> Self {
         Self {
             name: entry.key.to_string(),
@@ -57,13 +63,23 @@ impl DataPlane {
     async fn deliver(self: &Arc<Self>, entry: &ReminderEntry) -> Result<(), CallError> {
         let species = self.species(entry.species).ok_or(CallError::UnknownSpecies)?;
         let message = species.reminder.ok_or(CallError::NotHeard)?;
-        let (mut info, name) =
-            (CallInfo::new(self.me(), entry.species, message), entry.bird.as_str());
+        let info = CallInfo::new(self.me(), entry.species, message);
         let body = codec::encode_for(species.name, self.format(), &Reminder::of(entry))?.0.to_vec();
+        self.call_encoded(entry.bird.as_str(), info, &body, HANDLE_WITHIN).await
+    }
+
+    /// Calls a bird from this nest with a message that is already encoded.
+    pub(super) async fn call_encoded<R: DeserializeOwned + Send + 'static>(
+        self: &Arc<Self>,
+        name: &str,
+        mut info: CallInfo,
+        body: &[u8],
+        within: Duration,
+    ) -> Result<R, CallError> {
         let answer =
-            self.pending.add(&mut info, HANDLE_WITHIN, None, None).ok_or(CallError::Overloaded)?;
-        let head = self.head(&info, name, self.me(), self.view.load().fingerprint(), HANDLE_WITHIN);
-        if let Some(envelope) = self.envelope(None, &head, &body) {
+            self.pending.add(&mut info, within, None, None).ok_or(CallError::Overloaded)?;
+        let head = self.head(&info, name, self.me(), self.view.load().fingerprint(), within);
+        if let Some(envelope) = self.envelope(None, &head, body) {
             self.dispatch_or_fail(name, envelope);
         }
         poll_fn(|cx| answer.poll(cx)).await

@@ -34,6 +34,14 @@ pub(crate) enum AnswerTo<R> {
 }
 
 impl<R: Serialize + DeserializeOwned> AnswerTo<R> {
+    /// Whether anybody waits for the answer. False for a cast.
+    pub(crate) const fn is_call(&self) -> bool {
+        match self {
+            Self::Caller(caller) => caller.0.is_some(),
+            Self::Nest(reply, _) => reply.armed,
+        }
+    }
+
     pub(crate) fn finish(self, outcome: Result<R, CallError>) {
         match self {
             Self::Caller(mut caller) => caller.finish(outcome),

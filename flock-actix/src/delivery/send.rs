@@ -320,7 +320,7 @@ impl DataPlane {
         if is_new {
             self.waiting.fetch_add(1, Ordering::Relaxed);
             self.watch_age(&entry);
-            self.want(name, &info);
+            self.want(&entry, &info);
         }
         pushed.map_err(|(envelope, _)| envelope)
     }

@@ -11,6 +11,7 @@ use serde::de::DeserializeOwned;
 use tokio::sync::{Notify, oneshot};
 
 use crate::delivery::reply::AnswerTo;
+use crate::durable::turns::Turns;
 use crate::error::CallError;
 
 /// The [`InFlight`] of one instance, created when it is first needed. Most birds never need it,
@@ -41,9 +42,15 @@ pub(crate) struct InFlight {
     pub(crate) merges: RefCell<Vec<Bytes>>,
     /// The snapshot that was requested through `wanted`, or why it couldn't be taken.
     pub(crate) taken: Cell<Option<Result<Bytes, String>>>,
+    /// Set if the bird is durable.
+    pub(crate) turns: Option<Rc<Turns>>,
 }
 
 impl InFlight {
+    pub(crate) fn durable(turns: Rc<Turns>) -> Rc<Self> {
+        Rc::new(Self { turns: Some(turns), ..Self::default() })
+    }
+
     /// Stores the snapshot of the bird's state, or why it couldn't be taken.
     pub(crate) fn take(&self, state: Result<Bytes, String>) {
         self.wanted.set(false);
@@ -61,20 +68,8 @@ impl InFlight {
     ) {
         let flight = self.begin();
         actix_rt::spawn(async move {
-            let (in_flight, _span) = (&flight.0, span);
-            let cut = async {
-                if !in_flight.cut.get() {
-                    in_flight.cut_short.notified().await;
-                }
-            };
-            tokio::select! {
-                biased;
-                answer = answer => answer_to.finish(answer.map_err(|_| match in_flight.gentle.get() {
-                    true => CallError::Interrupted,
-                    false => CallError::Crashed,
-                })),
-                () = cut => answer_to.finish(Err(CallError::Interrupted)),
-            }
+            let _span = span;
+            answer_to.finish(flight.answer(async { answer.await.ok() }).await);
         });
     }
 
@@ -84,9 +79,11 @@ impl InFlight {
         Flight(self.clone())
     }
 
-    /// Whether a call is in progress, or a snapshot still has to be merged.
+    /// Whether a call is in progress, or something still has to be merged or committed.
     pub(crate) fn has_work(&self) -> bool {
-        self.count.get() > 0 || !self.merges.borrow().is_empty()
+        self.count.get() > 0
+            || !self.merges.borrow().is_empty()
+            || self.turns.as_ref().is_some_and(|turns| !turns.is_committed())
     }
 
     /// Resolves when no call is in progress.
@@ -119,6 +116,30 @@ impl InFlight {
 
 /// A guard that counts one call as in progress.
 pub(crate) struct Flight(Rc<InFlight>);
+
+impl Flight {
+    /// Waits for the call's answer, unless the instance cuts its calls short. `sent` resolves to
+    /// `None` if the handler was dropped.
+    pub(crate) async fn answer<R>(
+        &self,
+        sent: impl Future<Output = Option<R>>,
+    ) -> Result<R, CallError> {
+        let Self(in_flight) = self;
+        let cut = async {
+            if !in_flight.cut.get() {
+                in_flight.cut_short.notified().await;
+            }
+        };
+        tokio::select! {
+            biased;
+            answer = sent => answer.ok_or_else(|| match in_flight.gentle.get() {
+                true => CallError::Interrupted,
+                false => CallError::Crashed,
+            }),
+            () = cut => Err(CallError::Interrupted),
+        }
+    }
+}
 
 impl Drop for Flight {
     fn drop(&mut self) {

@@ -78,8 +78,10 @@ async fn alive(state: State) -> HttpResponse {
 async fn ready(state: State) -> HttpResponse {
     let health = state.inspector.flock.health();
     let lines = health.problems.iter().map(|problem| match problem {
-        // Omit the bird's name: it may identify a user, and this endpoint is unauthenticated.
+        // Omit names of birds, which may identify users, and of database hosts. This endpoint is
+        // unauthenticated.
         crate::Problem::Blocked { .. } => "a worker thread is blocked; see the log\n".to_owned(),
+        crate::Problem::StoreFails { .. } => "the store fails; see the log\n".to_owned(),
         problem => format!("{problem}\n"),
     });
     probe("ready", health.ready, &lines.collect::<String>())

@@ -65,6 +65,12 @@ pub enum Problem {
         /// How many birds can't hatch.
         birds: usize,
     },
+    /// The store fails or doesn't answer. Calls to durable birds wait or fail, and the nest keeps
+    /// trying.
+    StoreFails {
+        /// The store's last error, or how long it hasn't answered.
+        why: String,
+    },
     /// A worker thread has been blocked for at least a second.
     Blocked {
         /// The bird and the message that block the thread.
@@ -95,6 +101,7 @@ impl Flock {
             status.lacks_quorum.then_some(Problem::NoQuorum),
             status.lacks_species.then_some(Problem::UnknownSpecies),
             (status.unplaced > 0).then_some(Problem::NoEligibleNest { birds: status.unplaced }),
+            plane.storage.get().and_then(|it| it.problem()).map(|why| Problem::StoreFails { why }),
         ];
         let mut problems: Vec<_> = problems.into_iter().flatten().collect();
         for (species, birds) in plane.all_species().map(|it| (it.name, it.outage.birds())) {
@@ -142,6 +149,9 @@ impl fmt::Display for Problem {
             ),
             Self::HatchesFail { species, birds } => {
                 write!(f, "birds of species {species} can't hatch and keep retrying: {birds}")
+            }
+            Self::StoreFails { why } => {
+                write!(f, "the store fails, so calls to durable birds wait or fail: {}", Shown(why))
             }
             Self::Blocked { by, time } => {
                 write!(f, "{} has blocked its thread for {} s", Shown(by), time.as_secs())

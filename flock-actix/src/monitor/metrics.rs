@@ -15,6 +15,7 @@ use prometheus_client::registry::Registry;
 use crate::control::core_handle::Core;
 use crate::delivery::DataPlane;
 use crate::delivery::species::Restart;
+use crate::durable::storage::{Operation, Storage};
 use crate::flock::Flock;
 use crate::monitor::census::{Calls, Census};
 use crate::monitor::health::Problem;
@@ -69,6 +70,7 @@ impl Collector for NestCollector {
         let plane = flock.plane();
         health(out, flock)?;
         calls(out, plane)?;
+        plane.storage.get().map_or(Ok(()), |storage| store(out, storage))?;
         let read = |nest: &Nest| CoreFigures {
             counters: nest.counters(),
             records: nest.records(),
@@ -85,7 +87,7 @@ impl Collector for NestCollector {
         {
             birds(out, plane, &census)?;
             moves(out, &figures)?;
-            demand(out, &figures)?;
+            demand(out, plane, &figures)?;
             registry(out, core, &figures)?;
             membership(out, core, plane, &figures)?;
             links(out, &all_links, plane, &figures.counters)?;
@@ -124,6 +126,22 @@ fn calls(out: &mut Writer<'_>, plane: &DataPlane) -> fmt::Result {
     out.counters("lost_messages", "Dropped casts and answers.", ["kind"], rows)
 }
 
+fn store(out: &mut Writer<'_>, storage: &Storage) -> fmt::Result {
+    let counters = &storage.counters;
+    out.gauge("store_up", "1 if the store works.", u32::from(storage.problem().is_none()))?;
+    let times = *lock(&counters.commit_times);
+    out.histograms("store_commit_seconds", "Durations of commits.", [], [([], times)])?;
+    let rows = [(["read"], &counters.rows_read), (["written"], &counters.rows_written)];
+    let rows = rows.map(|(how, count)| (how, count.load(Relaxed)));
+    out.counters("store_rows", "Rows of birds.", ["operation"], rows)?;
+    let rows = [(["read"], Operation::Read), (["commit"], Operation::Commit)];
+    let rows = rows.map(|(name, it)| (name, counters.errors[it as usize].load(Relaxed)));
+    out.counters("store_errors", "Failed operations of the store.", ["operation"], rows)?;
+    out.gauge("store_backlog", "Birds that wait for their commit to begin.", storage.backlog())?;
+    let superseded = counters.superseded.load(Relaxed);
+    out.counter("superseded", "Instances that another instance has outdated.", superseded)
+}
+
 fn birds(out: &mut Writer<'_>, plane: &DataPlane, census: &Census) -> fmt::Result {
     let (mut birds, mut restarts) = (BTreeMap::new(), Vec::new());
     for species in plane.all_species() {
@@ -148,7 +166,8 @@ fn birds(out: &mut Writer<'_>, plane: &DataPlane, census: &Census) -> fmt::Resul
     out.gauges("queued_messages", "Messages that wait on this nest.", ["queue"], rows)
 }
 
-fn demand(out: &mut Writer<'_>, figures: &CoreFigures) -> fmt::Result {
+fn demand(out: &mut Writer<'_>, plane: &DataPlane, figures: &CoreFigures) -> fmt::Result {
+    let stored = plane.storage.get().map_or(0, |it| it.counters.reminders.load(Relaxed));
     out.counter(
         "idle_ends",
         "Birds that ended because they were idle.",
@@ -158,7 +177,7 @@ fn demand(out: &mut Writer<'_>, figures: &CoreFigures) -> fmt::Result {
     out.counter(
         "handled_reminders",
         "Reminders that birds have handled.",
-        figures.counters.reminders,
+        figures.counters.reminders + stored,
     )
 }
 

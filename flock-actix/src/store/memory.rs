@@ -144,7 +144,8 @@ impl Store for MemoryStore {
         limit: usize,
     ) -> StoreFuture<'a, Vec<ListedBird>> {
         self.with_tables(flock, move |tables| {
-            let rows = tables.rows().filter(|row| row.species == species && Some(&row.name) > after);
+            let rows =
+                tables.rows().filter(|row| row.species == species && Some(&row.name) > after);
             let rows = rows.filter(|row| row.status != Status::Deleted).take(limit);
             rows.map(|row| ListedBird { name: row.name.clone(), status: row.status }).collect()
         })

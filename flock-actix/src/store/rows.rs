@@ -43,7 +43,11 @@ impl Row {
 
     /// Returns the row's slot, which is less than [`SLOTS`] and depends only on the name.
     pub fn slot(&self) -> u16 {
-        (self.name.hash64() >> 56) as u16
+        Self::slot_of(&self.name)
+    }
+
+    pub(crate) fn slot_of(name: &BirdName) -> u16 {
+        (name.hash64() >> 56) as u16
     }
 }
 

@@ -20,8 +20,9 @@ use crate::delivery::species::{Permit, Restart, Species};
 use crate::supervision::checkpointer::Checkpointer;
 use crate::supervision::hatch::Hatch;
 use crate::supervision::hatch_reports;
-use crate::supervision::instance::Instance;
+use crate::supervision::instance::{Fault, Instance};
 use crate::supervision::restart_limit::CrashLog;
+use crate::supervision::stored_bird::{Loaded, StoredBird};
 use crate::supervision::watchdog::RunningBird;
 
 /// The error message of a failed hatch is truncated to this many bytes.
@@ -78,8 +79,9 @@ impl<B: Bird> Future for BirdTask<B> {
                 Self::Ended => return Poll::Ready(()),
             }
             // The new instance has already been polled once. Don't poll it again if it has nothing
-            // to do.
+            // to do. A durable bird may have missed a wake-up while its row was being created.
             if let Self::Running(running) = task
+                && !B::DURABLE
                 && running.restarter.entry().is_idle()
             {
                 return Poll::Pending;
@@ -128,6 +130,8 @@ pub(super) struct Rare {
     /// Snapshots from duplicate instances of the bird, for example from the other side of a network
     /// partition. They are merged into the next instance on this nest.
     merges: Vec<Bytes>,
+    /// Set if the bird is durable.
+    stored: Option<Box<StoredBird>>,
 }
 
 /// Consecutive failed hatches of a bird. While this value exists, the bird counts towards the
@@ -148,13 +152,28 @@ impl Restarter {
         if !order.crashes.is_empty() || order.snapshot.is_some() || !order.merges.is_empty() {
             let crashes = Some(restarter.crash_log(&order.crashes));
             let (snapshot, merges) = (order.snapshot, order.merges);
-            restarter.rare = Some(Box::new(Rare { crashes, failures: None, snapshot, merges }));
+            restarter.rare = Some(Box::new(Rare { crashes, snapshot, merges, ..Rare::default() }));
+        }
+        if let Some(origin) = order.origin {
+            restarter.rare().stored = StoredBird::new(restarter.entry(), *origin).map(Box::new);
         }
         restarter
     }
 
     fn rare(&mut self) -> &mut Rare {
         self.rare.get_or_insert_default()
+    }
+
+    pub(super) fn stored<B: Bird>(&self) -> Option<&StoredBird> {
+        if B::DURABLE { self.rare.as_ref()?.stored.as_deref() } else { None }
+    }
+
+    fn stored_mut(&mut self) -> Option<&mut StoredBird> {
+        self.rare.as_mut()?.stored.as_deref_mut()
+    }
+
+    pub(super) fn loaded<B: Bird>(&self) -> Option<&Loaded> {
+        self.stored::<B>()?.instance.as_ref()
     }
 
     fn crash_log(&self, ages: &[Duration]) -> CrashLog {
@@ -192,7 +211,7 @@ impl Restarter {
         if let Poll::Ready(end) = self.poll_commands(cx) {
             return BirdTask::Waiting(Box::pin(self.next_instance(Err(end))));
         }
-        if self.species::<B>().is_some_and(|species| species.hatch_limit.applies()) {
+        if B::DURABLE || self.species::<B>().is_some_and(|species| species.hatch_limit.applies()) {
             return BirdTask::Waiting(Box::pin(async move {
                 let instance = self.hatch().await;
                 self.next_instance(instance).await
@@ -241,6 +260,9 @@ impl Restarter {
     async fn hatch<B: Bird>(&mut self) -> Result<Instance<B>, InstanceEnd> {
         let entry = self.entry().clone();
         let species = entry.home.species(const { SpeciesId::of(B::SPECIES) });
+        if B::DURABLE {
+            self.load::<B>(species).await?;
+        }
         let limit = species.map(|species| &species.hatch_limit);
         let permit = match limit.filter(|limit| limit.applies()) {
             Some(limit) => Some(self.unless_ended(limit.permit()).await?),
@@ -248,6 +270,16 @@ impl Restarter {
         };
         let hatch = Hatch::new(self);
         self.finish_hatch(hatch, permit).await
+    }
+
+    /// Reads the row of a durable bird for its next instance.
+    async fn load<B: Bird>(&mut self, species: Option<&Species>) -> Result<(), InstanceEnd> {
+        let no_store = || InstanceEnd::NotHatched("this nest has no store".into());
+        let (is_first, args) = (self.is_first_hatch(), self.args.clone());
+        let read = self.stored::<B>().ok_or_else(no_store)?.read(is_first);
+        let row = self.unless_ended(read).await??;
+        let (stored, species) = self.stored_mut().zip(species).ok_or_else(no_store)?;
+        stored.open(species, row, &args, is_first)
     }
 
     /// Waits for a hatch that has begun, and starts the instance.
@@ -276,11 +308,16 @@ impl Restarter {
             Err(InstanceEnd::NotHatched(format!("it took longer than {time:?}")))
         })?;
         let mut bird = Some(bird);
-        poll_fn(|cx| match bird.take() {
-            Some(bird) => Poll::Ready(self.start_instance(bird, cx)),
+        let (instance, ended) = poll_fn(|cx| match bird.take() {
+            Some(bird) => Poll::Ready(self.first_poll(bird, cx)),
             None => Poll::Pending,
         })
-        .await
+        .await?;
+        if let Some(created) = self.stored::<B>().and_then(StoredBird::creation) {
+            // `start` may return only when the bird is in the store.
+            self.unless_ended(created).await?.map_err(|_| InstanceEnd::Outdated)?;
+        }
+        self.announce(instance, ended)
     }
 
     /// Runs `work` to completion, unless the nest's core ends the bird first. In that case, cancels
@@ -299,19 +336,38 @@ impl Restarter {
         bird: B,
         cx: &mut Context<'_>,
     ) -> Result<Instance<B>, InstanceEnd> {
+        let (instance, ended) = self.first_poll(bird, cx)?;
+        self.announce(instance, ended)
+    }
+
+    /// Makes the instance and runs the actor's `started()`. The `bool` is true if the bird has
+    /// stopped itself there.
+    fn first_poll<B: Bird>(
+        &mut self,
+        bird: B,
+        cx: &mut Context<'_>,
+    ) -> Result<(Instance<B>, bool), InstanceEnd> {
         let new = |checkpoints| Checkpointer::new(checkpoints, self.commands.fence.clone());
         let checkpointer = self.checkpoints.clone().map(new);
-        let mut instance = Instance::new(bird, self.entry().clone(), checkpointer);
+        let mut instance =
+            Instance::new(bird, self.entry().clone(), checkpointer, self.loaded::<B>());
         if let Some(rare) = &mut self.rare {
             rare.failures = None;
         }
         self.merge_into(&instance);
-        // The first poll runs the actor's `started()`. The bird handles no message yet, because its
-        // phase isn't `Running`.
-        let ended = match instance.poll(RunningBird::of::<B>(self.entry()), cx) {
-            Poll::Ready(Err(panic)) => return Err(InstanceEnd::Crashed(panic)),
-            polled => polled.is_ready(),
-        };
+        // The bird handles no message yet, because its phase isn't `Running`.
+        match instance.poll(RunningBird::of::<B>(self.entry()), cx) {
+            Poll::Ready(Err(fault)) => Err(fault.into()),
+            polled => Ok((instance, polled.is_ready())),
+        }
+    }
+
+    /// Lets the instance handle messages, and reports the bird's first hatch on this nest.
+    fn announce<B: Bird>(
+        &mut self,
+        instance: Instance<B>,
+        ended: bool,
+    ) -> Result<Instance<B>, InstanceEnd> {
         // Set the phase to `Running` before reporting the hatch. Once the nest's core has the
         // report, it tells other nests that the bird is running, and calls may arrive at once.
         if !ended {
@@ -345,7 +401,7 @@ impl Restarter {
         }
         instance.poll(RunningBird::of::<B>(self.entry()), cx).map(|ended| match ended {
             Ok(()) => InstanceEnd::Itself,
-            Err(panic) => InstanceEnd::Crashed(panic),
+            Err(fault) => fault.into(),
         })
     }
 
@@ -382,7 +438,9 @@ impl Restarter {
     /// Handles the end of an instance, or a failed hatch. If the bird won't hatch again on this
     /// nest, reports that to the nest's core and returns `true`.
     async fn has_ended<B: Bird>(&mut self, end: InstanceEnd) -> bool {
+        let end = if B::DURABLE { self.finish_commits::<B>(end).await } else { end };
         let retried = match end {
+            InstanceEnd::Outdated => Ok(()),
             InstanceEnd::Crashed(reason) | InstanceEnd::NotHatched(reason)
                 if self.is_first_hatch() =>
             {
@@ -395,6 +453,9 @@ impl Restarter {
         let end = match retried {
             Ok(()) => {
                 self.attempt += 1;
+                if B::DURABLE {
+                    self.stored_mut().into_iter().for_each(StoredBird::forget_instance);
+                }
                 return false;
             }
             // If the nest's core has queued an `End` command, end the bird even if it was about to
@@ -406,6 +467,9 @@ impl Restarter {
             }
             Err(end) => end,
         };
+        if let Some(stored) = self.stored::<B>() {
+            stored.stop_if_ended(&end).await;
+        }
         if let Some(checkpoints) = &self.checkpoints {
             checkpoints.close();
         }
@@ -416,6 +480,21 @@ impl Restarter {
         let crashes = log.map(|log| log.ages(now)).unwrap_or_default();
         self.plane().instance_ended(self.entry(), self.commands.fence(), end, crashes);
         true
+    }
+
+    /// Waits for the last commit of a durable bird's instance, so that the next instance finds it.
+    /// Returns how the instance ended, which the nest's core may change meanwhile.
+    async fn finish_commits<B: Bird>(&mut self, mut end: InstanceEnd) -> InstanceEnd {
+        let Some(last_commit) = self.stored::<B>().map(StoredBird::last_commit) else { return end };
+        if matches!(end, InstanceEnd::Crashed(_) | InstanceEnd::Outdated) {
+            self.entry().with(|state| state.enter(Phase::Hatching));
+            end = self.unless_ended(last_commit).await.err().unwrap_or(end);
+        }
+        if let Some(stored) = self.stored_mut() {
+            stored.drain().await;
+            stored.report_halt();
+        }
+        end
     }
 
     /// Counts a crash and waits for the backoff. Returns an error if the bird must not hatch again:
@@ -477,8 +556,8 @@ impl Restarter {
             // The bird was about to move, but stopped itself first. So there is nothing left to
             // move.
             Some(Ok(())) if matches!(end, InstanceEnd::Departed(_)) => return InstanceEnd::Itself,
-            Some(Err(reason)) => _ = self.record_crash(reason),
-            Some(Ok(())) | None => {}
+            Some(Err(Fault::Panic(reason))) => _ = self.record_crash(reason),
+            Some(Ok(()) | Err(Fault::Outdated)) | None => {}
         }
         let state = state.and_then(|state| self.check_size(state));
         match end {

@@ -2,6 +2,7 @@
 
 use std::future::{Future, ready};
 use std::pin::Pin;
+use std::rc::Rc;
 use std::task::{Context, Poll};
 
 use bytes::Bytes;
@@ -9,6 +10,7 @@ use flock_proto::Event;
 
 use crate::bird::{Bird, FenceHandle, Gone, HatchWhy, Hatching};
 use crate::delivery::effects::InstanceEnd;
+use crate::durable::turns::Turns;
 use crate::runtime::panics::caught;
 use crate::spans;
 use crate::supervision::bird_task::Restarter;
@@ -26,6 +28,8 @@ pub(super) struct Hatch<B> {
     /// Tells the watchdog which bird's code runs on this thread.
     running: RunningBird,
     span: tracing::Span,
+    /// Set if the bird is durable.
+    turns: Option<Rc<Turns>>,
 }
 
 impl<B: Bird> Hatch<B> {
@@ -34,12 +38,15 @@ impl<B: Bird> Hatch<B> {
     pub(super) fn new(bird: &mut Restarter) -> Self {
         let snapshot = bird.rare.as_mut().and_then(|rare| rare.snapshot.take());
         let (is_first, running) = (bird.is_first_hatch(), RunningBird::of::<B>(bird.entry()));
+        let why = if bird.attempt > 1 { HatchWhy::Crash } else { bird.why.into() };
+        let (stored, loaded) = (bird.stored::<B>(), bird.loaded::<B>());
         let hatching = Hatching {
             entry: bird.entry().clone(),
-            why: if bird.attempt > 1 { HatchWhy::Crash } else { bird.why.into() },
+            why: stored.map_or(why, |stored| stored.why(why)),
             attempt: bird.attempt,
             fence: FenceHandle(bird.commands.fence.clone()),
             checkpoints: bird.checkpoints.clone(),
+            gate: loaded.map(|loaded| loaded.turns.gate().clone()),
         };
         let span =
             spans::hatch(&bird.plane().name, bird.name(), B::SPECIES, bird.attempt).entered();
@@ -47,20 +54,27 @@ impl<B: Bird> Hatch<B> {
             snapshot.and_then(|state| running.run(|| restore::<B>(bird, state, &hatching)));
         let future: Pin<Box<dyn Future<Output = _>>> = match restored {
             Some(restored) => Box::pin(ready(Ok(restored))),
-            None => match bird.plane().decode::<B::Args>(&bird.args) {
-                Ok(args) => Box::pin(async move {
-                    B::hatch(args, &hatching).await.map_err(|error| failed(&error, is_first))
-                }),
-                // Undecodable arguments count as a failed hatch rather than a crash, so the restart
-                // limit doesn't apply. The hatch is retried unless the bird is new, because a move
-                // or an upgrade may bring the bird to a build that can decode the arguments.
-                Err(error) => {
-                    let reason = format!("its arguments are {error}");
-                    Box::pin(ready(Err(InstanceEnd::NotHatched(reason))))
+            None => {
+                match bird.plane().decode::<B::Args>(loaded.map_or(&bird.args, |it| &it.args)) {
+                    Ok(args) => Box::pin(async move {
+                        B::hatch(args, &hatching).await.map_err(|error| failed(&error, is_first))
+                    }),
+                    // Undecodable arguments count as a failed hatch rather than a crash, so the restart
+                    // limit doesn't apply. The hatch is retried unless the bird is new, because a move
+                    // or an upgrade may bring the bird to a build that can decode the arguments.
+                    Err(error) => {
+                        let reason = format!("its arguments are {error}");
+                        Box::pin(ready(Err(InstanceEnd::NotHatched(reason))))
+                    }
                 }
-            },
+            }
         };
-        Self { future: Some(future), running, span: span.exit() }
+        Self {
+            future: Some(future),
+            running,
+            span: span.exit(),
+            turns: loaded.map(|it| it.turns.clone()),
+        }
     }
 }
 
@@ -85,8 +99,16 @@ impl<B> Future for Hatch<B> {
     type Output = Result<B, InstanceEnd>;
 
     fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
-        let Self { future: Some(future), running, span } = &mut *self else { return Poll::Pending };
-        let hatched = match running.run(|| caught(|| span.in_scope(|| future.as_mut().poll(cx)))) {
+        let Self { future: Some(future), running, span, turns } = &mut *self else {
+            return Poll::Pending;
+        };
+        let task = cx.waker();
+        let mut poll = || running.run(|| caught(|| span.in_scope(|| future.as_mut().poll(cx))));
+        let polled = match turns {
+            Some(turns) => turns.hatching(task, poll),
+            None => poll(),
+        };
+        let hatched = match polled {
             Ok(Poll::Pending) => return Poll::Pending,
             Ok(Poll::Ready(hatched)) => hatched,
             Err(panic) => Err(InstanceEnd::Crashed(panic)),

@@ -15,27 +15,49 @@ use actix::dev::ContextFut;
 use actix::fut::ActorFuture;
 use actix::{ActorContext, ActorState, AsyncContext, Context};
 use bytes::Bytes;
-use flock_proto::Event;
+use flock_proto::{Event, Time};
 use tokio::time::Instant;
 
 use crate::bird::{Bird, message_handler};
 use crate::delivery::DataPlane;
-use crate::delivery::bird_entry::Entry;
+use crate::delivery::bird_entry::{Entry, Phase};
+use crate::delivery::effects::InstanceEnd;
 use crate::delivery::envelope::Envelope;
-use crate::delivery::unanswered_calls::LazyInFlight;
+use crate::delivery::unanswered_calls::{InFlight, LazyInFlight};
+use crate::durable::turns::{Halt, Turns};
 use crate::error::CallError;
 use crate::runtime::panics::caught;
 use crate::spans;
+use crate::supervision::admission::Admission;
+use crate::supervision::alarm::{self, Alarm};
 use crate::supervision::checkpointer::Checkpointer;
 use crate::supervision::idle_timer::{IdleTimer, end_idle};
+use crate::supervision::stored_bird::Loaded;
 use crate::supervision::watchdog::RunningBird;
 
 /// How many messages the bird handles per poll before yielding to its other futures and to other
 /// tasks.
 const MESSAGES_PER_POLL: usize = 64;
 
-/// How an instance ended: `Ok` if the actor stopped itself, or `Err` with the panic message.
-type Ended = Result<(), String>;
+/// How an instance ended: `Ok` if the actor stopped itself.
+type Ended = Result<(), Fault>;
+
+/// Why an instance ended although its actor didn't stop.
+pub(super) enum Fault {
+    /// Holds the message of the panic.
+    Panic(String),
+    /// The instance of a durable bird no longer matches its row.
+    Outdated,
+}
+
+impl From<Fault> for InstanceEnd {
+    fn from(fault: Fault) -> Self {
+        match fault {
+            Fault::Panic(message) => Self::Crashed(message),
+            Fault::Outdated => Self::Outdated,
+        }
+    }
+}
 
 pub(super) struct Instance<B: Bird> {
     /// The actor in its context, ready to be polled. `None` once the instance has ended.
@@ -46,14 +68,31 @@ pub(super) struct Instance<B: Bird> {
 }
 
 impl<B: Bird> Instance<B> {
-    pub(super) fn new(bird: B, entry: Arc<Entry>, checkpointer: Option<Checkpointer>) -> Self {
+    pub(super) fn new(
+        bird: B,
+        entry: Arc<Entry>,
+        checkpointer: Option<Checkpointer>,
+        loaded: Option<&Loaded>,
+    ) -> Self {
         let (mut ctx, in_flight) = (Context::new(), Rc::<LazyInFlight>::default());
+        let durable = loaded.map(|Loaded { turns, epoch, has_row, .. }| {
+            turns.end_hatching(*has_row);
+            in_flight.get_or_init(|| InFlight::durable(turns.clone()));
+            let (admission, alarm) = (Admission::new(*epoch), Alarm::default());
+            Box::new(Durable { turns: turns.clone(), admission, alarm })
+        });
         let checkpointer = checkpointer.map(Box::new);
         let species = entry.home.species(const { flock_proto::SpeciesId::of(B::SPECIES) });
         let idle = species.and_then(|it| it.idle_after).map(IdleTimer::new);
         // The inbox may contain messages from the time before this instance started.
-        let pump =
-            Pump { entry, in_flight: in_flight.clone(), idle, checkpointer, may_have_waited: true };
+        let pump = Pump {
+            entry,
+            in_flight: in_flight.clone(),
+            idle,
+            checkpointer,
+            durable,
+            may_have_waited: true,
+        };
         ctx.spawn(pump);
         Self { context: Some(ctx.into_future(bird)), in_flight }
     }
@@ -66,19 +105,80 @@ impl<B: Bird> Instance<B> {
         }
     }
 
-    /// Polls the actor. Ready when the bird has stopped itself or panicked.
+    /// Polls the actor. Ready when the bird has stopped itself, or can't go on.
     #[inline]
     pub(super) fn poll(&mut self, running: RunningBird, cx: &mut TaskContext<'_>) -> Poll<Ended> {
+        match self.turns() {
+            Some(turns) if B::DURABLE => self.poll_durable(&turns, running, cx),
+            _ => self.poll_actor(running, cx),
+        }
+    }
+
+    #[inline]
+    fn turns(&self) -> Option<Rc<Turns>> {
+        if B::DURABLE { self.in_flight.get()?.turns.clone() } else { None }
+    }
+
+    /// Polls the actor of a durable bird, and hands what it has changed to its gate.
+    #[inline]
+    fn poll_durable(
+        &mut self,
+        turns: &Turns,
+        running: RunningBird,
+        cx: &mut TaskContext<'_>,
+    ) -> Poll<Ended> {
+        turns.begin_poll();
+        let polled = if turns.is_halted() { Poll::Pending } else { self.poll_actor(running, cx) };
+        match &polled {
+            Poll::Pending => running.run(|| turns.end_poll()),
+            Poll::Ready(Ok(())) => running.run(|| turns.end_stopped()),
+            Poll::Ready(Err(_)) => turns.close(),
+        }
+        match turns.halt() {
+            Some(halt) if !matches!(polled, Poll::Ready(Err(_))) => {
+                Poll::Ready(self.halt(halt, running, cx))
+            }
+            _ => polled,
+        }
+    }
+
+    /// Ends the instance of a durable bird that can't go on.
+    #[cold]
+    fn halt(&mut self, halt: Halt, running: RunningBird, cx: &mut TaskContext<'_>) -> Ended {
+        self.in_flight.get_or_init(Rc::default).ended();
+        if let (Halt::Deleted, Some(context)) = (&halt, &mut self.context) {
+            // Runs the actor's hooks. It ends even if they refuse or panic.
+            context.ctx().stop();
+            let _ = self.poll_actor(running, cx);
+        }
+        running.run(|| self.drop_context());
+        self.turns().inspect(|turns| turns.close());
+        match halt {
+            Halt::Deleted => Ok(()),
+            // A caller's message can't ground the bird. The bird's own timer would repeat for ever.
+            Halt::NotEncodable { why, is_reported: false } => Err(Fault::Panic(why)),
+            Halt::NotEncodable { .. } | Halt::Superseded => Err(Fault::Outdated),
+        }
+    }
+
+    #[inline]
+    fn poll_actor(&mut self, running: RunningBird, cx: &mut TaskContext<'_>) -> Poll<Ended> {
         running.run(|| {
             let Some(context) = &mut self.context else { return Poll::Ready(Ok(())) };
             let mut ended = match caught(|| Pin::new(&mut *context).poll(cx)) {
                 Ok(Poll::Pending) => return Poll::Pending,
                 Ok(Poll::Ready(())) => Ok(()),
-                Err(panic) => Err(panic),
+                Err(panic) => Err(Fault::Panic(panic)),
             };
             // The actor has already stopped, so a panic in `stopped()` doesn't count as a crash and
             // must not restart the bird.
             if context.ctx().state() == ActorState::Stopped {
+                if B::DURABLE && ended.is_err() {
+                    self.in_flight
+                        .get()
+                        .and_then(|it| it.turns.as_ref())
+                        .inspect(|it| it.undo_turn());
+                }
                 ended = Ok(());
             }
             if ended.is_ok()
@@ -139,6 +239,7 @@ impl<B: Bird> Instance<B> {
             state = Some(in_flight.taken.take().unwrap_or_else(late));
         }
         if ended.is_none() {
+            self.turns().inspect(|turns| turns.outlive_instance());
             if let Some(context) = &mut self.context {
                 context.ctx().stop();
             }
@@ -196,9 +297,17 @@ struct Pump {
     in_flight: Rc<LazyInFlight>,
     checkpointer: Option<Box<Checkpointer>>,
     idle: Option<Box<IdleTimer>>,
+    durable: Option<Box<Durable>>,
     /// Whether the next message needs a deadline check, because it may have spent time in the
     /// inbox.
     may_have_waited: bool,
+}
+
+/// What the pump of a durable bird needs.
+struct Durable {
+    turns: Rc<Turns>,
+    admission: Admission,
+    alarm: Alarm,
 }
 
 impl<B: Bird> ActorFuture<B> for Pump {
@@ -214,7 +323,11 @@ impl<B: Bird> ActorFuture<B> for Pump {
         if !ctx.waiting() {
             this.merge_and_snapshot(bird);
         }
-        this.handle_messages(bird, ctx, task);
+        if B::DURABLE {
+            this.handle_durably(bird, ctx, task);
+        } else {
+            this.handle_messages(bird, ctx, task);
+        }
         if let Some(idle) = &mut this.idle
             && !ctx.waiting()
             && idle.poll(&this.entry, &this.in_flight, task)
@@ -233,6 +346,56 @@ impl<B: Bird> ActorFuture<B> for Pump {
 }
 
 impl Pump {
+    /// Fires a reminder of a durable bird, and handles its messages, unless it must wait for its
+    /// store.
+    fn handle_durably<B: Bird>(
+        &mut self,
+        bird: &mut B,
+        ctx: &mut Context<B>,
+        task: &mut TaskContext<'_>,
+    ) {
+        let Some(Durable { turns, admission, alarm }) = self.durable.as_deref_mut() else { return };
+        // Timers and actor futures may have run since the last message.
+        turns.end_turn();
+        if turns.is_halted() || !admission.is_open(turns, &self.entry, task) {
+            self.may_have_waited = true;
+            return;
+        }
+        if alarm.is_due(turns, task) && !ctx.waiting() && self.entry.phase() == Phase::Running {
+            let (plane, in_flight) = (&self.entry.home, self.in_flight.get_or_init(Rc::default));
+            turns.fire(task.waker(), |due| alarm::handle(due, (bird, ctx), plane, in_flight));
+            self.idle.iter_mut().for_each(|idle| idle.quiet_ticks = 0);
+        }
+        let version = turns.version();
+        self.handle_messages(bird, ctx, task);
+        // A handler may have set a reminder, which needs a timer.
+        if let Some(Durable { turns, alarm, .. }) = self.durable.as_deref_mut()
+            && turns.version() != version
+            && alarm.is_due(turns, task)
+        {
+            task.waker().wake_by_ref();
+        }
+    }
+
+    /// Returns the message if a durable bird may handle it now. Otherwise it goes back to the inbox
+    /// until the bird has checked its row.
+    #[inline]
+    fn admit(
+        &mut self,
+        envelope: Envelope,
+        more: bool,
+        now: Time,
+        task: &TaskContext<'_>,
+    ) -> Option<Envelope> {
+        let Durable { turns, admission, .. } = self.durable.as_deref_mut()?;
+        if admission.admits(turns, now, !more) {
+            return Some(envelope);
+        }
+        self.entry.put_back(envelope).into_iter().for_each(|it| it.fail(CallError::Leaving));
+        admission.begin_check(turns, &self.entry, task);
+        None
+    }
+
     fn handle_messages<B: Bird>(
         &mut self,
         bird: &mut B,
@@ -248,7 +411,9 @@ impl Pump {
             // The bird can't handle messages while an `AtomicResponse` has exclusive access to it,
             // or while the actor is stopping. The context polls this future again afterwards, so no
             // waker is needed.
-            if ctx.waiting() {
+            if ctx.waiting()
+                || (B::DURABLE && self.durable.as_ref().is_some_and(|it| it.turns.is_halted()))
+            {
                 return;
             }
             let (envelope, more) = self.entry.pop(task.waker());
@@ -258,6 +423,14 @@ impl Pump {
                 // next poll must check their deadlines.
                 self.may_have_waited = more;
                 return;
+            };
+            let envelope = if B::DURABLE {
+                // The process may have been paused since the last message, so each needs the time.
+                let now = *now.insert(self.entry.home.now());
+                let Some(admitted) = self.admit(envelope, more, now, task) else { return };
+                admitted
+            } else {
+                envelope
             };
             may_have_waited |= more;
             if let Some(idle) = &mut self.idle {

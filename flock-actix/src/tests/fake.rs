@@ -206,6 +206,7 @@ impl Plane {
             crashes: Vec::new(),
             snapshot: None,
             merges: Vec::new(),
+            origin: None,
         }
     }
 

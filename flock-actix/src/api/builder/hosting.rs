@@ -6,6 +6,9 @@ use flock_proto::{NestName, SpeciesId};
 
 use crate::{Bird, Builder, StartError};
 
+/// The default idle time of durable birds on demand. Waking one costs two reads, so it can be short.
+const DURABLE_IDLE_TIME: Duration = Duration::from_secs(60);
+
 impl Builder {
     /// Adds a label to this nest. Birds that ask for a label run only on nests that have it: see
     /// [`Bird::NEST_LABELS`](crate::Bird::NEST_LABELS) and [`Start::on`](crate::Request::on).
@@ -23,10 +26,12 @@ impl Builder {
 
     /// Sets the idle timeout of this species. A bird ends once it has been idle for `time`. It is
     /// idle while it receives no messages and has no replies pending. The timeout may fire up to
-    /// 25% late. Default: never.
+    /// 25% late. Default: 60 s for a [durable](crate::Stored) species whose birds start
+    /// [on demand](crate::OnDemand), and never for all others. For a durable species,
+    /// `Duration::MAX` means never.
     ///
     /// The next call or [reminder](crate::Reminders) hatches the bird again. Its state is lost,
-    /// unless [`Bird::before_idle_end`] saves it. Timers and spawned futures don't keep a bird
+    /// unless it is durable or [`Bird::before_idle_end`] saves it. Timers and spawned futures don't keep a bird
     /// awake, but [`Awake`](crate::Awake) does.
     ///
     /// An idle timeout also changes how these birds recover when their nest dies. A bird with a
@@ -43,12 +48,17 @@ impl Builder {
         if let Some(bad) = texts.find(|text| NestName::new(text).is_err()) {
             return Err(StartError::BadLabel(bad.clone()));
         }
+        for species in self.species.values_mut().filter(|it| it.rules.durable && it.rules.on_demand)
+        {
+            (species.idle_after, species.rules.sleeps) = (Some(DURABLE_IDLE_TIME), true);
+        }
         for &(name, time) in &self.idle_times {
             let species = self
                 .species
                 .get_mut(&SpeciesId::of(name))
                 .ok_or(StartError::MissingSpecies(name))?;
-            (species.idle_after, species.rules.sleeps) = (Some(time), true);
+            let time = Some(time).filter(|time| *time < Duration::MAX || !species.rules.durable);
+            (species.idle_after, species.rules.sleeps) = (time, time.is_some());
         }
         self.hosting.species = self.species.iter().map(|(id, it)| (*id, it.rules)).collect();
         Ok(())

@@ -3,6 +3,12 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use crate::control::core_handle::Core;
+use crate::delivery::DataPlane;
+use crate::durable::storage::Storage;
+use crate::runtime::clock::{Clock, SystemClock};
+use crate::runtime::threads::Executors;
+use crate::sleepers;
 use crate::store::{Store, StoreErrorKind, StoreSource};
 use crate::{Builder, StartError};
 
@@ -28,6 +34,13 @@ impl Builder {
         self
     }
 
+    /// Sets the store if the nest needs one and has none.
+    #[cfg(feature = "testing")]
+    pub(crate) fn default_store(self, store: impl Store) -> Self {
+        let needs_one = self.store.is_none() && self.species.values().any(|it| it.rules.durable);
+        if needs_one { self.store(store) } else { self }
+    }
+
     /// Checks that durable species have a store, and returns the store without connecting to it.
     pub(super) fn check_store(&self) -> Result<Option<Arc<dyn Store>>, StartError> {
         match (&self.store, self.species.values().find(|it| it.rules.durable)) {
@@ -50,4 +63,21 @@ pub(super) async fn open(store: Arc<dyn Store>) -> Result<(), StartError> {
         }
         tokio::time::sleep(OPEN_EVERY).await;
     }
+}
+
+/// Gives the nest its store, and starts the tasks that commit, load and wake birds.
+pub(super) fn start(
+    flock: String,
+    store: Arc<dyn Store>,
+    clocks: (Clock, SystemClock),
+    (plane, core): (&Arc<DataPlane>, &Arc<Core>),
+    threads: &Executors,
+) {
+    let nest = plane.nest.clone();
+    let storage = Storage::new(flock, store, clocks, move |event| nest.event(event));
+    // A single worker commits for itself, which saves each call two changes of thread. Among several
+    // workers, one that is blocked must not hold up the commits of the others.
+    storage.start(threads.at((threads.workers() == 1).then_some(0)), threads.at(None));
+    sleepers::start(plane, core, &storage, threads.at(None));
+    let _ = plane.storage.set(storage);
 }

@@ -32,7 +32,12 @@ pub(super) struct End {
 
 impl End {
     pub(super) const fn unanswered(error: RequestError) -> Self {
-        Self { req: ReqId(0), outcome: Err(error) }
+        Self::of(Err(error))
+    }
+
+    /// The end of a request that can't be undone, and so needs no id.
+    pub(super) const fn of(outcome: Result<(), RequestError>) -> Self {
+        Self { req: ReqId(0), outcome }
     }
 }
 

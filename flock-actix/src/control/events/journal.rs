@@ -157,6 +157,8 @@ impl Entry {
             | Event::NotSaved { bird, .. }
             | Event::ReminderNotHeard(bird)
             | Event::ReminderFailed { bird, .. }
+            | Event::Superseded(bird)
+            | Event::NotWoken { bird, .. }
             | Event::NoEligibleNest(bird)
             | Event::Hatching { bird, .. }
             | Event::Moved { bird, .. }

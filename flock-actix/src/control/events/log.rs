@@ -110,6 +110,10 @@ const fn occurs_in_masses(event: &Event) -> bool {
             | Event::NotSaved { .. }
             | Event::ReminderNotHeard(_)
             | Event::ReminderFailed { .. }
+            | Event::StoreFails { .. }
+            | Event::StoreWorks
+            | Event::Superseded(_)
+            | Event::NotWoken { .. }
             | Event::NoEligibleNest(_)
             | Event::OldNest(_)
             | Event::NameTaken(_)
@@ -142,6 +146,8 @@ pub(super) const fn level(event: &Event) -> Level {
         | Event::NotSaved { .. }
         | Event::ReminderNotHeard(_)
         | Event::ReminderFailed { .. }
+        | Event::StoreFails { .. }
+        | Event::NotWoken { .. }
         | Event::NoEligibleNest(_)
         | Event::OldNest(_)
         | Event::NameTaken(_)

@@ -1,0 +1,227 @@
+//! Requests about birds that a store keeps: stopping, deleting and listing them.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use flock_proto::{BirdName, Input, SpeciesId};
+use tokio::sync::{Semaphore, oneshot};
+
+use crate::api::request::{DEADLINE, Request};
+use crate::bird::Bird;
+use crate::durable::record::Record;
+use crate::durable::storage::{Operation, PATIENCE, Storage};
+use crate::error::RequestError;
+use crate::flock::Flock;
+use crate::store::{ListedBird, Row, Status};
+
+/// The most birds that [`Flock::stored_birds`] returns at a time.
+const MAX_PAGE: usize = 10_000;
+
+/// How many names of a bulk request are looked up or stopped at a time.
+const AT_ONCE: usize = 256;
+
+impl Flock {
+    /// Stops a bird as [`stop`](Self::stop) does, and erases what the store keeps under its name.
+    /// Also erases the state of a [durable](crate::Stored) bird that was stopped before, or whose
+    /// row can't be read.
+    ///
+    /// # Errors
+    /// - [`NoSuchBird`](RequestError::NoSuchBird): neither a bird nor a state has this name.
+    /// - [`NoStore`](RequestError::NoStore): this nest has no store.
+    /// - [`Store`](RequestError::Store): the store fails. The bird may have been stopped.
+    /// - The errors of `stop`.
+    pub fn delete(&self, name: &str) -> Request {
+        let (flock, name) = (self.within_nest(), BirdName::new(name));
+        Request::new(move |within| async move {
+            let (name, storage) = (name?, flock.storage()?);
+            let delete = flock.clone().delete_stored(storage, name, within);
+            flock.run_detached(within, delete).await
+        })
+    }
+
+    /// Returns a page of the birds of a species that the store keeps, awake, asleep or stopped. The
+    /// page has up to `limit` birds, but at most 10,000, in the order of their names. Pass the last
+    /// name as `after` to get the next page.
+    ///
+    /// # Errors
+    /// [`NoStore`](RequestError::NoStore), [`Store`](RequestError::Store), or
+    /// [`BadName`](RequestError::BadName) for `after`.
+    pub async fn stored_birds<B: Bird>(
+        &self,
+        after: Option<&str>,
+        limit: usize,
+    ) -> Result<Vec<ListedBird>, RequestError> {
+        let (storage, after) = (self.storage()?, after.map(BirdName::new).transpose()?);
+        let list = async move {
+            let (after, limit) = (after.as_ref(), limit.min(MAX_PAGE));
+            let page =
+                storage.run(Operation::Read, |it, flock| it.list(flock, B::SPECIES, after, limit));
+            page.await.map_err(RequestError::Store)
+        };
+        self.run_detached(DEADLINE, list).await
+    }
+
+    fn storage(&self) -> Result<Arc<Storage>, RequestError> {
+        self.plane().storage.get().cloned().ok_or(RequestError::NoStore)
+    }
+
+    fn within_nest(&self) -> Self {
+        Self::within(self.plane().clone())
+    }
+
+    /// Runs a request on a thread of the nest, because the caller's runtime may have no timers. The
+    /// request goes on after the deadline, so that it isn't left half done.
+    fn run_detached<
+        T: Send + 'static,
+        F: Future<Output = Result<T, RequestError>> + Send + 'static,
+    >(
+        &self,
+        within: Duration,
+        request: F,
+    ) -> impl Future<Output = Result<T, RequestError>> + use<T, F> {
+        let (outcome, ended) = oneshot::channel();
+        self.plane().spawn(async move {
+            let mut request = std::pin::pin!(request);
+            let in_time = tokio::time::timeout(within, &mut request).await;
+            let is_late = in_time.is_err();
+            // The send fails if the caller has stopped waiting.
+            let _ = outcome.send(in_time.unwrap_or(Err(RequestError::TimedOut)));
+            if is_late {
+                let _ = request.await;
+            }
+        });
+        async { ended.await.unwrap_or(Err(RequestError::Closed)) }
+    }
+
+    /// Stops birds on a nest that has a store, and returns the outcome of each. `None` if this nest
+    /// has no store.
+    pub(super) async fn stop_with_store<T>(
+        &self,
+        names: &[(BirdName, T)],
+        within: Duration,
+    ) -> Option<Vec<Result<(), RequestError>>> {
+        let (storage, flock) = (self.storage().ok()?, self.within_nest());
+        let stop = |(name, _): &(BirdName, T)| {
+            flock.clone().stop_stored(storage.clone(), name.clone(), within)
+        };
+        Some(self.run_each(names.iter().map(stop).collect(), within).await)
+    }
+
+    /// For each name, the error for a start request if a sleeping bird has the name. A durable bird
+    /// makes this check itself when it hatches. For other species it is skipped while the store
+    /// fails, because they don't depend on the store.
+    pub(super) async fn check_names<B: Bird, T>(
+        &self,
+        names: &[(BirdName, T)],
+    ) -> Vec<Option<RequestError>> {
+        let storage = self.storage().ok().filter(|it| !B::DURABLE && it.problem().is_none());
+        let Some(storage) = storage else { return Vec::new() };
+        let species_of = |(name, _): &(BirdName, T)| {
+            let (storage, name) = (storage.clone(), name.clone());
+            async move {
+                let row = storage.load(&name).await.map_err(RequestError::Store)?;
+                Ok(row.filter(|row| row.status == Status::Live).map(|row| row.species))
+            }
+        };
+        let stored = self.run_each(names.iter().map(species_of).collect(), PATIENCE).await;
+        let taken = |species| RequestError::AlreadyExists {
+            species: Some(species),
+            nest: self.plane().name.clone(),
+        };
+        stored.into_iter().map(|species| species.ok().flatten().map(taken)).collect()
+    }
+
+    /// Runs requests, [`AT_ONCE`] at a time. One deadline covers them all.
+    async fn run_each<T: Send + 'static>(
+        &self,
+        requests: Vec<impl Future<Output = Result<T, RequestError>> + Send + 'static>,
+        within: Duration,
+    ) -> Vec<Result<T, RequestError>> {
+        let (window, deadline) = (Arc::new(Semaphore::new(AT_ONCE)), self.plane().now() + within);
+        let mut running = Vec::with_capacity(requests.len());
+        for request in requests {
+            let permit = window.clone().acquire_owned().await;
+            let left = deadline.since(self.plane().now());
+            let (outcome, ended) = oneshot::channel();
+            running.push(ended);
+            if left.is_zero() {
+                drop(outcome.send(Err(RequestError::TimedOut)));
+                continue;
+            }
+            let request = self.run_detached(left, request);
+            // The send fails if the caller has stopped waiting.
+            self.plane().spawn(async move { drop((outcome.send(request.await), permit)) });
+        }
+        let mut outcomes = Vec::with_capacity(running.len());
+        for ended in running {
+            outcomes.push(ended.await.unwrap_or(Err(RequestError::Closed)));
+        }
+        outcomes
+    }
+
+    /// Stops a bird that may be durable.
+    ///
+    /// A running instance marks its own row when it is stopped. A sleeping bird is woken for that, so
+    /// that the registry orders the stop against calls and starts. Only if no instance could run
+    /// does this request mark the row.
+    async fn stop_stored(
+        self,
+        storage: Arc<Storage>,
+        name: BirdName,
+        within: Duration,
+    ) -> Result<(), RequestError> {
+        let (core, plane, wanted) =
+            (self.core().ok_or(RequestError::Closed)?, self.plane(), name.clone());
+        let registered =
+            core.inspect(move |nest| nest.find(&wanted)).await.ok_or(RequestError::Closed)?;
+        let species = registered.as_ref().and_then(|bird| plane.species(bird.species));
+        if species.is_some_and(|species| !species.rules.durable) {
+            return self.stop_registered(name, within).await;
+        }
+        let row = storage.load_patiently(&name).await.map_err(RequestError::Store)?;
+        let Some(Row { species, record, .. }) = row.filter(|row| row.status == Status::Live) else {
+            return self.stop_registered(name, within).await;
+        };
+        let birth = Record::decode(&record).ok().map(|record| record.birth);
+        if registered.is_none() {
+            // If the bird doesn't wake, its row is marked below.
+            let _ = plane.wake(&name, SpeciesId::of(&species), plane.hlc(), PATIENCE).await;
+        }
+        let was_running = was_found(self.stop_registered(name.clone(), within).await)?;
+        if storage.mark_stopped(&name, birth).await.map_err(RequestError::Store)? {
+            // A call may have woken the bird just before its row was marked.
+            return was_found(self.stop_registered(name, within).await).map(drop);
+        }
+        was_running.then_some(()).ok_or(RequestError::NoSuchBird)
+    }
+
+    async fn delete_stored(
+        self,
+        storage: Arc<Storage>,
+        name: BirdName,
+        within: Duration,
+    ) -> Result<(), RequestError> {
+        let was_running = was_found(self.stop_registered(name.clone(), within).await)?;
+        if storage.erase(&name).await.map_err(RequestError::Store)? {
+            // A call may have started a bird with the old state just before that was erased.
+            return was_found(self.stop_registered(name, within).await).map(drop);
+        }
+        was_running.then_some(()).ok_or(RequestError::NoSuchBird)
+    }
+
+    /// Stops the bird that has this name in the registry.
+    pub(super) async fn stop_registered(
+        &self,
+        name: BirdName,
+        within: Duration,
+    ) -> Result<(), RequestError> {
+        self.request(within, move |req, deadline| Input::Stop { req, name, deadline }).await
+    }
+}
+
+fn was_found(stopped: Result<(), RequestError>) -> Result<bool, RequestError> {
+    match stopped {
+        Err(RequestError::NoSuchBird) => Ok(false),
+        stopped => stopped.map(|()| true),
+    }
+}

@@ -1,0 +1,290 @@
+//! [`Stored`], the state of a durable bird.
+
+use std::cell::{Ref, RefCell, RefMut};
+use std::fmt;
+use std::rc::Rc;
+use std::sync::Arc;
+
+use anyhow::{Context as _, anyhow, bail};
+use bytes::Bytes;
+use flock_proto::BirdName;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+
+use crate::bird::Hatching;
+use crate::codec::{self, Format, Kept};
+use crate::delivery::DataPlane;
+use crate::delivery::bird_entry::Entry;
+use crate::delivery::due::encode_value;
+use crate::delivery::reminders::Reminder;
+use crate::durable::record::State;
+use crate::durable::reminders::{Schedule, StoredReminder, Value};
+use crate::durable::turns::Turns;
+use crate::error::{CallError, RequestError};
+
+/// The state of a durable bird. No answer leaves the bird before the state that it could have seen
+/// is committed to the nest's [store](crate::Builder::store).
+///
+/// Declare the species as `durable` in [`bird!`](crate::bird!), get the state in `hatch`, and keep
+/// it in the bird:
+///
+/// ```
+/// use actix::prelude::*;
+/// use flock_actix::{Bird, Hatching, Stored, bird};
+///
+/// #[derive(Message, serde::Serialize, serde::Deserialize)]
+/// #[rtype(result = "u64")]
+/// struct Visit;
+///
+/// struct Room { visits: Stored<u64> }
+///
+/// bird!(Room as "room", durable { Visit });
+///
+/// impl Bird for Room {
+///     type Args = ();
+///     async fn hatch((): (), bird: &Hatching) -> anyhow::Result<Self> {
+///         Ok(Room { visits: bird.state()? }) // as last committed, or the default
+///     }
+/// }
+///
+/// impl Handler<Visit> for Room {
+///     type Result = u64;
+///     fn handle(&mut self, _: Visit, _: &mut Context<Self>) -> u64 {
+///         let mut visits = self.visits.write();
+///         *visits += 1;
+///         *visits // the caller gets this once it is on disk
+///     }
+/// }
+/// # impl Actor for Room { type Context = Context<Self>; }
+/// # fn main() {}
+/// ```
+///
+/// A *turn* is one synchronous run of the bird's code, such as a handler or the part of an actor
+/// future between two awaits. All that a turn does through this handle commits together. A panic
+/// undoes the turn; returning an error doesn't.
+///
+/// Only the answers to calls wait for the commit. Whatever else the bird does, such as a call to
+/// another bird or an HTTP request, happens at once: see [`committed`](Self::committed).
+///
+/// The whole state is encoded after each turn that writes. If it can't be encoded and read back, or
+/// is larger than [`snapshot_bytes`](crate::Builder::snapshot_bytes) (1 MiB), the turn is undone,
+/// and its call fails with [`CallError::NotEncodable`].
+pub struct Stored<T> {
+    value: Rc<RefCell<T>>,
+    turns: Rc<Turns>,
+    entry: Arc<Entry>,
+}
+
+/// A stored state that has a lower version than the bird's code: see [`Hatching::state_with`].
+pub struct OldState {
+    version: u32,
+    value: Bytes,
+    plane: Arc<DataPlane>,
+}
+
+impl Hatching {
+    /// Returns the state of a durable bird as it was last committed, or `T::default()` for a new
+    /// bird. The state has version 1.
+    ///
+    /// Fields are stored by name, so a new field only needs `#[serde(default)]`. For other changes
+    /// of `T`, use [`state_with`](Self::state_with).
+    ///
+    /// # Errors
+    /// The stored state isn't a `T`, or has another version. It stays untouched, and calls fail
+    /// with [`NotHatched`](CallError::NotHatched). It is also an error to call this twice in one
+    /// `hatch`, or for a species that isn't durable.
+    pub fn state<T>(&self) -> anyhow::Result<Stored<T>>
+    where
+        T: Serialize + DeserializeOwned + Default + 'static,
+    {
+        self.state_with(1, |old| match old {
+            None => Ok(T::default()),
+            Some(old) => bail!("`state` can't upgrade version {}; use `state_with`", old.version),
+        })
+    }
+
+    /// Like [`state`](Self::state), for a state with this `version`. If the store has no such state,
+    /// `make` makes it: from `None` for a new bird, or from the state of a lower version.
+    ///
+    /// An upgraded state is committed at once. The state of a new bird on demand is committed only
+    /// with its first change, so `make(None)` should depend only on the bird's arguments. It may
+    /// return [`Gone`](crate::Gone) to refuse the name.
+    ///
+    /// # Errors
+    /// Those of `make`, and those of [`state`](Self::state). A state of a higher version is
+    /// refused, so an older build never overwrites it.
+    pub fn state_with<T>(
+        &self,
+        version: u32,
+        make: impl FnOnce(Option<OldState>) -> anyhow::Result<T>,
+    ) -> anyhow::Result<Stored<T>>
+    where
+        T: Serialize + DeserializeOwned + 'static,
+    {
+        let gate = self.gate.as_ref().context(
+            "the species isn't durable; declare it with `bird!(… as \"…\", durable { … })`",
+        )?;
+        let turns = Turns::of_hatch(gate).context("the state is available only within `hatch`")?;
+        let twice = |()| anyhow!("a bird has one state; put everything into one struct");
+        let plane = self.entry.home.clone();
+        let limit = plane.settings.snapshot_bytes;
+        let value = match turns.loaded_state().map_err(twice)? {
+            None => make(None)?,
+            Some(State { version: stored, .. }) if stored > version => bail!(
+                "its stored state has version {stored}, but this build knows only version \
+                 {version}; deploy the newer build"
+            ),
+            Some(State { version: stored, value }) => {
+                let old = OldState { version: stored, value, plane };
+                if stored == version {
+                    old.decode()?
+                } else {
+                    make(Some(old)).inspect(|_| turns.write())?
+                }
+            }
+        };
+        let value = Rc::new(RefCell::new(value));
+        let shared = value.clone();
+        turns
+            .set_state(version, Box::new(move || Some(encode(&*shared.try_borrow().ok()?, limit))));
+        Ok(Stored { value, turns, entry: self.entry.clone() })
+    }
+}
+
+fn encode<T: Serialize + DeserializeOwned>(state: &T, limit: usize) -> Result<Bytes, String> {
+    match codec::keep(Format::Extended, state) {
+        Ok(Kept { bytes, flaw: None }) if bytes.len() <= limit => Ok(bytes),
+        Ok(Kept { bytes, flaw: None }) => Err(format!(
+            "the bird's state would have {} bytes, more than the {limit} that \
+             `Builder::snapshot_bytes` allows; the change is undone",
+            bytes.len()
+        )),
+        Ok(Kept { flaw: Some(why), .. }) | Err(why) => {
+            Err(format!("the bird's state can't be stored, and the change is undone: {why}"))
+        }
+    }
+}
+
+impl OldState {
+    /// Returns the version with which the state was stored.
+    pub const fn version(&self) -> u32 {
+        self.version
+    }
+
+    /// Decodes the state as the type that it had in its version.
+    ///
+    /// # Errors
+    /// The state isn't a `T`.
+    pub fn decode<T: DeserializeOwned>(&self) -> anyhow::Result<T> {
+        self.plane.decode(&self.value).map_err(|error| {
+            anyhow!(
+                "its stored state of version {} can't be read, and stays untouched: {}; give new \
+                 fields `#[serde(default)]`, or upgrade the state with `state_with`",
+                self.version,
+                error.text()
+            )
+        })
+    }
+}
+
+impl<T> Stored<T> {
+    /// Returns the state for reading. A change through interior mutability, such as a `Cell`, isn't
+    /// noticed.
+    #[inline]
+    pub fn read(&self) -> Ref<'_, T> {
+        self.value.borrow()
+    }
+
+    /// Returns the state for changing. The turn commits the state, even if nothing has changed.
+    #[inline]
+    pub fn write(&mut self) -> RefMut<'_, T> {
+        self.turns.write();
+        self.value.borrow_mut()
+    }
+
+    /// Sets a reminder, or replaces the one with this name. When it is due, the bird wakes and
+    /// receives [`Reminder`].
+    ///
+    /// The reminder commits with this turn. A firing is removed in the commit of its handler's
+    /// changes, so they take effect once.
+    ///
+    /// # Errors
+    /// Nothing has changed after any of these:
+    ///
+    /// - [`NoReminderHandler`](RequestError::NoReminderHandler): `bird!` doesn't list the message.
+    /// - [`TooManyReminders`](RequestError::TooManyReminders): the bird already has 64 reminders.
+    /// - [`BadName`](RequestError::BadName): the reminder's name is invalid.
+    pub fn remind(&mut self, name: &str, when: impl Into<Schedule>) -> Result<(), RequestError> {
+        self.entry.species().and_then(|it| it.reminder).ok_or(RequestError::NoReminderHandler)?;
+        self.set_reminder(name, when.into(), None)
+    }
+
+    /// Like [`remind`](Self::remind), but the bird receives [`Due<V>`](crate::Due) with this value.
+    /// Its handler can return an error, and is then tried again.
+    ///
+    /// # Errors
+    /// Those of `remind`, and [`BadReminderValue`](RequestError::BadReminderValue) if the value
+    /// can't be encoded or has more than 4 KiB.
+    pub fn remind_with<V: Serialize + DeserializeOwned + 'static>(
+        &mut self,
+        name: &str,
+        when: impl Into<Schedule>,
+        value: &V,
+    ) -> Result<(), RequestError> {
+        let species = self.entry.species().ok_or(RequestError::NoReminderHandler)?;
+        let (message, bytes) = encode_value(species, value)?;
+        self.set_reminder(name, when.into(), Some(Value { message: message.into(), bytes }))
+    }
+
+    fn set_reminder(
+        &self,
+        name: &str,
+        when: Schedule,
+        value: Option<Value>,
+    ) -> Result<(), RequestError> {
+        let (name, now) = (BirdName::new(name)?, self.turns.gate().storage().system_time());
+        self.turns.put_reminder(&name.clone(), Some(StoredReminder::new(name, when, value, now)))
+    }
+
+    /// Deletes the reminder with this name, if there is one. It doesn't fire after this turn.
+    pub fn cancel_reminder(&mut self, name: &str) {
+        // No reminder has an invalid name, and removing one can't fail.
+        let _ = BirdName::new(name).map(|name| self.turns.put_reminder(&name, None));
+    }
+
+    /// Returns the bird's reminders, the earliest first.
+    pub fn reminders(&self) -> Vec<Reminder> {
+        self.turns.reminders(|list| list.all().iter().map(Reminder::of_stored).collect())
+    }
+
+    /// Erases the bird's state, arguments and reminders, and ends the bird after this turn. Its name
+    /// becomes free.
+    ///
+    /// `ctx.stop()` also ends the bird, but keeps its state for the next bird of this name.
+    pub fn delete(&mut self) {
+        self.turns.delete();
+    }
+
+    /// Resolves when this turn and all earlier ones are committed. Await it before an effect that
+    /// must not happen unless the change is stored, such as an email. If the process dies in
+    /// between, the effect doesn't happen; a [reminder](Self::remind_with) makes sure that it does.
+    ///
+    /// # Errors
+    /// The error that a call would get in place of its answer, such as
+    /// [`NotStored`](CallError::NotStored). Within `hatch`, this always fails.
+    pub fn committed(&self) -> impl Future<Output = Result<(), CallError>> + Send + use<T> {
+        self.turns.committed()
+    }
+}
+
+impl<T: fmt::Debug> fmt::Debug for Stored<T> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_tuple("Stored").field(&self.value.try_borrow().ok()).finish()
+    }
+}
+
+impl fmt::Debug for OldState {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("OldState").field("version", &self.version).finish_non_exhaustive()
+    }
+}

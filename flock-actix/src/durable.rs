@@ -1,0 +1,32 @@
+//! Durable birds: their state is committed to a store before their answers leave.
+//!
+//! Uses `store`, `codec` and `runtime`. It knows neither actors nor the nest's core. `bird` has
+//! the handle [`Stored`](crate::Stored), `supervision` marks the turns of a bird, and `sleepers`
+//! wakes and stops the birds that exist only in the store.
+//!
+//! The way of a change, from the bird's handler to the store:
+//!
+//! - `turns`: seals what one run of the bird's code has changed, or drops it after a panic.
+//! - `gate`: holds the answers of one instance until the state that they could have seen is
+//!   committed.
+//! - `committer`: commits the changes of many birds together, and repeats failed commits.
+//!
+//! What they work with:
+//!
+//! - `storage`: the store of one nest, with everything that its birds share.
+//! - `record`: the stored format.
+//! - `reminders`: the reminders of one bird. `firing`: the one that is being handled.
+//! - `loader`: reads the rows of many birds together.
+//! - `trust`: whether another instance of a bird may have run unnoticed.
+//! - `outage`: whether the store works.
+
+mod committer;
+pub(crate) mod firing;
+pub(crate) mod gate;
+mod loader;
+mod outage;
+pub(crate) mod record;
+pub(crate) mod reminders;
+pub(crate) mod storage;
+pub(crate) mod trust;
+pub(crate) mod turns;

@@ -1,0 +1,44 @@
+//! The reminder that a durable bird is handling.
+//!
+//! A firing is removed in the commit of its handler's changes, so that they take effect once. For a
+//! handler of several turns, that is its first turn if this writes, and otherwise its last.
+
+use std::task::{Context, Poll, Waker};
+use std::time::Duration;
+
+use crate::durable::reminders::{StoredReminder, micros};
+
+/// A handler that takes longer than this counts as failed, so that the bird's other reminders fire.
+const HANDLE_WITHIN: Duration = Duration::from_secs(600);
+
+/// Polls for the result of a reminder's handler.
+pub(crate) type Outcome = Box<dyn FnMut(&mut Context<'_>) -> Poll<Result<(), String>>>;
+
+pub(super) struct Firing {
+    pub(super) reminder: StoredReminder,
+    /// `None` while the handler's first turn runs.
+    pub(super) outcome: Option<(Outcome, Waker)>,
+    /// Whether the reminder has been replaced by what follows it.
+    pub(super) is_advanced: bool,
+    /// Whether the bird has set or cancelled a reminder of this name since it fired. That stands,
+    /// whatever the handler returns.
+    pub(super) is_overruled: bool,
+    pub(super) deadline: i64,
+}
+
+impl Firing {
+    pub(super) fn new(reminder: StoredReminder, now: i64) -> Self {
+        let deadline = now.saturating_add(micros(HANDLE_WITHIN));
+        Self { reminder, outcome: None, is_advanced: false, is_overruled: false, deadline }
+    }
+
+    pub(super) fn poll(&mut self, now: i64) -> Poll<Result<(), String>> {
+        let Some((outcome, task)) = &mut self.outcome else { return Poll::Pending };
+        match outcome(&mut Context::from_waker(task)) {
+            Poll::Pending if now >= self.deadline => {
+                Poll::Ready(Err(format!("it took longer than {HANDLE_WITHIN:?}")))
+            }
+            polled => polled,
+        }
+    }
+}

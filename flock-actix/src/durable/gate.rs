@@ -1,0 +1,363 @@
+//! The output gate of one instance: holds answers until the state that they could have seen is
+//! committed.
+//!
+//! The instance numbers its versions from 1; version 0 is the row that it has loaded. The bird's
+//! thread publishes versions and answers here. The committer takes the newest version, and releases
+//! the answers when the store has accepted it. One commit is in flight at a time.
+
+use std::collections::VecDeque;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::{Arc, Mutex};
+use std::task::Waker;
+use std::time::Duration;
+
+use bytes::Bytes;
+use flock_proto::{BirdName, Time};
+use tokio::sync::oneshot;
+
+use crate::durable::record::Record;
+use crate::durable::reminders::ReminderList;
+use crate::durable::storage::Storage;
+use crate::durable::turns::Wish;
+use crate::error::CallError;
+use crate::runtime::lock;
+use crate::runtime::panics::caught;
+use crate::store::{MARKER_LIFE, Row, Status, StoreError, StoreErrorKind, Write};
+
+/// A bird takes no further message while it holds this many answers, or once a change has waited
+/// this long for its commit.
+const MAX_HELD: usize = 1024;
+const MAX_LAG: Duration = Duration::from_secs(1);
+
+pub(crate) struct Gate {
+    storage: Arc<Storage>,
+    name: BirdName,
+    /// A random number. Version `n` is written with the stamp `stamps + n`.
+    stamps: i64,
+    /// The stamp of version 0. `None` if the bird had no row.
+    loaded: Option<i64>,
+    committed: AtomicU64,
+    /// Whether the gate was closed or has got a wish. Saves the bird's thread a lock.
+    has_news: AtomicBool,
+    state: Mutex<State>,
+}
+
+#[derive(Default)]
+struct State {
+    species: String,
+    /// The newest version that no commit has taken yet, and since when one has been waiting.
+    next: Option<(Version, Time)>,
+    flight: Option<Flight>,
+    /// Ordered by `needs`.
+    held: VecDeque<Held>,
+    /// Whether the committer has this gate, in its queue or in a batch.
+    is_queued: bool,
+    /// Why nothing more will be committed.
+    closed: Option<String>,
+    wishes: Vec<Wish>,
+    /// The task of the bird.
+    task: Option<Waker>,
+    /// Whether the bird waits for a commit before it takes the next message.
+    is_stalled: bool,
+}
+
+/// The bird as a turn has left it.
+pub(crate) struct Version {
+    number: u64,
+    status: Status,
+    /// `None` in a deletion marker.
+    record: Option<Record>,
+}
+
+/// A commit that the store hasn't accepted yet.
+struct Flight {
+    number: u64,
+    write: Write,
+    /// When the oldest of its changes was published.
+    since: Time,
+    /// Whether an attempt is under way or has ended with an unknown outcome.
+    may_have_landed: bool,
+    /// Whether an attempt has ended with an unknown outcome.
+    is_in_doubt: bool,
+}
+
+/// An answer that waits for a commit.
+pub(crate) struct Held {
+    /// The newest version before the call began.
+    pub(crate) since: u64,
+    /// The newest version that the answer could have seen.
+    pub(crate) needs: u64,
+    /// Sends the answer, or the error in its place.
+    pub(crate) release: Box<dyn FnOnce(Result<(), CallError>) + Send>,
+}
+
+impl Version {
+    pub(super) const fn live(number: u64, record: Record) -> Self {
+        Self { number, status: Status::Live, record: Some(record) }
+    }
+
+    pub(super) fn stopped(number: u64, record: Record) -> Self {
+        let record = Record { reminders: ReminderList::default(), ..record };
+        Self { number, status: Status::Stopped, record: Some(record) }
+    }
+
+    pub(super) const fn deleted(number: u64) -> Self {
+        Self { number, status: Status::Deleted, record: None }
+    }
+}
+
+impl Gate {
+    pub(crate) fn new(
+        storage: Arc<Storage>,
+        name: BirdName,
+        species: String,
+        loaded: Option<i64>,
+    ) -> Arc<Self> {
+        Arc::new(Self {
+            stamps: storage.random().cast_signed(),
+            storage,
+            name,
+            loaded,
+            committed: AtomicU64::new(0),
+            has_news: AtomicBool::new(false),
+            state: Mutex::new(State { species, ..State::default() }),
+        })
+    }
+
+    pub(crate) const fn storage(&self) -> &Arc<Storage> {
+        &self.storage
+    }
+
+    pub(crate) const fn name(&self) -> &BirdName {
+        &self.name
+    }
+
+    /// The newest version that the store has accepted.
+    #[inline]
+    pub(crate) fn last_committed(&self) -> u64 {
+        self.committed.load(Ordering::Acquire)
+    }
+
+    fn stamp_of(&self, version: u64) -> Option<i64> {
+        if version == 0 { self.loaded } else { Some(self.stamps.wrapping_add_unsigned(version)) }
+    }
+
+    /// Whether a row with this stamp is one of this instance's `versions`.
+    pub(crate) fn is_own(
+        &self,
+        stamp: Option<i64>,
+        versions: std::ops::RangeInclusive<u64>,
+    ) -> bool {
+        let version = stamp.map(|stamp| stamp.wrapping_sub(self.stamps).cast_unsigned());
+        stamp == self.stamp_of(*versions.start())
+            || version.is_some_and(|it| versions.contains(&it))
+    }
+
+    /// Hands over a new version, if there is one, and answers that need no later version.
+    pub(crate) fn publish(
+        self: &Arc<Self>,
+        version: Option<Version>,
+        answers: impl IntoIterator<Item = Held>,
+    ) {
+        let mut state = lock(&self.state);
+        state.held.extend(answers);
+        if let Some(version) = version.filter(|_| state.closed.is_none()) {
+            let since = state.next.take().map_or_else(|| self.storage.now(), |(_, since)| since);
+            state.next = Some((version, since));
+        }
+        self.advance(state);
+    }
+
+    /// Resolves when this version is committed, or can no longer be.
+    pub(crate) fn committed(
+        self: &Arc<Self>,
+        version: u64,
+    ) -> impl Future<Output = Result<(), CallError>> + Send + use<> {
+        let (held, committed) = Held::waiter(self.last_committed().min(version), version);
+        self.publish(None, [held]);
+        committed
+    }
+
+    /// Whether the bird must wait for the store before it takes another message. If so, its task is
+    /// woken after the next commit.
+    pub(crate) fn is_full(&self) -> bool {
+        let mut state = lock(&self.state);
+        let flight = state.flight.as_ref().map(|flight| flight.since);
+        let oldest = flight.or(state.next.as_ref().map(|(_, since)| *since));
+        state.is_stalled = state.held.len() >= MAX_HELD
+            || oldest.is_some_and(|since| self.storage.now().since(since) >= MAX_LAG);
+        state.is_stalled
+    }
+
+    pub(super) fn set_task(&self, task: &Waker) {
+        lock(&self.state).task = Some(task.clone());
+    }
+
+    pub(super) fn wake_task(&self) {
+        lock(&self.state).task.iter().for_each(Waker::wake_by_ref);
+    }
+
+    /// Passes a wish from any thread to the bird's. It is dropped if the instance has ended.
+    pub(crate) fn add_wish(&self, wish: Wish) {
+        let mut state = lock(&self.state);
+        if let Some(task) = state.task.clone() {
+            state.wishes.push(wish);
+            self.has_news.store(true, Ordering::Release);
+            task.wake();
+        }
+    }
+
+    /// Returns the wishes that have arrived, and whether the gate is closed.
+    #[inline]
+    pub(super) fn take_news(&self) -> Option<(Vec<Wish>, bool)> {
+        self.has_news.load(Ordering::Acquire).then(|| {
+            let mut state = lock(&self.state);
+            self.has_news.store(state.closed.is_some(), Ordering::Release);
+            (std::mem::take(&mut state.wishes), state.closed.is_some())
+        })
+    }
+
+    /// Accepts no further wish, because the instance has ended.
+    pub(super) fn forget_task(&self) {
+        let mut state = lock(&self.state);
+        (state.task, state.wishes) = (None, Vec::new());
+    }
+
+    /// Returns the write that the committer must make next, and counts it as under way.
+    pub(super) fn begin_commit(self: &Arc<Self>) -> Option<Write> {
+        let mut state = lock(&self.state);
+        if state.closed.is_some() {
+            return None;
+        }
+        if state.flight.is_none() {
+            let (Version { number, status, record }, since) = state.next.take()?;
+            let (name, species, stamp) =
+                (self.name.clone(), state.species.clone(), self.stamp_of(number)?);
+            let wake_at = record.as_ref().and_then(|record| record.reminders.wake_at());
+            let record = record.as_ref().map_or_else(Bytes::new, Record::encode);
+            let row = Row::new(name, species, stamp, status, wake_at, record);
+            let write = Write::new(self.stamp_of(self.last_committed()), row);
+            let (may_have_landed, is_in_doubt) = (false, false);
+            state.flight = Some(Flight { number, write, since, may_have_landed, is_in_doubt });
+        }
+        let flight = state.flight.as_mut()?;
+        // If the first attempt created the row, the bird may have been deleted since, and its marker
+        // may have expired. A repeat would then bring the bird back.
+        let is_too_old = || self.storage.now().since(flight.since) > MARKER_LIFE / 2;
+        if flight.is_in_doubt && flight.write.seen.is_none() && is_too_old() {
+            drop(state);
+            self.abandon();
+            return None;
+        }
+        flight.may_have_landed = true;
+        Some(flight.write.clone())
+    }
+
+    /// Takes the store's verdict on the write from [`Self::begin_commit`].
+    pub(super) fn on_committed(self: &Arc<Self>, is_accepted: bool) {
+        let mut state = lock(&self.state);
+        state.is_queued = false;
+        if !is_accepted {
+            state.flight.iter_mut().for_each(|it| it.may_have_landed = it.is_in_doubt);
+            state.closed.get_or_insert_with(superseded);
+        } else if let Some(flight) = state.flight.take() {
+            self.committed.store(flight.number, Ordering::Release);
+        }
+        self.advance(state);
+    }
+
+    /// Schedules another attempt at the write from [`Self::begin_commit`].
+    pub(super) fn on_failed(self: &Arc<Self>, error: &StoreError) {
+        let mut state = lock(&self.state);
+        state.is_queued = false;
+        if let Some(flight) = &mut state.flight {
+            flight.is_in_doubt |= error.kind() == StoreErrorKind::OutcomeUnknown;
+            flight.may_have_landed = flight.is_in_doubt;
+        }
+        self.advance(state);
+    }
+
+    /// Closes the gate because the store has a row that this instance didn't write.
+    pub(crate) fn supersede(self: &Arc<Self>) {
+        self.close(superseded());
+    }
+
+    /// Stops trying to commit, and fails the answers that are held.
+    pub(crate) fn abandon(self: &Arc<Self>) {
+        let why = self.storage.problem().unwrap_or_else(|| "it was too slow".into());
+        self.close(format!("the bird ended before the store took its changes: {why}"));
+    }
+
+    fn close(self: &Arc<Self>, why: String) {
+        let mut state = lock(&self.state);
+        state.closed.get_or_insert(why);
+        self.advance(state);
+    }
+
+    /// Does what a change of `state` calls for: queues the next commit, releases or fails answers,
+    /// and wakes the bird.
+    fn advance(self: &Arc<Self>, mut state: std::sync::MutexGuard<'_, State>) {
+        let (committed, is_closed) = (self.last_committed(), state.closed.is_some());
+        let ready = match is_closed {
+            true => state.held.len(),
+            false => state.held.partition_point(|held| held.needs <= committed),
+        };
+        let ready: Vec<_> = state.held.drain(..ready).collect();
+        let ready: Vec<_> =
+            ready.into_iter().map(|it| (state.verdict(&it, committed), it)).collect();
+        let has_work = !is_closed && (state.flight.is_some() || state.next.is_some());
+        let must_queue = has_work && !std::mem::replace(&mut state.is_queued, true);
+        let is_news = is_closed && !self.has_news.swap(true, Ordering::AcqRel);
+        let may_go_on = !state.is_queued || must_queue;
+        let must_wake = is_news || (may_go_on && std::mem::take(&mut state.is_stalled));
+        let task = must_wake.then(|| state.task.clone()).flatten();
+        drop(state);
+        if must_queue {
+            self.storage.committer.enqueue(self.clone());
+        }
+        for (verdict, held) in ready {
+            // Releasing an answer encodes or drops it, which runs the user's code.
+            let _ = caught(|| (held.release)(verdict));
+        }
+        task.into_iter().for_each(Waker::wake);
+    }
+}
+
+impl State {
+    /// What the caller gets if the gate releases this answer now.
+    fn verdict(&self, held: &Held, committed: u64) -> Result<(), CallError> {
+        let has_written = held.needs > held.since;
+        let landed = self.flight.as_ref().filter(|it| it.may_have_landed).map(|it| it.number);
+        match &self.closed {
+            _ if held.needs <= committed => Ok(()),
+            _ if has_written && landed.is_some_and(|it| held.since < it) => {
+                Err(CallError::OutcomeUnknown)
+            }
+            _ if has_written && held.since < committed => Err(CallError::Interrupted),
+            why => Err(CallError::NotStored { reason: why.clone().unwrap_or_default() }),
+        }
+    }
+}
+
+impl Held {
+    /// Makes an answer that completes a future.
+    pub(super) fn waiter(
+        since: u64,
+        needs: u64,
+    ) -> (Self, impl Future<Output = Result<(), CallError>> + Send + use<>) {
+        let (to, verdict) = oneshot::channel();
+        // The send fails if nobody waits any more.
+        let release = Box::new(move |verdict| _ = to.send(verdict));
+        (Self { since, needs, release }, async { verdict.await.unwrap_or(Err(CallError::Crashed)) })
+    }
+}
+
+fn superseded() -> String {
+    "another instance of the bird has changed its state".into()
+}
+
+impl std::fmt::Debug for Gate {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Gate").field("name", &self.name).finish_non_exhaustive()
+    }
+}

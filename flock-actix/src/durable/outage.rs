@@ -1,0 +1,74 @@
+//! Whether the store works, as the log, health checks and metrics show it.
+
+use std::time::Duration;
+
+use flock_proto::{Event, Time};
+
+use crate::store::StoreError;
+
+/// An operation that has had no result for this long shows as a problem.
+const SLOW_AFTER: Duration = Duration::from_secs(2);
+
+/// Reads and commits fail separately: a full disk can still be read.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Operation {
+    Read,
+    Commit,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Outage([Lane; 2]);
+
+#[derive(Debug, Default)]
+struct Lane {
+    /// The last error, and when the first of the errors in a row occurred.
+    error: Option<(StoreError, Time)>,
+    /// How many operations have no result yet.
+    running: usize,
+    /// When the last operation ended, or the first of the running ones began.
+    progress: Time,
+}
+
+impl Outage {
+    pub(super) fn begin(&mut self, operation: Operation, now: Time) {
+        let lane = &mut self.0[operation as usize];
+        if lane.running == 0 {
+            lane.progress = now;
+        }
+        lane.running += 1;
+    }
+
+    /// Records how an operation ended. Returns an event if the outage begins or ends with it.
+    pub(super) fn end(
+        &mut self,
+        operation: Operation,
+        now: Time,
+        error: Option<&StoreError>,
+    ) -> Option<Event> {
+        let failed_before = self.error().is_some();
+        let lane = &mut self.0[operation as usize];
+        let since = lane.error.as_ref().map_or(now, |(_, since)| *since);
+        lane.error = error.map(|error| (error.clone(), since));
+        (lane.running, lane.progress) = (lane.running.saturating_sub(1), now);
+        match (failed_before, self.error()) {
+            (false, Some((error, _))) => Some(Event::StoreFails { why: error.to_string() }),
+            (true, None) => Some(Event::StoreWorks),
+            _ => None,
+        }
+    }
+
+    /// The last error if the store fails, and when it began to fail.
+    pub(super) fn error(&self) -> Option<&(StoreError, Time)> {
+        self.0.iter().filter_map(|lane| lane.error.as_ref()).min_by_key(|(_, since)| *since)
+    }
+
+    /// What is wrong with the store, if anything.
+    pub(super) fn problem(&self, now: Time) -> Option<String> {
+        if let Some((error, _)) = self.error() {
+            return Some(error.to_string());
+        }
+        let running = self.0.iter().filter(|lane| lane.running > 0);
+        let waited = running.map(|lane| now.since(lane.progress)).max()?;
+        (waited >= SLOW_AFTER).then(|| format!("it hasn't answered for {} s", waited.as_secs()))
+    }
+}

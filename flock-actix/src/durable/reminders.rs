@@ -1,0 +1,204 @@
+//! The reminders of one durable bird. They are part of its record, so they commit with its state.
+
+use std::time::{Duration, SystemTime};
+
+use bytes::Bytes;
+use flock_proto::{BirdName, MAX_REMINDERS, Time, reminder_backoff};
+use serde::{Deserialize, Serialize};
+
+use crate::error::RequestError;
+
+/// The shortest period of a reminder. Firing is expensive: it takes a commit, or a message to every
+/// nest.
+pub(crate) const MIN_PERIOD: Duration = Duration::from_millis(100);
+
+/// When a reminder of a [durable](crate::Stored) bird fires. Convert it from a `SystemTime`, or
+/// from a `Duration`, which counts from now.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Schedule {
+    first: First,
+    every: Option<Duration>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum First {
+    At(SystemTime),
+    After(Duration),
+}
+
+impl Schedule {
+    /// Fires at this time. If that is in the past, the reminder fires at once.
+    pub const fn at(time: SystemTime) -> Self {
+        Self { first: First::At(time), every: None }
+    }
+
+    /// Fires when this much time has passed.
+    pub const fn after(time: Duration) -> Self {
+        Self { first: First::After(time), every: None }
+    }
+
+    /// Repeats the reminder with this period, which is at least 100 ms. If several periods were
+    /// missed, the reminder fires once.
+    #[must_use]
+    pub fn every(self, period: Duration) -> Self {
+        Self { every: Some(period.max(MIN_PERIOD)), ..self }
+    }
+}
+
+impl From<SystemTime> for Schedule {
+    fn from(time: SystemTime) -> Self {
+        Self::at(time)
+    }
+}
+
+impl From<Duration> for Schedule {
+    fn from(time: Duration) -> Self {
+        Self::after(time)
+    }
+}
+
+/// One reminder. Times are in microseconds since 1970, by the system's clock.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct StoredReminder {
+    pub(crate) name: BirdName,
+    pub(crate) due: i64,
+    /// The period in microseconds.
+    pub(crate) every: Option<i64>,
+    /// `None` for a reminder that is delivered as `Reminder`.
+    pub(crate) value: Option<Value>,
+    /// Set if the handler has returned an error for this firing.
+    pub(crate) retry: Option<Backoff>,
+}
+
+/// The value of a reminder that is delivered as `Due<T>`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Value {
+    /// The wire name of `Due<T>`.
+    pub(crate) message: String,
+    pub(crate) bytes: Bytes,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Backoff {
+    pub(crate) failures: u32,
+    pub(crate) at: i64,
+}
+
+pub(crate) fn micros(span: Duration) -> i64 {
+    i64::try_from(span.as_micros()).unwrap_or(i64::MAX)
+}
+
+pub(crate) fn since_1970(time: Time) -> i64 {
+    micros(time.since(Time::default()))
+}
+
+fn span(micros: i64) -> Duration {
+    Duration::from_micros(micros.try_into().unwrap_or(0))
+}
+
+impl StoredReminder {
+    pub(crate) fn new(name: BirdName, when: Schedule, value: Option<Value>, now: i64) -> Self {
+        let due = match when.first {
+            First::At(at) => micros(at.duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default()),
+            First::After(time) => now.saturating_add(micros(time)),
+        };
+        Self { name, due, every: when.every.map(micros), value, retry: None }
+    }
+
+    pub(crate) fn fires_at(&self) -> i64 {
+        self.retry.map_or(self.due, |retry| retry.at)
+    }
+
+    pub(crate) fn due_time(&self) -> SystemTime {
+        SystemTime::UNIX_EPOCH + span(self.due)
+    }
+
+    pub(crate) fn period(&self) -> Option<Duration> {
+        self.every.map(span)
+    }
+
+    pub(crate) fn failures(&self) -> u32 {
+        self.retry.map_or(0, |retry| retry.failures)
+    }
+
+    /// What follows this reminder once it is handled: its first period after `now`, if it repeats.
+    pub(crate) fn next(&self, now: i64) -> Option<Self> {
+        let every = self.every?.max(micros(MIN_PERIOD));
+        let periods = (now.saturating_sub(self.due).max(0) / every).saturating_add(1);
+        let due = self.due.saturating_add(periods.saturating_mul(every));
+        Some(Self { due, retry: None, ..self.clone() })
+    }
+
+    /// What follows this reminder if its handler fails.
+    pub(crate) fn again(&self, now: i64) -> Self {
+        let failures = self.failures().saturating_add(1);
+        let at = now.saturating_add(micros(reminder_backoff(failures)));
+        Self { retry: Some(Backoff { failures, at }), ..self.clone() }
+    }
+}
+
+/// The reminders of a bird, ordered by the time at which they fire.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct ReminderList(Vec<StoredReminder>);
+
+impl ReminderList {
+    pub(crate) fn all(&self) -> &[StoredReminder] {
+        &self.0
+    }
+
+    pub(crate) fn wake_at(&self) -> Option<i64> {
+        self.0.first().map(StoredReminder::fires_at)
+    }
+
+    /// Fails if there is no room for a reminder with this name.
+    pub(crate) fn check_room(&self, name: &BirdName) -> Result<(), RequestError> {
+        let has_room = self.0.len() < MAX_REMINDERS || self.0.iter().any(|it| it.name == *name);
+        has_room.then_some(()).ok_or(RequestError::TooManyReminders)
+    }
+
+    /// Replaces the reminder with this name. `None` removes it.
+    pub(crate) fn put(&mut self, name: &BirdName, reminder: Option<StoredReminder>) {
+        self.0.retain(|it| it.name != *name);
+        if let Some(reminder) = reminder {
+            let place = self.0.partition_point(|it| it.fires_at() <= reminder.fires_at());
+            self.0.insert(place, reminder);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::durable::reminders::*;
+
+    const SECOND: i64 = 1_000_000;
+
+    fn reminder(when: Schedule) -> StoredReminder {
+        StoredReminder::new(BirdName::new("rent").expect("a name"), when, None, 100 * SECOND)
+    }
+
+    #[test]
+    fn a_periodic_reminder_skips_the_periods_that_it_missed_and_keeps_its_rhythm() {
+        let weekly = reminder(Schedule::after(Duration::ZERO).every(Duration::from_secs(7)));
+        assert_eq!(weekly.next(100 * SECOND).map(|it| it.due), Some(107 * SECOND));
+        assert_eq!(weekly.next(130 * SECOND).map(|it| it.due), Some(135 * SECOND));
+        assert_eq!(reminder(Duration::ZERO.into()).next(130 * SECOND), None);
+    }
+
+    #[test]
+    fn the_pause_after_an_error_doubles_up_to_ten_minutes() {
+        let mut failing = reminder(Duration::ZERO.into());
+        let pauses = [0; 12].map(|_| {
+            failing = failing.again(0);
+            failing.fires_at() / SECOND
+        });
+        assert_eq!(pauses, [1, 2, 4, 8, 16, 32, 64, 128, 256, 512, 600, 600]);
+        assert_eq!(failing.due, 100 * SECOND);
+    }
+
+    #[test]
+    fn the_longest_times_do_not_overflow() {
+        let never = reminder(Schedule::after(Duration::MAX).every(Duration::MAX));
+        assert_eq!(never.next(SECOND).map(|it| it.due), Some(i64::MAX));
+        assert!(never.due_time() > SystemTime::now());
+    }
+}

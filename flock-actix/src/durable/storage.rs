@@ -1,0 +1,221 @@
+//! The store of one nest, with everything that the nest's durable birds share.
+
+use std::fmt;
+use std::hash::{BuildHasher, RandomState};
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex};
+use std::task::Poll;
+use std::time::Duration;
+
+use flock_proto::{BirdName, Event, Histogram, Time};
+use tokio::time::{sleep, timeout};
+
+use crate::durable::committer::{Abandoned, Committer};
+use crate::durable::gate::{Gate, Version};
+use crate::durable::loader::Loader;
+pub(crate) use crate::durable::outage::Operation;
+use crate::durable::outage::Outage;
+use crate::durable::record::{Birth, Record};
+use crate::durable::reminders::since_1970;
+use crate::durable::trust::Trust;
+use crate::runtime::clock::{Clock, SystemClock};
+use crate::runtime::lock;
+use crate::runtime::panics::caught;
+use crate::runtime::threads::Executor;
+use crate::store::{Row, Status, Store, StoreError, StoreErrorKind, StoreFuture};
+
+/// How long calls and requests wait for a store that fails. A database that restarts is usually
+/// back by then. Afterwards they fail with the store's error, well before their deadline.
+pub(crate) const PATIENCE: Duration = Duration::from_secs(2);
+
+/// The pause before a failed read is repeated.
+pub(crate) const READ_AGAIN_AFTER: Duration = Duration::from_millis(100);
+
+/// An operation without a result for this long is dropped. The stores of this crate give up sooner.
+const OPERATION_TIMEOUT: Duration = Duration::from_secs(30);
+
+pub(crate) struct Storage {
+    pub(crate) flock: String,
+    pub(crate) store: Arc<dyn Store>,
+    pub(crate) trust: Trust,
+    pub(crate) counters: StoreCounters,
+    pub(super) committer: Committer,
+    pub(super) loader: Loader,
+    outage: Mutex<Outage>,
+    clock: Clock,
+    system_clock: SystemClock,
+    random: (RandomState, AtomicU64),
+    report: Box<dyn Fn(Event) + Send + Sync>,
+}
+
+/// The figures for metrics.
+#[derive(Debug, Default)]
+pub(crate) struct StoreCounters {
+    pub(crate) commit_times: Mutex<Histogram>,
+    pub(crate) rows_written: AtomicU64,
+    pub(crate) rows_read: AtomicU64,
+    /// Failed operations, indexed by [`Operation`].
+    pub(crate) errors: [AtomicU64; 2],
+    pub(crate) superseded: AtomicU64,
+    pub(crate) reminders: AtomicU64,
+}
+
+impl Storage {
+    pub(crate) fn new(
+        flock: String,
+        store: Arc<dyn Store>,
+        (clock, system_clock): (Clock, SystemClock),
+        report: impl Fn(Event) + Send + Sync + 'static,
+    ) -> Arc<Self> {
+        Arc::new(Self {
+            flock,
+            store,
+            trust: Trust::default(),
+            counters: StoreCounters::default(),
+            committer: Committer::default(),
+            loader: Loader::default(),
+            outage: Mutex::default(),
+            clock,
+            system_clock,
+            random: Default::default(),
+            report: Box::new(report),
+        })
+    }
+
+    /// Starts the tasks that commit and load. They end with the thread, or after [`Self::close`].
+    pub(crate) fn start(self: &Arc<Self>, commits_on: &Executor, loads_on: &Executor) {
+        commits_on.spawn(Committer::run(self.clone()));
+        loads_on.spawn(Loader::run(self.clone()));
+    }
+
+    /// Gives up all commits and loads, because the nest shuts down. No commit begins after this
+    /// call. The answers that were held are dropped with the returned value.
+    pub(crate) fn close(&self) -> Abandoned {
+        self.loader.close();
+        self.committer.close()
+    }
+
+    /// The time by the nest's own clock, which never jumps.
+    #[inline]
+    pub(crate) fn now(&self) -> Time {
+        self.clock.now()
+    }
+
+    /// The time by which reminders are due, in microseconds since 1970.
+    pub(crate) fn system_time(&self) -> i64 {
+        since_1970(self.system_clock.read())
+    }
+
+    pub(crate) fn random(&self) -> u64 {
+        let (keys, count) = &self.random;
+        keys.hash_one(count.fetch_add(1, Ordering::Relaxed))
+    }
+
+    pub(crate) fn report(&self, event: Event) {
+        (self.report)(event);
+    }
+
+    /// How many birds wait for their commit to begin.
+    pub(crate) fn backlog(&self) -> usize {
+        self.committer.len()
+    }
+
+    /// What is wrong with the store at the moment, if anything.
+    pub(crate) fn problem(&self) -> Option<String> {
+        lock(&self.outage).problem(self.now())
+    }
+
+    /// The store's error, if it has been failing for longer than calls wait.
+    pub(crate) fn lasting_error(&self) -> Option<StoreError> {
+        let (error, since) = lock(&self.outage).error()?.clone();
+        (self.now().since(since) >= PATIENCE).then_some(error)
+    }
+
+    /// Runs an operation of the store, and records how it ended. The future must run to its end.
+    pub(crate) async fn run<'a, T>(
+        &'a self,
+        operation: Operation,
+        begin: impl FnOnce(&'a dyn Store, &'a str) -> StoreFuture<'a, T>,
+    ) -> Result<T, StoreError> {
+        lock(&self.outage).begin(operation, self.now());
+        // The store may be the user's code. Its panic must not end the task that serves all birds.
+        let mut future = std::pin::pin!(async { begin(&*self.store, &self.flock).await });
+        let future = std::future::poll_fn(|cx| match caught(|| future.as_mut().poll(cx)) {
+            Ok(polled) => polled.map(Ok),
+            Err(panic) => Poll::Ready(Err(format!("the store {panic}"))),
+        });
+        let late = |_| Err(format!("the store hasn't answered for {OPERATION_TIMEOUT:?}"));
+        let result = timeout(OPERATION_TIMEOUT, future).await.unwrap_or_else(late);
+        let result =
+            result.unwrap_or_else(|why| Err(StoreError::new(StoreErrorKind::OutcomeUnknown, why)));
+        let error = result.as_ref().err();
+        self.counters.errors[operation as usize]
+            .fetch_add(error.is_some().into(), Ordering::Relaxed);
+        let event = lock(&self.outage).end(operation, self.now(), error);
+        event.into_iter().for_each(|event| self.report(event));
+        result
+    }
+
+    /// Reads a bird's row. The read begins after this call, so it sees all earlier commits.
+    pub(crate) async fn load(&self, name: &BirdName) -> Result<Option<Row>, StoreError> {
+        self.loader.load(name.clone()).await
+    }
+
+    /// Like [`Self::load`], but tries again for as long as [`PATIENCE`] lasts.
+    pub(crate) async fn load_patiently(&self, name: &BirdName) -> Result<Option<Row>, StoreError> {
+        let until = self.now() + PATIENCE;
+        loop {
+            match self.load(name).await {
+                Err(_) if self.now() < until => sleep(READ_AGAIN_AFTER).await,
+                loaded => return loaded,
+            }
+        }
+    }
+
+    /// Marks the row of a live bird as stopped, and cancels its reminders. If `birth` is given,
+    /// another bird of the same name is spared. Returns whether this call changed the row.
+    pub(crate) async fn mark_stopped(
+        self: &Arc<Self>,
+        name: &BirdName,
+        birth: Option<Birth>,
+    ) -> Result<bool, StoreError> {
+        self.replace(name, |row| {
+            if row.status != Status::Live {
+                return Ok(None);
+            }
+            let corrupt = |why| StoreError::new(StoreErrorKind::Corrupt, format!("{name}: {why}"));
+            let record = Record::decode(&row.record).map_err(corrupt)?;
+            Ok(birth.is_none_or(|it| it == record.birth).then(|| Version::stopped(1, record)))
+        })
+        .await
+    }
+
+    /// Replaces a bird's row with a deletion marker. Returns whether there was anything to delete.
+    pub(crate) async fn erase(self: &Arc<Self>, name: &BirdName) -> Result<bool, StoreError> {
+        self.replace(name, |row| Ok((row.status != Status::Deleted).then(|| Version::deleted(1))))
+            .await
+    }
+
+    /// Commits what `change` makes of a row. Begins again if somebody else has written meanwhile.
+    async fn replace(
+        self: &Arc<Self>,
+        name: &BirdName,
+        change: impl Fn(&Row) -> Result<Option<Version>, StoreError>,
+    ) -> Result<bool, StoreError> {
+        loop {
+            let Some(row) = self.load_patiently(name).await? else { return Ok(false) };
+            let Some(version) = change(&row)? else { return Ok(false) };
+            let gate = Gate::new(self.clone(), name.clone(), row.species, Some(row.stamp));
+            gate.publish(Some(version), []);
+            if gate.committed(1).await.is_ok() {
+                return Ok(true);
+            }
+        }
+    }
+}
+
+impl fmt::Debug for Storage {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Storage").field("flock", &self.flock).finish_non_exhaustive()
+    }
+}

@@ -1,0 +1,518 @@
+//! The turns of one instance of a durable bird. A *turn* is one synchronous run of the bird's code.
+//!
+//! What the open turn changes is *sealed* when the turn ends: the state is encoded, and becomes a
+//! new version. A panic drops the open turn, and leaves the sealed versions as they are. Versions
+//! and answers go to the [`Gate`] when the bird's task yields, so that a `ctx.stop()` commits with
+//! the turn that called it.
+//!
+//! Everything here runs on the bird's thread.
+
+use std::cell::{Cell, RefCell};
+use std::rc::Rc;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::task::{Poll, Waker};
+
+use bytes::Bytes;
+use flock_proto::{BirdName, Event};
+use tokio::sync::oneshot;
+
+use crate::durable::firing::{Firing, Outcome};
+use crate::durable::gate::{Gate, Held, Version};
+use crate::durable::record::{Record, State};
+use crate::durable::reminders::{ReminderList, StoredReminder};
+use crate::error::{CallError, RequestError};
+use crate::runtime::panics::caught;
+use crate::store::Status;
+
+/// Encodes the bird's state as it is now. `None` if the state is borrowed mutably.
+pub(crate) type Encode = Box<dyn Fn() -> Option<Result<Bytes, String>>>;
+
+/// A request from a `Reminders` handle, which may be on any thread. The answer is the bird's
+/// reminders, once the change is committed.
+pub(crate) struct Wish {
+    /// The name of the reminder to change, and what replaces it.
+    pub(crate) change: Option<(BirdName, Option<StoredReminder>)>,
+    pub(crate) answer: oneshot::Sender<Result<ReminderList, RequestError>>,
+}
+
+/// Why an instance can't go on, although its code hasn't panicked.
+#[derive(Clone, Debug)]
+pub(crate) enum Halt {
+    /// Another instance has written the bird's row.
+    Superseded,
+    /// A turn has left a state that can't be stored. `is_reported` if a caller got this error.
+    NotEncodable { why: String, is_reported: bool },
+    /// The bird has deleted itself.
+    Deleted,
+}
+
+pub(crate) struct Turns {
+    gate: Arc<Gate>,
+    /// Whether the end of the turn has anything to do.
+    is_dirty: Cell<bool>,
+    is_polled: Cell<bool>,
+    is_halted: Cell<bool>,
+    is_closed: Cell<bool>,
+    /// The number of the newest sealed version.
+    version: Cell<u64>,
+    /// Whether a version or an answer waits to go to the gate.
+    has_unpublished: Cell<bool>,
+    /// Counts the ends of turns. A waker reads it to learn in which turn an answer appeared.
+    count: Arc<AtomicU64>,
+    /// The values of `count` from the first to the last turn that may have seen dropped changes.
+    dropped: Cell<Option<(u64, u64)>>,
+    books: RefCell<Books>,
+}
+
+struct Books {
+    /// The bird as of the newest sealed version.
+    record: Record,
+    status: Status,
+    open: OpenTurn,
+    /// The version of the state's type, and how to encode the state.
+    state: Option<(u32, Rc<Encode>)>,
+    firing: Option<Firing>,
+    held: Vec<Held>,
+    published: u64,
+    halt: Option<Halt>,
+    is_hatching: bool,
+    has_row: bool,
+    outlives_instance: bool,
+}
+
+/// What the open turn has changed.
+#[derive(Default)]
+struct OpenTurn {
+    writes: bool,
+    deletes: bool,
+    reminders: Option<ReminderList>,
+    /// These wait for the commit of this turn.
+    waiters: Vec<Held>,
+}
+
+impl OpenTurn {
+    const fn has_changes(&self) -> bool {
+        self.writes || self.deletes || self.reminders.is_some()
+    }
+}
+
+thread_local! {
+    /// The turns of the bird whose `hatch` is running. `Hatching` can't hold them, as it is `Send`.
+    static HATCHING: RefCell<Option<Rc<Turns>>> = const { RefCell::new(None) };
+}
+
+impl Turns {
+    /// Begins with the turn of `hatch`, which lasts until the actor's `started` has returned.
+    pub(crate) fn new(gate: Arc<Gate>, record: Record) -> Rc<Self> {
+        let books = Books {
+            record,
+            status: Status::Live,
+            open: OpenTurn::default(),
+            state: None,
+            firing: None,
+            held: Vec::new(),
+            published: 0,
+            halt: None,
+            is_hatching: true,
+            has_row: false,
+            outlives_instance: false,
+        };
+        Rc::new(Self {
+            gate,
+            is_dirty: Cell::new(false),
+            is_polled: Cell::new(false),
+            is_halted: Cell::new(false),
+            is_closed: Cell::new(false),
+            version: Cell::new(0),
+            has_unpublished: Cell::new(false),
+            count: Arc::default(),
+            dropped: Cell::new(None),
+            books: RefCell::new(books),
+        })
+    }
+
+    /// Runs one poll of the bird's `hatch`. Must not unwind.
+    pub(crate) fn hatching<R>(self: &Rc<Self>, task: &Waker, poll: impl FnOnce() -> R) -> R {
+        self.gate.set_task(task);
+        self.read_news();
+        HATCHING.set(Some(self.clone()));
+        let polled = poll();
+        HATCHING.set(None);
+        polled
+    }
+
+    /// The turns of the instance with this gate, if its `hatch` is running on this thread.
+    pub(crate) fn of_hatch(gate: &Arc<Gate>) -> Option<Rc<Self>> {
+        HATCHING.with_borrow(|turns| turns.clone().filter(|it| Arc::ptr_eq(&it.gate, gate)))
+    }
+
+    /// Call this when `hatch` has returned. `has_row` says whether the bird exists in the store.
+    pub(crate) fn end_hatching(&self, has_row: bool) {
+        let mut books = self.books.borrow_mut();
+        (books.is_hatching, books.has_row) = (false, has_row);
+    }
+
+    /// Call this before the actor is stopped because the bird moves, sleeps or is stopped from
+    /// outside. The actor's end then doesn't mark the row.
+    pub(crate) fn outlive_instance(&self) {
+        self.books.borrow_mut().outlives_instance = true;
+    }
+
+    /// Drops the changes of the open turn after a panic in the actor's `stopped`.
+    pub(crate) fn undo_turn(&self) {
+        let open = std::mem::take(&mut self.books.borrow_mut().open);
+        if open.has_changes() {
+            let turn = self.count.load(Ordering::Relaxed);
+            self.dropped.set(Some((turn, turn)));
+        }
+        // The state in memory may be half changed, so it must not be encoded again.
+        self.is_halted.set(true);
+    }
+
+    pub(crate) const fn gate(&self) -> &Arc<Gate> {
+        &self.gate
+    }
+
+    #[inline]
+    pub(crate) fn version(&self) -> u64 {
+        self.version.get()
+    }
+
+    #[inline]
+    pub(crate) fn is_committed(&self) -> bool {
+        self.version.get() == self.gate.last_committed()
+    }
+
+    pub(crate) fn status(&self) -> Status {
+        self.books.borrow().status
+    }
+
+    #[inline]
+    pub(crate) fn is_halted(&self) -> bool {
+        self.is_halted.get()
+    }
+
+    #[inline]
+    pub(crate) fn halt(&self) -> Option<Halt> {
+        self.is_halted.get().then(|| self.books.borrow().halt.clone()).flatten()
+    }
+
+    fn set_halt(&self, books: &mut Books, halt: Halt) {
+        books.halt.get_or_insert(halt);
+        self.is_halted.set(true);
+    }
+
+    /// The state as it was loaded. `Err` if the bird has taken its state already.
+    pub(crate) fn loaded_state(&self) -> Result<Option<State>, ()> {
+        let books = self.books.borrow();
+        books.state.is_none().then(|| books.record.state.clone()).ok_or(())
+    }
+
+    pub(crate) fn set_state(&self, version: u32, encode: Encode) {
+        self.books.borrow_mut().state = Some((version, Rc::new(encode)));
+    }
+
+    fn change<R>(&self, change: impl FnOnce(&mut Books) -> R) -> R {
+        // Code that shares the state with a task of its own can change it between two polls.
+        if !self.is_dirty.replace(true) && !self.is_polled.get() {
+            self.gate.wake_task();
+        }
+        change(&mut self.books.borrow_mut())
+    }
+
+    /// Makes the open turn write the bird's row.
+    pub(crate) fn write(&self) {
+        self.change(|books| books.open.writes = true);
+    }
+
+    pub(crate) fn delete(&self) {
+        self.change(|books| books.open.deletes = true);
+    }
+
+    /// Reads the bird's reminders, with the changes of the open turn.
+    pub(crate) fn reminders<R>(&self, read: impl FnOnce(&ReminderList) -> R) -> R {
+        let books = self.books.borrow();
+        read(books.open.reminders.as_ref().unwrap_or(&books.record.reminders))
+    }
+
+    /// Sets or cancels a reminder in the open turn.
+    pub(crate) fn put_reminder(
+        &self,
+        name: &BirdName,
+        reminder: Option<StoredReminder>,
+    ) -> Result<(), RequestError> {
+        if reminder.is_some() {
+            self.reminders(|list| list.check_room(name))?;
+        }
+        if let Some(firing) = &mut self.books.borrow_mut().firing {
+            firing.is_overruled |= firing.reminder.name == *name;
+        }
+        let old = self.reminders(|list| list.all().iter().find(|it| it.name == *name).cloned());
+        if old != reminder {
+            self.change(|books| books.put_reminder(name, reminder));
+        }
+        Ok(())
+    }
+
+    /// Resolves when the open turn and all earlier ones are committed.
+    pub(crate) fn committed(&self) -> impl Future<Output = Result<(), CallError>> + Send + use<> {
+        let (held, committed) = Held::waiter(self.version.get(), 0);
+        if self.books.borrow().is_hatching {
+            let reason = "nothing is committed until `hatch` has returned".into();
+            (held.release)(Err(CallError::NotStored { reason }));
+        } else {
+            self.change(|books| books.open.waiters.push(held));
+        }
+        committed
+    }
+
+    /// Call this before each poll of the actor.
+    #[inline]
+    pub(crate) fn begin_poll(&self) {
+        self.is_polled.set(true);
+        self.next_turn();
+        self.read_news();
+    }
+
+    /// Call this after a poll of the actor that didn't panic.
+    #[inline]
+    pub(crate) fn end_poll(&self) {
+        self.end_turn();
+        self.publish();
+    }
+
+    /// Like [`Self::end_poll`], for the poll in which the bird has stopped itself.
+    pub(crate) fn end_stopped(&self) {
+        self.end_turn();
+        let mut books = self.books.borrow_mut();
+        let has_row = books.has_row || self.version.get() > 0;
+        if has_row && books.halt.is_none() && !books.outlives_instance {
+            books.status = Status::Stopped;
+            self.version.set(self.version.get() + 1);
+            self.has_unpublished.set(true);
+            // The answers of this poll must not leave before the stop is committed.
+            books.held.iter_mut().for_each(|held| held.needs = self.version.get());
+        }
+        drop(books);
+        self.close();
+    }
+
+    /// Drops the open turn, and hands everything else to the gate. No turn may follow.
+    pub(crate) fn close(&self) {
+        if self.is_closed.replace(true) {
+            return;
+        }
+        let mut books = self.books.borrow_mut();
+        let rest = (std::mem::take(&mut books.open), books.state.take(), books.firing.take());
+        let last = self.count.load(Ordering::Relaxed);
+        let first = self.dropped.get().map(|(first, _)| first);
+        self.dropped.set(first.or(rest.0.has_changes().then_some(last)).map(|first| (first, last)));
+        drop(books);
+        self.is_halted.set(true);
+        self.next_turn();
+        self.gate.forget_task();
+        self.publish();
+        // Dropping the state runs the user's code.
+        let _ = caught(|| drop(rest));
+    }
+
+    #[inline]
+    fn next_turn(&self) {
+        // Only this thread writes, so the cheaper load and store replace `fetch_add`.
+        self.count.store(self.count.load(Ordering::Relaxed) + 1, Ordering::Relaxed);
+    }
+
+    pub(crate) const fn turn_counter(&self) -> &Arc<AtomicU64> {
+        &self.count
+    }
+
+    /// Fails if an answer that appeared in this turn may show changes that were dropped.
+    pub(crate) fn check_turn(&self, turn: u64) -> Result<(), CallError> {
+        match (self.dropped.get(), self.halt()) {
+            (dropped, _) if dropped.is_none_or(|(first, last)| turn < first || last < turn) => {
+                Ok(())
+            }
+            (_, Some(Halt::NotEncodable { why, .. })) => Err(CallError::NotEncodable(why)),
+            (_, Some(_)) => Err(CallError::Interrupted),
+            (_, None) => Err(CallError::Crashed),
+        }
+    }
+
+    /// Ends the open turn, and seals its changes. If they can't be stored, the instance halts.
+    #[inline]
+    pub(crate) fn end_turn(&self) {
+        if self.is_dirty.get() && !self.is_halted.get() {
+            self.seal();
+        }
+        self.next_turn();
+    }
+
+    fn seal(&self) {
+        self.follow_firing();
+        let encode = {
+            let books = self.books.borrow();
+            let needs_state = books.open.writes
+                || (books.open.reminders.is_some() && books.record.state.is_none());
+            books.state.clone().filter(|_| needs_state && !books.open.deletes)
+        };
+        // Encoding runs the user's code, so nothing is borrowed meanwhile.
+        let encoded = encode.map(|(version, encode)| (version, encode()));
+        let books = &mut *self.books.borrow_mut();
+        match encoded {
+            Some((_, None)) => return,
+            Some((_, Some(Err(why)))) => {
+                self.dropped.set(Some((self.count.load(Ordering::Relaxed), u64::MAX)));
+                return self.set_halt(books, Halt::NotEncodable { why, is_reported: false });
+            }
+            Some((version, Some(Ok(value)))) => books.record.state = Some(State { version, value }),
+            None => {}
+        }
+        let open = std::mem::take(&mut books.open);
+        self.version.set(self.version.get() + u64::from(open.has_changes()));
+        if let Some(reminders) = open.reminders {
+            books.record.reminders = reminders;
+        }
+        if open.deletes {
+            books.status = Status::Deleted;
+            self.dropped.set(Some((self.count.load(Ordering::Relaxed) + 1, u64::MAX)));
+            self.set_halt(books, Halt::Deleted);
+        }
+        let needs = self.version.get();
+        books.held.extend(open.waiters.into_iter().map(|held| Held { needs, ..held }));
+        self.has_unpublished.set(true);
+        // While a reminder fires, the end of each turn must look whether its handler has finished.
+        self.is_dirty.set(books.firing.is_some());
+    }
+
+    /// Ends the turn of a call's handler. Fails if the turn's changes can't be stored.
+    #[inline]
+    pub(crate) fn end_turn_of_call(&self) -> Result<(), CallError> {
+        self.end_turn();
+        if self.is_halted.get()
+            && let Some(Halt::NotEncodable { why, is_reported }) = &mut self.books.borrow_mut().halt
+        {
+            *is_reported = true;
+            return Err(CallError::NotEncodable(why.clone()));
+        }
+        Ok(())
+    }
+
+    /// Holds an answer until the newest sealed version is committed.
+    pub(crate) fn hold(
+        &self,
+        since: u64,
+        release: impl FnOnce(Result<(), CallError>) + Send + 'static,
+    ) {
+        let held = Held { since, needs: self.version.get(), release: Box::new(release) };
+        self.books.borrow_mut().held.push(held);
+        self.has_unpublished.set(true);
+    }
+
+    /// Hands the sealed versions and the held answers to the gate.
+    #[inline]
+    pub(crate) fn publish(&self) {
+        self.is_polled.set(false);
+        if self.has_unpublished.replace(false) {
+            let (version, held) = self.books.borrow_mut().take_unpublished(self.version.get());
+            self.gate.publish(version, held);
+        }
+    }
+
+    #[inline]
+    fn read_news(&self) {
+        let Some((wishes, is_closed)) = self.gate.take_news() else { return };
+        if is_closed {
+            return self.set_halt(&mut self.books.borrow_mut(), Halt::Superseded);
+        }
+        wishes.into_iter().for_each(|wish| self.grant(wish));
+    }
+
+    fn grant(&self, Wish { change, answer }: Wish) {
+        let changed = change.map_or(Ok(()), |(name, reminder)| self.put_reminder(&name, reminder));
+        let list = changed.map(|()| self.reminders(Clone::clone));
+        // The sends fail if nobody waits any more.
+        if list.is_err() || self.books.borrow().is_hatching {
+            return drop(answer.send(list));
+        }
+        let release = Box::new(move |verdict: Result<(), CallError>| {
+            drop(answer.send(verdict.map_err(|_| RequestError::NoSuchBird).and(list)));
+        });
+        self.change(|books| books.open.waiters.push(Held { since: 0, needs: 0, release }));
+    }
+
+    /// When the bird must next look at its reminders, in microseconds since 1970.
+    #[inline]
+    pub(crate) fn wake_at(&self) -> Option<i64> {
+        let books = self.books.borrow();
+        books.firing.as_ref().map(|it| it.deadline).or_else(|| books.record.reminders.wake_at())
+    }
+
+    /// Fires the earliest reminder, if it is due and no other is being handled. `handle` runs the
+    /// first turn of the bird's handler.
+    pub(crate) fn fire(&self, task: &Waker, handle: impl FnOnce(&StoredReminder) -> Outcome) {
+        let now = self.gate.storage().system_time();
+        let due =
+            self.reminders(|list| list.all().first().filter(|it| it.fires_at() <= now).cloned());
+        let Some(due) = due.filter(|_| self.books.borrow().firing.is_none()) else { return };
+        self.change(|books| books.firing = Some(Firing::new(due.clone(), now)));
+        let outcome = handle(&due);
+        {
+            let books = &mut *self.books.borrow_mut();
+            let has_changes = books.open.has_changes();
+            let Some(firing) = &mut books.firing else { return };
+            firing.outcome = Some((outcome, task.clone()));
+            if has_changes && !firing.is_overruled {
+                firing.is_advanced = true;
+                books.put_reminder(&due.name, due.next(now));
+            }
+        }
+        self.end_turn();
+    }
+
+    /// If the handler of the firing reminder has finished, records its result in the open turn.
+    fn follow_firing(&self) {
+        let books = &mut *self.books.borrow_mut();
+        let Some(firing) = &mut books.firing else { return };
+        let storage = self.gate.storage();
+        let now = storage.system_time();
+        let Poll::Ready(outcome) = firing.poll(now) else { return };
+        let Some(Firing { reminder, is_advanced, is_overruled, .. }) = books.firing.take() else {
+            return;
+        };
+        match outcome {
+            Ok(()) => {
+                storage.counters.reminders.fetch_add(1, Ordering::Relaxed);
+                if !is_advanced && !is_overruled {
+                    books.put_reminder(&reminder.name, reminder.next(now));
+                }
+            }
+            Err(why) => {
+                if !is_overruled {
+                    books.put_reminder(&reminder.name, Some(reminder.again(now)));
+                }
+                let bird = self.gate.name().clone();
+                storage.report(Event::ReminderFailed { bird, reminder: reminder.name, why });
+            }
+        }
+        // The next reminder may be due, or need a timer.
+        self.gate.wake_task();
+    }
+}
+
+impl Books {
+    fn put_reminder(&mut self, name: &BirdName, reminder: Option<StoredReminder>) {
+        let sealed = &self.record.reminders;
+        self.open.reminders.get_or_insert_with(|| sealed.clone()).put(name, reminder);
+    }
+
+    fn take_unpublished(&mut self, number: u64) -> (Option<Version>, Vec<Held>) {
+        let is_new = std::mem::replace(&mut self.published, number) < number;
+        let version = is_new.then(|| match self.status {
+            Status::Live => Version::live(number, self.record.clone()),
+            Status::Stopped => Version::stopped(number, self.record.clone()),
+            Status::Deleted => Version::deleted(number),
+        });
+        (version, std::mem::take(&mut self.held))
+    }
+}

@@ -1,0 +1,38 @@
+//! The durable birds that are asleep. They exist only in the store, and cost the nests no memory.
+//!
+//! Uses `delivery` to wake a bird, and `control` to read the registry. A call wakes its bird by
+//! itself: see `delivery::stored_names`.
+//!
+//! - `reminders`: wakes the birds whose reminders are due.
+//! - `residents`: starts the birds without an idle time again after all nests were down.
+//! - `share`: which nest looks after which birds.
+//! - `pace`: limits the wake-ups, so that callers go first.
+
+mod pace;
+mod reminders;
+mod residents;
+mod share;
+
+use std::sync::Arc;
+
+use crate::control::core_handle::Core;
+use crate::delivery::DataPlane;
+use crate::durable::storage::Storage;
+use crate::runtime::threads::Executor;
+use crate::sleepers::pace::Pace;
+
+/// Starts the tasks that wake birds. They end when the nest shuts down.
+pub(crate) fn start(
+    plane: &Arc<DataPlane>,
+    core: &Arc<Core>,
+    storage: &Arc<Storage>,
+    thread: &Executor,
+) {
+    let pace = Arc::new(Pace::new(plane.clone(), storage.clone()));
+    for species in plane.all_species().filter(|species| species.rules.durable) {
+        thread.spawn(reminders::wake_when_due(pace.clone(), species.name));
+        if !species.rules.sleeps {
+            thread.spawn(residents::keep_running(pace.clone(), core.clone(), species.name));
+        }
+    }
+}

@@ -1,0 +1,70 @@
+//! Limits the wake-ups of a nest, so that callers go first when many birds are due at once.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use flock_proto::{BirdName, Hlc, SpeciesId};
+use tokio::sync::{Mutex, Semaphore};
+use tokio::time::{Instant, sleep, sleep_until, timeout};
+
+use crate::delivery::DataPlane;
+use crate::durable::storage::Storage;
+
+/// The time between two wake-ups, on average: 1,000 a second.
+const INTERVAL: Duration = Duration::from_millis(1);
+
+/// How far the wake-ups may catch up after a delay. Timers are too coarse for a single interval.
+const BURST: Duration = Duration::from_millis(16);
+
+/// How many wake-ups may be under way. A call waits behind at most this many hatches and commits.
+const WINDOW: usize = 64;
+
+/// After this time a wake-up no longer counts for [`WINDOW`], so that hatches that hang don't hold
+/// up the other birds.
+const WAKE_WITHIN: Duration = Duration::from_secs(5);
+
+/// A wake-up waits while more birds than this wait for a commit, but no longer than [`YIELD_FOR`].
+const MAX_BACKLOG: usize = 256;
+const YIELD_FOR: Duration = Duration::from_millis(20);
+
+pub(super) struct Pace {
+    pub(super) plane: Arc<DataPlane>,
+    pub(super) storage: Arc<Storage>,
+    window: Arc<Semaphore>,
+    next: Mutex<Option<Instant>>,
+}
+
+impl Pace {
+    pub(super) fn new(plane: Arc<DataPlane>, storage: Arc<Storage>) -> Self {
+        Self { plane, storage, window: Arc::new(Semaphore::new(WINDOW)), next: Mutex::default() }
+    }
+
+    /// Begins to wake a bird as soon as the limits allow it. `seen` is this nest's timestamp from
+    /// before it read the bird's row. A bird that was stopped after that doesn't wake.
+    pub(super) async fn wake(&self, name: BirdName, species: SpeciesId, seen: Hlc) {
+        let mut next = self.next.lock().await;
+        let now = Instant::now();
+        let turn = next.unwrap_or(now).max(now.checked_sub(BURST).unwrap_or(now));
+        *next = Some(turn + INTERVAL);
+        if turn > now {
+            sleep_until(turn).await;
+        }
+        let room = async {
+            while self.storage.backlog() > MAX_BACKLOG {
+                sleep(INTERVAL).await;
+            }
+        };
+        // Under lasting load the reminders must still fire.
+        let _ = timeout(YIELD_FOR, room).await;
+        let (permit, plane) = (self.window.clone().acquire_owned().await, self.plane.clone());
+        self.plane.spawn(async move {
+            // The bird's row still says that it is due, so a failed wake-up is repeated.
+            if let Err(error) = plane.wake(&name, species, seen, WAKE_WITHIN).await {
+                plane
+                    .nest
+                    .event(flock_proto::Event::NotWoken { bird: name, why: error.to_string() });
+            }
+            drop(permit);
+        });
+    }
+}

@@ -1,0 +1,118 @@
+//! Wakes the birds whose reminders are due. A bird that is awake fires its reminders by itself.
+
+use std::collections::HashMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use flock_proto::{BirdName, SpeciesId, Time, reminder_backoff};
+use tokio::time::sleep;
+
+use crate::durable::storage::Operation;
+use crate::sleepers::pace::Pace;
+use crate::sleepers::share;
+use crate::store::{DueQuery, WakeUp};
+
+/// The pause between two passes through the due rows.
+const PASS_EVERY: Duration = Duration::from_millis(250);
+
+const PAGE: usize = 256;
+
+/// How many wake-ups a nest remembers for each species. Further birds that stay due are woken in
+/// every pass, as fast as the pace allows.
+const MAX_REMEMBERED: usize = 16_384;
+
+/// The longest pause between two wake-ups of a bird that stays due.
+const LAST_PAUSE: Duration = Duration::from_secs(30);
+
+/// The birds that were woken and were still due in the last pass, for example because they can't
+/// hatch. Their wake-ups back off.
+#[derive(Default)]
+struct Woken {
+    birds: HashMap<BirdName, Attempts>,
+    pass: u64,
+}
+
+struct Attempts {
+    due: i64,
+    count: u32,
+    next: Time,
+    pass: u64,
+}
+
+pub(super) async fn wake_when_due(pace: Arc<Pace>, species: &'static str) {
+    let mut woken = Woken::default();
+    while !pace.plane.is_closed() {
+        if pass(&pace, species, &mut woken).await.is_some() {
+            woken.end_pass();
+        }
+        sleep(PASS_EVERY).await;
+    }
+}
+
+/// Goes once through the rows that are due now. Returns `None` if the store fails.
+async fn pass(pace: &Pace, species: &'static str, woken: &mut Woken) -> Option<()> {
+    let (Pace { plane, storage, .. }, id) = (pace, SpeciesId::of(species));
+    let until = storage.system_time();
+    let mut query =
+        DueQuery { species: species.into(), slots: 0..0, until, after: None, limit: PAGE };
+    loop {
+        query.slots = share::slots(&plane.view(), id);
+        let seen = plane.hlc();
+        let page =
+            storage.run(Operation::Read, |store, flock| store.due(flock, &query)).await.ok()?;
+        query.after = page.last().cloned();
+        let is_last = page.len() < PAGE || plane.is_closed();
+        for due in page {
+            if woken.may_wake(&due, plane.now()) {
+                pace.wake(due.name, id, seen).await;
+            }
+        }
+        if is_last {
+            return Some(());
+        }
+    }
+}
+
+impl Woken {
+    /// Whether to wake this bird now. If so, counts the attempt.
+    fn may_wake(&mut self, WakeUp { at, name }: &WakeUp, now: Time) -> bool {
+        let is_full = self.birds.len() >= MAX_REMEMBERED;
+        let count = match self.birds.get_mut(name).filter(|it| it.due == *at) {
+            Some(attempts) if now < attempts.next => {
+                attempts.pass = self.pass;
+                return false;
+            }
+            Some(attempts) => attempts.count.saturating_add(1),
+            None if is_full => return true,
+            None => 1,
+        };
+        let next = now + reminder_backoff(count).min(LAST_PAUSE);
+        self.birds.insert(name.clone(), Attempts { due: *at, count, next, pass: self.pass });
+        true
+    }
+
+    fn end_pass(&mut self) {
+        self.birds.retain(|_, attempts| attempts.pass == self.pass);
+        self.birds.shrink_to(PAGE);
+        self.pass += 1;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::sleepers::reminders::*;
+
+    #[test]
+    fn a_bird_that_stays_due_is_woken_less_and_less_often_until_its_reminder_changes() {
+        let (mut woken, name) = (Woken::default(), BirdName::new("robin").expect("a name"));
+        let mut wakes = |at, second: u64| {
+            let due = WakeUp { at, name: name.clone() };
+            let wakes = woken.may_wake(&due, Time::from_micros(second * 1_000_000));
+            woken.end_pass();
+            wakes
+        };
+        let seconds: Vec<_> = (0..100).filter(|second| wakes(7, *second)).collect();
+        assert_eq!(seconds, [0, 1, 3, 7, 15, 31, 61, 91]);
+        assert!(wakes(8, 100));
+    }
+}

@@ -1,0 +1,23 @@
+//! Which nest looks after which sleeping birds.
+
+use std::ops::Range;
+
+use flock_proto::{NestState, SpeciesId, View};
+
+use crate::store::SLOTS;
+
+/// Returns the slots in which this nest wakes the birds of a species. The nests on which the species
+/// is durable take equal parts, in the order of their ids.
+///
+/// A wake-up is an ordinary call, so the nest that makes it need not be the one that runs the bird.
+/// It does no harm if two nests take the same slot while their views differ.
+pub(super) fn slots(view: &View, species: SpeciesId) -> Range<u16> {
+    let hosts = view.members().iter().filter(|member| {
+        member.state == NestState::Up
+            && member.profile.as_ref().is_some_and(|it| it.species.contains(&species))
+    });
+    let hosts: Vec<_> = hosts.map(|member| member.id).collect();
+    let Some(index) = hosts.iter().position(|id| *id == view.me()) else { return 0..0 };
+    let start_of = |index: usize| (index * usize::from(SLOTS) / hosts.len()) as u16;
+    start_of(index)..start_of(index + 1)
+}

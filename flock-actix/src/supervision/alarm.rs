@@ -1,0 +1,99 @@
+//! Fires the reminders of a durable bird that is awake. `sleepers` wakes the others.
+
+use std::pin::Pin;
+use std::rc::Rc;
+use std::sync::Arc;
+use std::task::{Context as TaskContext, Poll};
+use std::time::Duration;
+
+use actix::Context;
+use tokio::time::{Sleep, sleep};
+
+use crate::bird::Bird;
+use crate::codec::{self, Format};
+use crate::delivery::DataPlane;
+use crate::delivery::due::EncodedDue;
+use crate::delivery::reminders::Reminder;
+use crate::delivery::unanswered_calls::InFlight;
+use crate::durable::firing::Outcome;
+use crate::durable::reminders::StoredReminder;
+use crate::durable::turns::Turns;
+use crate::error::CallError;
+
+/// The timer runs for at most this long, because the system's clock may be set meanwhile.
+const LONGEST_SLEEP: Duration = Duration::from_secs(60);
+
+#[derive(Default)]
+pub(super) struct Alarm {
+    /// The timer, and the time that it is set for.
+    timer: Option<(i64, Pin<Box<Sleep>>)>,
+}
+
+impl Alarm {
+    /// Whether the bird must look at its reminders now. If not, its task is woken when it must.
+    #[inline]
+    pub(super) fn is_due(&mut self, turns: &Turns, task: &mut TaskContext<'_>) -> bool {
+        turns.wake_at().is_some_and(|at| self.poll(at, turns, task))
+    }
+
+    fn poll(&mut self, at: i64, turns: &Turns, task: &mut TaskContext<'_>) -> bool {
+        let left = at.saturating_sub(turns.gate().storage().system_time());
+        let Ok(left @ 1..) = u64::try_from(left) else { return true };
+        if self.timer.as_ref().is_none_or(|(set_for, timer)| *set_for != at || timer.is_elapsed()) {
+            let timer = Box::pin(sleep(Duration::from_micros(left).min(LONGEST_SLEEP)));
+            // `unconstrained` makes the poll register the timer even if the task has used up its
+            // budget.
+            let mut timer = tokio::task::unconstrained(&mut self.timer.insert((at, timer)).1);
+            if Pin::new(&mut timer).poll(task).is_ready() {
+                task.waker().wake_by_ref();
+            }
+        }
+        false
+    }
+}
+
+/// Runs the first turn of a reminder's handler. Until its last, it counts as a call in progress.
+pub(super) fn handle<B: Bird>(
+    reminder: &StoredReminder,
+    (bird, ctx): (&mut B, &mut Context<B>),
+    plane: &Arc<DataPlane>,
+    in_flight: &Rc<InFlight>,
+) -> Outcome {
+    let flight = in_flight.begin();
+    match start(reminder, bird, ctx, plane) {
+        Ok(mut outcome) => Box::new(move |task| {
+            let _in_progress = &flight;
+            outcome(task)
+        }),
+        Err(why) => Box::new(move |_| Poll::Ready(Err(why.clone()))),
+    }
+}
+
+fn start<B: Bird>(
+    reminder: &StoredReminder,
+    bird: &mut B,
+    ctx: &mut Context<B>,
+    plane: &Arc<DataPlane>,
+) -> Result<Outcome, String> {
+    let handler = B::HANDLERS.iter().find(|handler| match &reminder.value {
+        Some(value) => handler.name() == value.message,
+        None => handler.message_type() == std::any::TypeId::of::<Reminder>(),
+    });
+    let handler = handler.ok_or_else(|| {
+        let message = reminder.value.as_ref().map_or("Reminder", |value| &value.message);
+        format!("the list in `bird!` has no message with the wire name {message:?}")
+    })?;
+    let body = encode(reminder, B::SPECIES).map_err(|error| error.to_string())?;
+    handler.fire(bird, ctx, plane, &body).map_err(|error| error.to_string())
+}
+
+fn encode(reminder: &StoredReminder, species: &str) -> Result<Vec<u8>, CallError> {
+    let plain = Reminder::of_stored(reminder);
+    let Some(value) = &reminder.value else {
+        return Ok(codec::encode_for(species, Format::Extended, &plain)?.0.to_vec());
+    };
+    let Reminder { name, due, every } = plain;
+    let (attempt, value) = (reminder.failures().saturating_add(1), value.bytes.clone());
+    let due = EncodedDue { name, due, every, attempt, value };
+    Ok(codec::encode_for(species, Format::Extended, &due)?.0.to_vec())
+}

@@ -1,0 +1,300 @@
+//! What the supervisor of a durable bird does before and after each instance: it loads the row, and
+//! waits for the last commit.
+
+use std::rc::Rc;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+
+use bytes::Bytes;
+use flock_proto::{EndWhy, Event, Origin, SpeciesId};
+use tokio::time::{Instant, sleep};
+
+use crate::bird::HatchWhy;
+use crate::codec::Format;
+use crate::delivery::bird_entry::Entry;
+use crate::delivery::effects::{InstanceEnd, fail_all};
+use crate::delivery::species::Species;
+use crate::durable::gate::Gate;
+use crate::durable::record::{Birth, Record};
+use crate::durable::reminders::ReminderList;
+use crate::durable::storage::{READ_AGAIN_AFTER, Storage};
+use crate::durable::trust::Epoch;
+use crate::durable::turns::{Halt, Turns};
+use crate::error::CallError;
+use crate::runtime::panics::caught;
+use crate::store::{Row, Status, StoreError, StoreErrorKind};
+
+/// A durable bird on this nest, through all its instances.
+pub(super) struct StoredBird {
+    entry: Arc<Entry>,
+    storage: Arc<Storage>,
+    origin: Origin,
+    /// The bird that the last instance was, or was about to be.
+    birth: Option<Birth>,
+    /// The instance that is hatching or running, or whose last commit is still to come.
+    pub(super) instance: Option<Loaded>,
+    /// Whether an earlier instance on this nest has read or written a live row.
+    had_row: bool,
+    was_superseded: bool,
+}
+
+/// What an instance has found in the store.
+#[derive(Clone)]
+pub(super) struct Loaded {
+    pub(super) turns: Rc<Turns>,
+    pub(super) args: Bytes,
+    /// Whether the bird existed in the store. If not, it is new, or takes over a stopped bird's state.
+    pub(super) has_row: bool,
+    /// The epoch of trust in which the row was read.
+    pub(super) epoch: Option<Epoch>,
+}
+
+impl Loaded {
+    fn may_have_row(&self) -> bool {
+        self.has_row || self.turns.version() > 0
+    }
+}
+
+impl StoredBird {
+    pub(super) fn new(entry: &Arc<Entry>, origin: Origin) -> Option<Self> {
+        let (entry, storage) = (entry.clone(), entry.home.storage.get()?.clone());
+        Some(Self {
+            entry,
+            storage,
+            origin,
+            birth: None,
+            instance: None,
+            had_row: false,
+            was_superseded: false,
+        })
+    }
+
+    /// Reads the bird's row. A store that fails costs a first hatch, but no later one.
+    pub(super) fn read(
+        &self,
+        is_first_hatch: bool,
+    ) -> impl Future<Output = Result<(Option<Row>, Option<Epoch>), InstanceEnd>> + use<> {
+        let (entry, storage) = (self.entry.clone(), self.storage.clone());
+        async move {
+            loop {
+                let epoch = storage.trust.epoch(storage.now());
+                match storage.load_patiently(&entry.name).await {
+                    Ok(row) => return Ok((row, epoch)),
+                    Err(error) => {
+                        fail_waiting_calls(&entry, &error);
+                        if is_first_hatch {
+                            return Err(InstanceEnd::NotHatched(format!(
+                                "the store fails: {error}"
+                            )));
+                        }
+                    }
+                }
+            }
+        }
+    }
+
+    /// Prepares an instance from the row. `args` are those of the registry's record, which count
+    /// only if the bird is new.
+    pub(super) fn open(
+        &mut self,
+        species: &Species,
+        (row, epoch): (Option<Row>, Option<Epoch>),
+        args: &Bytes,
+        is_first_hatch: bool,
+    ) -> Result<(), InstanceEnd> {
+        let stamp = row.as_ref().map(|row| row.stamp);
+        let row = row.filter(|row| row.status != Status::Deleted);
+        let has_row = row.as_ref().is_some_and(|row| row.status == Status::Live);
+        if let Some(row) = row.as_ref().filter(|row| row.species != species.name) {
+            return Err(match has_row {
+                true => InstanceEnd::Displaced(SpeciesId::of(&row.species)),
+                false => InstanceEnd::NotHatched(format!(
+                    "the store keeps the state of a stopped bird of species {} under this name; \
+                     erase it with `Flock::delete`",
+                    row.species
+                )),
+            });
+        }
+        let old = row.map(|row| Record::decode(&row.record)).transpose();
+        let record = match old.map_err(InstanceEnd::NotHatched)? {
+            Some(record) if has_row => self.check_stored(record, species)?,
+            stopped => self.new_record(stopped, species, args, is_first_hatch)?,
+        };
+        self.birth = Some(record.birth);
+        let gate =
+            Gate::new(self.storage.clone(), self.entry.name.clone(), species.name.into(), stamp);
+        let args = record.args.clone();
+        let loaded = Loaded { turns: Turns::new(gate, record), args, has_row, epoch };
+        if self.is_created_by(&loaded) {
+            loaded.turns.write();
+        }
+        self.instance = Some(loaded);
+        Ok(())
+    }
+
+    /// Whether the instance's first turn creates the row, so that a start request can be answered.
+    const fn is_created_by(&self, instance: &Loaded) -> bool {
+        !instance.has_row && self.origin.request.is_some()
+    }
+
+    /// If the instance's first turn creates the row, returns a future for its commit.
+    pub(super) fn creation(&self) -> Option<impl Future<Output = Result<(), CallError>> + use<>> {
+        let Loaded { turns, .. } = self.instance.as_ref().filter(|it| self.is_created_by(it))?;
+        Some(turns.gate().committed(turns.version()))
+    }
+
+    /// Call this before the bird hatches again.
+    pub(super) fn forget_instance(&mut self) {
+        self.had_row |= self.instance.take().is_some_and(|it| it.may_have_row());
+    }
+
+    /// Checks that the stored bird is the one that the registry means.
+    fn check_stored(&self, record: Record, species: &Species) -> Result<Record, InstanceEnd> {
+        let is_same = self.origin.request.is_none_or(|key| record.birth == Birth::Start(key));
+        match is_same && record.labels == self.origin.labels {
+            true => Ok(record),
+            false => Err(InstanceEnd::Displaced(SpeciesId::of(species.name))),
+        }
+    }
+
+    /// Makes the record of a bird whose name has no live row.
+    fn new_record(
+        &self,
+        stopped: Option<Record>,
+        species: &Species,
+        args: &Bytes,
+        is_first_hatch: bool,
+    ) -> Result<Record, InstanceEnd> {
+        let gone = || match is_first_hatch {
+            true => InstanceEnd::NoSuchThing("it was stopped before it hatched".into()),
+            false => InstanceEnd::Itself,
+        };
+        let (birth, args, labels) = match self.origin.request {
+            Some(key) => {
+                // The registry's record can outlast a stop, for example beyond a partition. Without
+                // any row, this is a bird from before its species became durable.
+                let birth = Birth::Start(key);
+                let was_stopped =
+                    stopped.as_ref().is_some_and(|it| it.birth == birth || !is_first_hatch);
+                if was_stopped || (self.had_row && !is_first_hatch) {
+                    return Err(gone());
+                }
+                (birth, args.clone(), self.origin.labels.clone())
+            }
+            None => {
+                let args_of_name = species.args_of_name.ok_or_else(gone)?;
+                let args = caught(|| args_of_name(self.entry.name.as_str(), Format::Extended));
+                let args = args.map_err(InstanceEnd::NotHatched)?.ok_or_else(gone)?;
+                if !self.origin.labels.is_empty() {
+                    // These are the labels of a bird that has been stopped since it was looked up.
+                    return Err(InstanceEnd::Displaced(SpeciesId::of(species.name)));
+                }
+                (
+                    Birth::Call(self.storage.random()),
+                    args.map_err(InstanceEnd::NotHatched)?,
+                    Vec::new(),
+                )
+            }
+        };
+        let state = stopped.and_then(|stopped| stopped.state);
+        Ok(Record { birth, args, labels, reminders: ReminderList::default(), state })
+    }
+
+    /// Corrects the reason that the nest's core gives for a hatch. The core doesn't know that a bird
+    /// was stored.
+    pub(super) fn why(&self, why: HatchWhy) -> HatchWhy {
+        match why {
+            _ if self.was_superseded => HatchWhy::Superseded,
+            HatchWhy::Start if self.instance.as_ref().is_some_and(|it| it.has_row) => {
+                HatchWhy::Wake
+            }
+            why => why,
+        }
+    }
+
+    /// Closes the turns of an instance that has ended. The future resolves when they are committed,
+    /// or can no longer be.
+    pub(super) fn last_commit(&self) -> impl Future<Output = ()> + use<> {
+        let committed = self.instance.as_ref().map(|Loaded { turns, .. }| {
+            turns.close();
+            turns.gate().committed(turns.version())
+        });
+        async {
+            if let Some(committed) = committed {
+                // The callers have got the error, and the next instance reads the store.
+                let _ = committed.await;
+            }
+        }
+    }
+
+    /// Reports why the last instance ended, if it was for the store's sake.
+    pub(super) fn report_halt(&mut self) {
+        let halt = self.instance.as_ref().and_then(|it| it.turns.halt());
+        self.was_superseded = matches!(halt, Some(Halt::Superseded));
+        let bird = self.entry.name.clone();
+        match halt {
+            Some(Halt::Superseded) => {
+                self.storage.counters.superseded.fetch_add(1, Ordering::Relaxed);
+                self.storage.report(Event::Superseded(bird));
+            }
+            Some(Halt::NotEncodable { why: reason, is_reported: true }) => {
+                self.storage.report(Event::Crashed { bird, reason });
+            }
+            _ => {}
+        }
+    }
+
+    /// Waits for the last commit of a bird that leaves this nest. If the store takes longer than
+    /// the drain timeout, the changes that no caller has seen are given up.
+    pub(super) async fn drain(&self) {
+        let plane = &self.entry.home;
+        tokio::select! {
+            biased;
+            () = self.last_commit() => {}
+            () = plane.out_of_time(Instant::now() + plane.settings.drain_timeout) => {
+                self.instance.iter().for_each(|it| it.turns.gate().abandon());
+            }
+        }
+    }
+
+    /// Marks the row as stopped if the bird ends for good. The name isn't free until that is done,
+    /// however long the store is away.
+    pub(super) async fn stop_if_ended(&self, end: &InstanceEnd) {
+        let last = self.instance.as_ref();
+        let has_row = last.is_some_and(Loaded::may_have_row);
+        let ends = match end {
+            InstanceEnd::Stopped(EndWhy::Stopped, _) => true,
+            InstanceEnd::Itself | InstanceEnd::NoSuchThing(_) => has_row,
+            // A start request fails, so its name must be free again.
+            InstanceEnd::NotHatched(_) => has_row && self.origin.request.is_some(),
+            _ => false,
+        };
+        let is_done =
+            last.is_some_and(|it| it.turns.status() != Status::Live && it.turns.is_committed());
+        let plane = &self.entry.home;
+        // A nest that shuts down ends its birds as if they were stopped.
+        if !ends || is_done || plane.is_closed() {
+            return;
+        }
+        let birth = self.birth.or(self.origin.request.map(Birth::Start));
+        let mark = async {
+            while let Err(error) = self.storage.mark_stopped(&self.entry.name, birth).await
+                && error.kind() != StoreErrorKind::Corrupt
+                && !plane.is_closed()
+            {
+                sleep(READ_AGAIN_AFTER).await;
+            }
+        };
+        tokio::select! {
+            () = mark => {}
+            () = plane.cut_short() => {}
+        }
+    }
+}
+
+/// Fails the calls in the inbox of a bird that can't take them because its store fails. Casts go on
+/// waiting, as nobody would learn of their loss.
+pub(super) fn fail_waiting_calls(entry: &Entry, error: &StoreError) {
+    let calls = entry.with(|state| state.inbox.take_if(|envelope| envelope.info().is_call));
+    fail_all(calls, &CallError::NotStored { reason: error.to_string() });
+}
