@@ -10,10 +10,12 @@
 //! - `migrate`: birds whose state moves with them to another nest.
 //! - `checkpoint`: copies of a bird's state on another nest.
 //! - `on_demand`: birds that the first call starts.
+//! - `by_id`: birds on demand whose name is a prefix and an id.
 //! - `awake`: guards that keep a bird from becoming idle.
 //! - `wire_name`: computes and checks wire names at compile time.
 
 mod awake;
+pub(crate) mod by_id;
 mod checkpoint;
 pub(crate) mod hatching;
 pub(crate) mod message_handler;

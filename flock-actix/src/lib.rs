@@ -8,14 +8,16 @@
 //!
 //! ```
 //! use actix::prelude::*;
-//! use flock_actix::{Bird, Flock, Hatching, OnDemand, bird};
+//! use flock_actix::{Bird, ById, Flock, Hatching, bird};
 //! use serde::{Deserialize, Serialize};
 //!
 //! #[derive(Message, Serialize, Deserialize)]
 //! #[rtype(result = "String")]
 //! struct Greet(String);
 //!
-//! struct Parrot;
+//! struct Parrot {
+//!     name: String,
+//! }
 //!
 //! impl Actor for Parrot {
 //!     type Context = Context<Self>;
@@ -24,21 +26,20 @@
 //! impl Handler<Greet> for Parrot {
 //!     type Result = String;
 //!     fn handle(&mut self, Greet(who): Greet, _: &mut Context<Self>) -> String {
-//!         format!("Hello, {who}!")
+//!         format!("Hello, {who}! I am {}.", self.name)
 //!     }
 //! }
 //!
 //! impl Bird for Parrot {
-//!     type Args = ();
-//!     async fn hatch(_: (), _: &Hatching) -> anyhow::Result<Self> {
-//!         Ok(Parrot)
+//!     type Args = String;
+//!     async fn hatch(name: String, _: &Hatching) -> anyhow::Result<Self> {
+//!         Ok(Parrot { name })
 //!     }
 //! }
 //!
-//! impl OnDemand for Parrot {
-//!     fn args(name: &str) -> Option<()> {
-//!         name.starts_with("parrot-").then_some(())
-//!     }
+//! // One parrot for each id. The id is the argument of `hatch`.
+//! impl ById for Parrot {
+//!     const PREFIX: &str = "parrot-";
 //! }
 //!
 //! bird!(Parrot as "parrot" { Greet });
@@ -47,8 +48,8 @@
 //! # async fn main() -> Result<(), Box<dyn std::error::Error>> {
 //! // `.local()` opens no socket. With `.join()` the nest joins the other nests of the flock.
 //! let flock = Flock::builder("zoo").species::<Parrot>().local().await?;
-//! let polly = flock.bird::<Parrot>("parrot-polly")?;
-//! assert_eq!(polly.send(Greet("world".into())).await?, "Hello, world!");
+//! let polly = flock.by_id::<Parrot>("Polly")?;
+//! assert_eq!(polly.send(Greet("world".into())).await?, "Hello, world! I am Polly.");
 //! # Ok(())
 //! # }
 //! ```
@@ -70,7 +71,7 @@
 //! | to | see |
 //! |---|---|
 //! | write an actor | [`Bird`], [`bird!`], [`Migrate`] |
-//! | have one actor per user, device or room | [`OnDemand`], [`Builder::idle_after`], [`Reminders`] |
+//! | have one actor per user, device or room | [`ById`], [`OnDemand`], [`Builder::idle_after`], [`Reminders`] |
 //! | choose where birds run | [`Builder::label`], [`Bird::NEST_LABELS`], [`Builder::zone`] |
 //! | start a nest and connect it to others | [`Builder`], [`ClusterKey`] |
 //! | start, stop and find birds | [`Flock`] |
@@ -149,6 +150,7 @@ pub use crate::api::leave::Ended;
 pub use crate::api::rebalance::{Change, PlanError};
 pub use crate::api::reminders::{Remind, Reminders};
 pub use crate::api::request::{Request, ReviveAll, Start, StartOrGet, StopMany};
+pub use crate::bird::by_id::{AsId, ById};
 pub use crate::bird::{
     Awake, Bird, Checkpoints, Chirp, FenceHandle, Gone, HatchWhy, Hatching, Hears, KeepAwake,
     Migrate, OldState, OnDemand, SnapshotError, Standby, Stored, Wire,

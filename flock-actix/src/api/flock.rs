@@ -13,6 +13,7 @@ use crate::api::builder::Builder;
 use crate::api::placement::labelled;
 use crate::api::request::{Request, Start, StartOrGet};
 use crate::bird::Bird;
+use crate::bird::by_id::{AsId, ById, name_of};
 use crate::calls::bird_ref::BirdRef;
 use crate::calls::router::Router;
 use crate::codec;
@@ -147,6 +148,17 @@ impl Flock {
     /// The text isn't a valid name: empty, longer than 255 bytes, or with control characters.
     pub fn bird<B: Bird>(&self, name: &str) -> Result<BirdRef<B>, NameError> {
         BirdRef::find(name, self.plane())
+    }
+
+    /// Returns a reference to the bird with this id, which may be borrowed. This method sends
+    /// nothing. The first call starts the bird: see [`ById`].
+    ///
+    /// # Errors
+    /// - [`UnstableId`](NameError::UnstableId): the id's text changes or is refused when it is
+    ///   parsed.
+    /// - The prefix and the id aren't a valid name, as in [`bird`](Self::bird).
+    pub fn by_id<B: ById>(&self, id: impl AsId<B::Args>) -> Result<BirdRef<B>, NameError> {
+        self.bird(&name_of::<B>(&id)?)
     }
 
     /// Stops a bird, whichever nest it runs on.

@@ -24,6 +24,10 @@ pub enum NameError {
     /// The text contains this control character.
     #[error("a name must not contain control characters, but this one contains {0:?}")]
     Control(char),
+    /// The text that an id's `Display` writes doesn't parse to an id with the same text. No bird
+    /// can have this id.
+    #[error("the id's text changes or is refused when it is parsed; check `Display` and `FromStr`")]
+    UnstableId,
 }
 
 /// Whether the bytes are a valid name that consists only of printable ASCII. Nearly all names do,
