@@ -9,12 +9,18 @@
 // - `error`: how an operation fails.
 // - `source`: turns a URL into a store.
 // - `memory`: the store of `TestFlock`.
+// - `sqlite`: the store in one file.
+// - `sql`: what the SQL stores have in common.
 
 mod error;
 #[cfg(feature = "testing")]
 pub(crate) mod memory;
 mod rows;
 mod source;
+#[cfg(feature = "sqlite-system")]
+mod sql;
+#[cfg(feature = "sqlite-system")]
+mod sqlite;
 
 use std::fmt::Debug;
 use std::pin::Pin;

@@ -37,4 +37,8 @@ impl StoreError {
     pub const fn kind(&self) -> StoreErrorKind {
         self.kind
     }
+
+    pub(super) fn misconfigured(text: impl Into<String>) -> Self {
+        Self::new(StoreErrorKind::Misconfigured, text)
+    }
 }

@@ -3,7 +3,7 @@
 use std::fmt;
 use std::sync::Arc;
 
-use crate::store::{Store, StoreError, StoreErrorKind};
+use crate::store::{Store, StoreError};
 
 /// A URL or a [`Store`], as [`Builder::store`](crate::Builder::store) takes it.
 #[derive(Clone)]
@@ -23,12 +23,40 @@ impl StoreSource {
     pub fn into_store(self) -> Result<Arc<dyn Store>, StoreError> {
         match self.0 {
             Source::Store(store) => Ok(store),
-            Source::Url(_url) => Err(StoreError::new(
-                StoreErrorKind::Misconfigured,
-                "the store's URL must begin with `sqlite:` or `postgres://`",
-            )),
+            Source::Url(url) => from_url(&url),
         }
     }
+}
+
+/// No error repeats the URL, because it may contain a password.
+fn from_url(url: &str) -> Result<Arc<dyn Store>, StoreError> {
+    let url = unwrapped(url);
+    let refuse =
+        |mistake: &str| Err(StoreError::misconfigured(format!("the store's URL {mistake}")));
+    if url.is_empty() {
+        return refuse("is empty. Write `sqlite:PATH` or `postgres://USER:PASSWORD@HOST/DATABASE`");
+    }
+    if url.contains(char::is_control) {
+        return refuse("contains a line break or another control character. Write it on one line");
+    }
+    let (scheme, rest) = url.split_once(':').unwrap_or_default();
+    match (scheme.to_ascii_lowercase().as_str(), rest.starts_with("//")) {
+        #[cfg(feature = "sqlite-system")]
+        ("sqlite", _) => Ok(Arc::new(super::sqlite::SqliteStore::new(rest)?)),
+        #[cfg(not(feature = "sqlite-system"))]
+        ("sqlite", _) => refuse("needs the feature `sqlite` of flock-actix. Add it in Cargo.toml"),
+        _ if url.starts_with(QUOTES) => refuse("begins with a quote that isn't closed. Remove it"),
+        _ => refuse("must begin with `sqlite:` or `postgres://`"),
+    }
+}
+
+const QUOTES: [char; 2] = ['"', '\''];
+
+/// Removes what files of settings leave around a value: white space, a byte order mark, quotes.
+fn unwrapped(url: &str) -> &str {
+    let url = url.trim_matches(|c: char| c.is_whitespace() || c == '\u{feff}');
+    let inner = QUOTES.into_iter().find_map(|quote| url.strip_prefix(quote)?.strip_suffix(quote));
+    inner.map_or(url, str::trim)
 }
 
 impl From<String> for StoreSource {

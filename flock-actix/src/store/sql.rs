@@ -1,0 +1,92 @@
+//! What the SQLite store and the PostgreSQL store have in common.
+
+use std::time::{Duration, Instant};
+
+use flock_proto::BirdName;
+
+use crate::store::{DueQuery, Status, StoreError, StoreErrorKind};
+
+/// The version of the tables. A store with another version is refused.
+pub(super) const FORMAT: i32 = 1;
+
+/// How long an operation may take, including every wait for a lock or a connection.
+pub(super) const OPERATION_LIMIT: Duration = Duration::from_secs(5);
+
+/// How many deletion markers one transaction removes. Commits wait for no more than that.
+pub(super) const MARKERS_AT_ONCE: u16 = 1000;
+
+/// After this time, `expire` leaves the remaining markers for its next call.
+const EXPIRY_LIMIT: Duration = Duration::from_secs(2);
+
+/// Refuses tables of another version.
+pub(super) fn check_format(found: i32) -> Result<(), StoreError> {
+    let text = match found {
+        FORMAT => return Ok(()),
+        ..FORMAT => format!("its format is {found}, which no version of Flock has written"),
+        _ => format!(
+            "its format is {found}, but this build knows only format {FORMAT}. Run the newer \
+             version of Flock that wrote it"
+        ),
+    };
+    Err(StoreError::misconfigured(text))
+}
+
+/// Repeats `remove`, which returns how many markers it has removed, until none is left or the time
+/// is up.
+pub(super) async fn remove_markers<F>(remove: impl Fn() -> F) -> Result<(), StoreError>
+where
+    F: Future<Output = Result<usize, StoreError>>,
+{
+    let begun = Instant::now();
+    while remove().await? == usize::from(MARKERS_AT_ONCE) && begun.elapsed() < EXPIRY_LIMIT {}
+    Ok(())
+}
+
+/// The time and the name after which a page of due birds begins. No name is empty.
+pub(super) fn page_start(query: &DueQuery) -> (i64, &str) {
+    query.after.as_ref().map_or((i64::MIN, ""), |after| (after.at, after.name.as_str()))
+}
+
+/// Converts a number to SQL's largest integer type, and saturates.
+pub(super) fn integer(number: impl TryInto<i64>) -> i64 {
+    number.try_into().unwrap_or(i64::MAX)
+}
+
+/// Reads an age. It is negative if the store's clock was set back, and then counts as zero.
+pub(super) fn age(micros: i64) -> Duration {
+    Duration::from_micros(micros.try_into().unwrap_or(0))
+}
+
+pub(super) const fn status_text(status: Status) -> &'static str {
+    match status {
+        Status::Live => "live",
+        Status::Stopped => "stopped",
+        Status::Deleted => "deleted",
+    }
+}
+
+pub(super) fn parse_status(text: &str) -> Result<Status, StoreError> {
+    let known = [Status::Live, Status::Stopped, Status::Deleted];
+    let status = known.into_iter().find(|status| status_text(*status) == text);
+    status.ok_or_else(|| damaged(format_args!("a row has the unknown status {text:?}")))
+}
+
+pub(super) fn parse_name(text: &str) -> Result<BirdName, StoreError> {
+    BirdName::new(text).map_err(|why| damaged(format_args!("a row has an invalid name: {why}")))
+}
+
+pub(super) fn damaged(how: impl std::fmt::Display) -> StoreError {
+    let text = format!("the data is damaged ({how}). Restore it from a backup");
+    StoreError::new(StoreErrorKind::Corrupt, text)
+}
+
+impl StoreError {
+    pub(super) fn unavailable(text: impl Into<String>) -> Self {
+        Self::new(StoreErrorKind::Unavailable, text)
+    }
+
+    /// Puts the store's name in front of the text.
+    pub(super) fn of(self, store: impl std::fmt::Display) -> Self {
+        Self::new(self.kind(), format!("{store}: {self}"))
+    }
+}

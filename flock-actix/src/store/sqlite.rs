@@ -1,0 +1,112 @@
+//! The store in one SQLite file, which the nests of one machine share.
+//!
+//! - `location`: the file's path, and the files beside it.
+//! - `worker`: a thread that runs jobs on one connection.
+//! - `database`: opens a connection, creates the tables, and runs transactions.
+//! - `queries`: the SQL of each operation.
+//! - `failure`: says what an error of SQLite means.
+
+mod database;
+mod failure;
+mod location;
+mod queries;
+mod worker;
+
+use std::time::Duration;
+
+use flock_proto::BirdName;
+use rusqlite::Connection;
+
+use crate::store::sqlite::database::Role;
+use crate::store::sqlite::failure::Failure;
+use crate::store::sqlite::location::Location;
+use crate::store::sqlite::worker::Worker;
+use crate::store::{
+    DueQuery, ListedBird, ListedNest, NestRow, Row, Store, StoreError, StoreFuture, WakeUp, Write,
+    sql,
+};
+
+/// A [`Store`] with two connections, so that a read never waits for the sync of a commit.
+#[derive(Debug)]
+pub(super) struct SqliteStore {
+    // The reader is dropped first. The last connection to close moves the log into the file.
+    reader: Worker,
+    writer: Worker,
+}
+
+impl SqliteStore {
+    /// Takes what follows `sqlite:` in the URL. Doesn't touch the file.
+    pub(super) fn new(url: &str) -> Result<Self, StoreError> {
+        let location = Location::parse(url)?;
+        Ok(Self {
+            reader: Worker::spawn(location.clone(), Role::Reader)?,
+            writer: Worker::spawn(location, Role::Writer)?,
+        })
+    }
+}
+
+/// Runs `query` in one transaction on the worker's thread.
+fn run<'a, T: Send + 'static>(
+    worker: &'a Worker,
+    flock: &str,
+    query: impl FnOnce(&Connection, &str) -> Result<T, Failure> + Send + 'static,
+) -> StoreFuture<'a, T> {
+    let flock = flock.to_owned();
+    Box::pin(worker.run(move |db| query(db, &flock)))
+}
+
+impl Store for SqliteStore {
+    fn open(&self) -> StoreFuture<'_, ()> {
+        // A worker connects for its first job. The writer goes first, as it creates the file.
+        Box::pin(async {
+            self.writer.run(|_| Ok(())).await?;
+            self.reader.run(|_| Ok(())).await
+        })
+    }
+
+    fn load<'a>(&'a self, flock: &'a str, names: &'a [BirdName]) -> StoreFuture<'a, Vec<Row>> {
+        let names = names.to_vec();
+        run(&self.reader, flock, move |db, flock| queries::load(db, flock, names))
+    }
+
+    fn commit<'a>(&'a self, flock: &'a str, writes: &'a [Write]) -> StoreFuture<'a, Vec<bool>> {
+        let writes = writes.to_vec();
+        run(&self.writer, flock, move |db, flock| queries::commit(db, flock, &writes))
+    }
+
+    fn due<'a>(&'a self, flock: &'a str, query: &'a DueQuery) -> StoreFuture<'a, Vec<WakeUp>> {
+        let query = query.clone();
+        run(&self.reader, flock, move |db, flock| queries::due(db, flock, &query))
+    }
+
+    fn list<'a>(
+        &'a self,
+        flock: &'a str,
+        species: &'a str,
+        after: Option<&'a BirdName>,
+        limit: usize,
+    ) -> StoreFuture<'a, Vec<ListedBird>> {
+        let species = species.to_owned();
+        let after = after.map_or("", BirdName::as_str).to_owned();
+        run(&self.reader, flock, move |db, flock| queries::list(db, flock, &species, &after, limit))
+    }
+
+    fn announce<'a>(&'a self, flock: &'a str, nest: &'a NestRow) -> StoreFuture<'a, ()> {
+        let nest = nest.clone();
+        run(&self.writer, flock, move |db, flock| queries::announce(db, flock, &nest))
+    }
+
+    fn withdraw<'a>(&'a self, flock: &'a str, id: u64) -> StoreFuture<'a, ()> {
+        run(&self.writer, flock, move |db, flock| queries::withdraw(db, flock, id))
+    }
+
+    fn nests<'a>(&'a self, flock: &'a str) -> StoreFuture<'a, Vec<ListedNest>> {
+        run(&self.reader, flock, queries::nests)
+    }
+
+    fn expire<'a>(&'a self, flock: &'a str, older_than: Duration) -> StoreFuture<'a, ()> {
+        Box::pin(sql::remove_markers(move || {
+            run(&self.writer, flock, move |db, flock| queries::expire(db, flock, older_than))
+        }))
+    }
+}

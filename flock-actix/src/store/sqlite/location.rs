@@ -1,0 +1,137 @@
+//! The path of the SQLite file, and the files beside it.
+//!
+//! Nothing here opens the database file. Closing any descriptor of that file would release all of
+//! SQLite's locks in this process: <https://sqlite.org/howtocorrupt.html>, section 2.2.
+
+use std::fs::{self, File};
+use std::io::{self, ErrorKind};
+use std::path::{Path, PathBuf};
+use std::{fmt, path};
+
+use crate::store::StoreError;
+
+/// An absolute path, so that a later change of the working directory doesn't matter.
+#[derive(Clone, Debug)]
+pub(super) struct Location(PathBuf);
+
+impl Location {
+    /// Takes what follows `sqlite:` in the URL. The errors don't repeat it, because it may be a
+    /// mistyped URL of another database, with a password.
+    pub(super) fn parse(url: &str) -> Result<Self, StoreError> {
+        let url = url.strip_prefix("//").unwrap_or(url);
+        let (path, options) = url.split_once('?').unwrap_or((url, ""));
+        let first = path.split('/').next().unwrap_or_default();
+        let mistake = if path.is_empty() {
+            "has no path"
+        } else if path == ":memory:" || path.starts_with("file:") {
+            "must name a plain file. For tests, `TestFlock` has a store in memory"
+        } else if path.contains("://") || (first.contains(':') && first.contains('@')) {
+            "names a server or a user instead of a file"
+        } else if path.starts_with(char::is_whitespace) {
+            "has a space before its path"
+        } else if !matches!(options, "" | "mode=rwc") {
+            // `mode=rwc` is common in URLs for other libraries, and asks for what Flock does anyway.
+            "takes no options after `?`"
+        } else {
+            return path::absolute(path).map(Self).map_err(|why| refusal("find the folder", &why));
+        };
+        let text = format!("the SQLite URL {mistake}. Write it like `sqlite:data/flock.db`");
+        Err(StoreError::misconfigured(text))
+    }
+
+    pub(super) fn path(&self) -> &Path {
+        &self.0
+    }
+
+    /// Opens the file whose lock the writers of all nests take in turn.
+    pub(super) fn open_lock(&self) -> Result<File, StoreError> {
+        if fs::metadata(&self.0).is_ok_and(|it| !it.is_file()) {
+            return Err(StoreError::misconfigured(
+                "this is a directory or a device. Name a file, such as `flock.db` in a directory",
+            ));
+        }
+        if self.0.file_name().is_none() || self.0.to_string_lossy().ends_with(path::is_separator) {
+            return Err(StoreError::misconfigured("the path names a folder. Add a file's name"));
+        }
+        let lock = File::options().create(true).append(true).read(true).open(self.beside("-lock"));
+        lock.map_err(|why| match why.kind() {
+            ErrorKind::NotFound | ErrorKind::NotADirectory => StoreError::misconfigured(
+                "its folder doesn't exist. Create it, or correct the path",
+            ),
+            _ => refusal("open the lock file beside it", &why),
+        })
+    }
+
+    /// Records which files the paths of the database and its log lead to now.
+    pub(super) fn identify(&self) -> Result<Identity, StoreError> {
+        let identify = |path: PathBuf| match file_id(&path) {
+            Ok(id) => Ok((path, id)),
+            Err(why) => Err(refusal("look at the file and its log", &why)),
+        };
+        Ok(Identity([identify(self.0.clone())?, identify(self.beside("-wal"))?]))
+    }
+
+    /// Follows symbolic links, as SQLite does, so that all nests arrive at the same file.
+    fn beside(&self, suffix: &str) -> PathBuf {
+        let mut path = fs::canonicalize(&self.0).unwrap_or_else(|_| self.0.clone());
+        path.as_mut_os_string().push(suffix);
+        path
+    }
+}
+
+impl fmt::Display for Location {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "the SQLite file {}", self.0.display())
+    }
+}
+
+/// The files that a connection has open.
+#[derive(Debug)]
+pub(super) struct Identity([(PathBuf, (u64, u64)); 2]);
+
+impl Identity {
+    /// Fails if a file was deleted or replaced. SQLite would go on writing to the old one, which
+    /// vanishes when the process ends.
+    pub(super) fn check(&self) -> Result<(), StoreError> {
+        for (path, id) in &self.0 {
+            match file_id(path) {
+                Ok(now) if now == *id => {}
+                Err(why) if why.kind() != ErrorKind::NotFound => {
+                    return Err(refusal("look at the file and its log", &why));
+                }
+                _ => {
+                    return Err(StoreError::misconfigured(
+                        "the file or its log (`-wal`) was deleted, moved or replaced while in \
+                         use. Stop all nests, put the right files in place, and start them again",
+                    ));
+                }
+            }
+        }
+        Ok(())
+    }
+}
+
+#[cfg(unix)]
+fn file_id(path: &Path) -> io::Result<(u64, u64)> {
+    use std::os::unix::fs::MetadataExt as _;
+    fs::metadata(path).map(|file| (file.dev(), file.ino()))
+}
+
+/// Windows doesn't let anybody delete or replace a file that SQLite has open.
+#[cfg(not(unix))]
+fn file_id(_: &Path) -> io::Result<(u64, u64)> {
+    Ok((0, 0))
+}
+
+pub(super) fn refusal(action: &str, why: &io::Error) -> StoreError {
+    let text = format!("cannot {action}: {why}");
+    match why.kind() {
+        ErrorKind::PermissionDenied | ErrorKind::ReadOnlyFilesystem => StoreError::misconfigured(
+            format!("{text}. The file and its folder must not be read-only for this user"),
+        ),
+        ErrorKind::InvalidFilename | ErrorKind::InvalidInput | ErrorKind::Unsupported => {
+            StoreError::misconfigured(format!("{text}. Choose another path on a local disk"))
+        }
+        _ => StoreError::unavailable(text),
+    }
+}

@@ -1,0 +1,146 @@
+//! The SQL of each operation. The caller has begun a transaction.
+//!
+//! `INDEXED BY` makes a query fail instead of scanning the table, whatever statistics the file has.
+
+use std::time::{Duration, SystemTime};
+
+use flock_proto::BirdName;
+use rusqlite::{Connection, Params, params};
+
+use crate::store::sql::{
+    MARKERS_AT_ONCE, age, integer, page_start, parse_name, parse_status, status_text,
+};
+use crate::store::sqlite::failure::Failure;
+use crate::store::{DueQuery, ListedBird, ListedNest, NestRow, Row, Status, WakeUp, Write};
+
+/// The usual write. SQLite rewrites the index entries of every column that an `UPDATE` sets, even
+/// to its old value, so this sets none that is indexed.
+const UPDATE_RECORD: &str = "
+    UPDATE flock_birds SET stamp = ?4, record = ?8
+    WHERE flock = ?1 AND name = ?2 AND stamp IN (?3, ?4)
+      AND +species = ?5 AND +status = ?6 AND +wake_at IS ?7 AND +deleted_at IS ?9";
+
+const UPDATE_ROW: &str = "
+    UPDATE flock_birds
+    SET stamp = ?4, species = ?5, status = ?6, wake_at = ?7, record = ?8, deleted_at = ?9
+    WHERE flock = ?1 AND name = ?2 AND stamp IN (?3, ?4)";
+
+const INSERT: &str = "
+    INSERT INTO flock_birds (flock, name, slot, stamp, species, status, wake_at, record, deleted_at)
+    VALUES (?1, ?2, ?3, ?4, ?5, ?6, ?7, ?8, ?9) ON CONFLICT DO NOTHING";
+
+pub(super) fn commit(db: &Connection, flock: &str, writes: &[Write]) -> Result<Vec<bool>, Failure> {
+    let mut update_record = db.prepare_cached(UPDATE_RECORD)?;
+    let mut update_row = db.prepare_cached(UPDATE_ROW)?;
+    let mut insert = db.prepare_cached(INSERT)?;
+    let now = now();
+    let write = |Write { seen, row }: &Write| {
+        let Row { stamp, species, wake_at, .. } = row;
+        let (name, status, record) = (row.name.as_str(), status_text(row.status), &row.record[..]);
+        let deleted_at = (row.status == Status::Deleted).then_some(now);
+        let values = |third: Option<i64>| {
+            (flock, name, third, stamp, species, status, wake_at, record, deleted_at)
+        };
+        Ok((seen.is_none() && insert.execute(values(Some(row.slot().into())))? == 1)
+            || update_record.execute(values(*seen))? == 1
+            || update_row.execute(values(*seen))? == 1)
+    };
+    writes.iter().map(write).collect()
+}
+
+pub(super) fn load(
+    db: &Connection,
+    flock: &str,
+    names: Vec<BirdName>,
+) -> Result<Vec<Row>, Failure> {
+    let mut select = db.prepare_cached(
+        "SELECT species, stamp, status, wake_at, record FROM flock_birds
+         WHERE flock = ?1 AND name = ?2",
+    )?;
+    let mut found = Vec::with_capacity(names.len());
+    for name in names {
+        if let Some(row) = select.query([flock, name.as_str()])?.next()? {
+            let status = parse_status(&row.get::<_, String>(2)?)?;
+            let record: Vec<u8> = row.get(4)?;
+            found.push(Row::new(name, row.get(0)?, row.get(1)?, status, row.get(3)?, record));
+        }
+    }
+    Ok(found)
+}
+
+pub(super) fn due(db: &Connection, flock: &str, query: &DueQuery) -> Result<Vec<WakeUp>, Failure> {
+    let sql = "
+        SELECT wake_at, name FROM flock_birds INDEXED BY flock_birds_due
+        WHERE flock = ?1 AND species = ?2 AND (wake_at, name) > (?3, ?4) AND wake_at <= ?5
+          AND slot >= ?6 AND slot < ?7
+        ORDER BY wake_at, name LIMIT ?8";
+    let DueQuery { species, slots, until, limit, .. } = query;
+    let (at, name) = page_start(query);
+    let values = params![flock, species, at, name, until, slots.start, slots.end, integer(*limit)];
+    select(db, sql, values, |row| {
+        Ok(WakeUp { at: row.get(0)?, name: parse_name(&row.get::<_, String>(1)?)? })
+    })
+}
+
+pub(super) fn list(
+    db: &Connection,
+    flock: &str,
+    species: &str,
+    after: &str,
+    limit: usize,
+) -> Result<Vec<ListedBird>, Failure> {
+    let sql = "
+        SELECT name, status FROM flock_birds INDEXED BY flock_birds_listed
+        WHERE flock = ?1 AND species = ?2 AND name > ?3 AND status <> 'deleted'
+        ORDER BY name LIMIT ?4";
+    select(db, sql, (flock, species, after, integer(limit)), |row| {
+        let (name, status): (String, String) = (row.get(0)?, row.get(1)?);
+        Ok(ListedBird { name: parse_name(&name)?, status: parse_status(&status)? })
+    })
+}
+
+pub(super) fn announce(db: &Connection, flock: &str, nest: &NestRow) -> Result<(), Failure> {
+    let sql = "REPLACE INTO flock_nests (flock, id, name, address, announced_at)
+               VALUES (?1, ?2, ?3, ?4, ?5)";
+    db.execute(sql, (flock, nest.id.cast_signed(), &nest.name, &nest.address, now()))?;
+    Ok(())
+}
+
+pub(super) fn withdraw(db: &Connection, flock: &str, id: u64) -> Result<(), Failure> {
+    db.execute("DELETE FROM flock_nests WHERE flock = ?1 AND id = ?2", (flock, id.cast_signed()))?;
+    Ok(())
+}
+
+pub(super) fn nests(db: &Connection, flock: &str) -> Result<Vec<ListedNest>, Failure> {
+    let sql = "SELECT id, name, address, announced_at FROM flock_nests WHERE flock = ?1";
+    select(db, sql, [flock], |row| {
+        let id = row.get::<_, i64>(0)?.cast_unsigned();
+        let age = age(now().saturating_sub(row.get(3)?));
+        Ok(ListedNest { row: NestRow { id, name: row.get(1)?, address: row.get(2)? }, age })
+    })
+}
+
+/// Returns how many deletion markers it has removed.
+pub(super) fn expire(db: &Connection, flock: &str, older_than: Duration) -> Result<usize, Failure> {
+    let before = now().saturating_sub(integer(older_than.as_micros()));
+    db.execute("DELETE FROM flock_nests WHERE flock = ?1 AND announced_at < ?2", (flock, before))?;
+    let sql = "
+        DELETE FROM flock_birds WHERE rowid IN (
+            SELECT rowid FROM flock_birds INDEXED BY flock_birds_deleted
+            WHERE flock = ?1 AND deleted_at < ?2 LIMIT ?3)";
+    Ok(db.execute(sql, (flock, before, MARKERS_AT_ONCE))?)
+}
+
+fn select<T>(
+    db: &Connection,
+    sql: &str,
+    values: impl Params,
+    read: impl Fn(&rusqlite::Row<'_>) -> Result<T, Failure>,
+) -> Result<Vec<T>, Failure> {
+    db.prepare_cached(sql)?.query_and_then(values, read)?.collect()
+}
+
+/// The store's clock is that of the machine, which all its nests share.
+fn now() -> i64 {
+    integer(SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default().as_micros())
+}
