@@ -85,6 +85,7 @@
 //! - `noise` (default): links encrypted and authenticated by a shared key, [`ClusterKey`].
 //! - `tls`: links encrypted and authenticated by certificates, `Tls`.
 //! - `sqlite`: a [store] in one file. `sqlite-system` is the same with the system's SQLite library.
+//! - `postgres`: a [store] in PostgreSQL, for nests on several machines.
 //! - `metrics`: metrics for Prometheus, `Flock::metrics`.
 //! - `http`: health probes, metrics and a live page over HTTP, `Builder::http`.
 //! - `otel`: OpenTelemetry traces continue from a caller's nest to the bird's nest.

@@ -10,14 +10,17 @@
 // - `source`: turns a URL into a store.
 // - `memory`: the store of `TestFlock`.
 // - `sqlite`: the store in one file.
+// - `postgres`: the store in a PostgreSQL database.
 // - `sql`: what the SQL stores have in common.
 
 mod error;
 #[cfg(feature = "testing")]
 pub(crate) mod memory;
+#[cfg(feature = "postgres")]
+mod postgres;
 mod rows;
 mod source;
-#[cfg(feature = "sqlite-system")]
+#[cfg(any(feature = "postgres", feature = "sqlite-system"))]
 mod sql;
 #[cfg(feature = "sqlite-system")]
 mod sqlite;

@@ -40,11 +40,19 @@ fn from_url(url: &str) -> Result<Arc<dyn Store>, StoreError> {
         return refuse("contains a line break or another control character. Write it on one line");
     }
     let (scheme, rest) = url.split_once(':').unwrap_or_default();
-    match (scheme.to_ascii_lowercase().as_str(), rest.starts_with("//")) {
+    match (scheme.to_ascii_lowercase().as_str(), rest.strip_prefix("//")) {
         #[cfg(feature = "sqlite-system")]
         ("sqlite", _) => Ok(Arc::new(super::sqlite::SqliteStore::new(rest)?)),
         #[cfg(not(feature = "sqlite-system"))]
         ("sqlite", _) => refuse("needs the feature `sqlite` of flock-actix. Add it in Cargo.toml"),
+        #[cfg(feature = "postgres")]
+        ("postgres" | "postgresql", Some(rest)) => {
+            Ok(Arc::new(super::postgres::PostgresStore::new(rest)?))
+        }
+        #[cfg(not(feature = "postgres"))]
+        ("postgres" | "postgresql", Some(_)) => {
+            refuse("needs the feature `postgres` of flock-actix. Add it in Cargo.toml")
+        }
         _ if url.starts_with(QUOTES) => refuse("begins with a quote that isn't closed. Remove it"),
         _ => refuse("must begin with `sqlite:` or `postgres://`"),
     }

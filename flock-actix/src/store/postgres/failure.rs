@@ -1,0 +1,122 @@
+//! Says what an error of PostgreSQL means. The codes are in appendix A of its manual.
+
+use std::error::Error as _;
+use std::io;
+
+use tokio_postgres::error::{DbError, Severity, SqlState};
+
+use crate::store::sql::damaged;
+use crate::store::{StoreError, StoreErrorKind};
+
+/// An error whose meaning depends on what was being done.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum Failure {
+    #[error(transparent)]
+    Postgres(#[from] tokio_postgres::Error),
+    #[error(transparent)]
+    Store(#[from] StoreError),
+    #[error("the server didn't answer in time")]
+    TimedOut,
+}
+
+impl Failure {
+    /// Whether the server has rolled the statement back because of a concurrent one.
+    pub(super) fn is_conflict(&self) -> bool {
+        matches!(
+            self.code(),
+            Some(&SqlState::T_R_SERIALIZATION_FAILURE | &SqlState::T_R_DEADLOCK_DETECTED)
+        )
+    }
+
+    /// Whether the handshake has failed, or `pg_hba.conf` has refused the connection.
+    pub(super) fn may_be_due_to_tls(&self) -> bool {
+        self.tls_error().is_some()
+            || self.code() == Some(&SqlState::INVALID_AUTHORIZATION_SPECIFICATION)
+    }
+
+    /// No connection was made.
+    pub(super) fn in_connect(self) -> StoreError {
+        if let Some(error) = self.tls_error() {
+            return StoreError::misconfigured(format!(
+                "TLS failed: {error}. Check the server's certificate, and the URL's host, \
+                 `sslmode` and `sslrootcert`"
+            ));
+        }
+        let is_refusal = match (&self, self.server_error()) {
+            // PgBouncer has one code for all its errors.
+            (_, Some(error)) => {
+                error.code() == &SqlState::PROTOCOL_VIOLATION
+                    && ["authentication failed", "no such", "unsupported startup", "SSL required"]
+                        .iter()
+                        .any(|words| error.message().contains(words))
+            }
+            // The client's own objections: a missing password, a server without TLS.
+            (Self::Postgres(error), None) => !error.is_closed() && self.io_error().is_none(),
+            _ => false,
+        };
+        if is_refusal {
+            return StoreError::misconfigured(format!("{}. Correct the URL", self.text()));
+        }
+        self.without_effect()
+    }
+
+    /// A write was sent. Only the server's `ERROR` proves that it was rolled back: a session can
+    /// end after its commit, and a pooler reports a lost server with an error of class 08.
+    pub(super) fn in_write(self) -> StoreError {
+        let is_rolled_back = self.server_error().is_some_and(|error| {
+            error.parsed_severity() == Some(Severity::Error)
+                && !error.code().code().starts_with("08")
+                && error.code() != &SqlState::T_R_STATEMENT_COMPLETION_UNKNOWN
+        });
+        if is_rolled_back {
+            return self.without_effect();
+        }
+        StoreError::new(StoreErrorKind::OutcomeUnknown, self.text())
+    }
+
+    /// Nothing was written.
+    pub(super) fn without_effect(self) -> StoreError {
+        if let Self::Store(error) = self {
+            return error;
+        }
+        let (text, code) = (self.text(), self.code().map_or("", SqlState::code));
+        let remedy = match (code, code.get(..2).unwrap_or_default()) {
+            ("XX001" | "XX002", _) => return damaged(text),
+            ("53100", _) => return StoreError::unavailable(format!("{text}. Free some space")),
+            (_, "28") => "Check the URL's user and password, and the server's pg_hba.conf",
+            (_, "3D") => "Create the database, or correct the URL",
+            (_, "3F") => "Create the schema, or correct `search_path`",
+            ("42501", _) => "Grant that permission to the URL's user",
+            (_, "42") => "Check that the URL leads to Flock's tables, and that they are unchanged",
+            (_, "0A" | "22" | "23" | "54") => "Check the database's settings and Flock's tables",
+            _ => return StoreError::unavailable(text),
+        };
+        StoreError::misconfigured(format!("{text}. {remedy}"))
+    }
+
+    pub(super) fn code(&self) -> Option<&SqlState> {
+        self.server_error().map(DbError::code)
+    }
+
+    /// Leaves out the server's details, which may quote a row.
+    fn text(&self) -> String {
+        match (self.server_error(), self.source()) {
+            (Some(error), _) => error.message().into(),
+            (None, Some(cause)) => format!("{self}: {cause}"),
+            (None, None) => self.to_string(),
+        }
+    }
+
+    /// `source` skips the error of tokio-postgres, because the variant is transparent.
+    fn server_error(&self) -> Option<&DbError> {
+        self.source()?.downcast_ref()
+    }
+
+    fn io_error(&self) -> Option<&io::Error> {
+        self.source()?.downcast_ref()
+    }
+
+    fn tls_error(&self) -> Option<&rustls::Error> {
+        self.io_error()?.get_ref()?.downcast_ref()
+    }
+}

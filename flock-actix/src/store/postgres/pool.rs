@@ -1,0 +1,135 @@
+//! Lends connections, and limits the time of an operation.
+//!
+//! The connections run on a thread of their own. So a commit is sent whole, and a connection is
+//! looked after, even while a bird blocks the caller's runtime.
+
+use std::sync::{Arc, Mutex};
+use std::{io, thread};
+
+use tokio::runtime::{self, Handle};
+use tokio::sync::{Semaphore, oneshot};
+use tokio::task::JoinSet;
+use tokio::time::{Instant, timeout_at};
+use tokio_postgres::Client;
+
+use crate::runtime::lock;
+use crate::store::postgres::connection::{Connection, Dialer};
+use crate::store::postgres::failure::Failure;
+use crate::store::postgres::url::Settings;
+use crate::store::sql::OPERATION_LIMIT;
+use crate::store::{StoreError, StoreFuture};
+
+/// How many operations of one lane run at a time, each on a connection.
+const LANE_WIDTH: usize = 2;
+
+/// Reads and writes wait separately, so that a load never waits for a commit.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Lane {
+    Read,
+    Write,
+}
+
+pub(super) type Db = Arc<Client>;
+
+#[derive(Debug)]
+pub(super) struct Pool {
+    dialer: Arc<Dialer>,
+    idle: Mutex<Vec<Connection>>,
+    reads: Semaphore,
+    writes: Semaphore,
+    runtime: Handle,
+    /// Dropping this ends the thread, and with it all connections.
+    _keep_running: oneshot::Sender<()>,
+}
+
+impl Pool {
+    pub(super) fn new(settings: Settings) -> Result<Self, StoreError> {
+        let (runtime, keep_running) = spawn_runtime().map_err(|why| {
+            StoreError::unavailable(format!("cannot start a thread for PostgreSQL: {why}"))
+        })?;
+        Ok(Self {
+            dialer: Arc::new(Dialer::new(settings)),
+            idle: Mutex::default(),
+            reads: Semaphore::new(LANE_WIDTH),
+            writes: Semaphore::new(LANE_WIDTH),
+            runtime,
+            _keep_running: keep_running,
+        })
+    }
+
+    /// Runs `query`, again if the server has rolled it back because of a rival.
+    pub(super) fn run<'a, T: Send, F>(
+        &'a self,
+        lane: Lane,
+        query: impl Fn(Db) -> F + Send + Sync + 'a,
+    ) -> StoreFuture<'a, T>
+    where
+        F: Future<Output = Result<T, Failure>> + Send,
+    {
+        Box::pin(async move {
+            let result = self.run_in_time(lane, query).await;
+            result.map_err(|error| error.of(self.dialer.settings()))
+        })
+    }
+
+    async fn run_in_time<T, F>(&self, lane: Lane, query: impl Fn(Db) -> F) -> Result<T, StoreError>
+    where
+        F: Future<Output = Result<T, Failure>>,
+    {
+        let deadline = Instant::now() + OPERATION_LIMIT;
+        let turns = if lane == Lane::Read { &self.reads } else { &self.writes };
+        let ready = async { (turns.acquire().await, self.connection().await) };
+        let Ok((_turn, connection)) = timeout_at(deadline, ready).await else {
+            return Err(Failure::TimedOut.without_effect());
+        };
+        // Until the statement has ended, only this future has the connection. So a future that is
+        // dropped or runs out of time closes it, and nobody gets it with a statement in progress.
+        let mut connection = connection?;
+        let failure = loop {
+            let result = timeout_at(deadline, connection.run(&query)).await;
+            match result.unwrap_or(Err(Failure::TimedOut)) {
+                Ok(value) => {
+                    lock(&self.idle).push(connection);
+                    return Ok(value);
+                }
+                Err(failure) if failure.is_conflict() && Instant::now() < deadline => {}
+                Err(failure) => break failure,
+            }
+        };
+        // The others probably lead to the same lost server, and each would cost another timeout.
+        lock(&self.idle).clear();
+        Err(if lane == Lane::Read { failure.without_effect() } else { failure.in_write() })
+    }
+
+    async fn connection(&self) -> Result<Connection, StoreError> {
+        let idle = std::iter::from_fn(|| lock(&self.idle).pop()).find(Connection::is_open);
+        if let Some(connection) = idle {
+            return Ok(connection);
+        }
+        // A `JoinSet`, because it ends its task when it is dropped.
+        let (mut dialing, dialer) = (JoinSet::new(), self.dialer.clone());
+        dialing.spawn_on(async move { dialer.connect().await }, &self.runtime);
+        match dialing.join_next().await {
+            Some(Ok(result)) => result,
+            _ => Err(StoreError::unavailable("the task that connects has failed")),
+        }
+    }
+}
+
+fn spawn_runtime() -> io::Result<(Handle, oneshot::Sender<()>)> {
+    let (keep_running, dropped) = oneshot::channel();
+    let (send_handle, handle) = std::sync::mpsc::channel();
+    // The thread builds the runtime, because dropping one in the caller's async code would panic.
+    thread::Builder::new().name("flock-db".into()).spawn(move || {
+        match runtime::Builder::new_current_thread().enable_all().build() {
+            Ok(runtime) => {
+                let _ = send_handle.send(Ok(runtime.handle().clone()));
+                let _ = runtime.block_on(dropped);
+                // Doesn't wait for the look-up of a host's name.
+                runtime.shutdown_background();
+            }
+            Err(why) => drop(send_handle.send(Err(why))),
+        }
+    })?;
+    Ok((handle.recv().map_err(io::Error::other)??, keep_running))
+}

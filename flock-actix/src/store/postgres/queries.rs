@@ -1,0 +1,191 @@
+//! The SQL of each operation.
+
+use std::time::Duration;
+
+use flock_proto::BirdName;
+use tokio_postgres::Client;
+use tokio_postgres::types::{ToSql, Type};
+
+use crate::store::postgres::failure::Failure;
+use crate::store::sql::{
+    MARKERS_AT_ONCE, age, damaged, integer, page_start, parse_name, parse_status, status_text,
+};
+use crate::store::{DueQuery, ListedBird, ListedNest, NestRow, Row, WakeUp, Write};
+
+type Values<'a> = [(&'a (dyn ToSql + Sync), Type)];
+
+/// No row is older than this, and the time this long ago is still within `timestamptz`.
+const A_THOUSAND_YEARS: Duration = Duration::from_secs(1000 * 365 * 24 * 3600);
+
+pub(super) async fn commit(
+    db: &Client,
+    flock: &str,
+    writes: &[Write],
+) -> Result<Vec<bool>, Failure> {
+    // All nests lock rows in the order of their names, so they can't deadlock.
+    let mut sorted: Vec<_> = writes.iter().enumerate().collect();
+    sorted.sort_unstable_by_key(|(_, write)| &write.row.name);
+    let values: &Values<'_> = &[
+        (&flock, Type::TEXT),
+        (&column(&sorted, |it| it.row.name.as_str()), Type::TEXT_ARRAY),
+        (&column(&sorted, |it| &it.row.species), Type::TEXT_ARRAY),
+        (&column(&sorted, |it| it.seen), Type::INT8_ARRAY),
+        (&column(&sorted, |it| it.row.stamp), Type::INT8_ARRAY),
+        (&column(&sorted, |it| status_text(it.row.status)), Type::TEXT_ARRAY),
+        (&column(&sorted, |it| it.row.slot().cast_signed()), Type::INT2_ARRAY),
+        (&column(&sorted, |it| it.row.wake_at), Type::INT8_ARRAY),
+        (&column(&sorted, |it| &it.row.record[..]), Type::BYTEA_ARRAY),
+    ];
+    let sql = "SELECT flock_commit($1, $2, $3, $4, $5, $6, $7, $8, $9)";
+    let answers: Vec<bool> = db.query_typed_one(sql, values).await?.try_get(0)?;
+    if answers.len() != writes.len() {
+        return Err(damaged("the function flock_commit was changed").into());
+    }
+    let mut accepted = vec![false; writes.len()];
+    for ((position, _), answer) in sorted.into_iter().zip(answers) {
+        accepted[position] = answer;
+    }
+    Ok(accepted)
+}
+
+fn column<'a, T>(writes: &[(usize, &'a Write)], field: impl Fn(&'a Write) -> T) -> Vec<T> {
+    writes.iter().map(|(_, write)| field(write)).collect()
+}
+
+pub(super) async fn load(
+    db: &Client,
+    flock: &str,
+    names: &[BirdName],
+) -> Result<Vec<Row>, Failure> {
+    // `OFFSET 0` forces one look-up for each name. Otherwise the planner may read all rows of a flock
+    // that its statistics don't know yet.
+    let sql = "
+        SELECT wanted, species, stamp, status, wake_at, record FROM unnest($2) AS wanted,
+        LATERAL (SELECT * FROM flock_birds WHERE flock = $1 AND name = wanted OFFSET 0) AS bird";
+    let names: Vec<_> = names.iter().map(BirdName::as_str).collect();
+    select(db, sql, &[(&flock, Type::TEXT), (&names, Type::TEXT_ARRAY)], |row| {
+        let (name, status) = (parse_name(row.try_get(0)?)?, parse_status(row.try_get(3)?)?);
+        let record: Vec<u8> = row.try_get(5)?;
+        Ok(Row::new(name, row.try_get(1)?, row.try_get(2)?, status, row.try_get(4)?, record))
+    })
+    .await
+}
+
+pub(super) async fn due(
+    db: &Client,
+    flock: &str,
+    query: &DueQuery,
+) -> Result<Vec<WakeUp>, Failure> {
+    let sql = "
+        SELECT wake_at, name FROM flock_birds
+        WHERE flock = $1 AND species = $2 AND (wake_at, name) > ($3, $4) AND wake_at <= $5
+          AND slot >= $6 AND slot < $7
+        ORDER BY wake_at, name LIMIT $8";
+    let (at, name) = page_start(query);
+    let values: &Values<'_> = &[
+        (&flock, Type::TEXT),
+        (&query.species, Type::TEXT),
+        (&at, Type::INT8),
+        (&name, Type::TEXT),
+        (&query.until, Type::INT8),
+        (&i32::from(query.slots.start), Type::INT4),
+        (&i32::from(query.slots.end), Type::INT4),
+        (&integer(query.limit), Type::INT8),
+    ];
+    select(db, sql, values, |row| {
+        Ok(WakeUp { at: row.try_get(0)?, name: parse_name(row.try_get(1)?)? })
+    })
+    .await
+}
+
+pub(super) async fn list(
+    db: &Client,
+    flock: &str,
+    species: &str,
+    after: &str,
+    limit: usize,
+) -> Result<Vec<ListedBird>, Failure> {
+    let sql = "
+        SELECT name, status FROM flock_birds
+        WHERE flock = $1 AND species = $2 AND name > $3 AND status <> 'deleted'
+        ORDER BY name LIMIT $4";
+    let values: &Values<'_> = &[
+        (&flock, Type::TEXT),
+        (&species, Type::TEXT),
+        (&after, Type::TEXT),
+        (&integer(limit), Type::INT8),
+    ];
+    select(db, sql, values, |row| {
+        Ok(ListedBird {
+            name: parse_name(row.try_get(0)?)?,
+            status: parse_status(row.try_get(1)?)?,
+        })
+    })
+    .await
+}
+
+pub(super) async fn announce(db: &Client, flock: &str, nest: &NestRow) -> Result<(), Failure> {
+    let sql = "
+        INSERT INTO flock_nests (flock, id, name, address, announced_at)
+        VALUES ($1, $2, $3, $4, now())
+        ON CONFLICT (flock, id) DO UPDATE SET name = $3, address = $4, announced_at = now()";
+    let values: &Values<'_> = &[
+        (&flock, Type::TEXT),
+        (&nest.id.cast_signed(), Type::INT8),
+        (&nest.name, Type::TEXT),
+        (&nest.address, Type::TEXT),
+    ];
+    db.execute_typed(sql, values).await?;
+    Ok(())
+}
+
+pub(super) async fn withdraw(db: &Client, flock: &str, id: u64) -> Result<(), Failure> {
+    let sql = "DELETE FROM flock_nests WHERE flock = $1 AND id = $2";
+    db.execute_typed(sql, &[(&flock, Type::TEXT), (&id.cast_signed(), Type::INT8)]).await?;
+    Ok(())
+}
+
+pub(super) async fn nests(db: &Client, flock: &str) -> Result<Vec<ListedNest>, Failure> {
+    let sql = "SELECT id, name, address, (extract(epoch FROM now() - announced_at) * 1e6)::bigint
+               FROM flock_nests WHERE flock = $1";
+    select(db, sql, &[(&flock, Type::TEXT)], |row| {
+        let id = row.try_get::<_, i64>(0)?.cast_unsigned();
+        let nest = NestRow { id, name: row.try_get(1)?, address: row.try_get(2)? };
+        Ok(ListedNest { row: nest, age: age(row.try_get(3)?) })
+    })
+    .await
+}
+
+/// Returns how many deletion markers it has removed.
+pub(super) async fn expire(
+    db: &Client,
+    flock: &str,
+    older_than: Duration,
+) -> Result<usize, Failure> {
+    // Skips the rows that others are writing, so it never waits, and can't be part of a deadlock.
+    let sql = "
+        WITH nests AS (
+            DELETE FROM flock_nests WHERE ctid = ANY (ARRAY(
+                SELECT ctid FROM flock_nests
+                WHERE flock = $1 AND announced_at < now() - make_interval(secs => $2)
+                FOR UPDATE SKIP LOCKED)))
+        DELETE FROM flock_birds WHERE ctid = ANY (ARRAY(
+            SELECT ctid FROM flock_birds
+            WHERE flock = $1 AND deleted_at < now() - make_interval(secs => $2)
+            ORDER BY deleted_at LIMIT $3 FOR UPDATE SKIP LOCKED))";
+    let values: &Values<'_> = &[
+        (&flock, Type::TEXT),
+        (&older_than.min(A_THOUSAND_YEARS).as_secs_f64(), Type::FLOAT8),
+        (&i64::from(MARKERS_AT_ONCE), Type::INT8),
+    ];
+    Ok(db.execute_typed(sql, values).await?.try_into().unwrap_or(usize::MAX))
+}
+
+async fn select<T>(
+    db: &Client,
+    sql: &str,
+    values: &Values<'_>,
+    read: impl Fn(&tokio_postgres::Row) -> Result<T, Failure>,
+) -> Result<Vec<T>, Failure> {
+    db.query_typed(sql, values).await?.iter().map(read).collect()
+}
