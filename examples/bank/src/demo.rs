@@ -1,20 +1,17 @@
 //! The demonstration: transfers during network partitions and `kill -9`, and an audit.
 //!
-//! - `postgres`: a temporary database server.
 //! - `clients`: send and retry transfers, and keep their own books.
 //! - `audit`: compares the database with these books.
 
 mod audit;
 mod clients;
-mod postgres;
 
 use std::time::Instant;
 
 use anyhow::{Result, ensure};
-use harness::{Cluster, Http, NESTS};
+use harness::{Cluster, Http, NESTS, Postgres};
 
 use self::clients::{Books, send_during};
-use self::postgres::Postgres;
 
 /// The accounts that `schema.sql` creates.
 const ACCOUNTS: usize = 100;

@@ -5,12 +5,14 @@
 //! - `server`: one child process.
 //! - `control`: executes the demonstration's commands inside a child process.
 //! - `http`: an HTTP client.
+//! - `postgres`: a temporary database server, also for the tests of the stores.
 //! - `readme`: compares the output of a demonstration with its README.
 //! - `temp_dir`: a directory for a database.
 
 mod cluster;
 mod control;
 mod http;
+mod postgres;
 mod readme;
 mod server;
 mod temp_dir;
@@ -20,6 +22,7 @@ use std::time::{Duration, Instant};
 pub use cluster::{Cluster, NESTS};
 pub use control::attach;
 pub use http::{Answer, Http};
+pub use postgres::Postgres;
 pub use readme::assert_output;
 pub use temp_dir::TempDir;
 

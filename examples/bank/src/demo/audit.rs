@@ -1,9 +1,9 @@
 //! Compares the database with the clients' books, to the cent.
 
 use anyhow::{Result, ensure};
+use harness::Postgres;
 
 use super::clients::Books;
-use super::postgres::Postgres;
 use super::{ACCOUNTS, OPENING_CENTS};
 
 pub(super) fn run(postgres: &Postgres, books: &Books, transfers: usize) -> Result<()> {

@@ -3,24 +3,44 @@
 mod programs;
 
 use std::fs::{self, File};
+use std::io::Write as _;
 use std::os::unix::fs::{MetadataExt as _, chown};
 use std::os::unix::process::CommandExt as _;
 use std::process::{Child, Command};
 
 use anyhow::{Context as _, Result, ensure};
-use harness::{TempDir, retry};
+
+use crate::{TempDir, retry};
 
 /// The user id and group id of `nobody`. PostgreSQL refuses to run as root, so if we are root, we
 /// start it as this user.
 const NOBODY: u32 = 65534;
 
-pub(super) struct Postgres {
+/// A running server. Dropping the value ends it, and removes its data.
+#[derive(Debug)]
+pub struct Postgres {
     process: Child,
     dir: TempDir,
 }
 
 impl Postgres {
-    pub(super) fn start() -> Result<Self> {
+    /// Whether a test that needs PostgreSQL can run. If not, says that the test is skipped.
+    ///
+    /// # Panics
+    /// If PostgreSQL is missing, and `FLOCK_TESTS_REQUIRE` contains `postgres`.
+    pub fn is_installed() -> bool {
+        let is_installed = programs::find().is_some();
+        if !is_installed {
+            let required = std::env::var("FLOCK_TESTS_REQUIRE").unwrap_or_default();
+            assert!(!required.contains("postgres"), "PostgreSQL is required, but isn't installed");
+            // Write to stderr directly, because a passing test hides the output of `eprintln!`.
+            let _ = writeln!(std::io::stderr(), "SKIPPED: PostgreSQL isn't installed");
+        }
+        is_installed
+    }
+
+    /// Starts a server, and waits until it answers.
+    pub fn start() -> Result<Self> {
         let dir = TempDir::new()?;
         let log = dir.path().join("log");
         let stderr = File::create(&log)?;
@@ -42,12 +62,13 @@ impl Postgres {
         Ok(server)
     }
 
-    pub(super) fn url(&self) -> String {
+    /// The address of the database.
+    pub fn url(&self) -> String {
         format!("host='{}' user=postgres", self.dir.path().display())
     }
 
     /// Executes SQL, and returns the result as text.
-    pub(super) fn query(&self, sql: &str) -> Result<String> {
+    pub fn query(&self, sql: &str) -> Result<String> {
         let options = ["--no-psqlrc", "--tuples-only", "--command", sql, &self.url()];
         output(command(&self.dir, "psql")?.args(options))
     }
