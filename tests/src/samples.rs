@@ -211,6 +211,7 @@ pub fn control_frames() -> Vec<Frame> {
         Frame::RemindersWanted(RemindersWanted { from: 1, digests: vec![(2, 7)] }),
         Frame::Profile(flock_proto::Profile {
             species: [TALLY].into(),
+            durable: [].into(),
             labels: ["gpu".into()].into(),
             zone: Some("a".into()),
             keeps_plain_ring: true,

@@ -88,7 +88,7 @@ impl Placement {
 
 fn differ(hosts: &NestMap<Arc<Profile>>) -> bool {
     let mut pairs = hosts.values().zip(hosts.values().skip(1));
-    pairs.any(|(a, b)| a.species != b.species || a.labels != b.labels)
+    pairs.any(|(a, b)| a.species != b.species || a.labels != b.labels || a.durable != b.durable)
 }
 
 /// Species that run on the same nests share one ring.

@@ -11,9 +11,12 @@ use crate::bugs::{Bug, planted};
 
 /// What a nest can run. Only `keeps_plain_ring` and `version` change while the nest runs.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(from = "WireProfile", into = "WireProfile")]
 pub struct Profile {
     /// The species that the nest can run. The nest has the code and the required labels for each.
     pub species: BTreeSet<SpeciesId>,
+    /// Those of `species` whose birds the nest keeps in a store.
+    pub durable: BTreeSet<SpeciesId>,
     /// The nest's labels.
     pub labels: BTreeSet<String>,
     /// The nest's failure domain, such as a rack or a data centre.
@@ -30,18 +33,70 @@ impl Profile {
     pub fn meets(&self, needs: Needs<'_>) -> bool {
         self.species.contains(&needs.species)
             && (needs.labels().all(|it| self.labels.contains(it)) || planted(Bug::IgnoredLabels))
+            && (!needs.is_durable() || self.is_durable(needs.species))
+    }
+
+    /// Whether the nest runs this species, and keeps its birds in a store.
+    pub fn is_durable(&self, species: SpeciesId) -> bool {
+        self.durable.contains(&species)
+    }
+
+    /// Whether the nest runs this species without a store.
+    pub(crate) fn is_plain(&self, species: SpeciesId) -> bool {
+        self.species.contains(&species) && !self.is_durable(species)
     }
 
     /// Adds everything that determines eligibility to a hash.
     pub(super) fn hash_into(&self, hash: &mut Xxh3) {
         hash.update(&(self.species.len() as u64).to_le_bytes());
         self.species.iter().for_each(|species| hash.update(&species.0.to_le_bytes()));
-        for label in &self.labels {
+        for label in &self.wire_labels() {
             hash.update(label.as_bytes());
             hash.update(b"\n");
         }
         hash.update(&[0]);
     }
+
+    fn wire_labels(&self) -> BTreeSet<String> {
+        let reserved = self.durable.iter().map(|&species| durable_label(species));
+        self.labels.iter().cloned().chain(reserved).collect()
+    }
+}
+
+/// A [`Profile`] as it is sent. Durable species are labels here, because nests of version 0.1.1
+/// must compute the same placement, and know only species and labels.
+#[derive(Serialize, Deserialize)]
+struct WireProfile {
+    species: BTreeSet<SpeciesId>,
+    labels: BTreeSet<String>,
+    zone: Option<String>,
+    keeps_plain_ring: bool,
+    version: u64,
+}
+
+impl From<Profile> for WireProfile {
+    fn from(profile: Profile) -> Self {
+        let labels = profile.wire_labels();
+        let Profile { species, zone, keeps_plain_ring, version, .. } = profile;
+        Self { species, labels, zone, keeps_plain_ring, version }
+    }
+}
+
+impl From<WireProfile> for Profile {
+    fn from(wire: WireProfile) -> Self {
+        let WireProfile { species, mut labels, zone, keeps_plain_ring, version } = wire;
+        let mut durable = species.clone();
+        durable.retain(|&species| labels.remove(&durable_label(species)));
+        Self { species, durable, labels, zone, keeps_plain_ring, version }
+    }
+}
+
+/// Prefix of the reserved label of a durable species. Users' labels have no control characters, so
+/// none begins like this.
+const DURABLE: &str = "\u{1}durable:";
+
+fn durable_label(species: SpeciesId) -> String {
+    format!("{DURABLE}{:016x}", species.0)
 }
 
 /// Prefix of a bird's stored arguments if the bird needs labels. The labels follow, one per line,
@@ -66,9 +121,15 @@ impl<'a> Needs<'a> {
 
     /// The nest labels required by the bird's start request.
     pub fn labels(self) -> impl Iterator<Item = &'a str> {
-        self.labels.lines()
+        self.labels.lines().filter(|label| !label.starts_with(DURABLE))
     }
 
+    /// Whether the bird may run only on nests that keep its species in a store.
+    pub fn is_durable(self) -> bool {
+        self.labels.lines().any(|label| label.starts_with(DURABLE))
+    }
+
+    /// Whether the bird needs more than its species: labels, or a store.
     pub(crate) const fn has_labels(self) -> bool {
         !self.labels.is_empty()
     }
@@ -87,10 +148,57 @@ pub fn with_labels(args: Bytes, labels: &[String]) -> Bytes {
     [LABELLED, labels.join("\n").as_bytes(), &[0], &args].concat().into()
 }
 
+/// Returns a bird's stored arguments with the need for a store added: see [`Needs::is_durable`].
+pub(crate) fn with_need_for_store(species: SpeciesId, args: &Bytes) -> Bytes {
+    let labels = Needs::new(species, args).labels().map(String::from);
+    let labels: Vec<_> = labels.chain([durable_label(species)]).collect();
+    with_labels(without_labels(args), &labels)
+}
+
 /// Returns the user's part of a bird's stored arguments.
 pub(crate) fn without_labels(args: &Bytes) -> Bytes {
     match labels_in(args) {
         Some(labels) => args.slice(LABELLED.len() + labels.len() + 1..),
         None => args.clone(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::placement::profile::*;
+
+    const ROOM: SpeciesId = SpeciesId(0xab);
+    const ROOM_LABEL: &str = "\u{1}durable:00000000000000ab";
+
+    fn host(labels: &[&str], durable: &[SpeciesId]) -> Profile {
+        Profile {
+            species: [ROOM, SpeciesId(7)].into(),
+            durable: durable.iter().copied().collect(),
+            labels: labels.iter().map(|&it| it.into()).collect(),
+            ..Profile::default()
+        }
+    }
+
+    #[test]
+    fn a_durable_species_is_sent_and_hashed_as_the_label_that_older_nests_see() {
+        let (typed, spelled) = (host(&["gpu"], &[ROOM]), host(&["gpu", ROOM_LABEL], &[]));
+        let sent = |profile| rmp_serde::to_vec_named(profile).unwrap();
+        let hash = |profile: &Profile| {
+            let mut hash = Xxh3::new();
+            profile.hash_into(&mut hash);
+            hash.digest()
+        };
+        assert_eq!((sent(&typed), hash(&typed)), (sent(&spelled), hash(&spelled)));
+        assert_eq!(rmp_serde::from_slice::<Profile>(&sent(&spelled)).unwrap(), typed);
+    }
+
+    #[test]
+    fn the_need_for_a_store_is_no_label_of_the_user_and_only_durable_hosts_meet_it() {
+        let args = with_need_for_store(ROOM, &with_labels("args".into(), &["gpu".into()]));
+        assert_eq!(args, with_labels("args".into(), &["gpu".into(), ROOM_LABEL.into()]));
+        let needs = Needs::new(ROOM, &args);
+        assert_eq!(needs.labels().collect::<Vec<_>>(), ["gpu"]);
+        assert!(host(&["gpu"], &[ROOM]).meets(needs));
+        assert!(!host(&["gpu"], &[SpeciesId(7)]).meets(needs));
     }
 }

@@ -17,7 +17,8 @@ pub(crate) fn own_profile(me: &Me, config: &Config) -> Option<Arc<Profile>> {
     let (labels, zone) = (me.hosting.labels.clone(), me.hosting.zone.clone());
     let mut species = me.species.clone();
     species.retain(|&id| me.hosting.rules(id).labels.iter().all(|&it| labels.contains(it)));
-    let profile = Profile { species, labels, zone, ..Profile::default() };
+    let durable = species.iter().copied().filter(|&id| me.hosting.rules(id).durable).collect();
+    let profile = Profile { species, durable, labels, zone, ..Profile::default() };
     config.features.has(Features::PROFILES).then(|| Arc::new(profile))
 }
 
