@@ -106,9 +106,9 @@
 // - `flock`: the type `Flock`. Most of its methods are in `api`.
 // - `delivery`: the data plane, which carries a message to an inbox or a link.
 // - `durable`: commits the state of durable birds, and holds their answers until then.
-// - `store`: the databases that keep durable birds.
 // - `codec`: encodes and decodes messages.
 // - `transport`: the connections between nests. `security`: keys, certificates and encryption.
+// - `directory`: the store's table of nests. `store`: the databases that keep durable birds.
 // - `spans`: the spans for traces.
 // - `runtime`: the sockets, threads and clock of a nest, real or simulated. `error`: the errors
 //   that programs see.
@@ -120,6 +120,7 @@ mod calls;
 mod codec;
 mod control;
 mod delivery;
+mod directory;
 mod durable;
 mod error;
 mod flock;

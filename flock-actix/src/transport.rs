@@ -1,5 +1,5 @@
-//! Links: the connections between nests, and the frames that are sent over them. Uses `runtime` and
-//! `security`, and calls the layers above through the traits in `interface`.
+//! Links: the connections between nests, and the frames that are sent over them. Uses `runtime`,
+//! `security` and `directory`, and calls the layers above through the traits in `interface`.
 //!
 //! Two nests have one control link, which either of them may dial. Each nest also dials data links
 //! for its own calls.
@@ -9,7 +9,8 @@
 //! - `dial`, `accept`: outgoing and incoming connections. `dial_failure`: why a dial failed.
 //!   `half_open`: limits for connections that haven't completed the handshake.
 //! - `handshake`: a new connection, and its encryption. `hello`: the frames with which two nests
-//!   introduce themselves. `admission`: whether a peer is admitted.
+//!   introduce themselves. `admission`: whether a peer is admitted. `store_check`: whether it has
+//!   the same store.
 //! - `send_buffer`: appends frames to a link, and writes them in batches. `reader`: dispatches
 //!   received frames. `frame`: splits a byte stream into frames.
 //! - `keep_alive`: notices dead connections.
@@ -34,6 +35,7 @@ mod log_limiter;
 mod partition;
 mod reader;
 mod send_buffer;
+mod store_check;
 #[cfg(test)]
 mod tests;
 

@@ -30,3 +30,4 @@ mod room;
 mod router;
 mod runtimes;
 mod standby;
+mod stores;

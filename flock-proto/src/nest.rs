@@ -116,6 +116,7 @@ impl Nest {
             Input::DialFailed { address, how, why } => {
                 self.on_dial_failed(&address, how, why);
             }
+            Input::Hints(addresses) => self.on_hints(addresses),
             Input::Outdated { above } => self.on_outdated(above),
             Input::NameTaken { soon_free, silent_for } => self.on_name_taken(soon_free, silent_for),
             Input::Start { req, name, species, args, or_get, deadline } => {

@@ -9,6 +9,7 @@ mod direct;
 mod features;
 mod fences;
 mod groundings;
+mod hints;
 mod leaving;
 mod many;
 mod membership;

@@ -28,11 +28,13 @@ use tracing::Instrument;
 use crate::bird::Bird;
 use crate::calls::router::Router;
 use crate::control::core_handle::{Core, NestParts};
+use crate::control::directory;
 use crate::control::events::{Events, Hub};
 use crate::control::nest_actor::NestActor;
 use crate::delivery::receive::FrameReceiver;
 use crate::delivery::species::SpeciesTable;
 use crate::delivery::{DataPlane, Settings};
+use crate::directory::Directory;
 use crate::error::StartError;
 use crate::flock::Flock;
 use crate::runtime::clock::{Clock, SystemClock};
@@ -106,6 +108,8 @@ pub struct Builder {
     idle_times: Vec<(&'static str, Duration)>,
     hosting: flock_proto::Hosting,
     store: Option<StoreSource>,
+    /// Set during the start, if the nest has a store.
+    directory: Option<Arc<Directory>>,
     duplicate: Option<&'static str>,
     weight: u32,
     workers: usize,
@@ -135,6 +139,7 @@ impl Builder {
             seeds: Vec::new(),
             species: SpeciesTable::default(),
             store: None,
+            directory: None,
             duplicate: None,
             idle_times: Vec::new(),
             hosting: flock_proto::Hosting::default(),
@@ -481,6 +486,10 @@ impl Builder {
         NestName::new(&advertised)?;
         #[cfg(feature = "http")]
         let http = self.prepare_http()?;
+        if let Some(store) = store.clone() {
+            let address = networked.then(|| advertised.clone());
+            self.enter_directory(store, &threads.executors, &name, address).await?;
+        }
         let ((joining, joined), has_threads) = (oneshot::channel(), self.host.has_threads());
         let named = (name, advertised);
         let flock = self.start_parts(threads, listener, address, named, store, joining).await?;
@@ -488,6 +497,9 @@ impl Builder {
         http.start(&flock)?;
         let joined = joined.await.unwrap_or(Err(StartError::Closed));
         if joined.is_err() && has_threads {
+            if let Some(core) = flock.core() {
+                core.withdraw().await;
+            }
             // Waits until the ports are free, so that the caller can try again at once.
             flock.shut_down().await;
         }
@@ -516,6 +528,7 @@ impl Builder {
         let parts = NestParts {
             links: Arc::downgrade(&links),
             plane: Arc::downgrade(&plane),
+            directory: links.directory().cloned(),
             threads,
             router,
             address,
@@ -576,6 +589,7 @@ impl Builder {
             keys: self.keys.clone().and_then(Keyring::new),
             #[cfg(feature = "tls")]
             tls: self.tls.clone(),
+            directory: self.directory,
             reads_traces: self.config.features != Features::NONE,
             loopback_only,
             clock,
@@ -590,6 +604,7 @@ impl Builder {
         if self.host.has_threads() {
             let _ = plane.side_thread.set(executors.at(None).clone());
         }
+        directory::start(&core, &links, &executors, listener.is_some());
         if let Some(listener) = listener {
             links.accept(listener);
             links.keep_alive();

@@ -17,6 +17,7 @@ use crate::control::leave::Leave;
 use crate::control::nest_actor::{NestActor, Wake};
 use crate::control::status::Status;
 use crate::delivery::DataPlane;
+use crate::directory::Directory;
 use crate::error::RequestError;
 use crate::runtime::clock::Clock;
 use crate::runtime::lock;
@@ -104,6 +105,7 @@ pub(crate) type Answered = Vec<(usize, ReqId, Answer)>;
 pub(crate) struct NestParts {
     pub(crate) links: Weak<Links>,
     pub(crate) plane: Weak<DataPlane>,
+    pub(crate) directory: Option<Arc<Directory>>,
     pub(crate) threads: Threads,
     pub(crate) router: Addr<Router>,
     pub(crate) address: Option<SocketAddr>,

@@ -95,6 +95,7 @@ impl Core {
             links.wait_to_leave(CLOSING_TIMEOUT, move || plane.has_waiting_messages()).await;
         }
         self.close();
+        self.withdraw().await;
         tracing::info!(
             left_behind = left_behind.len(),
             "this nest has left the flock (left_behind counts the birds that no nest took over)"

@@ -241,6 +241,7 @@ fn links(out: &mut Writer<'_>, links: &Links, plane: &DataPlane, core: &Counters
         "name_taken",
         "clock",
         "too_many_links",
+        "other_store",
         "handshake",
     ];
     let rows = reasons.into_iter().map(|it| ([it], refusals.get(it).copied().unwrap_or(0)));

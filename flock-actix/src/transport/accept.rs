@@ -92,7 +92,11 @@ impl Links {
         }
         let named = connection.incoming.check_name(&hello.nest);
         let named = named.map_err(|why| Refusal::new(Reason::OTHER_NAME, why));
-        if let Err(refusal) = named.and_then(|()| self.admit(&hello)) {
+        let admitted = match named {
+            Ok(()) => self.admit_with_store(&hello).await,
+            refused => refused,
+        };
+        if let Err(refusal) = admitted {
             if refusal.code == Reason::CLOCK && has_hung_up(&mut connection) {
                 // Don't report clock skew if the peer has already hung up. This process was
                 // probably suspended while the hello waited in the socket's buffer. That makes the

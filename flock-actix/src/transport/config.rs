@@ -1,7 +1,9 @@
 //! The settings of the links.
 
+use std::sync::Arc;
 use std::time::Duration;
 
+use crate::directory::Directory;
 use crate::runtime::clock::Clock;
 #[cfg(feature = "tls")]
 use crate::security::certificates::Tls;
@@ -16,6 +18,8 @@ pub(crate) struct LinkConfig {
     /// Peers must have a certificate from this authority. `None`: links don't use TLS.
     #[cfg(feature = "tls")]
     pub(crate) tls: Option<Tls>,
+    /// Peers that have a store must have a row here. `None`: this nest has no store.
+    pub(crate) directory: Option<Arc<Directory>>,
     /// Only dial addresses of this machine.
     pub(crate) loopback_only: bool,
     /// Whether this nest's hello asks peers to send trace contexts.
@@ -61,6 +65,7 @@ impl Default for LinkConfig {
             keys: None,
             #[cfg(feature = "tls")]
             tls: None,
+            directory: None,
             loopback_only: true,
             handshake: Duration::from_secs(3),
             control_limit: 32 << 20,

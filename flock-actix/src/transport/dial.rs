@@ -176,6 +176,9 @@ impl Links {
                 DialFailed::Handshake(HandshakeError::Distrusted(why)) => {
                     self.refused("credentials", peer, why.clone())
                 }
+                DialFailed::Unfit(Refusal { code, why, .. }) => {
+                    self.refused(code.label(), peer, why.clone());
+                }
                 DialFailed::Refused(Refusal { code: Reason::CROWDED, .. }) => {}
                 // Report a refusal for clock skew only once per address, because a clock may stay
                 // wrong for days.
@@ -293,6 +296,7 @@ impl Links {
                 if by.nonce == hello.nonce && by.flock == hello.flock =>
             {
                 connection.incoming.check_name(&by.nest).map_err(HandshakeError::Distrusted)?;
+                self.check_store(&by).await.map_err(DialFailed::Unfit)?;
                 self.partition.healed(by.nest.as_str()).await;
                 // The welcome's own `link` field doesn't matter: this nest decided the link's kind
                 // when it dialled.

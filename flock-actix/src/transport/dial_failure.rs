@@ -19,6 +19,9 @@ pub(super) enum DialFailed {
     /// The other nest refused this nest's hello.
     #[error("{}", explain(.0))]
     Refused(Refusal),
+    /// The other nest sent its welcome, but this nest refuses it.
+    #[error("{}", .0.why)]
+    Unfit(Refusal),
 }
 
 fn explain(Refusal { code, why, .. }: &Refusal) -> String {
@@ -40,6 +43,7 @@ impl DialFailed {
         match self {
             Self::Network(e) if e.kind() == io::ErrorKind::ConnectionRefused => DialFailure::Closed,
             Self::Handshake(Mismatch(_) | Refused(_) | Distrusted(_)) => DialFailure::Barred,
+            Self::Unfit(_) => DialFailure::Barred,
             Self::Network(_) | Self::Handshake(_) => DialFailure::Other,
             Self::Refused(Refusal { code, .. }) => match *code {
                 Reason::MYSELF => DialFailure::Myself,

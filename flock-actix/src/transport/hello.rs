@@ -66,6 +66,9 @@ pub(crate) struct Hello {
     /// Whether the sender can read frames with trace contexts.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) traces: bool,
+    /// The id of the sender's row in its store's table of nests. `None` if it has no store.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) store: Option<u64>,
 }
 
 /// A numeric code that says why a nest refuses a link. Later versions may add codes.
@@ -94,6 +97,8 @@ impl Reason {
     pub(crate) const OTHER_NAME: Self = Self(9);
     /// The refusing nest has reached its maximum number of links.
     pub(crate) const CROWDED: Self = Self(10);
+    /// The peer has a store, but its row isn't in the refusing nest's store.
+    pub(crate) const OTHER_STORE: Self = Self(11);
 
     /// The reason as a label for metrics.
     pub(super) const fn label(self) -> &'static str {
@@ -104,6 +109,7 @@ impl Reason {
             Self::CLOCK => "clock",
             Self::OTHER_NAME => "credentials",
             Self::CROWDED => "too_many_links",
+            Self::OTHER_STORE => "other_store",
             _ => "handshake",
         }
     }
@@ -239,6 +245,7 @@ impl Identity {
             workers: self.workers,
             worker: None,
             traces: false,
+            store: None,
         }
     }
 }

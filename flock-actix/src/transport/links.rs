@@ -22,6 +22,7 @@ use crate::transport::link_choice::LinkTable;
 use crate::transport::log_limiter::LogLimiter;
 use crate::transport::partition::Partition;
 use crate::transport::send_buffer::{SendBuffer, WriteCounts};
+use crate::transport::store_check::Unproven;
 
 /// A leaving nest shuts down only after the conditions of `wait_to_leave` have held continuously
 /// for this many milliseconds. The delay gives peers time to finish opening a link.
@@ -44,6 +45,7 @@ pub(crate) struct Links {
     pub(super) outgoing: ArcSwap<LinkTable>,
     pub(super) open: Mutex<OpenLinks>,
     pub(super) clock: Mutex<ClockOffsets>,
+    pub(super) unproven: Mutex<Unproven>,
     pub(crate) counts: LinkCounts,
     /// Counts the writes to data links, and their bytes.
     pub(crate) written: Arc<WriteCounts>,
@@ -108,6 +110,7 @@ impl Links {
             outgoing: ArcSwap::default(),
             open: Mutex::default(),
             clock: Mutex::default(),
+            unproven: Mutex::default(),
             counts: LinkCounts::default(),
             written: Arc::default(),
             refused_peers: LogLimiter::new(now),
@@ -219,6 +222,7 @@ impl Links {
         let clock = self.stamp(lock(&self.clock).ahead);
         let mut hello = lock(&self.me).hello(link, clock, nonce);
         hello.traces = self.config.reads_traces;
+        hello.store = self.directory().map(|directory| directory.id());
         hello
     }
 

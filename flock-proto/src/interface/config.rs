@@ -78,6 +78,9 @@ pub struct Config {
     /// Whether this nest may form a flock alone when it can't reach any other nest. This doesn't
     /// affect nests that start together: if they reach each other, they form a flock either way.
     pub founds: bool,
+    /// Whether the nest has a store. It then waits for [`Input::Hints`](crate::Input::Hints) before
+    /// it forms a flock, and doesn't join a flock in which a member refuses its links.
+    pub has_store: bool,
     /// How long nests that start together wait for each other before one of them forms the flock.
     pub gather_for: Duration,
     /// How long a nest that leaves may take to hand over its birds. Then it ends the remaining
@@ -279,6 +282,7 @@ impl Default for Config {
             wait_for_name: Duration::from_secs(60),
             ask_name_every: Duration::from_millis(250),
             founds: true,
+            has_store: false,
             gather_for: Duration::from_millis(200),
             leave_for: Duration::from_secs(30),
             end_for: Duration::from_secs(1),

@@ -69,6 +69,10 @@ pub enum Input {
         /// The error message.
         why: String,
     },
+    /// The addresses of the other nests that have recently announced themselves in this nest's
+    /// store, the most recent first. They replace all earlier hints, and expire unless they are
+    /// repeated every few seconds. Only the first [`MAX_HINTS`](crate::MAX_HINTS) are used.
+    Hints(Vec<String>),
     /// A handshake showed that the peer knows a greater incarnation (`NestId`) under this nest's
     /// name. This nest must choose a new incarnation.
     Outdated {

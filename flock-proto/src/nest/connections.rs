@@ -4,9 +4,11 @@
 //!   a broken link is dead.
 //! - `pings.rs`: measuring round-trip times and clock offsets.
 //! - `seeds.rs`: when an address is dialled again, and what happens if no seed accepts this nest.
+//! - `hints.rs`: addresses from the store, which are seeds for a while.
 //!
 //! Other files ask [`Connections`] which nests are linked.
 
+pub(crate) mod hints;
 pub(crate) mod links;
 mod pings;
 pub(crate) mod seeds;
@@ -15,6 +17,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use crate::collections::nest_map::NestMap;
+use crate::nest::connections::hints::Hints;
 use crate::nest::connections::links::{Death, Link};
 use crate::nest::connections::seeds::Failure;
 use crate::{NestId, NestName, Time};
@@ -30,6 +33,7 @@ pub(crate) struct Connections {
     /// The nest that answered at each seed's address. It may advertise itself under another
     /// address.
     found_at: BTreeMap<String, NestName>,
+    hints: Hints,
     /// The backoff for repeating [`Event::Alone`](crate::Event::Alone), as
     /// `(earliest time of the next event, pause after that event)`.
     reminder: Option<(Time, Duration)>,

@@ -77,7 +77,7 @@ impl World {
         let build = self.build(host);
         let (spread, on_demand) = (build.zone.is_some(), self.variety.on_demand);
         let rules =
-            SpeciesRules { labels: &[], spread, on_demand, sleeps: on_demand, durable: false };
+            SpeciesRules { spread, on_demand, sleeps: on_demand, ..SpeciesRules::default() };
         let hosting = Hosting {
             labels: build.gpu.then(|| GPU.into()).into_iter().collect(),
             zone: build.zone.map(|zone| zone.to_string()),

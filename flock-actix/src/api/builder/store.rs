@@ -3,13 +3,16 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use flock_proto::NestName;
+
 use crate::control::core_handle::Core;
 use crate::delivery::DataPlane;
+use crate::directory::Directory;
 use crate::durable::storage::Storage;
 use crate::runtime::clock::{Clock, SystemClock};
 use crate::runtime::threads::Executors;
 use crate::sleepers;
-use crate::store::{Store, StoreErrorKind, StoreSource};
+use crate::store::{NestRow, Store, StoreError, StoreErrorKind, StoreSource};
 use crate::{Builder, StartError};
 
 /// How long a starting nest tries to reach a store that is away. A database that starts together
@@ -20,7 +23,8 @@ const OPEN_EVERY: Duration = Duration::from_millis(250);
 
 impl Builder {
     /// Sets the store for [durable](crate::Stored) birds: a URL, or a [`Store`] of your own. All
-    /// nests of a flock that have a store need the same one.
+    /// nests of a flock that have a store need the same one. They find each other through it, so
+    /// they need no [seeds](Self::seeds).
     ///
     /// | URL | feature | for |
     /// |---|---|---|
@@ -49,13 +53,36 @@ impl Builder {
             (None, None) => Ok(None),
         }
     }
+
+    /// Writes this nest's row into the opened store, and reads the other nests' rows.
+    pub(super) async fn enter_directory(
+        &mut self,
+        store: Arc<dyn Store>,
+        executors: &Executors,
+        name: &NestName,
+        address: Option<String>,
+    ) -> Result<(), StartError> {
+        let row = NestRow { id: self.host.seed(name.as_str()), name: name.to_string(), address };
+        let directory = Arc::new(Directory::new(store, self.flock.clone(), row));
+        (self.directory, self.config.has_store) = (Some(directory.clone()), true);
+        let entered = async move { with_patience(|| directory.enter()).await };
+        executors.at(None).spawn(entered).await.unwrap_or(Err(StartError::Closed))
+    }
 }
 
 /// Opens the store. Must run on a tokio runtime.
 pub(super) async fn open(store: Arc<dyn Store>) -> Result<(), StartError> {
+    with_patience(|| store.open()).await
+}
+
+/// Repeats an operation while the store is away, for up to [`OPEN_WITHIN`].
+async fn with_patience<F>(operation: impl Fn() -> F) -> Result<(), StartError>
+where
+    F: Future<Output = Result<(), StoreError>>,
+{
     let begun = tokio::time::Instant::now();
     loop {
-        let Err(error) = store.open().await else { return Ok(()) };
+        let Err(error) = operation().await else { return Ok(()) };
         let may_pass =
             matches!(error.kind(), StoreErrorKind::Unavailable | StoreErrorKind::OutcomeUnknown);
         if !may_pass || begun.elapsed() >= OPEN_WITHIN {

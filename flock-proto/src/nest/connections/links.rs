@@ -44,6 +44,7 @@ impl Nest {
                 self.dial(&address);
             }
         }
+        self.dial_hints();
     }
 
     pub(crate) fn dial(&mut self, address: &str) {
@@ -270,6 +271,7 @@ impl Nest {
         for address in wanted {
             self.dial(&address);
         }
+        self.dial_hints();
         let strangers = self.connections.links.iter();
         let strangers = strangers.filter(|(id, _)| !self.swim.alive().contains(id));
         let strangers = strangers.map(|(id, link)| (*id, link.peer.name.clone()));

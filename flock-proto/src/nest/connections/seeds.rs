@@ -1,10 +1,11 @@
 //! Backoff for redialling an address after a failure, and handling of the case that no seed accepts
 //! this nest.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use crate::nest::Nest;
-use crate::{DialFailure, Effect, Event, NestState, Time};
+use crate::{DialFailure, Effect, Event, NestId, NestState, Time};
 
 /// Pause before a joining nest dials a seed again after a failure. The pause doubles with each
 /// further failure, up to [`Config::redial_every`](crate::Config::redial_every). It is short at
@@ -60,9 +61,65 @@ impl Nest {
         self.remind_of_seeds();
     }
 
+    pub(crate) fn on_hints(&mut self, addresses: Vec<String>) {
+        let others = addresses.into_iter().filter(|address| *address != self.me.address);
+        self.connections.hints.renew(self.now, others);
+        self.dial_hints();
+    }
+
+    /// Dials the hints that may lead to nests which this nest doesn't know.
+    pub(super) fn dial_hints(&mut self) {
+        if self.asks_for_name_later() || self.state == NestState::Leaving {
+            return;
+        }
+        // `redial` takes care of known nests, and leaves out those that have said goodbye.
+        let is_known = |address: &str| self.roster.cards().any(|card| *card.address == *address);
+        let is_wanted = |address: &&String| {
+            !self.is_linked_at(address) && (self.state == NestState::Joining || !is_known(address))
+        };
+        let hints = self.connections.hints.addresses(self.now);
+        for address in hints.filter(is_wanted).cloned().collect::<Vec<_>>() {
+            self.dial(&address);
+        }
+    }
+
+    fn is_linked_at(&self, address: &str) -> bool {
+        self.connections.links.values().any(|link| link.peer.address == address)
+    }
+
+    /// Until when this nest must not form a flock, because a hint may lead to one.
+    pub(crate) fn awaits_hints_until(&self) -> Time {
+        if !self.config.has_store {
+            return Time::default();
+        }
+        let is_definite = |failure: &Failure| {
+            matches!(failure.how, DialFailure::Closed | DialFailure::Myself | DialFailure::Barred)
+        };
+        self.connections.hints.awaited_until(self.joining.since(), |address| {
+            self.is_linked_at(address)
+                || self.connections.failed.get(address).is_some_and(is_definite)
+        })
+    }
+
+    /// The seeds, and the hints whose nests are alive. Failures of other hints aren't reported.
+    fn reported_seeds(&self) -> impl Iterator<Item = &String> {
+        let hints = self.connections.hints.lasting(self.now);
+        self.me.seeds.iter().chain(hints.filter(|hint| !self.me.seeds.contains(hint)))
+    }
+
+    fn failure_at<'a>(&'a self, address: &'a String) -> Option<(&'a String, &'a Failure)> {
+        Some((address, self.connections.failed.get(address)?))
+    }
+
+    /// The seeds and hints whose last dial failed.
+    fn failed_seeds_and_hints(&self) -> impl Iterator<Item = (&String, &Failure)> {
+        let hints = self.connections.hints.addresses(self.now);
+        self.failed_seeds().chain(hints.filter_map(|hint| self.failure_at(hint)))
+    }
+
     /// The seeds whose last dial failed.
     fn failed_seeds(&self) -> impl Iterator<Item = (&String, &Failure)> {
-        self.me.seeds.iter().filter_map(|seed| Some((seed, self.connections.failed.get(seed)?)))
+        self.me.seeds.iter().filter_map(|seed| self.failure_at(seed))
     }
 
     /// Whether the last dial of this address showed that no process listens there.
@@ -72,7 +129,7 @@ impl Nest {
 
     /// Lists the seeds that lead to other nests, each with the result of its last dial.
     pub fn other_seeds(&self) -> Vec<(String, String)> {
-        let others = self.me.seeds.iter().filter(|&seed| *seed != self.me.address);
+        let others = self.reported_seeds().filter(|&seed| *seed != self.me.address);
         let others = others.filter_map(|seed| match self.connections.failed.get(seed) {
             Some(failure) if failure.how == DialFailure::Myself => None,
             Some(failure) => Some((seed.clone(), failure.why.clone())),
@@ -111,7 +168,7 @@ impl Nest {
         if self.state != NestState::Joining || self.asks_for_name_later() {
             return;
         }
-        let failed = self.failed_seeds().map(|(seed, failure)| (seed.clone(), failure.retry_at));
+        let failed = self.failed_seeds_and_hints().map(|(seed, it)| (seed.clone(), it.retry_at));
         for (seed, again) in failed.collect::<Vec<_>>() {
             if again <= self.now {
                 self.dial(&seed);
@@ -135,7 +192,8 @@ impl Nest {
         {
             return;
         }
-        let failed = self.failed_seeds().filter(|(_, it)| it.how != DialFailure::Myself);
+        let failed = self.reported_seeds().filter_map(|seed| self.failure_at(seed));
+        let failed = failed.filter(|(_, it)| it.how != DialFailure::Myself);
         let why: Vec<_> = failed.map(|(seed, it)| format!("{seed}: {}", it.why)).collect();
         if !why.is_empty() {
             self.connections.reminder = Some((self.now + pause, (pause * 2).min(LAST_REMINDER)));
@@ -159,12 +217,43 @@ impl Nest {
         if self.joining.is_renewed() || (self.config.founds && !refused) {
             return true;
         }
+        let failed = self.failed_seeds_and_hints();
+        self.give_up(failed.map(|(seed, failure)| (seed.clone(), failure.why.clone())).collect());
+        false
+    }
+
+    /// Fails the join. `seeds` has the reason for each address.
+    pub(crate) fn give_up(&mut self, seeds: BTreeMap<String, String>) {
         if !std::mem::replace(&mut self.connections.gave_up, true) {
-            let failed = self.failed_seeds();
-            let seeds = failed.map(|(seed, failure)| (seed.clone(), failure.why.clone())).collect();
             self.out.push(Effect::NotJoined { seeds });
         }
-        false
+    }
+
+    /// Whether this joining nest may come up among these members, as far as their stores go.
+    ///
+    /// Only a handshake shows that two nests share a store, and a nest without a store would relay
+    /// between two that don't. So a nest with a store waits for the result of dialling each member,
+    /// and gives up if one refuses it.
+    pub(crate) fn may_share_store_with(&mut self, members: &[NestId]) -> bool {
+        if !self.config.has_store || self.joining.is_renewed() {
+            return true;
+        }
+        let unlinked = members.iter().filter(|&&id| !self.connections.is_linked(id));
+        let cards = unlinked.filter_map(|&id| self.roster.card(id));
+        let addresses: Vec<String> = cards.map(|card| card.address.to_string()).collect();
+        let failed = addresses.iter().filter_map(|address| self.failure_at(address));
+        let barred = failed.filter(|(_, failure)| failure.how == DialFailure::Barred);
+        let barred: BTreeMap<_, _> = barred.map(|(at, it)| (at.clone(), it.why.clone())).collect();
+        if !barred.is_empty() {
+            self.give_up(barred);
+            return false;
+        }
+        let is_open = |address: &&String| !self.connections.failed.contains_key(*address);
+        let open: Vec<&String> = addresses.iter().filter(is_open).collect();
+        for address in &open {
+            self.dial(address);
+        }
+        open.is_empty()
     }
 }
 

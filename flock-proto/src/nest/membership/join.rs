@@ -183,8 +183,9 @@ impl Nest {
             // yet. So also wait for the nests listed in the `Held` messages received so far.
             let held = ups.iter().filter_map(|id| self.joining.held.get(id));
             let needed = ups.iter().chain(held.flat_map(|held| &held.up));
-            return planted(Bug::UnheldJoiner)
+            let is_held = planted(Bug::UnheldJoiner)
                 || needed.filter(|id| **id != self.id).all(|id| self.is_held_by_up_nest(*id));
+            return self.may_share_store_with(&ups) && is_held;
         }
         let is_held_by_all = cards.iter().all(|card| self.is_held_by(card.id));
         let mut joining = cards.iter().filter(|card| card.state == NestState::Joining).peekable();
@@ -220,7 +221,7 @@ impl Nest {
     /// that a flock exists. Without the extra wait, several rejected nests could form a second
     /// flock together.
     fn is_time_to_form(&mut self, at: Time) -> bool {
-        let at = at.max(self.refused_until());
+        let at = at.max(self.refused_until()).max(self.awaits_hints_until());
         if self.now < at {
             self.timers.join = at;
         }

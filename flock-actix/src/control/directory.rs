@@ -1,0 +1,46 @@
+//! Connects the store's table of nests with the nest's core and its links.
+
+use std::sync::Arc;
+
+use flock_proto::Input;
+
+use crate::control::core_handle::Core;
+use crate::directory::Listing;
+use crate::runtime::threads::Executors;
+use crate::transport::Links;
+use crate::transport::interface::ControlSink;
+
+/// Keeps this nest's row fresh until the nest shuts down, and passes on what the table shows. Does
+/// nothing if the nest has no store. A nest that isn't `networked` gets no hints.
+pub(crate) fn start(core: &Arc<Core>, links: &Arc<Links>, executors: &Executors, networked: bool) {
+    let Some(directory) = links.directory().cloned() else { return };
+    let (core, links) = (core.clone(), Arc::downgrade(links));
+    let hints = move |listing: &Listing| {
+        Input::Hints(if networked { listing.addresses().to_vec() } else { Vec::new() })
+    };
+    core.on_input(hints(&directory.listing()));
+    // Not on the control thread, because a store may be a user's code.
+    executors.at(None).spawn(async move {
+        let maintained = directory.maintain(|listing| {
+            core.on_input(hints(listing));
+            if let Some(links) = links.upgrade() {
+                links.check_postponed(listing);
+            }
+        });
+        tokio::select! {
+            () = maintained => {}
+            () = core.closed() => {}
+        }
+    });
+}
+
+impl Core {
+    /// Removes this nest's row from the store, if it has one. Peers refuse the nest from then on.
+    pub(crate) async fn withdraw(&self) {
+        let Some(parts) = self.parts() else { return };
+        let Some(directory) = parts.directory.clone() else { return };
+        let withdrawn = async move { directory.withdraw().await };
+        // Ignore the error: it means that the data thread has ended.
+        let _ = parts.threads.executors.at(None).spawn(withdrawn).await;
+    }
+}

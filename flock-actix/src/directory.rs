@@ -1,0 +1,197 @@
+//! The store's table of nests, through which nests find each other and prove that they share a
+//! store. Uses `store` and `runtime`.
+//!
+//! Each nest writes a row with a random id before it dials or accepts, and names that id in its
+//! handshakes. A peer that can't see the row has another store. An id of the store itself wouldn't
+//! do, because a copy of a file has the same one.
+//!
+//! The table never decides who is alive: its rows are only addresses to try.
+//!
+//! - `listing`: what one reading of the table shows.
+
+mod listing;
+
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use flock_proto::NestName;
+use tokio::sync::{Notify, watch};
+use tokio::time::{sleep, timeout};
+
+pub(crate) use crate::directory::listing::Listing;
+use crate::runtime::lock;
+use crate::store::{MARKER_LIFE, NestRow, Store, StoreError, StoreErrorKind, StoreFuture};
+
+/// How often a nest renews its row, and how often it reads the table.
+const RENEW_EVERY: Duration = Duration::from_secs(2);
+
+/// The pause after each reading of the table, so that handshakes can't flood the store.
+const MIN_PAUSE: Duration = Duration::from_millis(10);
+
+/// How often a nest removes old rows of nests and old deletion markers.
+const EXPIRE_EVERY: Duration = Duration::from_secs(60);
+
+/// After this long, an operation counts as failed. A user's store may have no timeout of its own.
+const ANSWER_WITHIN: Duration = Duration::from_secs(5);
+
+/// How long a handshake waits for the store. Both nests may wait in turn, and a handshake has 3 s.
+const PROVE_WITHIN: Duration = Duration::from_secs(1);
+
+/// How long a nest that ends waits for the removal of its row. A row that stays does no harm.
+const WITHDRAW_WITHIN: Duration = Duration::from_secs(1);
+
+/// This nest's row in the table, and what it has read of the others.
+#[derive(Debug)]
+pub(crate) struct Directory {
+    store: Arc<dyn Store>,
+    flock: String,
+    row: NestRow,
+    /// Whether the row was withdrawn. Locked during each write, so that no renewal overtakes the
+    /// withdrawal.
+    is_withdrawn: tokio::sync::Mutex<bool>,
+    /// The last reading that succeeded.
+    listing: Mutex<Arc<Listing>>,
+    /// How many readings have begun. They don't overlap.
+    readings: AtomicU64,
+    /// The number of the last reading that has finished, and whether it succeeded.
+    last_reading: watch::Sender<(u64, bool)>,
+    reading_wanted: Notify,
+}
+
+/// Whether a peer's row is in this nest's store.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Proof {
+    Found,
+    Missing,
+    /// The store is away or slow.
+    Postponed,
+}
+
+impl Directory {
+    pub(crate) fn new(store: Arc<dyn Store>, flock: String, row: NestRow) -> Self {
+        Self {
+            store,
+            flock,
+            row,
+            is_withdrawn: tokio::sync::Mutex::new(false),
+            listing: Mutex::default(),
+            readings: AtomicU64::new(0),
+            last_reading: watch::Sender::new((0, true)),
+            reading_wanted: Notify::new(),
+        }
+    }
+
+    /// The id of this nest's row.
+    pub(crate) const fn id(&self) -> u64 {
+        self.row.id
+    }
+
+    /// The last reading of the table that succeeded.
+    pub(crate) fn listing(&self) -> Arc<Listing> {
+        lock(&self.listing).clone()
+    }
+
+    /// The names in the other nests' rows that were fresh at the last reading that succeeded. This
+    /// nest's own name is among them if another process has it, or had it a moment ago.
+    #[expect(dead_code, reason = "durable birds don't check for unknown nests yet")]
+    pub(crate) fn fresh_nests(&self) -> Arc<[NestName]> {
+        lock(&self.listing).names.clone()
+    }
+
+    /// Writes this nest's row, and then reads the others. Because of this order, of two nests that
+    /// start together at least one finds the other.
+    pub(crate) async fn enter(&self) -> Result<(), StoreError> {
+        self.announce().await?;
+        self.read().await.map(drop)
+    }
+
+    /// Renews this nest's row, reads the table and removes old rows, for ever. Passes each reading
+    /// to `on_listing`.
+    pub(crate) async fn maintain(&self, mut on_listing: impl FnMut(&Listing)) {
+        // Failures are only logged at debug level. An absent store is reported by the commits that
+        // it delays.
+        let log = |result: Result<(), StoreError>| {
+            if let Err(error) = result {
+                tracing::debug!(%error, "can't use the store's table of nests");
+            }
+        };
+        // Three loops, because a write that waits for the disk must not delay a handshake.
+        let renew = async {
+            loop {
+                sleep(RENEW_EVERY).await;
+                log(self.announce().await);
+            }
+        };
+        let read = async {
+            loop {
+                let _ = timeout(RENEW_EVERY, self.reading_wanted.notified()).await;
+                log(self.read().await.map(|listing| on_listing(&listing)));
+                sleep(MIN_PAUSE).await;
+            }
+        };
+        let expire = async {
+            loop {
+                log(in_time(self.store.expire(&self.flock, MARKER_LIFE)).await);
+                sleep(EXPIRE_EVERY).await;
+            }
+        };
+        tokio::join!(renew, read, expire);
+    }
+
+    /// Looks for the row with this id. Needs [`maintain`](Self::maintain) to run, but doesn't call
+    /// the store itself, so the control thread may await it.
+    pub(crate) async fn prove(&self, id: u64) -> Proof {
+        if self.listing().has(id) {
+            return Proof::Found;
+        }
+        // Only a reading that begins now counts. The row may be younger than the one in progress.
+        let (begun, mut last) =
+            (self.readings.load(Ordering::SeqCst), self.last_reading.subscribe());
+        self.reading_wanted.notify_one();
+        let next = async { last.wait_for(|(number, _)| *number > begun).await.map(|it| it.1) };
+        match timeout(PROVE_WITHIN, next).await {
+            Ok(Ok(true)) if self.listing().has(id) => Proof::Found,
+            Ok(Ok(true)) => Proof::Missing,
+            _ => Proof::Postponed,
+        }
+    }
+
+    /// Removes this nest's row for good.
+    pub(crate) async fn withdraw(&self) {
+        let withdrawn = async {
+            let mut is_withdrawn = self.is_withdrawn.lock().await;
+            *is_withdrawn = true;
+            self.store.withdraw(&self.flock, self.row.id).await
+        };
+        if !matches!(timeout(WITHDRAW_WITHIN, withdrawn).await, Ok(Ok(()))) {
+            tracing::debug!("this nest's row stays in the store until it expires");
+        }
+    }
+
+    async fn announce(&self) -> Result<(), StoreError> {
+        let is_withdrawn = self.is_withdrawn.lock().await;
+        if *is_withdrawn {
+            return Ok(());
+        }
+        in_time(self.store.announce(&self.flock, &self.row)).await
+    }
+
+    async fn read(&self) -> Result<Arc<Listing>, StoreError> {
+        let number = self.readings.fetch_add(1, Ordering::SeqCst) + 1;
+        let rows = in_time(self.store.nests(&self.flock)).await;
+        let listing = rows.map(|rows| Arc::new(Listing::new(rows, &self.row)));
+        if let Ok(listing) = &listing {
+            *lock(&self.listing) = listing.clone();
+        }
+        self.last_reading.send_replace((number, listing.is_ok()));
+        listing
+    }
+}
+
+async fn in_time<T>(operation: StoreFuture<'_, T>) -> Result<T, StoreError> {
+    timeout(ANSWER_WITHIN, operation).await.unwrap_or_else(|_| {
+        let text = format!("the store didn't answer within {ANSWER_WITHIN:?}");
+        Err(StoreError::new(StoreErrorKind::OutcomeUnknown, text))
+    })
+}

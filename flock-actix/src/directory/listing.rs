@@ -1,0 +1,95 @@
+//! What one reading of the table of nests shows. The rows are outside data: their number is
+//! limited, and their texts are checked.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+use flock_proto::{MAX_HINTS, NestName};
+
+use crate::store::{ListedNest, NestRow};
+
+/// A row is fresh for this long, so a nest may miss two renewals.
+const FRESH_FOR: Duration = Duration::from_secs(6);
+
+/// The maximum number of rows that are used. The youngest are taken, because a nest that crashes
+/// again and again leaves a row each time.
+const MAX_ROWS: usize = 1024;
+
+/// The rows of the other nests.
+#[derive(Debug, Default)]
+pub(crate) struct Listing {
+    /// Includes rows that aren't fresh: a nest that can't reach the store still shares it.
+    ids: BTreeSet<u64>,
+    /// The names in the fresh rows.
+    pub(super) names: Arc<[NestName]>,
+    addresses: Vec<String>,
+}
+
+impl Listing {
+    pub(super) fn new(mut rows: Vec<ListedNest>, own: &NestRow) -> Self {
+        rows.retain(|it| it.row.id != own.id);
+        rows.sort_by_key(|it| it.age);
+        rows.truncate(MAX_ROWS);
+        let fresh = || rows.iter().filter(|it| it.age < FRESH_FOR).map(|it| &it.row);
+        let mut seen = BTreeSet::new();
+        // An address is dialled and logged, so it is checked like the one in a hello. A row with
+        // this nest's address is from its previous run.
+        let addresses = fresh()
+            .filter_map(|row| row.address.as_ref())
+            .filter(|&it| NestName::new(it).is_ok() && Some(it) != own.address.as_ref())
+            .filter(|&it| seen.insert(it));
+        Self {
+            ids: rows.iter().map(|it| it.row.id).collect(),
+            names: fresh().filter_map(|row| NestName::new(&row.name).ok()).collect(),
+            addresses: addresses.take(MAX_HINTS).cloned().collect(),
+        }
+    }
+
+    pub(crate) fn has(&self, id: u64) -> bool {
+        self.ids.contains(&id)
+    }
+
+    /// The addresses in the fresh rows, the youngest first.
+    pub(crate) fn addresses(&self) -> &[String] {
+        &self.addresses
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::directory::listing::*;
+
+    fn row(id: u64, address: Option<&str>, millis: u64) -> ListedNest {
+        let row = NestRow { id, name: format!("nest-{id}"), address: address.map(Into::into) };
+        ListedNest { row, age: Duration::from_millis(millis) }
+    }
+
+    #[test]
+    fn only_fresh_valid_addresses_of_other_nests_are_hints() {
+        let own = row(1, Some("me:1"), 0);
+        let rows = vec![
+            own.clone(),
+            row(2, Some("me:1"), 10),
+            row(3, Some("older:1"), 5999),
+            row(4, Some("stale:1"), 6000),
+            row(5, None, 20),
+            row(6, Some("two\nlines:1"), 30),
+            row(7, Some("young:1"), 40),
+            row(8, Some("young:1"), 50),
+        ];
+        let listing = Listing::new(rows, &own.row);
+        assert_eq!(listing.addresses(), ["young:1", "older:1"]);
+        let names: Vec<_> = listing.names.iter().map(NestName::as_str).collect();
+        assert_eq!(names, ["nest-2", "nest-5", "nest-6", "nest-7", "nest-8", "nest-3"]);
+        assert!(listing.has(4) && !listing.has(1));
+    }
+
+    #[test]
+    fn of_a_huge_table_the_youngest_rows_are_used() {
+        let rows = (1..5000).map(|id| row(id, Some(&format!("host:{id}")), 5000 - id));
+        let listing = Listing::new(rows.collect(), &row(0, None, 0).row);
+        assert_eq!((listing.names.len(), listing.addresses().len()), (MAX_ROWS, MAX_HINTS));
+        assert!(listing.has(4999) && !listing.has(1));
+    }
+}
