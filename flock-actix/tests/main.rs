@@ -1,6 +1,7 @@
 //! Tests of the public API. They share one binary, because each extra binary slows the build.
 
 mod bad_input;
+mod becoming_durable;
 mod by_id;
 mod call_errors;
 mod calls;

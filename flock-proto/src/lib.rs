@@ -62,7 +62,7 @@ pub use crate::interface::demand::{
 pub use crate::interface::event::{Cause, Event, TooFew};
 pub use crate::interface::features::Features;
 pub use crate::interface::histogram::Histogram;
-pub use crate::interface::hosting::{Hosting, SpeciesRules};
+pub use crate::interface::hosting::{Exclusion, Hosting, SpeciesRules};
 pub use crate::interface::ids::{
     BirdName, Dot, Fence, Fingerprint, MessageId, NameError, NestId, NestName, ReqId, SpeciesId,
     hash64,

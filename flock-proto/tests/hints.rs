@@ -69,3 +69,8 @@ fn a_live_nest_that_cannot_be_reached_is_awaited_for_ten_seconds_and_then_report
         Run { up_at: Some(10), alone: true, not_joined: false }
     );
 }
+
+#[test]
+fn an_excluded_nest_never_founds_a_flock() {
+    assert_eq!(run(6, DialFailure::Excluded), Run { not_joined: true, ..Run::default() });
+}

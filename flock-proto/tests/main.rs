@@ -15,6 +15,7 @@ mod many;
 mod membership;
 mod outages;
 mod placement;
+mod plain_hosts;
 mod rebalancing;
 mod requests;
 mod retirement;

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use actix::fut;
 use actix::prelude::*;
-use flock_proto::{BirdName, Cause, Effect, Event, Input, Nest, NestState, Time, View};
+use flock_proto::{BirdName, Cause, Effect, Event, Exclusion, Input, Nest, NestState, Time, View};
 use tokio::sync::oneshot;
 
 use crate::control::core_handle::{Core, CoreMessage};
@@ -196,6 +196,7 @@ impl NestActor {
                 tracing::info!(%peer, "closing the links to this peer: {}", why.escape_debug());
                 self.links.disconnect(peer);
             }
+            Effect::Exclude { peer, why } => self.links.exclude(peer, self.explain(why)),
             Effect::Release { peer } => self.links.release(peer),
             Effect::NameTaken => {
                 self.end_joining(Err(StartError::NameTaken(self.plane.name.clone())))
@@ -267,6 +268,16 @@ impl NestActor {
             Effect::Publish(view) => self.publish(view),
             Effect::WallClock { ahead, system } => self.links.set_clock(ahead, system),
             other => tracing::error!(?other, "this driver doesn't know how to carry out an effect"),
+        }
+    }
+
+    /// Adds the name of the species, which the core doesn't know.
+    fn explain(&self, why: Exclusion) -> String {
+        let Exclusion::PlainHost(id) = why else { return why.to_string() };
+        match self.plane.species(id) {
+            // The name is cut, because a refusal must fit into a handshake frame.
+            Some(species) => format!("species {:.64}: {why}", species.name),
+            None => format!("species {:#018x}: {why}", id.0),
         }
     }
 

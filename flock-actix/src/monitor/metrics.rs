@@ -242,6 +242,7 @@ fn links(out: &mut Writer<'_>, links: &Links, plane: &DataPlane, core: &Counters
         "clock",
         "too_many_links",
         "other_store",
+        "not_durable",
         "handshake",
     ];
     let rows = reasons.into_iter().map(|it| ([it], refusals.get(it).copied().unwrap_or(0)));

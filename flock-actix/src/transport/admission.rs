@@ -2,12 +2,16 @@
 
 use std::time::Duration;
 
-use flock_proto::{Config, Hlc, NestState, Via};
+use flock_proto::{Config, Hlc, NestId, NestState, Via};
 
 use crate::runtime::lock;
 use crate::transport::frame::WIRE;
 use crate::transport::hello::{Hello, LinkKind, Reason, Refusal};
 use crate::transport::links::{Links, OpenLinks};
+
+/// The maximum number of excluded incarnations that are remembered. If the oldest comes again, the
+/// protocol core excludes it again.
+const MAX_EXCLUDED: usize = 1024;
 
 /// Offsets that convert the nest's monotonic [`Time`](flock_proto::Time) to wall-clock time for
 /// handshakes, in microseconds.
@@ -47,6 +51,7 @@ impl Links {
         if hello.nest == me.nest {
             return Err(self.namesake(hello));
         }
+        self.check_excluded(hello)?;
         let open = lock(&self.open);
         if open.count() >= self.config.most_links {
             return refuse(Reason::CROWDED, "this nest has too many links already".into());
@@ -67,6 +72,28 @@ impl Links {
             return refuse(Reason::BUSY, why.into());
         }
         Ok(())
+    }
+
+    /// Closes the links to a peer, and refuses it from now on. Applies
+    /// [`Effect::Exclude`](flock_proto::Effect::Exclude).
+    pub(crate) fn exclude(&self, peer: NestId, why: String) {
+        let mut open = lock(&self.open);
+        open.excluded.insert(peer, why);
+        if open.excluded.len() > MAX_EXCLUDED {
+            open.excluded.pop_first();
+        }
+        drop(open);
+        self.disconnect(peer);
+    }
+
+    /// Refuses an excluded peer, unless it has come up in this flock through other nests.
+    pub(super) fn check_excluded(&self, peer: &Hello) -> Result<(), Refusal> {
+        let Some(why) = lock(&self.open).excluded.get(&peer.id).cloned() else { return Ok(()) };
+        let state = self.view.load().member(peer.id).map(|member| member.state);
+        match state {
+            Some(NestState::Up | NestState::Leaving) => Ok(()),
+            _ => Err(Refusal::new(Reason::EXCLUDED, why)),
+        }
     }
 
     /// Returns the refusal for a peer that has this nest's own name.

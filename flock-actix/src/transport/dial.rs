@@ -184,7 +184,7 @@ impl Links {
                 // wrong for days.
                 DialFailed::Refused(Refusal { code: Reason::CLOCK, .. })
                     if !lock(&self.open).refused_for_clock.insert(address.clone()) => {}
-                _ if failed.how() == DialFailure::Barred => {
+                _ if matches!(failed.how(), DialFailure::Barred | DialFailure::Excluded) => {
                     let why = format!("this nest was refused: {failed}");
                     if let Some(why) = self.refused_by_peers.report(self.now(), why) {
                         self.control.on_event(Event::Refused { peer, why });
@@ -296,6 +296,7 @@ impl Links {
                 if by.nonce == hello.nonce && by.flock == hello.flock =>
             {
                 connection.incoming.check_name(&by.nest).map_err(HandshakeError::Distrusted)?;
+                self.check_excluded(&by).map_err(DialFailed::Unfit)?;
                 self.check_store(&by).await.map_err(DialFailed::Unfit)?;
                 self.partition.healed(by.nest.as_str()).await;
                 // The welcome's own `link` field doesn't matter: this nest decided the link's kind

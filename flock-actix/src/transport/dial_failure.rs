@@ -47,6 +47,7 @@ impl DialFailed {
             Self::Network(_) | Self::Handshake(_) => DialFailure::Other,
             Self::Refused(Refusal { code, .. }) => match *code {
                 Reason::MYSELF => DialFailure::Myself,
+                Reason::EXCLUDED => DialFailure::Excluded,
                 // These refusals can be temporary, so the next dial may succeed.
                 Reason::NAME_TAKEN | Reason::OUTDATED | Reason::BUSY => DialFailure::Other,
                 _ => DialFailure::Barred,
@@ -61,6 +62,8 @@ impl DialFailed {
         let mut others = kinds().filter(|how| *how != DialFailure::Myself).peekable();
         let how = if others.peek().is_none() {
             DialFailure::Myself
+        } else if kinds().any(|how| how == DialFailure::Excluded) {
+            DialFailure::Excluded
         } else if kinds().any(|how| how == DialFailure::Barred) {
             DialFailure::Barred
         } else if others.all(|how| how == DialFailure::Closed) {

@@ -99,6 +99,8 @@ impl Reason {
     pub(crate) const CROWDED: Self = Self(10);
     /// The peer has a store, but its row isn't in the refusing nest's store.
     pub(crate) const OTHER_STORE: Self = Self(11);
+    /// The peer would run durable birds without their store.
+    pub(crate) const EXCLUDED: Self = Self(12);
 
     /// The reason as a label for metrics.
     pub(super) const fn label(self) -> &'static str {
@@ -110,6 +112,7 @@ impl Reason {
             Self::OTHER_NAME => "credentials",
             Self::CROWDED => "too_many_links",
             Self::OTHER_STORE => "other_store",
+            Self::EXCLUDED => "not_durable",
             _ => "handshake",
         }
     }

@@ -73,6 +73,8 @@ pub(super) struct OpenLinks {
     /// Addresses at which this nest was refused because of its clock. Each address is reported
     /// once.
     pub(super) refused_for_clock: BTreeSet<String>,
+    /// The incarnations that the protocol core has excluded, each with the reason.
+    pub(super) excluded: BTreeMap<NestId, String>,
     tasks: Vec<AbortHandle>,
     pub(super) closed: bool,
 }

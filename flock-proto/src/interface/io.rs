@@ -10,7 +10,7 @@ use bytes::Bytes;
 
 use crate::wire::ReminderEntry;
 use crate::{BirdName, Dot, Event, Fence, Hlc, NestId, NestName, ReqId, SpeciesId, Time, View};
-use crate::{FirstCall, Origin, ReminderRequest};
+use crate::{Exclusion, FirstCall, Origin, ReminderRequest};
 
 /// The nest at the other end of a link. The driver checked these values during the handshake.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -336,6 +336,8 @@ pub enum DialFailure {
     /// A nest answered, but the handshake was rejected. Retries will fail until somebody fixes a
     /// key, certificate, flock name, version or clock.
     Barred,
+    /// A nest of this flock refuses this nest for good: see [`Effect::Exclude`].
+    Excluded,
     /// The address leads back to this nest.
     Myself,
     /// Any other error, such as a timeout. The next dial may succeed.
@@ -546,6 +548,14 @@ pub enum Effect {
         peer: NestId,
         /// The reason, for the log.
         why: String,
+    },
+    /// Like [`Effect::HangUp`], but also refuse this incarnation at every later handshake, unless
+    /// the view shows it as up. Its driver then reports [`DialFailure::Excluded`].
+    Exclude {
+        /// The nest that must not join.
+        peer: NestId,
+        /// The reason, for the refusal.
+        why: Exclusion,
     },
     /// A peer has left the flock gracefully. Flush the frames queued for the peer, and keep reading
     /// until the peer closes its links. Don't report [`Input::LinkClosed`] for these links.

@@ -113,7 +113,7 @@ impl Nest {
         match frame {
             Frame::Heartbeat(heartbeat) => self.on_heartbeat(from, heartbeat),
             Frame::Swim(swim) => self.on_swim(from, &swim),
-            Frame::Roster(roster) => self.on_roster(roster),
+            Frame::Roster(roster) => self.on_roster(from, roster),
             Frame::Probe(probe) => self.on_probe(from, probe.target),
             Frame::Probed(probed) => self.on_probed(from, probed.target, probed.refused),
             Frame::Goodbye(()) => self.on_goodbye(from),

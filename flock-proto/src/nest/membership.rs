@@ -6,11 +6,13 @@
 //! - `card_gossip.rs`: gossip of cards, the metadata that each nest publishes.
 //! - `features.rs`: the protocol features that all nests of a view support.
 //! - `profiles.rs`: what each nest can run, and when the placement rule changes.
+//! - `admission.rs`: keeping out nests that would run durable birds without their store.
 //! - `view_change.rs`: from the list of members to the view.
 //! - `leave.rs`: leaving the flock.
 //!
 //! The failure detector (SWIM) and the cards themselves are in `crate::membership`.
 
+mod admission;
 pub(crate) mod card_gossip;
 pub(crate) mod features;
 pub(crate) mod join;
@@ -26,6 +28,7 @@ use crate::nest::membership::name_claim::NameWait;
 use crate::registry::Vector;
 use crate::wire::Held;
 use crate::{Features, NestId, Time};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 /// The membership state: the metadata that this nest publishes, and the timing of view changes.
@@ -52,6 +55,8 @@ pub(crate) struct Membership {
     profile: Option<Arc<Profile>>,
     /// The species, labels and zone of each nest in `features`.
     profiles: NestMap<Arc<Profile>>,
+    /// The linked peers and members against which this nest has no objection.
+    admitted: BTreeSet<NestId>,
     leave: Option<Box<Leave>>,
     /// Former members for which neither `NestLeft` nor `NestDown` has been reported yet.
     unreported: Vec<crate::Member>,
@@ -95,6 +100,8 @@ pub(crate) struct Joining {
     name_wait: Option<Box<NameWait>>,
     /// When a peer first rejected this nest's join because the peer had no quorum.
     kept_out_since: Option<Time>,
+    /// True if a member has refused this nest for good.
+    is_excluded: bool,
     /// True if this nest was up before and had to rejoin under a new ID, because the others wrongly
     /// removed it as dead. Such a nest already runs birds.
     renewed: bool,

@@ -2,6 +2,7 @@
 //!
 //! - `owners.rs`: which nest owns a name.
 //! - `bird_lifecycle.rs`: the next step for one name: hatching and ending instances.
+//! - `durable_records.rs`: keeping durable birds on nests that have a store for them.
 //! - `registry_changes.rs`: reactions to changes of a bird's registry record.
 //! - `redirects.rs`: where calls for a name go.
 //! - `hand_over.rs`: moving a bird to the nest that owns its name.
@@ -14,6 +15,7 @@
 
 pub(crate) mod bird_lifecycle;
 pub(crate) mod conflicts;
+mod durable_records;
 pub(crate) mod fencing;
 pub(crate) mod hand_over;
 pub(crate) mod in_transit;
@@ -47,6 +49,7 @@ pub(crate) struct Ownership {
     /// Names that this nest owns, but whose birds it may not hatch or stop yet. They are checked
     /// again later.
     on_hold: NameSet,
+    awaited_acks: durable_records::AwaitedAcks,
     /// Birds that this nest owns but can't run.
     pub(super) unplaced: NameSet,
     /// Whether anybody listens to start and hatch events. If not, these events aren't created.

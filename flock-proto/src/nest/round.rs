@@ -87,6 +87,7 @@ impl Nest {
         self.check_gained_names();
         self.check_reminders();
         self.check_stop_barriers();
+        self.check_awaited_acks();
         // One pass is nearly always enough. Only names that change again while they are handled
         // need another.
         for _ in 0..4 {
@@ -106,6 +107,7 @@ impl Nest {
         self.release_held();
         self.retry_early_responses();
         self.flush_batches();
+        self.request_awaited_acks();
         self.schedule_flush();
         self.try_leave();
         if self.roster.has_news() {

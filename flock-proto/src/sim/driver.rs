@@ -68,7 +68,9 @@ impl World {
             }
             // Simulated seeds never reject a nest permanently.
             Effect::NotJoined { .. } => {}
-            Effect::HangUp { peer, .. } => self.hang_up(host, peer, true),
+            Effect::HangUp { peer, .. } | Effect::Exclude { peer, .. } => {
+                self.hang_up(host, peer, true)
+            }
             Effect::Release { peer } => self.hang_up(host, peer, false),
             Effect::Renamed { id } => self.on_renamed(host, id),
             Effect::Hatch { name, birth, fence, why, crashes, snapshot, merges, args, .. } => {

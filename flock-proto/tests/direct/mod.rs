@@ -7,8 +7,8 @@ use std::time::Duration;
 use bytes::Bytes;
 use flock_proto::wire::{Frame, Header};
 use flock_proto::{
-    Answer, BirdName, Config, DialFailure, Effect, Event, Fence, Input, Me, Nest, NestId, NestName,
-    NestState, Peer, ReqId, SpeciesId, Time, Why,
+    Answer, BirdName, Config, DialFailure, Effect, Event, Exclusion, Fence, Input, Me, Nest,
+    NestId, NestName, NestState, Peer, ReqId, SpeciesId, Time, Why,
 };
 
 pub(crate) const SPECIES: SpeciesId = SpeciesId::of("sparrow");
@@ -50,6 +50,8 @@ pub(crate) struct Direct {
     pub(crate) muted: BTreeSet<usize>,
     /// The events `NestLeft` and `NestDown`, each with the nest that reported it.
     pub(crate) gone: Vec<(usize, Event)>,
+    /// Which nest has excluded which, and why. The two get no link again.
+    pub(crate) excluded: BTreeMap<(usize, usize), Exclusion>,
 }
 
 impl Direct {
@@ -88,6 +90,7 @@ impl Direct {
             dead: BTreeSet::new(),
             muted: BTreeSet::new(),
             gone: Vec::new(),
+            excluded: BTreeMap::new(),
         }
     }
 
@@ -302,6 +305,11 @@ impl Direct {
                         self.wire.push_back((at, to, frame));
                     }
                 }
+                Effect::Exclude { peer, why } => {
+                    let other = self.at(peer).expect("a nest");
+                    self.excluded.insert((at, other), why);
+                    self.break_link(at, other);
+                }
                 Effect::Dial { address } => self.dial(at, address),
                 Effect::Hatch { name, fence, why, snapshot, .. } => {
                     self.restored.extend(snapshot.map(|state| (name.clone(), state)));
@@ -335,6 +343,13 @@ impl Direct {
         if self.dead.contains(&other) {
             let why = "the nest is dead".into();
             return self.feed(at, Input::DialFailed { address, how: DialFailure::Closed, why });
+        }
+        for (pair, how) in
+            [((other, at), DialFailure::Excluded), ((at, other), DialFailure::Barred)]
+        {
+            if let Some(why) = self.excluded.get(&pair).map(Exclusion::to_string) {
+                return self.feed(at, Input::DialFailed { address, how, why });
+            }
         }
         if !self.links.insert((at.min(other), at.max(other))) {
             return;

@@ -156,6 +156,10 @@ impl Nest {
                 self.on_refusal(id);
             }
         }
+        if how == DialFailure::Excluded {
+            self.on_excluded(address, &why);
+            return self.note_failure(address, DialFailure::Barred, why);
+        }
         self.note_failure(address, how, why);
     }
 

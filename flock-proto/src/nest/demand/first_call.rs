@@ -107,8 +107,8 @@ impl Nest {
                 return self.refuse_first_call(name, route);
             }
             let stamp = self.stamp().yielding();
-            let change =
-                self.registry.start_at(hash, name, call.species, &call.args, ON_DEMAND, stamp);
+            let args = self.args_for_record(call.species, call.args);
+            let change = self.registry.start_at(hash, name, call.species, &args, ON_DEMAND, stamp);
             self.on_own_change([change]);
         }
     }

@@ -81,7 +81,7 @@ impl Nest {
         let is_recreated =
             record.token == ON_DEMAND || self.me.hosting.rules(record.species).durable;
         if is_recreated && (!self.has_reminders(name) || planted(Bug::IdleDeletes)) {
-            if self.may_remove_sleepers() {
+            if self.may_remove_sleepers() && !self.keeps_off_plain_hosts(record) {
                 self.demand.asleep.remove(name);
                 self.push_reminders();
                 let change = self.registry.remove_birth(name, record.birth, Cause::Idle);
@@ -101,6 +101,11 @@ impl Nest {
     fn may_remove_sleepers(&self) -> bool {
         let is_healing = self.now < self.demand.healed_at;
         self.view.has_profiles() && self.knows_all_reminders() && !is_healing && !self.is_cut()
+    }
+
+    /// Whether this record must stay, because a nest without a store would start the bird anew.
+    fn keeps_off_plain_hosts(&self, record: &Record) -> bool {
+        record.needs().is_durable() && self.plain_hosts(record.species).next().is_some()
     }
 
     /// Whether a former member is unreachable, but may still be running.
@@ -131,7 +136,8 @@ impl Nest {
         if self.is_cut() {
             self.demand.healed_at = now + HEALS_WITHIN;
         }
-        if self.may_remove_sleepers() && std::mem::take(&mut self.demand.removals_wait) {
+        let may_remove = self.may_remove_sleepers() && !self.has_plain_hosts();
+        if may_remove && std::mem::take(&mut self.demand.removals_wait) {
             self.check_sleepers();
         }
     }

@@ -65,7 +65,12 @@ impl Nest {
         nests
     }
 
-    pub(crate) fn on_roster(&mut self, roster: Roster) {
+    pub(crate) fn on_roster(&mut self, from: NestId, roster: Roster) {
+        // In a peer's greeting, its own card follows its profile.
+        let own = roster.cards.iter().find(|card| card.id == from);
+        if own.is_some_and(|card| self.connections.is_linked(from) && !self.admit(card)) {
+            return;
+        }
         let mut of_lost = false;
         for card in roster.cards {
             // Never store received metadata that carries this nest's own name. React only if it

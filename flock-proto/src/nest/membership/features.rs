@@ -31,6 +31,7 @@ impl Nest {
         if !self.connections.is_linked(of) && self.view.member(of).is_none() {
             self.membership.features.remove(&of);
             self.membership.profiles.remove(&of);
+            self.membership.admitted.remove(&of);
         }
     }
 

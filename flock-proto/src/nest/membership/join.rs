@@ -101,6 +101,9 @@ impl Nest {
         if !joining || (self.state == NestState::Joining && !self.may_form()) {
             return;
         }
+        if self.awaits_admission(to) {
+            return;
+        }
         if !self.may_admit(to) {
             let kept_out = self.kept_out();
             return self.send(to, &Frame::KeptOut(kept_out));
@@ -146,7 +149,7 @@ impl Nest {
             self.send_held_to_joiners();
         }
         self.joining.may_form_before = may_form;
-        if self.may_be_up() && self.try_follow() {
+        if !self.joining.is_excluded && self.may_be_up() && self.try_follow() {
             self.registry.arrive();
             self.note_absent();
             self.state =
@@ -185,7 +188,7 @@ impl Nest {
             let needed = ups.iter().chain(held.flat_map(|held| &held.up));
             let is_held = planted(Bug::UnheldJoiner)
                 || needed.filter(|id| **id != self.id).all(|id| self.is_held_by_up_nest(*id));
-            return self.may_share_store_with(&ups) && is_held;
+            return self.may_share_store_with(&ups) && is_held && self.may_bring_species(&ups);
         }
         let is_held_by_all = cards.iter().all(|card| self.is_held_by(card.id));
         let mut joining = cards.iter().filter(|card| card.state == NestState::Joining).peekable();
@@ -214,6 +217,19 @@ impl Nest {
             && self.may_found()
     }
 
+    /// Fails the join if this nest's durable birds could run without their store among these
+    /// members. Call it after they have sent `Held`, which follows their profiles.
+    fn may_bring_species(&mut self, members: &[NestId]) -> bool {
+        // The profile of a member without a link may still be on its way.
+        let is_old = |id| self.connections.is_linked(id) && self.profile_of(id).is_none();
+        let old = members.iter().copied().filter(|&id| is_old(id));
+        let old: Vec<_> = old.filter_map(|id| self.roster.card(id)).collect();
+        let applies = !old.is_empty() && !self.joining.renewed;
+        let Some(why) = applies.then(|| self.own_exclusion()).flatten() else { return true };
+        self.give_up(old.iter().map(|card| (card.address.to_string(), why.to_string())).collect());
+        false
+    }
+
     /// Whether this nest has waited long enough to form a flock, normally until time `at`. If not,
     /// schedules the next check.
     ///
@@ -226,6 +242,15 @@ impl Nest {
             self.timers.join = at;
         }
         self.now >= at
+    }
+
+    /// Fails the join, because the nest at `address` refuses this nest for good. A flock of its own
+    /// would run the same birds without their store, so this nest never forms one.
+    pub(crate) fn on_excluded(&mut self, address: &str, why: &str) {
+        if self.state == NestState::Joining && !self.joining.renewed {
+            self.joining.is_excluded = true;
+            self.give_up([(address.to_owned(), why.to_owned())].into());
+        }
     }
 
     /// Handles the rejection of this joining nest by a peer that lacks a quorum. The join fails

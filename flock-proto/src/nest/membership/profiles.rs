@@ -49,6 +49,12 @@ impl Nest {
                 self.send_profile(from);
             }
         }
+        // A linked peer is judged when its card arrives. A relayed one sends no greeting.
+        if let Some(card) = self.roster.card(from).filter(|_| !is_linked).cloned()
+            && self.view.member(from).is_some()
+        {
+            self.admit(&card);
+        }
     }
 
     /// Handles a member that runs an old Flock release, without `Features::PROFILES`.

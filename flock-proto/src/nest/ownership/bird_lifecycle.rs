@@ -157,6 +157,9 @@ impl Nest {
             self.ownership.on_hold.insert(name.clone());
             return;
         }
+        if winner.as_ref().is_some_and(|winner| self.awaits_durable_record(winner)) {
+            return;
+        }
         let grounding = winner.as_ref().and_then(|winner| winner.grounded.as_ref());
         if grounding.is_some_and(|grounding| grounding.reason.starts_with(UNDECODABLE)) {
             // A nest running version 0.1.0 couldn't decode the arguments, but this nest may be able

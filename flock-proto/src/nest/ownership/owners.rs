@@ -48,7 +48,10 @@ impl Nest {
     }
 
     pub(crate) fn can_run(&self, needs: Needs<'_>) -> bool {
-        self.me.species.contains(&needs.species) && self.view.is_eligible(self.id, needs)
+        self.me.species.contains(&needs.species)
+            && self.view.is_eligible(self.id, needs)
+            // The view ignores all needs while a nest of version 0.1.0 is a member.
+            && (!needs.is_durable() || self.me.hosting.rules(needs.species).durable)
     }
 
     /// How many birds this nest owns although it can't run them.

@@ -401,6 +401,7 @@ impl Nest {
         // bird of this name may exist on the other side of a partition. So give the new record a
         // low-priority timestamp, which loses the conflict when the partition heals.
         let stamp = if or_get { stamp.yielding() } else { stamp };
+        let args = self.args_for_record(species, args);
         let change = self.registry.start_at(name.hash64(), name, species, &args, token, stamp);
         let dot = self.registry.last_dot();
         if runner != self.id {

@@ -1,0 +1,97 @@
+//! Keeps durable birds away from nests that run their species without a store (*plain hosts*).
+//!
+//! A bird can get a row as soon as it hatches on a durable host. So before that, its record says
+//! that it needs a store, and every plain host has acknowledged the record. If the durable host
+//! then dies or is cut off, no plain host takes the bird over.
+//!
+//! The need is written even if the flock has no plain host, because it may merge with one that has.
+
+use bytes::Bytes;
+
+use crate::placement::profile::with_need_for_store;
+use crate::wire::{Frame, Ops};
+use crate::{Dot, Needs, Nest, NestId, Record, SpeciesId, Time};
+
+/// The acknowledgements for which hatches wait. One request covers all birds that wait.
+#[derive(Debug, Default)]
+pub(crate) struct AwaitedAcks {
+    /// The plain hosts that haven't acknowledged the record of a waiting bird.
+    from: Vec<NestId>,
+    /// The last operation in the open request, and when to give up on the request.
+    request: Option<(Dot, Time)>,
+}
+
+impl Nest {
+    /// Returns the arguments for the record of a new bird. If the bird will hatch here and is
+    /// durable, they have the need for a store, which saves a second registry operation.
+    pub(crate) fn args_for_record(&self, species: SpeciesId, args: Bytes) -> Bytes {
+        if self.runs_durably(Needs::new(species, &args)) {
+            with_need_for_store(species, &args)
+        } else {
+            args
+        }
+    }
+
+    /// Whether the bird must not hatch yet, because a plain host could still take it over. If so,
+    /// its name is checked again later.
+    pub(super) fn awaits_durable_record(&mut self, record: &Record) -> bool {
+        if record.grounded.is_some() || !self.runs_durably(record.needs()) {
+            return false;
+        }
+        if !record.needs().is_durable() {
+            let args = with_need_for_store(record.species, &record.args);
+            // Keep the timestamp, which decides conflicts with other birds of this name.
+            let change = self.registry.re_add(&Record { args, ..record.clone() }, record.hlc);
+            self.on_own_change([change]);
+            self.dirty.insert(record.name.clone());
+            return true;
+        }
+        // A record from another nest has reached the plain hosts with that nest's operations.
+        let is_own = record.dot.origin == self.id;
+        let lacks = |host: &NestId| is_own && self.sync.acked_by(*host) < record.dot.seq;
+        let lacking: Vec<NestId> = self.plain_hosts(record.species).filter(lacks).collect();
+        if lacking.is_empty() {
+            return false;
+        }
+        let from = &mut self.ownership.awaited_acks.from;
+        from.extend(lacking);
+        from.sort_unstable();
+        from.dedup();
+        self.ownership.on_hold.insert(record.name.clone());
+        true
+    }
+
+    /// Checks the waiting birds again when the open request has been answered or has timed out. The
+    /// timeout needs no timer of its own, because heartbeats cause a round at least once a second.
+    pub(crate) fn check_awaited_acks(&mut self) {
+        let AwaitedAcks { from, request: Some((last, until)) } = &self.ownership.awaited_acks
+        else {
+            return;
+        };
+        if self.now >= *until || from.iter().all(|&host| self.sync.acked_by(host) >= last.seq) {
+            self.ownership.awaited_acks = AwaitedAcks::default();
+            self.check_on_hold();
+        }
+    }
+
+    /// Asks the plain hosts to acknowledge this nest's operations, if birds wait for that.
+    pub(crate) fn request_awaited_acks(&mut self) {
+        let awaited = &mut self.ownership.awaited_acks;
+        if awaited.from.is_empty() || awaited.request.is_some() {
+            return;
+        }
+        let last = self.registry.last_dot();
+        awaited.request = Some((last, self.now + self.config.retry_every));
+        for host in awaited.from.clone() {
+            // If the log is too short, the host must compare registries before it can acknowledge.
+            let delta = self.registry.delta_of_mine(self.sync.acked_by(host));
+            if let Some(delta) = delta.or_else(|| self.registry.delta_of_mine(last.seq)) {
+                self.send(host, &Frame::Ops(Ops { delta, ack: true }));
+            }
+        }
+    }
+
+    fn runs_durably(&self, needs: Needs<'_>) -> bool {
+        self.me.hosting.rules(needs.species).durable && self.can_run(needs)
+    }
+}
