@@ -94,7 +94,6 @@ impl Directory {
 
     /// The names in the other nests' rows that were fresh at the last reading that succeeded. This
     /// nest's own name is among them if another process has it, or had it a moment ago.
-    #[expect(dead_code, reason = "durable birds don't check for unknown nests yet")]
     pub(crate) fn fresh_nests(&self) -> Arc<[NestName]> {
         lock(&self.listing).names.clone()
     }

@@ -293,7 +293,10 @@ impl NestActor {
 
     fn update_status(&self) {
         lock(&self.core.status).update(&self.nest, self.plane.now());
-        self.renew_trust(status::contact);
+        self.renew_trust(|nest| {
+            let listed = self.links.directory().map(|directory| directory.fresh_nests());
+            status::contact(nest, listed.as_deref().unwrap_or_default())
+        });
     }
 
     /// Tells the durable birds whether another instance may be running unnoticed.

@@ -59,11 +59,13 @@ pub(super) fn is_settled(nest: &Nest) -> bool {
     nest.view().my_state() == Some(NestState::Up) && nest.is_settled_everywhere()
 }
 
-/// Whether another nest may take over this nest's birds, or may have done so.
-pub(super) fn contact(nest: &Nest) -> Contact {
+/// Whether another nest may take over this nest's birds, or may have done so. `listed` are the other
+/// nests that have lately announced themselves in the store.
+pub(super) fn contact(nest: &Nest, listed: &[NestName]) -> Contact {
     let view = nest.view();
     let mut hosts = view.members().iter().filter(|member| member.state != NestState::Joining);
-    if nest.lost_nests().iter().any(|lost| !lost.has_ended) {
+    let is_member = |name: &NestName| view.members().iter().any(|member| member.name == *name);
+    if nest.lost_nests().iter().any(|lost| !lost.has_ended) || !listed.iter().all(is_member) {
         Contact::Split
     } else if hosts.any(|member| !matches!(member.via, Via::Me | Via::Link)) {
         Contact::Partial

@@ -14,7 +14,7 @@ use crate::store::SLOTS;
 pub(super) fn slots(view: &View, species: SpeciesId) -> Range<u16> {
     let hosts = view.members().iter().filter(|member| {
         member.state == NestState::Up
-            && member.profile.as_ref().is_some_and(|it| it.species.contains(&species))
+            && member.profile.as_ref().is_some_and(|it| it.is_durable(species))
     });
     let hosts: Vec<_> = hosts.map(|member| member.id).collect();
     let Some(index) = hosts.iter().position(|id| *id == view.me()) else { return 0..0 };
