@@ -179,10 +179,10 @@ pub enum RequestError {
     /// A label isn't a valid name. Nothing was sent.
     #[error("the label {0:?} is invalid: it needs 1 to 255 bytes and no control characters")]
     BadLabel(String),
-    /// Labels and reminders are unavailable, because a member runs an older Flock version. Nothing
-    /// changed.
+    /// Labels, reminders or the values of reminders are unavailable, because a member runs an older
+    /// Flock version. Nothing changed.
     #[error(
-        "labels and reminders are unavailable while a nest runs an older version of Flock; upgrade all nests"
+        "labels, reminders or their values are unavailable while a nest runs an older version of Flock; upgrade all nests"
     )]
     OldNests,
     /// The bird already has 64 reminders. Nothing changed.

@@ -8,6 +8,7 @@ mod calls;
 mod clocks;
 mod common;
 mod draining;
+mod due;
 mod ending;
 mod identity;
 mod joining;

@@ -57,7 +57,7 @@ pub use crate::calls::call_route::{Callee, Local, MAX_CALL_HOPS, Step, pass_on, 
 pub use crate::calls::pending_calls::Pending;
 pub use crate::interface::config::{Config, Me, Policy, Rebalancing, RegistryConfig, SwimConfig};
 pub use crate::interface::demand::{
-    FirstCall, MAX_REMINDER_VALUE, Origin, ReminderRequest, ReminderWish, reminder_backoff,
+    Firing, FirstCall, MAX_REMINDER_VALUE, Origin, ReminderRequest, ReminderWish, reminder_backoff,
 };
 pub use crate::interface::event::{Cause, Event, TooFew};
 pub use crate::interface::features::Features;

@@ -137,7 +137,7 @@ impl Nest {
             Input::Idled { name, fence, called } => self.on_idled(name, fence, called),
             Input::MergeReceived { name, fence } => self.on_merge_received(&name, fence),
             Input::Reminder(request) => self.on_reminder_request(*request),
-            Input::Reminded { fired, handled } => self.on_reminded(*fired, handled),
+            Input::Reminded { fired, outcome } => self.on_reminded(*fired, outcome),
             Input::Hatched { name, fence } => self.on_hatched(name, fence),
             Input::Displaced { name, fence, species } => self.on_displaced(name, fence, species),
             Input::HatchFailed { name, fence, reason } => {

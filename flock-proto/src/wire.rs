@@ -26,7 +26,9 @@ pub use crate::wire::control::{
     Probe, Probed, Ready, Refused, Roster, Seal, Suspected, Swim, SystemClock, WIRE_VERSION,
 };
 pub use crate::wire::data::{CallHead, CallId, CallKind, DataFrame, HeadError, ReplyHead};
-pub use crate::wire::reminders::{ReminderEntry, Reminders, RemindersDigest, RemindersWanted};
+pub use crate::wire::reminders::{
+    ReminderEntry, ReminderValue, Reminders, RemindersDigest, RemindersWanted,
+};
 pub use crate::wire::requests::{
     Claimed, Claims, Delegated, Outcome, Request, Requests, Response, Responses, Wish,
 };

@@ -17,6 +17,7 @@ mod outages;
 mod placement;
 mod plain_hosts;
 mod rebalancing;
+mod reminder_values;
 mod requests;
 mod retirement;
 mod reunion;

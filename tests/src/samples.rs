@@ -11,7 +11,9 @@ use flock_proto::wire::{
     Outcome, Probe, Probed, Ready, Refused, Request, Requests, Response, Responses, Roster, Seal,
     Snapshot, Suspected, Swim, SystemClock, Wish,
 };
-use flock_proto::wire::{ReminderEntry, Reminders, RemindersDigest, RemindersWanted};
+use flock_proto::wire::{
+    ReminderEntry, ReminderValue, Reminders, RemindersDigest, RemindersWanted,
+};
 use flock_proto::{
     BirdName, CallHead, CallId, CallKind, Cause, Compared, Dot, Features, Fence, Fingerprint, Hlc,
     MessageId, NestId, NestName, NestState, Registry, RegistryConfig, ReplyHead, SpeciesId, Status,
@@ -202,13 +204,20 @@ pub fn control_frames() -> Vec<Frame> {
                 set: Hlc(7),
                 due: 8,
                 every: 9,
+                value: Some(Box::new(ReminderValue::new("due", Bytes::from_static(b"\x07")))),
             }],
             ack: Some(1),
             page: Some((0, 7)),
+            resume: Some((7, 8)),
         }),
         Frame::RemindersStored(1),
-        Frame::RemindersDigest(RemindersDigest { digest: 7, urgent: true }),
-        Frame::RemindersWanted(RemindersWanted { from: 1, digests: vec![(2, 7)] }),
+        Frame::RemindersDigest(RemindersDigest { digest: 7, with_values: Some(8), urgent: true }),
+        Frame::RemindersWanted(RemindersWanted {
+            from: 1,
+            digests: vec![(2, 7)],
+            with_values: true,
+            resume: Some((7, 8)),
+        }),
         Frame::Profile(flock_proto::Profile {
             species: [TALLY].into(),
             durable: [].into(),

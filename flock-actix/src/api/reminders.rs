@@ -2,9 +2,14 @@
 
 use std::time::{Duration, SystemTime};
 
-use flock_proto::{Answer, BirdName, Input, ReminderRequest, ReminderWish};
+use flock_proto::wire::ReminderValue;
+use flock_proto::{Answer, BirdName, Input, ReminderRequest, ReminderWish, SpeciesId};
+use serde::Serialize;
+use serde::de::DeserializeOwned;
 
 use crate::api::request::{DEADLINE, Pending};
+use crate::delivery::due::encode_value;
+use crate::delivery::species::Species;
 use crate::{FenceHandle, Flock, Hatching, Reminder, RequestError};
 
 /// The shortest period of a reminder. Firing is expensive, because it sends a message to every
@@ -14,9 +19,10 @@ const MIN_PERIOD: Duration = Duration::from_millis(100);
 /// A handle that lets a bird set, cancel and list its reminders. Get it from
 /// [`Hatching::reminders`], and store it in the bird.
 ///
-/// When a reminder fires, the bird receives the message [`Reminder`], on whichever nest it runs.
-/// Delivery is at least once, and wakes a sleeping (passivated) bird. A bird's reminders are
-/// deleted when it is stopped or stops itself.
+/// When a reminder fires, the bird receives the message [`Reminder`], on whichever nest it runs. A
+/// reminder [with a value](Remind::with) arrives as [`Due`](crate::Due) instead. Delivery is at
+/// least once, and wakes a sleeping (passivated) bird. A bird's reminders are deleted when it is
+/// stopped or stops itself.
 ///
 /// The futures that this handle returns do nothing until they are awaited. They don't borrow the
 /// handle, so a handler can return them as a `ResponseFuture`.
@@ -25,7 +31,7 @@ pub struct Reminders {
     flock: Flock,
     bird: BirdName,
     fence: FenceHandle,
-    is_heard: bool,
+    species: Option<SpeciesId>,
 }
 
 /// A request to set a reminder, made by [`Reminders::remind`].
@@ -36,13 +42,15 @@ pub struct Remind {
     name: String,
     at: SystemTime,
     every: Duration,
+    /// The outcome of [`with`](Self::with). An error waits here until the request is awaited.
+    value: Option<Result<ReminderValue, RequestError>>,
 }
 
 impl Hatching {
     /// Returns a handle to the bird's reminders. It already works during the hatch.
     pub fn reminders(&self) -> Reminders {
-        let is_heard = self.entry.species().is_some_and(|it| it.reminder.is_some());
-        Reminders { flock: self.flock(), bird: self.name().clone(), fence: self.fence(), is_heard }
+        let species = self.entry.species().map(|it| SpeciesId::of(it.name));
+        Reminders { flock: self.flock(), bird: self.name().clone(), fence: self.fence(), species }
     }
 }
 
@@ -51,12 +59,22 @@ impl Reminders {
     /// reminder (one, in a single-nest flock). If `at` is in the past, the reminder fires at once.
     ///
     /// # Errors
-    /// - [`NoReminderHandler`](RequestError::NoReminderHandler): `bird!` doesn't list [`Reminder`].
+    /// - [`NoReminderHandler`](RequestError::NoReminderHandler): `bird!` doesn't list [`Reminder`],
+    ///   or, for a value of type `T`, `Due<T>`.
+    /// - [`BadReminderValue`](RequestError::BadReminderValue): the value is too large or can't be
+    ///   encoded.
     /// - [`TooManyReminders`](RequestError::TooManyReminders): the bird already has 64 reminders.
-    /// - [`OldNests`](RequestError::OldNests): a nest runs a Flock version without reminders.
+    /// - [`OldNests`](RequestError::OldNests): a nest runs a Flock version without reminders, or
+    ///   without their values.
     /// - The errors of [`cancel`](Self::cancel).
     pub fn remind(&self, name: impl Into<String>, at: SystemTime) -> Remind {
-        Remind { reminders: self.clone(), name: name.into(), at, every: Duration::ZERO }
+        Remind {
+            reminders: self.clone(),
+            name: name.into(),
+            at,
+            every: Duration::ZERO,
+            value: None,
+        }
     }
 
     /// Deletes a reminder, if it exists. A [`Reminder`] that is already in the inbox still arrives.
@@ -71,12 +89,17 @@ impl Reminders {
         async move { this.ask(ReminderWish::Cancel { key: key? }).await.map(drop) }
     }
 
-    /// Returns the bird's reminders, the earliest first.
+    /// Returns the bird's reminders, the earliest first, without their values.
     ///
     /// # Errors
     /// As for [`cancel`](Self::cancel).
     pub fn list(&self) -> impl Future<Output = Result<Vec<Reminder>, RequestError>> + use<> {
         self.clone().ask(ReminderWish::List)
+    }
+
+    fn species(&self) -> Result<&Species, RequestError> {
+        let species = self.species.and_then(|id| self.flock.plane().species(id));
+        species.ok_or(RequestError::NoReminderHandler)
     }
 
     async fn ask(self, wish: ReminderWish) -> Result<Vec<Reminder>, RequestError> {
@@ -99,6 +122,15 @@ impl Remind {
     pub fn every(self, period: Duration) -> Self {
         Self { every: period.max(MIN_PERIOD), ..self }
     }
+
+    /// Gives the reminder a value of at most 4 KiB, once encoded. The bird then receives
+    /// [`Due<T>`](crate::Due) instead of [`Reminder`], and its handler can return an error to be
+    /// tried again.
+    pub fn with<T: Serialize + DeserializeOwned + 'static>(self, value: &T) -> Self {
+        let encoded = self.reminders.species().and_then(|species| encode_value(species, value));
+        let value = encoded.map(|(message, bytes)| ReminderValue::new(message, bytes));
+        Self { value: Some(value), ..self }
+    }
 }
 
 impl IntoFuture for Remind {
@@ -109,11 +141,12 @@ impl IntoFuture for Remind {
         let micros = |span: Duration| u64::try_from(span.as_micros()).unwrap_or(u64::MAX);
         let due = micros(self.at.duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default());
         Box::pin(async move {
-            if !self.reminders.is_heard {
+            let value = self.value.transpose()?;
+            if value.is_none() && self.reminders.species()?.reminder.is_none() {
                 return Err(RequestError::NoReminderHandler);
             }
             let (key, every) = (BirdName::new(&self.name)?, micros(self.every));
-            self.reminders.ask(ReminderWish::Set { key, due, every }).await.map(drop)
+            self.reminders.ask(ReminderWish::Set { key, due, every, value }).await.map(drop)
         })
     }
 }

@@ -5,13 +5,14 @@ use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use actix::Message;
-use flock_proto::Input;
 use flock_proto::wire::ReminderEntry;
+use flock_proto::{Event, Firing, Input, MessageId};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use crate::codec;
 use crate::delivery::DataPlane;
+use crate::delivery::due::{EncodedDue, Retry};
 use crate::delivery::envelope::CallInfo;
 use crate::durable::reminders::StoredReminder;
 use crate::error::CallError;
@@ -20,7 +21,8 @@ use crate::error::CallError;
 const HANDLE_WITHIN: Duration = Duration::from_secs(600);
 
 /// The message that a bird receives when one of its [reminders](crate::Reminders) is due. Implement
-/// `Handler<Reminder>`, and add `Reminder` to the list in [`bird!`](crate::bird!).
+/// `Handler<Reminder>`, and add `Reminder` to the list in [`bird!`](crate::bird!). A reminder with
+/// a value arrives as [`Due`](crate::Due) instead.
 #[derive(Clone, Debug, PartialEq, Eq, Message, Serialize, Deserialize)]
 #[rtype(result = "()")]
 #[non_exhaustive]
@@ -52,20 +54,58 @@ impl DataPlane {
     pub(crate) fn remind(self: &Arc<Self>, fired: Box<ReminderEntry>) {
         let plane = self.clone();
         self.spawn(async move {
-            let outcome = plane.deliver(&fired).await;
-            if outcome == Err(CallError::NotHeard) {
-                plane.nest.event(flock_proto::Event::ReminderNotHeard(fired.bird.clone()));
-            }
-            plane.nest.tell(Input::Reminded { fired, handled: outcome.is_ok() });
+            let failed = |why: &str| {
+                let (bird, reminder) = (fired.bird.clone(), fired.key.clone());
+                plane.nest.event(Event::ReminderFailed { bird, reminder, why: why.to_owned() });
+            };
+            let outcome = match plane.deliver(&fired).await {
+                Ok(Ok(())) => Firing::Handled,
+                Ok(Err(retry)) => {
+                    failed(retry.reason());
+                    Firing::Failed
+                }
+                Err(error @ CallError::NotDecodable(_)) => {
+                    failed(&error.to_string());
+                    Firing::Undelivered
+                }
+                Err(CallError::NotHeard) => {
+                    plane.nest.event(Event::ReminderNotHeard(fired.bird.clone()));
+                    Firing::Undelivered
+                }
+                // A crash or a failed hatch has its own event.
+                Err(_) => Firing::Undelivered,
+            };
+            plane.nest.tell(Input::Reminded { fired, outcome });
         });
     }
 
-    async fn deliver(self: &Arc<Self>, entry: &ReminderEntry) -> Result<(), CallError> {
+    /// Sends the reminder to its bird, as a `Due` if it has a value. Returns the handler's result.
+    async fn deliver(
+        self: &Arc<Self>,
+        entry: &ReminderEntry,
+    ) -> Result<Result<(), Retry>, CallError> {
         let species = self.species(entry.species).ok_or(CallError::UnknownSpecies)?;
-        let message = species.reminder.ok_or(CallError::NotHeard)?;
+        let reminder = Reminder::of(entry);
+        let Some(value) = &entry.value else {
+            let message = species.reminder.ok_or(CallError::NotHeard)?;
+            let body = codec::encode_for(species.name, self.format(), &reminder)?.0.to_vec();
+            return self.call_with_reminder(entry, message, &body).await.map(Ok);
+        };
+        let Reminder { name, due, every } = reminder;
+        let attempt = value.errors.saturating_add(1);
+        let due = EncodedDue { name, due, every, attempt, value: value.bytes.clone() };
+        let body = codec::encode_for(species.name, self.format(), &due)?.0.to_vec();
+        self.call_with_reminder(entry, MessageId::of(&value.message), &body).await
+    }
+
+    async fn call_with_reminder<R: DeserializeOwned + Send + 'static>(
+        self: &Arc<Self>,
+        entry: &ReminderEntry,
+        message: MessageId,
+        body: &[u8],
+    ) -> Result<R, CallError> {
         let info = CallInfo::new(self.me(), entry.species, message);
-        let body = codec::encode_for(species.name, self.format(), &Reminder::of(entry))?.0.to_vec();
-        self.call_encoded(entry.bird.as_str(), info, &body, HANDLE_WITHIN).await
+        self.call_encoded(entry.bird.as_str(), info, body, HANDLE_WITHIN).await
     }
 
     /// Calls a bird from this nest with a message that is already encoded.

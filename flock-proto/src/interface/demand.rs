@@ -5,6 +5,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
+use crate::wire::ReminderValue;
 use crate::{BirdName, Fence, Hlc, ReqId, SpeciesId, Time};
 
 /// The largest encoded value of a reminder, in bytes.
@@ -63,6 +64,8 @@ pub enum ReminderWish {
         due: u64,
         /// The repeat interval in microseconds; 0 fires only once.
         every: u64,
+        /// The value and its message. Without one, the bird receives a plain reminder.
+        value: Option<ReminderValue>,
     },
     /// Delete a reminder.
     Cancel {
@@ -71,4 +74,15 @@ pub enum ReminderWish {
     },
     /// List all reminders.
     List,
+}
+
+/// How the delivery of a reminder has ended.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Firing {
+    /// The handler has returned without an error.
+    Handled,
+    /// The handler has returned an error. The reminder fires again, as its next attempt.
+    Failed,
+    /// The handler didn't run, or didn't return. The reminder fires again.
+    Undelivered,
 }

@@ -161,7 +161,8 @@ pub enum Event {
         /// The error of the call that should have woken it.
         why: String,
     },
-    /// The handler of a reminder returned an error. The reminder fires again after a pause.
+    /// The handler of a reminder returned an error, or the reminder's value can't be decoded. The
+    /// reminder fires again after a pause.
     ReminderFailed {
         /// The bird that has the reminder.
         bird: BirdName,
@@ -170,6 +171,10 @@ pub enum Event {
         /// The error.
         why: String,
     },
+    /// This member runs a version of Flock whose reminders have no values, and the flock has such
+    /// reminders. They don't fire while their birds run on that member, and are lost if no newer
+    /// nest remains.
+    ReminderValuesUnsupported(NestName),
     /// This member runs an older version of Flock. Until it leaves, newer features are off in the
     /// whole flock: placement ignores species and labels, calls don't start birds, idle birds keep
     /// running, and reminders can't be set.
@@ -312,7 +317,10 @@ impl Event {
                 write!(f, "{bird} stays awake because it couldn't save its state: {why}")
             }
             Self::ReminderNotHeard(b) => {
-                write!(f, "a reminder of {b} is due; add `Reminder` to the list in `bird!`")
+                write!(
+                    f,
+                    "a reminder of {b} is due; add `Reminder` or its `Due<T>` to the list in `bird!`"
+                )
             }
             Self::StoreFails { why } => {
                 write!(f, "the store fails, and this nest keeps trying: {why}")
@@ -325,6 +333,11 @@ impl Event {
             Self::NotWoken { bird, why } => {
                 write!(f, "{bird} didn't wake from the store, and this nest tries again: {why}")
             }
+            Self::ReminderValuesUnsupported(n) => write!(
+                f,
+                "{n} runs an older version of Flock; reminders with a value wait while their birds \
+                 run there, and are lost if no newer nest remains"
+            ),
             Self::ReminderFailed { bird, reminder, why } => {
                 write!(f, "the reminder {reminder} of {bird} failed and will fire again: {why}")
             }

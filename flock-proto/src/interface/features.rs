@@ -24,8 +24,10 @@ impl Features {
     /// The nest sends a [`Profile`](crate::Profile). It supports placement by species and labels,
     /// `Rule::Balanced`, on-demand birds and reminders.
     pub const PROFILES: Self = Self(4);
+    /// The nest stores and delivers reminders that have a value.
+    pub const REMINDER_VALUES: Self = Self(16);
     /// The features that every build of this release supports.
-    pub const OURS: Self = Self::PAYLOADS_2.and(Self::PROFILES);
+    pub const OURS: Self = Self::PAYLOADS_2.and(Self::PROFILES).and(Self::REMINDER_VALUES);
 
     /// Whether the set contains all of these features.
     pub const fn has(self, features: Self) -> bool {

@@ -10,7 +10,7 @@ use bytes::Bytes;
 
 use crate::wire::ReminderEntry;
 use crate::{BirdName, Dot, Event, Fence, Hlc, NestId, NestName, ReqId, SpeciesId, Time, View};
-use crate::{Exclusion, FirstCall, Origin, ReminderRequest};
+use crate::{Exclusion, Firing, FirstCall, Origin, ReminderRequest};
 
 /// The nest at the other end of a link. The driver checked these values during the handshake.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -197,8 +197,8 @@ pub enum Input {
     Reminded {
         /// The reminder from `Effect::Remind`.
         fired: Box<ReminderEntry>,
-        /// Whether the bird's handler has returned. If not, the reminder fires again.
-        handled: bool,
+        /// How the delivery has ended.
+        outcome: Firing,
     },
     /// A bird hatched as requested by [`Effect::Hatch`]. Sent only once per `Effect::Hatch`. The
     /// driver restarts crashed birds by itself, and doesn't report those restarts.

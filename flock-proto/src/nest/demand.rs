@@ -3,11 +3,15 @@
 //! - `first_call.rs`: a call to a free name starts a bird.
 //! - `sleep.rs`: idle birds end, and hatch again when they are needed.
 //! - `reminder_map.rs`: the replicated map of reminders.
-//! - `reminder_sync.rs`: replication of that map.
+//! - `reminder_digests.rs`: the digests of that map.
+//! - `reminder_pages.rs`: which entries fit into one frame.
+//! - `reminder_sync.rs`: replication of the map.
 //! - `reminders.rs`: setting, firing and deleting reminders.
 
 pub(crate) mod first_call;
+mod reminder_digests;
 mod reminder_map;
+mod reminder_pages;
 mod reminder_sync;
 pub(crate) mod reminders;
 mod sleep;

@@ -7,8 +7,8 @@ use bytes::Bytes;
 use crate::sim::World;
 use crate::sim::host::{CallEnd, Envelope, Later, State};
 use crate::sim::world::SPECIES;
-use crate::wire::ReminderEntry;
-use crate::{BirdName, Fence, FirstCall, Hlc, Input, ReminderRequest, ReminderWish, ReqId};
+use crate::wire::{ReminderEntry, ReminderValue};
+use crate::{BirdName, Fence, Firing, FirstCall, Hlc, Input, ReminderRequest, ReminderWish, ReqId};
 
 /// The duration of an idle bird's shutdown, and of a reminder's handler.
 const BUSY_FOR: Duration = Duration::from_millis(20);
@@ -94,7 +94,27 @@ impl World {
         every: Duration,
     ) -> ReqId {
         let (due, every) = ((self.local(host) + after).as_micros(), every.as_micros() as u64);
-        self.ask_about_reminders(host, name, ReminderWish::Set { key: key.clone(), due, every })
+        let wish = ReminderWish::Set { key: key.clone(), due, every, value: None };
+        self.ask_about_reminders(host, name, wish)
+    }
+
+    /// Makes the bird on this host set a reminder with a value. The handler returns as many errors
+    /// as the value's first byte says.
+    pub fn remind_with(
+        &mut self,
+        host: usize,
+        name: &BirdName,
+        key: &BirdName,
+        after: Duration,
+        value: Bytes,
+    ) -> ReqId {
+        let due = (self.local(host) + after).as_micros();
+        let value = Some(ReminderValue::new("due", value));
+        self.ask_about_reminders(
+            host,
+            name,
+            ReminderWish::Set { key: key.clone(), due, every: 0, value },
+        )
     }
 
     /// Makes the bird on this host set, cancel or list reminders.
@@ -117,11 +137,17 @@ impl World {
 
     pub(super) fn finish_reminder(&mut self, host: usize, fired: Box<ReminderEntry>) {
         let entry = self.hosts[host].body.table.get(&fired.bird);
-        let handled =
+        let runs =
             entry.is_some_and(|it| it.state == State::Running && it.birth == Some(fired.birth));
-        if handled {
+        let fails = |it: &ReminderValue| it.bytes.first().is_some_and(|&n| it.errors < n.into());
+        let outcome = if !runs {
+            Firing::Undelivered
+        } else if fired.value.as_deref().is_some_and(fails) {
+            Firing::Failed
+        } else {
             self.reminded.push((fired.bird.clone(), fired.key.clone()));
-        }
-        self.feed(host, Input::Reminded { fired, handled });
+            Firing::Handled
+        };
+        self.feed(host, Input::Reminded { fired, outcome });
     }
 }

@@ -170,6 +170,7 @@ impl World {
         let kind = match event {
             Event::Conflict { .. } => "conflict",
             Event::Moved { .. } => "moved",
+            Event::ReminderValuesUnsupported(_) => "reminder values unsupported",
             Event::Merged(name) => {
                 self.checks.check_merged(name);
                 "merged"

@@ -21,6 +21,8 @@ pub struct Build {
     pub zone: Option<u8>,
     /// The nest imitates an old version that doesn't announce its species, labels and zone.
     pub old: bool,
+    /// The nest imitates version 0.1.1, whose reminders have no values.
+    pub lacks_values: bool,
 }
 
 /// How the nests and birds of a simulation differ.
@@ -71,7 +73,7 @@ impl World {
             let (lacks_species, gpu) = (self.whims.one_in(3), !self.whims.one_in(3));
             self.set_build(
                 host,
-                Build { lacks_species, gpu, zone: Some(host as u8 % 3), old: false },
+                Build { lacks_species, gpu, zone: Some(host as u8 % 3), ..Build::default() },
             );
         }
         let build = self.build(host);

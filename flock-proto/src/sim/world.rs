@@ -199,6 +199,8 @@ impl World {
         }
         if self.build(host).old {
             config.features = crate::Features::NONE;
+        } else if self.build(host).lacks_values {
+            config.features = crate::Features::PAYLOADS_2.and(crate::Features::PROFILES);
         }
         let nest = Nest::new(me, config, seed, now);
         self.by_id.insert(nest.id(), host);

@@ -1,12 +1,14 @@
 //! The frames that replicate reminders.
 
+use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use crate::wire::walk::sparing;
 use crate::{BirdName, Dot, Hlc, SpeciesId};
 
 /// One entry of the replicated map of reminders. If two entries have the same `bird` and `key`, the
-/// one with the greater tuple `(set, due, birth)` wins.
+/// one with the greater tuple `(set, due, value.errors, birth)` wins. A placeholder loses against
+/// every other entry with the same `set`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ReminderEntry {
     /// The bird's name.
@@ -23,17 +25,65 @@ pub struct ReminderEntry {
     pub due: u64,
     /// The repeat interval in microseconds, or 0 for a reminder that fires only once.
     pub every: u64,
+    /// The value, if the reminder has one. Never sent to a nest that lacks
+    /// [`Features::REMINDER_VALUES`](crate::Features::REMINDER_VALUES), because it would drop the
+    /// field.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub value: Option<Box<ReminderValue>>,
+}
+
+/// The value of a reminder, and how its delivery has fared.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ReminderValue {
+    /// The wire name of the message that delivers the value.
+    pub message: String,
+    /// The encoded value, at most [`MAX_REMINDER_VALUE`](crate::MAX_REMINDER_VALUE) bytes.
+    pub bytes: Bytes,
+    /// How many errors the handler has returned for the current firing.
+    pub errors: u32,
+    /// When the pause after the last error ends, in microseconds since the Unix epoch, or 0.
+    pub retry_at: u64,
+}
+
+impl ReminderValue {
+    /// A value that hasn't been delivered yet.
+    pub fn new(message: &str, bytes: Bytes) -> Self {
+        Self { message: message.to_owned(), bytes, errors: 0, retry_at: 0 }
+    }
 }
 
 impl ReminderEntry {
     pub(crate) const DELETED: u64 = u64::MAX;
+    /// The `due` of a placeholder.
+    pub(crate) const NEVER: u64 = u64::MAX - 1;
 
     pub(crate) const fn is_live(&self) -> bool {
         self.due != Self::DELETED
     }
 
-    pub(crate) const fn version(&self) -> (Hlc, u64, Dot) {
-        (self.set, self.due, self.birth)
+    pub(crate) fn version(&self) -> (Hlc, Option<u64>, u32, Dot) {
+        (self.set, (!self.is_placeholder()).then_some(self.due), self.errors(), self.birth)
+    }
+
+    pub(crate) fn errors(&self) -> u32 {
+        self.value.as_ref().map_or(0, |it| it.errors)
+    }
+
+    /// The entry that a peer receives. A peer that doesn't support values gets a *placeholder* for
+    /// a reminder with a value: a plain reminder that is never due.
+    ///
+    /// Sending nothing wouldn't do. The peer would keep a reminder that this one has replaced, and
+    /// would remove the idle bird, with all its reminders, from the registry.
+    pub(crate) fn for_peer(&self, supports_values: bool) -> Self {
+        if supports_values || self.value.is_none() {
+            return self.clone();
+        }
+        let (bird, key) = (self.bird.clone(), self.key.clone());
+        Self { bird, key, due: Self::NEVER, every: u64::MAX, value: None, ..*self }
+    }
+
+    pub(crate) const fn is_placeholder(&self) -> bool {
+        self.due == Self::NEVER && self.every == u64::MAX
     }
 }
 
@@ -48,13 +98,19 @@ pub struct Reminders {
     /// Set in an answer to `RemindersWanted`: the range `start..end` of hash buckets that were
     /// compared.
     pub page: Option<(u16, u16)>,
+    /// Set if the page ends within the bucket `end`: the id of the first entry that didn't fit.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub resume: Option<(u64, u64)>,
 }
 
 /// The body of [`Frame::RemindersDigest`](super::Frame::RemindersDigest).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RemindersDigest {
-    /// A digest of the sender's reminders.
+    /// A digest of the sender's reminders, with placeholders for those that have a value.
     pub digest: u64,
+    /// A digest of the sender's reminders as they are. Set if the sender supports values.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub with_values: Option<u64>,
     /// If set and the digests differ, the receiver must sync with the sender before it uses its
     /// reminders again. Set, for example, after birds have changed owners.
     pub urgent: bool,
@@ -69,4 +125,10 @@ pub struct RemindersWanted {
     /// below `from` are omitted.
     #[serde(deserialize_with = "sparing")]
     pub digests: Vec<(u16, u64)>,
+    /// If not set, `digests` and the answer have placeholders for reminders with a value.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub with_values: bool,
+    /// The `resume` of the previous page. Entries with lower ids aren't wanted.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub resume: Option<(u64, u64)>,
 }

@@ -116,6 +116,7 @@ const fn occurs_in_masses(event: &Event) -> bool {
             | Event::NotWoken { .. }
             | Event::NoEligibleNest(_)
             | Event::OldNest(_)
+            | Event::ReminderValuesUnsupported(_)
             | Event::NameTaken(_)
             | Event::Refused { .. }
             | Event::ClockSkew { .. }
@@ -150,6 +151,7 @@ pub(super) const fn level(event: &Event) -> Level {
         | Event::NotWoken { .. }
         | Event::NoEligibleNest(_)
         | Event::OldNest(_)
+        | Event::ReminderValuesUnsupported(_)
         | Event::NameTaken(_)
         | Event::Outnumbered { .. }
         | Event::Refused { .. }

@@ -4,12 +4,9 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use xxhash_rust::xxh3::xxh3_64;
 
+use crate::nest::demand::reminder_digests::{Digests, Id, bucket_of, first_id_in};
 use crate::wire::ReminderEntry;
 use crate::{BirdName, Time};
-
-/// The number of buckets for anti-entropy, each with its own digest. The hash of the bird's name
-/// selects a reminder's bucket.
-pub(super) const BUCKETS: u16 = 4096;
 
 /// A replicated reminder and its local timer.
 #[derive(Debug)]
@@ -18,26 +15,27 @@ pub(super) struct Stored {
     /// When to fire the reminder, if the bird runs here. [`Time::NEVER`] while the reminder's
     /// handler is running.
     pub(super) fire_at: Time,
+    /// How often this nest has failed to deliver this version of the entry. Not replicated: the
+    /// cause may be this nest, so the bird's next nest starts with a short pause.
+    undelivered: u32,
 }
 
 #[derive(Debug, Default)]
 pub(super) struct ReminderMap {
-    /// Keyed by `(hash(bird name), hash(bird name + reminder key))`.
-    entries: BTreeMap<(u64, u64), Stored>,
-    /// One digest per bucket; empty until the first entry arrives. Tombstones are excluded, because
-    /// nests drop them at different times.
-    digests: Vec<u64>,
-    pub(super) digest: u64,
+    entries: BTreeMap<Id, Stored>,
+    with_values: Digests,
+    /// The digests as a nest without values has them.
+    with_placeholders: Digests,
     /// The keys of the entries that aren't tombstones.
-    live: BTreeSet<(u64, u64)>,
+    live: BTreeSet<Id>,
     /// For each tombstone: its arrival time, its key in `entries`, and the timestamp of its
     /// version.
-    tombstones: VecDeque<(Time, (u64, u64), crate::Hlc)>,
+    tombstones: VecDeque<(Time, Id, crate::Hlc)>,
     /// Pending timers as `(fire_at, key in entries)`. A timer is removed when it expires.
-    timers: BTreeSet<(Time, (u64, u64))>,
+    timers: BTreeSet<(Time, Id)>,
 }
 
-fn id_of(bird: &BirdName, key: &BirdName) -> (u64, u64) {
+fn id_of(bird: &BirdName, key: &BirdName) -> Id {
     (bird.hash64(), xxh3_64([bird.as_str(), key.as_str()].join("\0").as_bytes()))
 }
 
@@ -69,7 +67,8 @@ impl ReminderMap {
             return false;
         }
         self.remove_id(id);
-        let fire_at = Time::from_micros(entry.due);
+        let retry_at = entry.value.as_ref().map_or(0, |it| it.retry_at);
+        let fire_at = Time::from_micros(entry.due.max(retry_at));
         if entry.is_live() {
             self.toggle(id, &entry);
             self.live.insert(id);
@@ -77,7 +76,7 @@ impl ReminderMap {
         } else {
             self.tombstones.push_back((now, id, entry.set));
         }
-        self.entries.insert(id, Stored { entry, fire_at });
+        self.entries.insert(id, Stored { entry, fire_at, undelivered: 0 });
         true
     }
 
@@ -86,7 +85,7 @@ impl ReminderMap {
         self.remove_id(id_of(&entry.bird, &entry.key));
     }
 
-    fn remove_id(&mut self, id: (u64, u64)) {
+    fn remove_id(&mut self, id: Id) {
         if let Some(old) = self.entries.remove(&id)
             && self.live.remove(&id)
         {
@@ -96,25 +95,41 @@ impl ReminderMap {
     }
 
     /// Adds an entry to the digests, or removes it from them.
-    fn toggle(&mut self, id: (u64, u64), entry: &ReminderEntry) {
-        let fields = [id.1, entry.set.0, entry.due, entry.birth.origin.0, entry.birth.seq];
-        let digest = xxh3_64(fields.map(u64::to_le_bytes).as_flattened());
-        self.digests.resize(BUCKETS.into(), 0);
-        self.digest ^= digest;
-        if let Some(bucket) = self.digests.get_mut((id.0 >> BUCKET_SHIFT) as usize) {
-            *bucket ^= digest;
+    fn toggle(&mut self, id: Id, entry: &ReminderEntry) {
+        self.with_values.toggle(id, entry);
+        if entry.value.is_some() {
+            self.with_placeholders.toggle(id, &entry.for_peer(false));
+        } else {
+            self.with_placeholders.toggle(id, entry);
         }
     }
 
-    pub(super) fn digest_of(&self, bucket: u16) -> u64 {
-        self.digests.get(usize::from(bucket)).copied().unwrap_or(0)
+    /// The digests to compare with those of a peer that does or doesn't support values.
+    pub(super) const fn digests(&self, with_values: bool) -> &Digests {
+        if with_values { &self.with_values } else { &self.with_placeholders }
     }
 
-    /// The reminders and tombstones in a bucket.
-    pub(super) fn bucket(&self, bucket: u16) -> impl Iterator<Item = &ReminderEntry> {
-        let from = self.entries.range((u64::from(bucket) << BUCKET_SHIFT, 0)..);
-        from.take_while(move |(id, _)| id.0 >> BUCKET_SHIFT == bucket.into())
-            .map(|(_, it)| &it.entry)
+    /// Whether any reminder has a value.
+    pub(super) const fn has_values(&self) -> bool {
+        self.with_values.total != self.with_placeholders.total
+    }
+
+    /// The reminders and tombstones in a bucket, without those below the id `from`.
+    pub(super) fn bucket(
+        &self,
+        bucket: u16,
+        from: Id,
+    ) -> impl Iterator<Item = (Id, &ReminderEntry)> {
+        let from = self.entries.range(first_id_in(bucket).max(from)..);
+        from.take_while(move |(id, _)| bucket_of(**id) == bucket).map(|(id, it)| (*id, &it.entry))
+    }
+
+    /// Counts a delivery that didn't reach the end of the handler. Returns how many there were.
+    pub(super) fn count_undelivered(&mut self, entry: &ReminderEntry) -> u32 {
+        self.entries.get_mut(&id_of(&entry.bird, &entry.key)).map_or(0, |stored| {
+            stored.undelivered = stored.undelivered.saturating_add(1);
+            stored.undelivered
+        })
     }
 
     /// Sets this nest's local timer for a reminder to `until`.
@@ -149,5 +164,3 @@ impl ReminderMap {
         }
     }
 }
-
-const BUCKET_SHIFT: u32 = u64::BITS - BUCKETS.ilog2();

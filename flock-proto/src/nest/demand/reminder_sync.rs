@@ -6,12 +6,10 @@ use std::collections::BTreeSet;
 
 use crate::bugs::{Bug, planted};
 use crate::collections::nest_map::NestMap;
-use crate::nest::demand::reminder_map::BUCKETS;
+use crate::nest::demand::reminder_digests::{BUCKETS, Id};
+use crate::nest::demand::reminder_pages::{fitting, page};
 use crate::wire::{Frame, ReminderEntry, Reminders, RemindersDigest, RemindersWanted};
-use crate::{Nest, NestId, NestState, Time};
-
-/// Approximate maximum number of entries in one frame.
-pub(super) const PAGE: usize = 1024;
+use crate::{Event, Features, Nest, NestId, NestState, Time};
 
 #[derive(Debug, Default)]
 pub(super) struct ReminderSync {
@@ -25,18 +23,44 @@ pub(super) struct ReminderSync {
     /// The members that have pulled all reminders from this nest. Used only while this nest is
     /// leaving.
     handed_to: BTreeSet<NestId>,
+    /// The members for which [`Event::ReminderValuesUnsupported`] was reported.
+    reported: BTreeSet<NestId>,
 }
 
 #[derive(Debug, Default)]
 struct Pull {
     next_bucket: u16,
+    /// Where to go on within `next_bucket`.
+    resume: Option<Id>,
     urgent: bool,
+    /// Whether both nests support values.
+    with_values: bool,
 }
 
 impl Nest {
     /// The other members that replicate reminders.
     pub(super) fn reminder_peers(&self) -> impl Iterator<Item = &crate::Member> {
         self.view.members().iter().filter(|it| it.id != self.id && it.profile.is_some())
+    }
+
+    pub(super) fn supports_values(&self, peer: NestId) -> bool {
+        self.features_of(peer).has(Features::REMINDER_VALUES)
+    }
+
+    /// Reports, once for each, the members that hold only placeholders of some reminders.
+    pub(super) fn report_members_without_values(&mut self) {
+        self.demand.sync.reported.retain(|id| self.view.member(*id).is_some());
+        if !self.demand.map.has_values() {
+            return;
+        }
+        let peers = self
+            .reminder_peers()
+            .filter(|it| self.features_of(it.id) != Features::NONE && !self.supports_values(it.id));
+        for (id, name) in peers.map(|it| (it.id, it.name.clone())).collect::<Vec<_>>() {
+            if self.demand.sync.reported.insert(id) {
+                self.report(Event::ReminderValuesUnsupported(name));
+            }
+        }
     }
 
     /// Whether this nest's replica of the reminders is up to date. False while this nest still has
@@ -63,10 +87,18 @@ impl Nest {
         }
         // Push registry operations first: peers reject a reminder if they lack its bird's record.
         self.flush();
-        let peers: Vec<NestId> = self.reminder_peers().map(|it| it.id).collect();
-        for entries in std::mem::take(&mut self.demand.sync.outbox).chunks(PAGE) {
-            let push = Reminders { entries: entries.to_vec(), ..Reminders::default() };
-            self.send_to_all(peers.iter().copied(), &Frame::Reminders(push));
+        let (new, old): (Vec<NestId>, Vec<NestId>) =
+            self.reminder_peers().map(|it| it.id).partition(|&id| self.supports_values(id));
+        let outbox = std::mem::take(&mut self.demand.sync.outbox);
+        for (peers, with_values) in [(new, true), (old, false)] {
+            let mut rest = outbox.as_slice();
+            while !rest.is_empty() && !peers.is_empty() {
+                let batch;
+                (batch, rest) = rest.split_at(fitting(rest.iter()));
+                let entries = batch.iter().map(|it| it.for_peer(with_values)).collect();
+                let push = Reminders { entries, ..Reminders::default() };
+                self.send_to_all(peers.iter().copied(), &Frame::Reminders(push));
+            }
         }
     }
 
@@ -94,8 +126,8 @@ impl Nest {
         if let Some((first, next)) = frame.page
             && let Some(pull) = sync.pulls.get_mut(&from).filter(|pull| pull.next_bucket == first)
         {
-            pull.next_bucket = next;
-            if next <= first {
+            (pull.next_bucket, pull.resume) = (next, frame.resume);
+            if next <= first && frame.resume.is_none() {
                 sync.pulls.remove(&from);
             }
         }
@@ -106,8 +138,11 @@ impl Nest {
             && self.profile_of(to).is_some()
             && !planted(Bug::UnsyncedReminders)
         {
-            let digest = self.demand.map.digest;
-            self.send(to, &Frame::RemindersDigest(RemindersDigest { digest, urgent }));
+            let (map, features) = (&self.demand.map, self.config.features);
+            let digest = map.digests(false).total;
+            let with_values =
+                features.has(Features::REMINDER_VALUES).then_some(map.digests(true).total);
+            self.send(to, &Frame::RemindersDigest(RemindersDigest { digest, with_values, urgent }));
         }
     }
 
@@ -134,6 +169,13 @@ impl Nest {
             // Reject a reminder if its bird isn't in the registry. The bird's record may just be
             // delayed, but then anti-entropy delivers the reminder again later.
             (false, _) if entry.is_live() => return false,
+            // An old nest has passed the placeholder on to the winner of a name conflict. This nest
+            // will do the same with the reminder itself, once it has learnt of the winner.
+            (true, Some(true))
+                if entry.is_placeholder() && other.is_some_and(|it| it.value.is_some()) =>
+            {
+                return false;
+            }
             (true, Some(false)) => self.demand.map.remove(&entry),
             _ => {}
         }
@@ -143,14 +185,18 @@ impl Nest {
     pub(crate) fn on_reminders_digest(&mut self, from: NestId, theirs: RemindersDigest) {
         let Some(card) = self.roster.card(from) else { return };
         let pulls = &mut self.demand.sync.pulls;
-        let differs = theirs.digest != self.demand.map.digest;
+        // The frame itself says which digests to compare. The peer's features may not be known yet.
+        let full =
+            theirs.with_values.filter(|_| self.config.features.has(Features::REMINDER_VALUES));
+        let with_values = full.is_some();
+        let differs = full.unwrap_or(theirs.digest) != self.demand.map.digests(with_values).total;
         if differs && theirs.urgent {
             // Restart any pull in progress: it may already be past the bucket that differs.
-            pulls.insert(from, Pull { next_bucket: 0, urgent: true });
+            pulls.insert(from, Pull { urgent: true, with_values, ..Pull::default() });
         } else if differs || card.state == NestState::Leaving {
             // Pull from a leaving nest even if the digests match. The pull tells that nest that its
             // reminders are replicated, and it waits for this before it leaves.
-            pulls.entry(from).or_default();
+            pulls.entry(from).or_default().with_values = with_values;
         } else {
             pulls.remove(&from);
         }
@@ -169,30 +215,22 @@ impl Nest {
         let Some((&peer, pull)) = sync.pulls.iter().min_by_key(|(id, _)| **id <= last) else {
             return;
         };
-        let from = pull.next_bucket;
+        let &Pull { next_bucket: from, resume, with_values, .. } = pull;
         sync.asked = (peer, self.now + self.config.retry_every);
-        let digests = (from..BUCKETS).map(|bucket| (bucket, self.demand.map.digest_of(bucket)));
+        let ours = self.demand.map.digests(with_values);
+        let digests = (from..BUCKETS).map(|bucket| (bucket, ours.of(bucket)));
         let digests = digests.filter(|(_, digest)| *digest != 0).collect();
-        self.send(peer, &Frame::RemindersWanted(RemindersWanted { from, digests }));
+        let wanted = RemindersWanted { from, digests, with_values, resume };
+        self.send(peer, &Frame::RemindersWanted(wanted));
     }
 
     pub(crate) fn on_reminders_wanted(&mut self, from: NestId, wanted: &RemindersWanted) {
-        let (map, mut theirs) = (&self.demand.map, wanted.digests.iter().peekable());
-        let (mut entries, mut next) = (Vec::new(), wanted.from);
-        while next < BUCKETS && entries.len() < PAGE {
-            if theirs.next_if(|it| it.0 == next).map_or(0, |it| it.1) != map.digest_of(next) {
-                entries.extend(map.bucket(next).cloned());
-            }
-            next += 1;
-        }
-        if next == wanted.from && self.state == NestState::Leaving {
+        let page = page(&self.demand.map, wanted);
+        if wanted.from >= BUCKETS && self.state == NestState::Leaving {
             self.demand.sync.handed_to.insert(from);
         }
         self.flush();
-        self.send(
-            from,
-            &Frame::Reminders(Reminders { entries, ack: None, page: Some((wanted.from, next)) }),
-        );
+        self.send(from, &Frame::Reminders(page));
     }
 
     /// The members that must still pull the reminders of this leaving nest.

@@ -3,23 +3,18 @@
 //! A reminder belongs to one bird, identified by the operation that started it. Every nest deletes
 //! the reminder when that bird's record is removed, so no reminder can bring a stopped bird back.
 
-use std::time::Duration;
-
 use crate::bugs::{Bug, planted};
 use crate::collections::name_sets::NameSet;
-use crate::nest::demand::reminder_sync::PAGE;
+use crate::nest::demand::reminder_pages::{PAGE, fitting};
 use crate::nest::ownership::bird_lifecycle::Phase;
-use crate::wire::{Frame, ReminderEntry, Reminders};
+use crate::wire::{Frame, ReminderEntry, ReminderValue, Reminders};
 use crate::{
-    Answer, BirdName, Dot, Effect, Hlc, Nest, NestId, NestState, ReminderRequest, ReminderWish,
-    ReqId, Time,
+    Answer, BirdName, Dot, Effect, Features, Firing, Hlc, Nest, NestId, NestState, ReminderRequest,
+    ReminderWish, ReqId, Time, reminder_backoff,
 };
 
 /// The maximum number of reminders that one bird can set.
 pub const MAX_REMINDERS: usize = 64;
-
-/// The pause before a reminder fires again if its handler didn't run to completion.
-const RETRY_AFTER: Duration = Duration::from_secs(1);
 
 #[derive(Debug, Default)]
 pub(super) struct OpenRequests {
@@ -105,44 +100,66 @@ impl Nest {
         let bird = self.ownership.bird(&name).filter(|bird| fence >= bird.first_fence());
         let bird = bird.filter(|bird| !bird.ends_here && self.registry.is_alive(&name, bird.birth));
         let (birth, species) = bird.map(|it| (it.birth, it.species)).ok_or(Answer::NoSuchBird)?;
-        let (key, due, every) = match wish {
-            ReminderWish::List => return Err(Answer::Reminders(self.reminders_of(&name))),
-            ReminderWish::Cancel { key } => (key, ReminderEntry::DELETED, 0),
+        let has_values = self.view.features().has(Features::REMINDER_VALUES);
+        let (key, due, every, value) = match wish {
+            ReminderWish::List => {
+                // A placeholder never fires. If it were listed, its bird wouldn't set it again.
+                let mut all = self.reminders_of(&name);
+                all.retain(|it| !it.is_placeholder());
+                return Err(Answer::Reminders(all));
+            }
+            ReminderWish::Cancel { key } => (key, ReminderEntry::DELETED, 0, None),
             ReminderWish::Set { .. } if !self.view.has_profiles() => return Err(Answer::OldNests),
-            ReminderWish::Set { key, due, every } => {
+            ReminderWish::Set { value: Some(_), .. } if !has_values => {
+                return Err(Answer::OldNests);
+            }
+            ReminderWish::Set { key, due, every, value } => {
                 if self.demand.map.of(&name).filter(|it| it.entry.key != key).count()
                     >= MAX_REMINDERS
                 {
                     return Err(Answer::TooManyReminders);
                 }
-                (key, due.min(ReminderEntry::DELETED - 1), every)
+                (key, due.min(ReminderEntry::NEVER - 1), every, value.map(Box::new))
             }
         };
         // The new timestamp must exceed the old entry's, even if the old writer's clock was ahead.
         let after = self.demand.map.get(&name, &key).map_or(0, |old| old.set.0.saturating_add(1));
         let set = self.stamp().max(Hlc(after));
-        Ok(ReminderEntry { bird: name, key, birth, species, set, due, every })
+        Ok(ReminderEntry { bird: name, key, birth, species, set, due, every, value })
     }
 
     /// Sends each batch of new reminder changes to a random member, and requests an ack.
     fn request_confirmations(&mut self) {
         while !self.demand.requests.unsent.is_empty() {
-            let holders = self.reminder_peers().filter(|it| it.state != NestState::Leaving);
-            let holders: Vec<NestId> = holders.map(|it| it.id).collect();
-            let open = &mut self.demand.requests;
-            let changes = open.unsent.split_off(open.unsent.len().saturating_sub(PAGE));
-            let entries = changes.iter().map(|it| it.entry.clone()).collect();
-            open.frames += 1;
-            let number = open.frames;
-            open.sent.push((number, self.now + self.config.retry_every, changes));
-            match self.rng.pick(&holders).filter(|_| !planted(Bug::UnconfirmedReminders)) {
-                Some(&to) => self.send(
-                    to,
-                    &Frame::Reminders(Reminders { entries, ack: Some(number), page: None }),
-                ),
-                None => self.on_reminders_stored(number),
+            let unsent = &mut self.demand.requests.unsent;
+            let count = fitting(unsent.iter().rev().map(|it| &it.entry));
+            let changes = unsent.split_off(unsent.len() - count);
+            let holders = self.reminder_holders(changes.iter().any(|it| it.entry.value.is_some()));
+            self.demand.requests.frames += 1;
+            let number = self.demand.requests.frames;
+            let holder = self.rng.pick(&holders).filter(|_| !planted(Bug::UnconfirmedReminders));
+            if let Some(&to) = holder {
+                let with_values = self.supports_values(to);
+                let entries = changes.iter().map(|it| it.entry.for_peer(with_values)).collect();
+                let frame = Reminders { entries, ack: Some(number), ..Reminders::default() };
+                self.send(to, &Frame::Reminders(frame));
+            }
+            self.demand.requests.sent.push((number, self.now + self.config.retry_every, changes));
+            if holder.is_none() {
+                self.on_reminders_stored(number);
             }
         }
+    }
+
+    /// The members that may confirm a batch of changes. An old nest may have joined since the
+    /// values were accepted. It can't store them, so it is asked only if there is no other.
+    fn reminder_holders(&self, of_values: bool) -> Vec<NestId> {
+        let staying = self.reminder_peers().filter(|it| it.state != NestState::Leaving);
+        let mut holders: Vec<NestId> = staying.map(|it| it.id).collect();
+        if of_values && holders.iter().any(|&id| self.supports_values(id)) {
+            holders.retain(|&id| self.supports_values(id));
+        }
+        holders
     }
 
     pub(crate) fn on_reminders_stored(&mut self, number: u64) {
@@ -199,33 +216,35 @@ impl Nest {
         for entry in due {
             self.demand.map.postpone(&entry, Time::NEVER);
             if planted(Bug::EarlyDeletions) {
-                self.on_reminded(entry.clone(), true);
+                self.on_reminded(entry.clone(), Firing::Handled);
             }
             self.out.push(Effect::Remind(Box::new(entry)));
         }
     }
 
-    /// Handles the result of a fired reminder. Retries if `handled` is false. Otherwise deletes a
-    /// one-shot reminder, or reschedules a periodic reminder.
-    pub(crate) fn on_reminded(&mut self, fired: ReminderEntry, handled: bool) {
-        self.counters.reminders += u64::from(handled);
+    /// Handles the result of a fired reminder.
+    pub(crate) fn on_reminded(&mut self, mut fired: ReminderEntry, outcome: Firing) {
+        self.counters.reminders += u64::from(outcome != Firing::Undelivered);
         if self.demand.map.get(&fired.bird, &fired.key) != Some(&fired) {
             return;
         }
         let now = self.wall_time();
-        if !handled {
-            return self.demand.map.postpone(&fired, now + RETRY_AFTER);
+        match (outcome, &mut fired.value) {
+            (Firing::Handled, _) => {
+                self.dirty.insert(fired.bird.clone());
+                self.write_reminder(after_firing(fired, now));
+            }
+            // Errors are replicated, so that the attempts and the pause go on after a move.
+            (Firing::Failed, Some(value)) if value.errors < u32::MAX => {
+                value.errors += 1;
+                value.retry_at = (now + reminder_backoff(value.errors)).as_micros();
+                self.write_reminder(fired);
+            }
+            _ => {
+                let failures = self.demand.map.count_undelivered(&fired);
+                self.demand.map.postpone(&fired, now + reminder_backoff(failures));
+            }
         }
-        let late = if planted(Bug::CaughtUpPeriods) {
-            0
-        } else {
-            now.as_micros().saturating_sub(fired.due)
-        };
-        let due = late.checked_div(fired.every).map_or(ReminderEntry::DELETED, |missed| {
-            fired.due.saturating_add(fired.every.saturating_mul(missed + 1))
-        });
-        self.dirty.insert(fired.bird.clone());
-        self.write_reminder(ReminderEntry { due, ..fired });
     }
 
     /// Deletes or transfers the reminders left behind by earlier birds of this name.
@@ -265,10 +284,23 @@ impl Nest {
             && (self.may_any_come_back() || !planted(Bug::HastyTombstones));
         let kept = if is_missing { self.config.retire_after } else { self.config.aftermath };
         self.demand.map.drop_tombstones(|arrived| arrived + kept <= now);
+        self.report_members_without_values();
         if self.state == NestState::Leaving {
             self.lacking_reminders()
                 .into_iter()
                 .for_each(|to| self.send_reminders_digest(to, false));
         }
     }
+}
+
+/// The entry that follows a handled reminder: its next period, or its tombstone.
+fn after_firing(fired: ReminderEntry, now: Time) -> ReminderEntry {
+    let late =
+        if planted(Bug::CaughtUpPeriods) { 0 } else { now.as_micros().saturating_sub(fired.due) };
+    let due = late.checked_div(fired.every).map_or(ReminderEntry::DELETED, |missed| {
+        fired.due.saturating_add(fired.every.saturating_mul(missed + 1))
+    });
+    let value = fired.value.filter(|_| due != ReminderEntry::DELETED);
+    let value = value.map(|it| Box::new(ReminderValue { errors: 0, retry_at: 0, ..*it }));
+    ReminderEntry { due, value, ..fired }
 }

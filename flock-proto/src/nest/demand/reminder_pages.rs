@@ -1,0 +1,124 @@
+//! Limits the frames that carry reminders, by the number of entries and by the size of their
+//! values.
+
+use crate::nest::demand::reminder_digests::BUCKETS;
+use crate::nest::demand::reminder_map::ReminderMap;
+use crate::wire::{ReminderEntry, Reminders, RemindersWanted};
+
+/// Approximate maximum number of entries in one frame.
+pub(super) const PAGE: usize = 1024;
+
+/// A frame is full once its values have this many bytes.
+const PAGE_BYTES: usize = 1 << 20;
+
+/// How much of a frame is taken.
+#[derive(Default)]
+struct Load {
+    entries: usize,
+    bytes: usize,
+}
+
+impl Load {
+    fn add(&mut self, entry: &ReminderEntry) {
+        self.entries += 1;
+        self.bytes += entry.value.as_ref().map_or(0, |it| it.message.len() + it.bytes.len());
+    }
+
+    const fn is_full(&self) -> bool {
+        self.entries >= PAGE || self.bytes >= PAGE_BYTES
+    }
+}
+
+/// How many of these entries fit into one frame. The first entry always fits.
+pub(super) fn fitting<'a>(mut entries: impl Iterator<Item = &'a ReminderEntry>) -> usize {
+    let mut load = Load::default();
+    while let Some(entry) = entries.next().filter(|_| !load.is_full()) {
+        load.add(entry);
+    }
+    load.entries
+}
+
+/// Answers a pull with the next entries of the buckets that differ.
+pub(super) fn page(map: &ReminderMap, wanted: &RemindersWanted) -> Reminders {
+    let (ours, mut theirs) = (map.digests(wanted.with_values), wanted.digests.iter().peekable());
+    let (mut entries, mut load, mut next) = (Vec::new(), Load::default(), wanted.from);
+    while next < BUCKETS && !load.is_full() {
+        if theirs.next_if(|it| it.0 == next).map_or(0, |it| it.1) != ours.of(next) {
+            for (id, entry) in map.bucket(next, wanted.resume.unwrap_or_default()) {
+                // With values, a single bucket can exceed the size of a frame. A nest without
+                // values can't resume within a bucket, but all the entries that it gets are small.
+                if wanted.with_values && load.is_full() {
+                    let page = Some((wanted.from, next));
+                    return Reminders { entries, ack: None, page, resume: Some(id) };
+                }
+                let entry = entry.for_peer(wanted.with_values);
+                load.add(&entry);
+                entries.push(entry);
+            }
+        }
+        next += 1;
+    }
+    Reminders { entries, ack: None, page: Some((wanted.from, next)), resume: None }
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::nest::demand::reminder_pages::*;
+    use crate::wire::{Frame, Header, ReminderValue};
+    use crate::{BirdName, Dot, Hlc, MAX_REMINDER_VALUE, NestId, SpeciesId, Time};
+
+    /// More than 16 MiB of values. They belong to one bird, so they share a bucket.
+    fn heavy() -> (Vec<ReminderEntry>, ReminderMap) {
+        let value = ReminderValue::new("due", vec![7; MAX_REMINDER_VALUE].into());
+        let entry = |n: u32| ReminderEntry {
+            bird: BirdName::new("flat").unwrap(),
+            key: BirdName::new(&n.to_string()).unwrap(),
+            birth: Dot { origin: NestId(1), seq: 1 },
+            species: SpeciesId(1),
+            set: Hlc(1),
+            due: 1,
+            every: 0,
+            value: Some(Box::new(value.clone())),
+        };
+        let (entries, mut map) = ((0..4200).map(entry).collect::<Vec<_>>(), ReminderMap::default());
+        entries.iter().for_each(|it| _ = map.merge(it.clone(), Time::default()));
+        (entries, map)
+    }
+
+    /// Pulls all pages over the wire, and checks their size.
+    fn pull(from: &ReminderMap, with_values: bool) -> ReminderMap {
+        let header = Header { hops: 0, stamp: Hlc(1), author: NestId(1), dest: NestId(2) };
+        let mut wanted = RemindersWanted { from: 0, digests: vec![], with_values, resume: None };
+        let mut pulled = ReminderMap::default();
+        while wanted.from < BUCKETS {
+            let bytes = Frame::Reminders(page(from, &wanted)).encode(header);
+            assert!(bytes.len() < 2 * PAGE_BYTES, "{}", bytes.len());
+            let Ok(Frame::Reminders(page)) = Frame::decode(&bytes) else { panic!("no page") };
+            assert!(with_values || page.resume.is_none());
+            (wanted.from, wanted.resume) = (page.page.unwrap().1, page.resume);
+            for entry in page.entries {
+                assert!(pulled.merge(entry, Time::default()), "an entry came twice");
+            }
+        }
+        pulled
+    }
+
+    #[test]
+    fn large_values_are_pushed_and_pulled_in_small_frames() {
+        let (entries, map) = heavy();
+        assert_eq!((fitting(entries.iter()), fitting(entries[..1].iter())), (256, 1));
+        let pulled = pull(&map, true);
+        assert_eq!(pulled.count(), entries.len());
+        assert!(entries.iter().all(|it| pulled.get(&it.bird, &it.key) == Some(it)));
+    }
+
+    #[test]
+    fn placeholders_match_the_digest_for_old_nests_and_never_replace_their_values() {
+        let (entries, mut map) = heavy();
+        let mut old = pull(&map, false);
+        assert!(map.has_values() && !old.has_values());
+        assert_eq!(old.digests(true).total, map.digests(false).total);
+        assert!(!map.merge(entries[0].for_peer(false), Time::default()));
+        assert!(old.merge(entries[0].clone(), Time::default()));
+    }
+}
