@@ -1,20 +1,21 @@
 //! [`Reminders`]: timers that survive crashes, moves and idle timeouts.
 
+use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use flock_proto::wire::ReminderValue;
 use flock_proto::{Answer, BirdName, Input, ReminderRequest, ReminderWish, SpeciesId};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
+use tokio::sync::oneshot;
 
 use crate::api::request::{DEADLINE, Pending};
 use crate::delivery::due::encode_value;
 use crate::delivery::species::Species;
+use crate::durable::gate::Gate;
+use crate::durable::reminders::{MIN_PERIOD, StoredReminder};
+use crate::durable::turns::Wish;
 use crate::{FenceHandle, Flock, Hatching, Reminder, RequestError};
-
-/// The shortest period of a reminder. Firing is expensive, because it sends a message to every
-/// nest.
-const MIN_PERIOD: Duration = Duration::from_millis(100);
 
 /// A handle that lets a bird set, cancel and list its reminders. Get it from
 /// [`Hatching::reminders`], and store it in the bird.
@@ -24,6 +25,9 @@ const MIN_PERIOD: Duration = Duration::from_millis(100);
 /// least once, and wakes a sleeping (passivated) bird. A bird's reminders are deleted when it is
 /// stopped or stops itself.
 ///
+/// For a durable bird, this handle changes the reminders in the store, each change in a turn of its
+/// own. [`Stored::remind`](crate::Stored::remind) commits a reminder together with the state.
+///
 /// The futures that this handle returns do nothing until they are awaited. They don't borrow the
 /// handle, so a handler can return them as a `ResponseFuture`.
 #[derive(Clone, Debug)]
@@ -32,6 +36,8 @@ pub struct Reminders {
     bird: BirdName,
     fence: FenceHandle,
     species: Option<SpeciesId>,
+    /// Set if the bird is durable.
+    gate: Option<Arc<Gate>>,
 }
 
 /// A request to set a reminder, made by [`Reminders::remind`].
@@ -50,7 +56,13 @@ impl Hatching {
     /// Returns a handle to the bird's reminders. It already works during the hatch.
     pub fn reminders(&self) -> Reminders {
         let species = self.entry.species().map(|it| SpeciesId::of(it.name));
-        Reminders { flock: self.flock(), bird: self.name().clone(), fence: self.fence(), species }
+        Reminders {
+            flock: self.flock(),
+            bird: self.name().clone(),
+            fence: self.fence(),
+            species,
+            gate: self.gate.clone(),
+        }
     }
 }
 
@@ -103,7 +115,40 @@ impl Reminders {
     }
 
     async fn ask(self, wish: ReminderWish) -> Result<Vec<Reminder>, RequestError> {
-        let (name, fence) = (self.bird, self.fence.now());
+        match &self.gate {
+            Some(gate) => self.ask_stored(gate, wish).await,
+            None => self.ask_core(wish).await,
+        }
+    }
+
+    async fn ask_stored(
+        &self,
+        gate: &Gate,
+        wish: ReminderWish,
+    ) -> Result<Vec<Reminder>, RequestError> {
+        let change = match wish {
+            ReminderWish::Set { key, due, every, value } => {
+                Some((key.clone(), Some(StoredReminder::of_wish(key, due, every, value))))
+            }
+            ReminderWish::Cancel { key } => Some((key, None)),
+            ReminderWish::List => None,
+        };
+        let (changed, (answer, answered)) =
+            (change.as_ref().map(|it| it.0.clone()), oneshot::channel());
+        gate.add_wish(Wish { change, answer });
+        let stored = answered.await.unwrap_or(Err(RequestError::NoSuchBird))?;
+        // The reminders from before the species became durable are still in memory.
+        let mut all = self.ask_core(ReminderWish::List).await.unwrap_or_default();
+        if let Some(key) = changed.filter(|key| all.iter().any(|it| it.name == key.as_str())) {
+            self.ask_core(ReminderWish::Cancel { key }).await?;
+        }
+        all.extend(stored.all().iter().map(Reminder::of_stored));
+        all.sort_by_key(|reminder| reminder.due);
+        Ok(all)
+    }
+
+    async fn ask_core(&self, wish: ReminderWish) -> Result<Vec<Reminder>, RequestError> {
+        let (name, fence) = (self.bird.clone(), self.fence.now());
         let input = move |req, deadline| {
             Input::Reminder(Box::new(ReminderRequest { req, name, fence, wish, deadline }))
         };

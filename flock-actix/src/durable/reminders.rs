@@ -3,6 +3,7 @@
 use std::time::{Duration, SystemTime};
 
 use bytes::Bytes;
+use flock_proto::wire::ReminderValue;
 use flock_proto::{BirdName, MAX_REMINDERS, Time, reminder_backoff};
 use serde::{Deserialize, Serialize};
 
@@ -103,6 +104,18 @@ impl StoredReminder {
             First::After(time) => now.saturating_add(micros(time)),
         };
         Self { name, due, every: when.every.map(micros), value, retry: None }
+    }
+
+    /// Makes a reminder from the fields of `ReminderWish::Set`.
+    pub(crate) fn of_wish(
+        name: BirdName,
+        due: u64,
+        every: u64,
+        value: Option<ReminderValue>,
+    ) -> Self {
+        let [due, every] = [due, every].map(|it| micros(Duration::from_micros(it)));
+        let value = value.map(|it| Value { message: it.message, bytes: it.bytes });
+        Self { name, due, every: Some(every).filter(|every| *every > 0), value, retry: None }
     }
 
     pub(crate) fn fires_at(&self) -> i64 {
