@@ -1,0 +1,223 @@
+//! The flock and the store that the tests run on.
+
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use flock_actix::store::{
+    DueQuery, ListedBird, ListedNest, NestRow, Row, Store, StoreError, StoreErrorKind, StoreFuture,
+    WakeUp, Write,
+};
+use flock_actix::testing::{MemoryStore, TestFlock};
+use flock_actix::{BirdName, BirdRef, Builder, CallError, Event, Events, Flock};
+use tokio::sync::watch;
+
+use crate::birds::{Do, List, Step, Vault};
+
+/// A timeout that is long enough even on a busy machine.
+pub(crate) const PATIENCE: Duration = Duration::from_secs(60);
+
+/// An idle time after which birds are soon asleep.
+pub(crate) const SOON: Duration = Duration::from_millis(40);
+
+/// What birds have done, apart from their state.
+#[derive(Clone, Default)]
+pub(crate) struct Diary(Arc<Mutex<Vec<String>>>);
+
+impl Diary {
+    pub(crate) fn note(&self, line: impl Into<String>) {
+        self.0.lock().unwrap().push(line.into());
+    }
+
+    pub(crate) fn lines(&self, prefix: &str) -> Vec<String> {
+        self.0.lock().unwrap().iter().filter(|it| it.starts_with(prefix)).cloned().collect()
+    }
+
+    pub(crate) async fn has(&self, prefix: &str, count: usize) {
+        eventually(async || self.lines(prefix).len() >= count).await;
+    }
+}
+
+/// What a [`Valve`] does with commits.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) enum Commits {
+    #[default]
+    Pass,
+    /// They wait before they are applied.
+    Wait,
+    /// They are applied, and wait before they are confirmed.
+    LandAndWait,
+    /// They fail as on a full disk.
+    Fail,
+}
+
+/// A store whose commits a test can hold up. Reads always pass.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Valve {
+    pub(crate) memory: MemoryStore,
+    commits: watch::Sender<Commits>,
+    held: Arc<AtomicUsize>,
+}
+
+impl Valve {
+    pub(crate) fn set(&self, commits: Commits) {
+        self.commits.send_replace(commits);
+    }
+
+    /// Waits until a commit is held up.
+    pub(crate) async fn holds(&self) {
+        eventually(async || self.held.load(Ordering::SeqCst) > 0).await;
+    }
+
+    async fn wait_while(&self, state: Commits) {
+        if *self.commits.borrow() == state {
+            self.held.fetch_add(1, Ordering::SeqCst);
+            self.commits.subscribe().wait_for(|it| *it != state).await.map(drop).unwrap();
+            self.held.fetch_sub(1, Ordering::SeqCst);
+        }
+    }
+
+    pub(crate) async fn row(&self, name: &str) -> Option<Row> {
+        self.memory.load("test", &[BirdName::new(name).unwrap()]).await.unwrap().pop()
+    }
+
+    /// Writes a row again with another stamp, as another instance would.
+    pub(crate) async fn overwrite(&self, mut row: Row) {
+        let seen = self.row(row.name.as_str()).await.map(|row| row.stamp);
+        row.stamp = seen.unwrap_or(0).wrapping_add(1 << 40);
+        assert_eq!(self.memory.commit("test", &[Write::new(seen, row)]).await, Ok(vec![true]));
+    }
+}
+
+impl Store for Valve {
+    fn open(&self) -> StoreFuture<'_, ()> {
+        self.memory.open()
+    }
+
+    fn load<'a>(&'a self, flock: &'a str, names: &'a [BirdName]) -> StoreFuture<'a, Vec<Row>> {
+        self.memory.load(flock, names)
+    }
+
+    fn commit<'a>(&'a self, flock: &'a str, writes: &'a [Write]) -> StoreFuture<'a, Vec<bool>> {
+        Box::pin(async move {
+            self.wait_while(Commits::Wait).await;
+            if *self.commits.borrow() == Commits::Fail {
+                return Err(StoreError::new(StoreErrorKind::Unavailable, "the disk is full"));
+            }
+            let accepted = self.memory.commit(flock, writes).await;
+            self.wait_while(Commits::LandAndWait).await;
+            accepted
+        })
+    }
+
+    fn due<'a>(&'a self, flock: &'a str, query: &'a DueQuery) -> StoreFuture<'a, Vec<WakeUp>> {
+        self.memory.due(flock, query)
+    }
+
+    fn list<'a>(
+        &'a self,
+        flock: &'a str,
+        species: &'a str,
+        after: Option<&'a BirdName>,
+        limit: usize,
+    ) -> StoreFuture<'a, Vec<ListedBird>> {
+        self.memory.list(flock, species, after, limit)
+    }
+
+    fn announce<'a>(&'a self, flock: &'a str, nest: &'a NestRow) -> StoreFuture<'a, ()> {
+        self.memory.announce(flock, nest)
+    }
+
+    fn withdraw<'a>(&'a self, flock: &'a str, id: u64) -> StoreFuture<'a, ()> {
+        self.memory.withdraw(flock, id)
+    }
+
+    fn nests<'a>(&'a self, flock: &'a str) -> StoreFuture<'a, Vec<ListedNest>> {
+        self.memory.nests(flock)
+    }
+
+    fn expire<'a>(&'a self, flock: &'a str, older_than: Duration) -> StoreFuture<'a, ()> {
+        self.memory.expire(flock, older_than)
+    }
+}
+
+/// Nests with the species [`List`] and [`Vault`], on a [`Valve`].
+pub(crate) struct Bench {
+    pub(crate) flock: TestFlock,
+    pub(crate) store: Valve,
+    pub(crate) diary: Diary,
+}
+
+impl Bench {
+    pub(crate) async fn new(nests: usize) -> Self {
+        Self::with(nests, |nest| nest).await
+    }
+
+    /// All birds go to sleep as soon as they are idle.
+    pub(crate) async fn sleepy(nests: usize) -> Self {
+        Self::with(nests, |nest| nest.idle_after::<List>(SOON).idle_after::<Vault>(SOON)).await
+    }
+
+    pub(crate) async fn with(
+        nests: usize,
+        more: impl Fn(Builder) -> Builder + Send + Sync + 'static,
+    ) -> Self {
+        let (store, diary) = (Valve::default(), Diary::default());
+        let shared = (store.clone(), diary.clone());
+        let flock = TestFlock::with(nests, move |nest| {
+            let nest = nest.store(shared.0.clone()).data(shared.1.clone());
+            more(nest.species::<List>().species::<Vault>())
+        });
+        Self { flock: flock.await, store, diary }
+    }
+
+    pub(crate) fn nest(&self, number: usize) -> &Flock {
+        self.flock.nest(number)
+    }
+
+    pub(crate) fn list(&self, nest: usize, id: u64) -> BirdRef<List> {
+        self.nest(nest).by_id::<List>(id).unwrap()
+    }
+
+    /// Waits until the registry is empty on all nests.
+    pub(crate) async fn all_asleep(&self) {
+        for nest in self.flock.nests() {
+            eventually(async || nest.count().await == 0).await;
+        }
+    }
+}
+
+/// Runs these steps in one turn, and returns the list.
+pub(crate) async fn run<const N: usize>(
+    list: &BirdRef<List>,
+    steps: [Step; N],
+) -> Result<Vec<u64>, CallError> {
+    list.send(Do(steps.into())).deadline(PATIENCE).await
+}
+
+pub(crate) async fn push(list: &BirdRef<List>, number: u64) -> Result<Vec<u64>, CallError> {
+    run(list, [Step::Push(number)]).await
+}
+
+pub(crate) async fn read(list: &BirdRef<List>) -> Vec<u64> {
+    run(list, []).await.expect("the list can be read")
+}
+
+pub(crate) async fn eventually(mut holds: impl AsyncFnMut() -> bool) {
+    let wait = async {
+        while !holds().await {
+            tokio::time::sleep(Duration::from_millis(5)).await;
+        }
+    };
+    tokio::time::timeout(PATIENCE, wait).await.expect("the condition is met in time");
+}
+
+pub(crate) async fn until(events: &mut Events, wanted: impl Fn(&Event) -> bool) {
+    let wait = async { while !wanted(&events.recv().await.expect("the nest runs")) {} };
+    tokio::time::timeout(PATIENCE, wait).await.expect("the event occurs in time");
+}
+
+/// Whether a future is still pending after the other tasks and threads have had time to finish it.
+pub(crate) async fn is_held(future: &mut (impl Future + Unpin)) -> bool {
+    tokio::time::timeout(Duration::from_millis(100), future).await.is_err()
+}

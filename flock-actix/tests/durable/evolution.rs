@@ -1,0 +1,124 @@
+//! States that other builds have written.
+
+use actix::prelude::*;
+use flock_actix::{Bird, ById, CallError, Flock, Hatching, Stored, bird};
+use serde::{Deserialize, Serialize};
+
+use crate::bench::*;
+
+/// Adds a point, and returns the state as text.
+#[derive(Debug, Message, Serialize, Deserialize)]
+#[rtype(result = "String")]
+struct Score;
+
+/// Defines one build's version of the species `player`.
+macro_rules! build {
+    ($bird:ident, $state:ty, |$hatching:ident| $load:expr) => {
+        struct $bird(Stored<$state>);
+
+        bird!($bird as "player", durable { Score });
+
+        impl ById for $bird {
+            const PREFIX: &str = "player-";
+        }
+
+        impl Actor for $bird {
+            type Context = Context<Self>;
+        }
+
+        impl Bird for $bird {
+            type Args = u8;
+
+            async fn hatch(_: u8, $hatching: &Hatching) -> anyhow::Result<Self> {
+                Ok(Self($load?))
+            }
+        }
+
+        impl Handler<Score> for $bird {
+            type Result = String;
+
+            fn handle(&mut self, _: Score, _: &mut Context<Self>) -> String {
+                self.0.write().points += 1;
+                format!("{:?}", self.0.read())
+            }
+        }
+    };
+}
+
+#[derive(Debug, Default, Serialize, Deserialize)]
+struct Plain {
+    points: u64,
+}
+
+#[derive(Debug, Default, Serialize, Deserialize)]
+struct Extended {
+    #[serde(default)]
+    lives: u8,
+    points: u64,
+}
+
+#[derive(Debug, Default, Serialize, Deserialize)]
+struct Strict {
+    level: u8,
+    points: u64,
+}
+
+build!(First, Plain, |bird| bird.state());
+build!(WithDefault, Extended, |bird| bird.state());
+build!(WithoutDefault, Strict, |bird| bird.state());
+build!(Upgraded, Strict, |bird| bird.state_with(2, |old| match old {
+    Some(old) =>
+        Ok(Strict { level: old.version() as u8, points: old.decode::<Plain>()?.points * 10 }),
+    None => Ok(Strict::default()),
+}));
+
+/// Runs a build on the store for one call.
+async fn score<B>(store: &Valve) -> Result<String, CallError>
+where
+    B: ById<Args = u8> + flock_actix::Hears<Score>,
+{
+    let nest = Flock::builder("test").store(store.clone()).species::<B>().local().await.unwrap();
+    let score = nest.by_id::<B>(1).unwrap().send(Score).deadline(PATIENCE).await;
+    nest.leave().await.unwrap();
+    score
+}
+
+fn is_refused(score: Result<String, CallError>, cause: &str) -> bool {
+    matches!(score, Err(CallError::NotHatched { reason }) if reason.contains(cause))
+}
+
+#[actix::test]
+async fn a_field_can_be_added_and_a_state_that_cannot_be_read_stays_untouched() {
+    let store = Valve::default();
+    score::<First>(&store).await.unwrap();
+    let row = store.row("player-1").await;
+    assert!(is_refused(score::<WithoutDefault>(&store).await, "missing field `level`"));
+    assert_eq!(store.row("player-1").await, row);
+    assert_eq!(score::<WithDefault>(&store).await.unwrap(), "Extended { lives: 0, points: 2 }");
+}
+
+#[actix::test]
+async fn an_upgrade_runs_once_and_an_older_build_never_overwrites_its_result() {
+    let store = Valve::default();
+    score::<First>(&store).await.unwrap();
+    assert_eq!(score::<Upgraded>(&store).await.unwrap(), "Strict { level: 1, points: 11 }");
+    let row = store.row("player-1").await;
+    assert!(is_refused(score::<First>(&store).await, "has version 2"));
+    assert_eq!(store.row("player-1").await, row);
+    assert_eq!(score::<Upgraded>(&store).await.unwrap(), "Strict { level: 1, points: 12 }");
+}
+
+#[actix::test]
+async fn a_damaged_row_or_one_of_a_later_format_is_refused_until_it_is_deleted() {
+    let store = Valve::default();
+    for (record, cause) in [(&[1, 2, 3][..], "damaged"), (&[2, 0x80], "has format 2")] {
+        assert_eq!(score::<First>(&store).await.unwrap(), "Plain { points: 1 }");
+        let mut row = store.row("player-1").await.unwrap();
+        row.record = record.to_vec().into();
+        store.overwrite(row).await;
+        assert!(is_refused(score::<First>(&store).await, cause));
+        assert_eq!(store.row("player-1").await.unwrap().record, record);
+        let nest = Flock::builder("test").store(store.clone()).local().await.unwrap();
+        nest.delete("player-1").await.unwrap();
+    }
+}

@@ -1,0 +1,121 @@
+//! Reminders commit with the state, and take effect once.
+
+use std::time::Duration;
+
+use flock_actix::Event;
+use flock_actix::testing::TestClock;
+
+use crate::bench::*;
+use crate::birds::Step::*;
+use crate::birds::*;
+
+const HOUR: Duration = Duration::from_secs(3600);
+
+async fn has_no_reminder(bench: &Bench, name: &str) {
+    eventually(async || bench.store.row(name).await.is_some_and(|it| it.wake_at.is_none())).await;
+}
+
+#[actix::test]
+async fn reminders_wake_sleeping_birds_after_a_restart_of_all_and_each_takes_effect_once() {
+    let clock = TestClock::default();
+    let shared = clock.clone();
+    let mut bench = Bench::with(3, move |nest| nest.clock(&shared).idle_after::<List>(SOON)).await;
+    for id in 0..300 {
+        run(&bench.list(0, id), [Remind(1, HOUR), Remind(2, HOUR), Remind(3, 3 * HOUR)])
+            .await
+            .unwrap();
+    }
+    bench.all_asleep().await;
+    bench.flock.restart_all().await;
+    assert_eq!(bench.diary.lines("fired"), [""; 0]);
+    clock.set_ahead(2 * HOUR);
+    bench.diary.has("fired", 600).await;
+    for id in 0..300 {
+        assert_eq!(read(&bench.list(1, id)).await, [1, 2]);
+    }
+}
+
+#[actix::test]
+async fn a_firing_is_removed_in_the_commit_of_its_changes() {
+    let mut bench = Bench::new(1).await;
+    run(&bench.list(0, 1), [Remind(1, Duration::from_millis(500))]).await.unwrap();
+    has_no_reminder(&bench, "list-1").await;
+    assert_eq!(bench.store.memory.commits(), 2);
+    bench.flock.restart_all().await;
+    assert_eq!(read(&bench.list(0, 1)).await, [1]);
+}
+
+#[actix::test]
+async fn a_firing_whose_commit_dies_with_its_nest_fires_again() {
+    let clock = TestClock::default();
+    let shared = clock.clone();
+    let mut bench = Bench::with(1, move |nest| nest.clock(&shared)).await;
+    run(&bench.list(0, 1), [Remind(1, HOUR)]).await.unwrap();
+    bench.store.set(Commits::Fail);
+    clock.set_ahead(2 * HOUR);
+    bench.diary.has("fired", 1).await;
+    bench.flock.restart_all().await;
+    bench.store.set(Commits::Pass);
+    has_no_reminder(&bench, "list-1").await;
+    assert_eq!(bench.diary.lines("fired").len(), 2);
+    assert_eq!(read(&bench.list(0, 1)).await, [1]);
+}
+
+#[actix::test]
+async fn a_reminder_whose_handler_panics_fires_again_and_changes_the_state_once() {
+    let bench = Bench::new(1).await;
+    run(&bench.list(0, 1), [Remind(13, Duration::ZERO)]).await.unwrap();
+    bench.diary.has("fired", 2).await;
+    has_no_reminder(&bench, "list-1").await;
+    assert_eq!(read(&bench.list(0, 1)).await, [13]);
+}
+
+#[actix::test]
+async fn a_handler_that_returns_an_error_is_tried_again_after_a_sleep_without_a_crash() {
+    let bench = Bench::with(1, |nest| nest.idle_after::<List>(SOON).restarts(0, PATIENCE)).await;
+    let mut events = bench.nest(0).events();
+    let job = Job { number: 7, succeeds_at: 3 };
+    run(&bench.list(0, 1), [RemindWith(Duration::ZERO, job)]).await.unwrap();
+    until(
+        &mut events,
+        |it| matches!(it, Event::ReminderFailed { why, .. } if why.contains("paper")),
+    )
+    .await;
+    has_no_reminder(&bench, "list-1").await;
+    assert_eq!(bench.diary.lines("attempt"), ["attempt 1", "attempt 2", "attempt 3"]);
+    assert_eq!(read(&bench.list(0, 1)).await, [7]);
+    // The reminder, two errors, and the last turn together with the removal.
+    assert!(bench.store.memory.commits() <= 4, "{}", bench.store.memory.commits());
+}
+
+#[actix::test]
+async fn a_periodic_reminder_repeats_until_it_is_cancelled() {
+    let bench = Bench::new(1).await;
+    let list = bench.list(0, 1);
+    run(&list, [RemindEvery(1, Duration::from_millis(100))]).await.unwrap();
+    bench.diary.has("fired", 3).await;
+    let last = run(&list, [Cancel(1), Remind(2, Duration::from_millis(300))]).await.unwrap();
+    has_no_reminder(&bench, "list-1").await;
+    assert_eq!(read(&list).await, [last, vec![2]].concat());
+}
+
+#[actix::test]
+async fn stopping_a_sleeping_bird_cancels_its_reminders() {
+    let bench = Bench::sleepy(2).await;
+    run(&bench.list(0, 1), [Remind(1, HOUR)]).await.unwrap();
+    bench.all_asleep().await;
+    bench.nest(1).stop("list-1").await.unwrap();
+    assert_eq!(bench.store.row("list-1").await.unwrap().wake_at, None);
+    assert_eq!(bench.list(0, 1).send(RemindByHandle(2, HOUR)).await, Ok(vec![2]));
+}
+
+#[actix::test]
+async fn the_handle_of_birds_in_memory_stores_the_reminders_of_a_durable_bird() {
+    let clock = TestClock::default();
+    let shared = clock.clone();
+    let mut bench = Bench::with(1, move |nest| nest.clock(&shared)).await;
+    assert_eq!(bench.list(0, 1).send(RemindByHandle(1, HOUR)).await, Ok(vec![1]));
+    bench.flock.restart_all().await;
+    clock.set_ahead(2 * HOUR);
+    bench.diary.has("fired 1", 1).await;
+}
