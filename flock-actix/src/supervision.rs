@@ -7,7 +7,9 @@
 //! - `bird_task`: the task that runs all instances of one bird, and restarts the bird after a
 //!   crash.
 //! - `hatch`: creates the actor from its arguments or from a snapshot of its state.
-//! - `instance`: runs the actor, catches its panics, and passes messages from the inbox to it.
+//! - `instance`: runs the actor, and catches its panics.
+//! - `pump`: passes messages from the inbox to the actor.
+//! - `failures`: counts the birds that can't hatch.
 //! - `restart_limit`: limits restarts, and computes the delay before each.
 //! - `hatch_reports`: reports hatches to the nest's core, in groups.
 //! - `checkpointer`: takes the bird's checkpoints.
@@ -25,10 +27,12 @@ mod alarm;
 pub(crate) mod bird_supervisor;
 mod bird_task;
 mod checkpointer;
+mod failures;
 mod hatch;
 mod hatch_reports;
 mod idle_timer;
 mod instance;
+mod pump;
 mod restart_limit;
 mod stored_bird;
 pub(crate) mod watchdog;

@@ -13,8 +13,7 @@ use crate::api::request::{DEADLINE, Pending};
 use crate::delivery::due::encode_value;
 use crate::delivery::species::Species;
 use crate::durable::gate::Gate;
-use crate::durable::reminders::{MIN_PERIOD, StoredReminder};
-use crate::durable::turns::Wish;
+use crate::durable::reminders::{MIN_PERIOD, StoredReminder, Wish};
 use crate::{FenceHandle, Flock, Hatching, Reminder, RequestError};
 
 /// A handle that lets a bird set, cancel and list its reminders. Get it from

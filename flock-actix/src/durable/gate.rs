@@ -16,9 +16,8 @@ use flock_proto::{BirdName, Time};
 use tokio::sync::oneshot;
 
 use crate::durable::record::Record;
-use crate::durable::reminders::ReminderList;
+use crate::durable::reminders::{ReminderList, Wish};
 use crate::durable::storage::Storage;
-use crate::durable::turns::Wish;
 use crate::error::CallError;
 use crate::runtime::lock;
 use crate::runtime::panics::caught;

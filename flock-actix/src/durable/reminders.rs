@@ -6,6 +6,7 @@ use bytes::Bytes;
 use flock_proto::wire::ReminderValue;
 use flock_proto::{BirdName, MAX_REMINDERS, Time, reminder_backoff};
 use serde::{Deserialize, Serialize};
+use tokio::sync::oneshot;
 
 use crate::error::RequestError;
 
@@ -83,6 +84,14 @@ pub(crate) struct Value {
 pub(crate) struct Backoff {
     pub(crate) failures: u32,
     pub(crate) at: i64,
+}
+
+/// A request from a `Reminders` handle, which may be on any thread. The answer is the bird's
+/// reminders, once the change is committed.
+pub(crate) struct Wish {
+    /// The name of the reminder to change, and what replaces it.
+    pub(crate) change: Option<(BirdName, Option<StoredReminder>)>,
+    pub(crate) answer: oneshot::Sender<Result<ReminderList, RequestError>>,
 }
 
 pub(crate) fn micros(span: Duration) -> i64 {

@@ -6,35 +6,29 @@
 //! the turn that called it.
 //!
 //! Everything here runs on the bird's thread.
+//!
+//! - `reminders`: how turns set, cancel and fire reminders.
+
+mod reminders;
 
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::task::{Poll, Waker};
+use std::task::Waker;
 
 use bytes::Bytes;
-use flock_proto::{BirdName, Event};
-use tokio::sync::oneshot;
 
-use crate::durable::firing::{Firing, Outcome};
+use crate::durable::firing::Firing;
 use crate::durable::gate::{Gate, Held, Version};
 use crate::durable::record::{Record, State};
-use crate::durable::reminders::{ReminderList, StoredReminder};
-use crate::error::{CallError, RequestError};
+use crate::durable::reminders::ReminderList;
+use crate::error::CallError;
 use crate::runtime::panics::caught;
 use crate::store::Status;
 
 /// Encodes the bird's state as it is now. `None` if the state is borrowed mutably.
 pub(crate) type Encode = Box<dyn Fn() -> Option<Result<Bytes, String>>>;
-
-/// A request from a `Reminders` handle, which may be on any thread. The answer is the bird's
-/// reminders, once the change is committed.
-pub(crate) struct Wish {
-    /// The name of the reminder to change, and what replaces it.
-    pub(crate) change: Option<(BirdName, Option<StoredReminder>)>,
-    pub(crate) answer: oneshot::Sender<Result<ReminderList, RequestError>>,
-}
 
 /// Why an instance can't go on, although its code hasn't panicked.
 #[derive(Clone, Debug)]
@@ -230,31 +224,6 @@ impl Turns {
         self.change(|books| books.open.deletes = true);
     }
 
-    /// Reads the bird's reminders, with the changes of the open turn.
-    pub(crate) fn reminders<R>(&self, read: impl FnOnce(&ReminderList) -> R) -> R {
-        let books = self.books.borrow();
-        read(books.open.reminders.as_ref().unwrap_or(&books.record.reminders))
-    }
-
-    /// Sets or cancels a reminder in the open turn.
-    pub(crate) fn put_reminder(
-        &self,
-        name: &BirdName,
-        reminder: Option<StoredReminder>,
-    ) -> Result<(), RequestError> {
-        if reminder.is_some() {
-            self.reminders(|list| list.check_room(name))?;
-        }
-        if let Some(firing) = &mut self.books.borrow_mut().firing {
-            firing.is_overruled |= firing.reminder.name == *name;
-        }
-        let old = self.reminders(|list| list.all().iter().find(|it| it.name == *name).cloned());
-        if old != reminder {
-            self.change(|books| books.put_reminder(name, reminder));
-        }
-        Ok(())
-    }
-
     /// Resolves when the open turn and all earlier ones are committed.
     pub(crate) fn committed(&self) -> impl Future<Output = Result<(), CallError>> + Send + use<> {
         let (held, committed) = Held::waiter(self.version.get(), 0);
@@ -427,85 +396,9 @@ impl Turns {
         }
         wishes.into_iter().for_each(|wish| self.grant(wish));
     }
-
-    fn grant(&self, Wish { change, answer }: Wish) {
-        let changed = change.map_or(Ok(()), |(name, reminder)| self.put_reminder(&name, reminder));
-        let list = changed.map(|()| self.reminders(Clone::clone));
-        // The sends fail if nobody waits any more.
-        if list.is_err() || self.books.borrow().is_hatching {
-            return drop(answer.send(list));
-        }
-        let release = Box::new(move |verdict: Result<(), CallError>| {
-            drop(answer.send(verdict.map_err(|_| RequestError::NoSuchBird).and(list)));
-        });
-        self.change(|books| books.open.waiters.push(Held { since: 0, needs: 0, release }));
-    }
-
-    /// When the bird must next look at its reminders, in microseconds since 1970.
-    #[inline]
-    pub(crate) fn wake_at(&self) -> Option<i64> {
-        let books = self.books.borrow();
-        books.firing.as_ref().map(|it| it.deadline).or_else(|| books.record.reminders.wake_at())
-    }
-
-    /// Fires the earliest reminder, if it is due and no other is being handled. `handle` runs the
-    /// first turn of the bird's handler.
-    pub(crate) fn fire(&self, task: &Waker, handle: impl FnOnce(&StoredReminder) -> Outcome) {
-        let now = self.gate.storage().system_time();
-        let due =
-            self.reminders(|list| list.all().first().filter(|it| it.fires_at() <= now).cloned());
-        let Some(due) = due.filter(|_| self.books.borrow().firing.is_none()) else { return };
-        self.change(|books| books.firing = Some(Firing::new(due.clone(), now)));
-        let outcome = handle(&due);
-        {
-            let books = &mut *self.books.borrow_mut();
-            let has_changes = books.open.has_changes();
-            let Some(firing) = &mut books.firing else { return };
-            firing.outcome = Some((outcome, task.clone()));
-            if has_changes && !firing.is_overruled {
-                firing.is_advanced = true;
-                books.put_reminder(&due.name, due.next(now));
-            }
-        }
-        self.end_turn();
-    }
-
-    /// If the handler of the firing reminder has finished, records its result in the open turn.
-    fn follow_firing(&self) {
-        let books = &mut *self.books.borrow_mut();
-        let Some(firing) = &mut books.firing else { return };
-        let storage = self.gate.storage();
-        let now = storage.system_time();
-        let Poll::Ready(outcome) = firing.poll(now) else { return };
-        let Some(Firing { reminder, is_advanced, is_overruled, .. }) = books.firing.take() else {
-            return;
-        };
-        match outcome {
-            Ok(()) => {
-                storage.counters.reminders.fetch_add(1, Ordering::Relaxed);
-                if !is_advanced && !is_overruled {
-                    books.put_reminder(&reminder.name, reminder.next(now));
-                }
-            }
-            Err(why) => {
-                if !is_overruled {
-                    books.put_reminder(&reminder.name, Some(reminder.again(now)));
-                }
-                let bird = self.gate.name().clone();
-                storage.report(Event::ReminderFailed { bird, reminder: reminder.name, why });
-            }
-        }
-        // The next reminder may be due, or need a timer.
-        self.gate.wake_task();
-    }
 }
 
 impl Books {
-    fn put_reminder(&mut self, name: &BirdName, reminder: Option<StoredReminder>) {
-        let sealed = &self.record.reminders;
-        self.open.reminders.get_or_insert_with(|| sealed.clone()).put(name, reminder);
-    }
-
     fn take_unpublished(&mut self, number: u64) -> (Option<Version>, Vec<Held>) {
         let is_new = std::mem::replace(&mut self.published, number) < number;
         let version = is_new.then(|| match self.status {

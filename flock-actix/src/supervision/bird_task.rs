@@ -18,6 +18,7 @@ use crate::delivery::checkpoint_requests::CheckpointRequests;
 use crate::delivery::effects::{InstanceEnd, InstanceOrder};
 use crate::delivery::species::{Permit, Restart, Species};
 use crate::supervision::checkpointer::Checkpointer;
+use crate::supervision::failures::Failures;
 use crate::supervision::hatch::Hatch;
 use crate::supervision::hatch_reports;
 use crate::supervision::instance::{Fault, Instance};
@@ -132,15 +133,6 @@ pub(super) struct Rare {
     merges: Vec<Bytes>,
     /// Set if the bird is durable.
     stored: Option<Box<StoredBird>>,
-}
-
-/// Consecutive failed hatches of a bird. While this value exists, the bird counts towards the
-/// [`Outage`](crate::delivery::species::Outage) of its species. An outage logs a single warning for
-/// all affected birds.
-struct Failures {
-    count: u32,
-    plane: Arc<DataPlane>,
-    species: SpeciesId,
 }
 
 impl Restarter {
@@ -580,26 +572,5 @@ impl Restarter {
         };
         self.plane().nest.event(Event::StateLost { bird: self.name().clone(), why });
         None
-    }
-}
-
-impl Failures {
-    fn new(plane: Arc<DataPlane>, name: &'static str, bird: BirdName, reason: String) -> Self {
-        let (species, now) = (SpeciesId::of(name), plane.now());
-        if plane.species(species).is_some_and(|species| species.outage.join(now)) {
-            plane.nest.event(Event::HatchesFail { species: name.to_owned(), bird, reason });
-        }
-        Self { count: 0, plane, species }
-    }
-}
-
-impl Drop for Failures {
-    fn drop(&mut self) {
-        if let Some(species) = self.plane.species(self.species)
-            && species.outage.leave()
-            && !self.plane.is_closed()
-        {
-            self.plane.nest.event(Event::HatchesWork { species: species.name.to_owned() });
-        }
     }
 }

@@ -1,0 +1,117 @@
+//! How turns set, cancel and fire the bird's reminders.
+
+use std::sync::atomic::Ordering;
+use std::task::{Poll, Waker};
+
+use flock_proto::{BirdName, Event};
+
+use crate::durable::firing::{Firing, Outcome};
+use crate::durable::gate::Held;
+use crate::durable::reminders::{ReminderList, StoredReminder, Wish};
+use crate::durable::turns::{Books, Turns};
+use crate::error::{CallError, RequestError};
+
+impl Turns {
+    /// Reads the bird's reminders, with the changes of the open turn.
+    pub(crate) fn reminders<R>(&self, read: impl FnOnce(&ReminderList) -> R) -> R {
+        let books = self.books.borrow();
+        read(books.open.reminders.as_ref().unwrap_or(&books.record.reminders))
+    }
+
+    /// Sets or cancels a reminder in the open turn.
+    pub(crate) fn put_reminder(
+        &self,
+        name: &BirdName,
+        reminder: Option<StoredReminder>,
+    ) -> Result<(), RequestError> {
+        if reminder.is_some() {
+            self.reminders(|list| list.check_room(name))?;
+        }
+        if let Some(firing) = &mut self.books.borrow_mut().firing {
+            firing.is_overruled |= firing.reminder.name == *name;
+        }
+        let old = self.reminders(|list| list.all().iter().find(|it| it.name == *name).cloned());
+        if old != reminder {
+            self.change(|books| books.put_reminder(name, reminder));
+        }
+        Ok(())
+    }
+
+    pub(super) fn grant(&self, Wish { change, answer }: Wish) {
+        let changed = change.map_or(Ok(()), |(name, reminder)| self.put_reminder(&name, reminder));
+        let list = changed.map(|()| self.reminders(Clone::clone));
+        // The sends fail if nobody waits any more.
+        if list.is_err() || self.books.borrow().is_hatching {
+            return drop(answer.send(list));
+        }
+        let release = Box::new(move |verdict: Result<(), CallError>| {
+            drop(answer.send(verdict.map_err(|_| RequestError::NoSuchBird).and(list)));
+        });
+        self.change(|books| books.open.waiters.push(Held { since: 0, needs: 0, release }));
+    }
+
+    /// When the bird must next look at its reminders, in microseconds since 1970.
+    #[inline]
+    pub(crate) fn wake_at(&self) -> Option<i64> {
+        let books = self.books.borrow();
+        books.firing.as_ref().map(|it| it.deadline).or_else(|| books.record.reminders.wake_at())
+    }
+
+    /// Fires the earliest reminder, if it is due and no other is being handled. `handle` runs the
+    /// first turn of the bird's handler.
+    pub(crate) fn fire(&self, task: &Waker, handle: impl FnOnce(&StoredReminder) -> Outcome) {
+        let now = self.gate.storage().system_time();
+        let due =
+            self.reminders(|list| list.all().first().filter(|it| it.fires_at() <= now).cloned());
+        let Some(due) = due.filter(|_| self.books.borrow().firing.is_none()) else { return };
+        self.change(|books| books.firing = Some(Firing::new(due.clone(), now)));
+        let outcome = handle(&due);
+        {
+            let books = &mut *self.books.borrow_mut();
+            let has_changes = books.open.has_changes();
+            let Some(firing) = &mut books.firing else { return };
+            firing.outcome = Some((outcome, task.clone()));
+            if has_changes && !firing.is_overruled {
+                firing.is_advanced = true;
+                books.put_reminder(&due.name, due.next(now));
+            }
+        }
+        self.end_turn();
+    }
+
+    /// If the handler of the firing reminder has finished, records its result in the open turn.
+    pub(super) fn follow_firing(&self) {
+        let books = &mut *self.books.borrow_mut();
+        let Some(firing) = &mut books.firing else { return };
+        let storage = self.gate.storage();
+        let now = storage.system_time();
+        let Poll::Ready(outcome) = firing.poll(now) else { return };
+        let Some(Firing { reminder, is_advanced, is_overruled, .. }) = books.firing.take() else {
+            return;
+        };
+        match outcome {
+            Ok(()) => {
+                storage.counters.reminders.fetch_add(1, Ordering::Relaxed);
+                if !is_advanced && !is_overruled {
+                    books.put_reminder(&reminder.name, reminder.next(now));
+                }
+            }
+            Err(why) => {
+                if !is_overruled {
+                    books.put_reminder(&reminder.name, Some(reminder.again(now)));
+                }
+                let bird = self.gate.name().clone();
+                storage.report(Event::ReminderFailed { bird, reminder: reminder.name, why });
+            }
+        }
+        // The next reminder may be due, or need a timer.
+        self.gate.wake_task();
+    }
+}
+
+impl Books {
+    fn put_reminder(&mut self, name: &BirdName, reminder: Option<StoredReminder>) {
+        let sealed = &self.record.reminders;
+        self.open.reminders.get_or_insert_with(|| sealed.clone()).put(name, reminder);
+    }
+}

@@ -1,0 +1,247 @@
+//! Passes messages from the inbox to the bird.
+//!
+//! This is an actor future that calls the handlers directly. It bypasses the actor's mailbox,
+//! because a crash destroys the mailbox. The inbox survives a crash, and the next instance reads
+//! it.
+
+use std::pin::Pin;
+use std::rc::Rc;
+use std::sync::Arc;
+use std::task::{Context as TaskContext, Poll};
+
+use actix::fut::ActorFuture;
+use actix::{AsyncContext, Context};
+use flock_proto::{Event, SpeciesId, Time};
+
+use crate::bird::{Bird, message_handler};
+use crate::delivery::bird_entry::{Entry, Phase};
+use crate::delivery::envelope::Envelope;
+use crate::delivery::unanswered_calls::LazyInFlight;
+use crate::durable::turns::Turns;
+use crate::error::CallError;
+use crate::spans;
+use crate::supervision::admission::Admission;
+use crate::supervision::alarm::{self, Alarm};
+use crate::supervision::checkpointer::Checkpointer;
+use crate::supervision::idle_timer::{IdleTimer, end_idle};
+use crate::supervision::stored_bird::Loaded;
+
+/// How many messages the bird handles per poll before yielding to its other futures and to other
+/// tasks.
+const MESSAGES_PER_POLL: usize = 64;
+
+pub(super) struct Pump {
+    entry: Arc<Entry>,
+    in_flight: Rc<LazyInFlight>,
+    checkpointer: Option<Box<Checkpointer>>,
+    idle: Option<Box<IdleTimer>>,
+    durable: Option<Box<Durable>>,
+    /// Whether the next message needs a deadline check, because it may have spent time in the
+    /// inbox.
+    may_have_waited: bool,
+}
+
+/// What the pump of a durable bird needs.
+struct Durable {
+    turns: Rc<Turns>,
+    admission: Admission,
+    alarm: Alarm,
+}
+
+impl<B: Bird> ActorFuture<B> for Pump {
+    type Output = ();
+
+    fn poll(
+        self: Pin<&mut Self>,
+        bird: &mut B,
+        ctx: &mut Context<B>,
+        task: &mut TaskContext<'_>,
+    ) -> Poll<()> {
+        let this = self.get_mut();
+        if !ctx.waiting() {
+            this.merge_and_snapshot(bird);
+        }
+        if B::DURABLE {
+            this.handle_durably(bird, ctx, task);
+        } else {
+            this.handle_messages(bird, ctx, task);
+        }
+        if let Some(idle) = &mut this.idle
+            && !ctx.waiting()
+            && idle.poll(&this.entry, &this.in_flight, task)
+        {
+            this.may_have_waited = true;
+            end_idle(bird, ctx, this.entry.clone(), this.in_flight.clone());
+        }
+        if let Some(checkpointer) = &mut this.checkpointer {
+            // Poll the checkpointer even if a handler has just called `ctx.wait`. That handler may
+            // have requested a checkpoint, and actix won't poll this future again until the wait
+            // ends.
+            checkpointer.poll(bird, &this.entry, this.in_flight.get_or_init(Rc::default), task);
+        }
+        Poll::Pending
+    }
+}
+
+impl Pump {
+    pub(super) fn new<B: Bird>(
+        entry: Arc<Entry>,
+        in_flight: Rc<LazyInFlight>,
+        checkpointer: Option<Checkpointer>,
+        loaded: Option<&Loaded>,
+    ) -> Self {
+        let durable = loaded.map(|Loaded { turns, epoch, .. }| {
+            let (admission, alarm) = (Admission::new(*epoch), Alarm::default());
+            Box::new(Durable { turns: turns.clone(), admission, alarm })
+        });
+        let species = entry.home.species(const { SpeciesId::of(B::SPECIES) });
+        let idle = species.and_then(|it| it.idle_after).map(IdleTimer::new);
+        let checkpointer = checkpointer.map(Box::new);
+        // The inbox may contain messages from the time before this instance started.
+        Self { entry, in_flight, idle, checkpointer, durable, may_have_waited: true }
+    }
+
+    /// Fires a reminder of a durable bird, and handles its messages, unless it must wait for its
+    /// store.
+    fn handle_durably<B: Bird>(
+        &mut self,
+        bird: &mut B,
+        ctx: &mut Context<B>,
+        task: &mut TaskContext<'_>,
+    ) {
+        let Some(Durable { turns, admission, alarm }) = self.durable.as_deref_mut() else { return };
+        // Timers and actor futures may have run since the last message.
+        turns.end_turn();
+        if turns.is_halted() || !admission.is_open(turns, &self.entry, task) {
+            self.may_have_waited = true;
+            return;
+        }
+        if alarm.is_due(turns, task) && !ctx.waiting() && self.entry.phase() == Phase::Running {
+            let (plane, in_flight) = (&self.entry.home, self.in_flight.get_or_init(Rc::default));
+            turns.fire(task.waker(), |due| alarm::handle(due, (bird, ctx), plane, in_flight));
+            self.idle.iter_mut().for_each(|idle| idle.quiet_ticks = 0);
+        }
+        let version = turns.version();
+        self.handle_messages(bird, ctx, task);
+        // A handler may have set a reminder, which needs a timer.
+        if let Some(Durable { turns, alarm, .. }) = self.durable.as_deref_mut()
+            && turns.version() != version
+            && alarm.is_due(turns, task)
+        {
+            task.waker().wake_by_ref();
+        }
+    }
+
+    /// Returns the message if a durable bird may handle it now. Otherwise it goes back to the inbox
+    /// until the bird has checked its row.
+    #[inline]
+    fn admit(
+        &mut self,
+        envelope: Envelope,
+        more: bool,
+        now: Time,
+        task: &TaskContext<'_>,
+    ) -> Option<Envelope> {
+        let Durable { turns, admission, .. } = self.durable.as_deref_mut()?;
+        if admission.admits(turns, now, !more) {
+            return Some(envelope);
+        }
+        self.entry.put_back(envelope).into_iter().for_each(|it| it.fail(CallError::Leaving));
+        admission.begin_check(turns, &self.entry, task);
+        None
+    }
+
+    fn handle_messages<B: Bird>(
+        &mut self,
+        bird: &mut B,
+        ctx: &mut Context<B>,
+        task: &mut TaskContext<'_>,
+    ) {
+        // Skip the deadline check where possible, because reading the clock costs as much as
+        // everything else in this function. A message that arrives while the bird is idle is
+        // handled at once, so it needs no check.
+        let mut may_have_waited = std::mem::replace(&mut self.may_have_waited, true);
+        let mut now = None;
+        for _ in 0..MESSAGES_PER_POLL {
+            // The bird can't handle messages while an `AtomicResponse` has exclusive access to it,
+            // or while the actor is stopping. The context polls this future again afterwards, so no
+            // waker is needed.
+            if ctx.waiting()
+                || (B::DURABLE && self.durable.as_ref().is_some_and(|it| it.turns.is_halted()))
+            {
+                return;
+            }
+            let (envelope, more) = self.entry.pop(task.waker());
+            let Some(envelope) = envelope else {
+                // No message was returned. If `more` is set nevertheless, the inbox has messages
+                // but the bird's phase isn't `Running`. These messages may wait a long time, so the
+                // next poll must check their deadlines.
+                self.may_have_waited = more;
+                return;
+            };
+            let envelope = if B::DURABLE {
+                // The process may have been paused since the last message, so each needs the time.
+                let now = *now.insert(self.entry.home.now());
+                let Some(admitted) = self.admit(envelope, more, now, task) else { return };
+                admitted
+            } else {
+                envelope
+            };
+            may_have_waited |= more;
+            if let Some(idle) = &mut self.idle {
+                idle.quiet_ticks = 0;
+            }
+            if may_have_waited
+                && envelope.is_over(*now.get_or_insert_with(|| self.entry.home.now()))
+            {
+                envelope.fail(CallError::TimedOut);
+            } else {
+                if self.checkpointer.is_some() && !envelope.is_cancelled() {
+                    self.in_flight.get_or_init(Rc::default).touched.set(true);
+                }
+                if spans::are_on() {
+                    self.run_in_span(envelope, bird, ctx);
+                } else {
+                    message_handler::run(envelope, bird, ctx, &self.in_flight);
+                }
+            }
+            if !more {
+                // The next message needs a deadline check if it is already queued, or if a pending
+                // `AtomicResponse` may delay it.
+                self.may_have_waited = ctx.waiting() || !self.entry.is_asleep();
+                return;
+            }
+        }
+        task.waker().wake_by_ref();
+    }
+
+    #[cold]
+    fn run_in_span<B: Bird>(&self, envelope: Envelope, bird: &mut B, ctx: &mut Context<B>) {
+        let handler = B::HANDLERS.iter().find(|it| it.id() == envelope.info().message);
+        let message = handler.map_or("unknown", |it| it.name());
+        let (nest, name) = (&self.entry.home.name, &self.entry.name);
+        let span = spans::handler(envelope.parent(), nest, name, B::SPECIES, message);
+        span.in_scope(|| message_handler::run(envelope, bird, ctx, &self.in_flight));
+    }
+
+    /// Merges states of other instances into the bird, and takes a snapshot of the bird's state if
+    /// one was requested.
+    fn merge_and_snapshot<B: Bird>(&self, bird: &mut B) {
+        let Some(migration) = &B::MIGRATION else { return };
+        let Some(in_flight) = self.in_flight.get() else { return };
+        let (plane, name) = (&self.entry.home, &self.entry.name);
+        for state in in_flight.merges.take() {
+            if let Err(why) = (migration.merge)(plane, bird, state) {
+                plane.nest.event(Event::StateLost { bird: name.clone(), why });
+            }
+        }
+        if in_flight.wanted.get() {
+            in_flight.take((migration.take)(plane.format(), bird).map(|state| {
+                if let Some(why) = state.flaw {
+                    tracing::warn!(bird = %name, "the state of this bird may not be restored as it was: {why}");
+                }
+                state.bytes
+            }));
+        }
+    }
+}
