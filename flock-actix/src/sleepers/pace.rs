@@ -3,12 +3,13 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use flock_proto::{BirdName, Hlc, SpeciesId};
+use flock_proto::{BirdName, Event, Hlc, SpeciesId};
 use tokio::sync::{Mutex, Semaphore};
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 use crate::delivery::DataPlane;
 use crate::durable::storage::Storage;
+use crate::error::CallError;
 
 /// The time between two wake-ups, on average: 1,000 a second.
 const INTERVAL: Duration = Duration::from_millis(1);
@@ -58,11 +59,13 @@ impl Pace {
         let _ = timeout(YIELD_FOR, room).await;
         let (permit, plane) = (self.window.clone().acquire_owned().await, self.plane.clone());
         self.plane.spawn(async move {
-            // The bird's row still says that it is due, so a failed wake-up is repeated.
-            if let Err(error) = plane.wake(&name, species, seen, WAKE_WITHIN).await {
-                plane
-                    .nest
-                    .event(flock_proto::Event::NotWoken { bird: name, why: error.to_string() });
+            match plane.wake(&name, species, seen, WAKE_WITHIN).await {
+                // The bird was stopped meanwhile, or another nest takes over the wake-up.
+                Ok(()) | Err(CallError::NoSuchBird | CallError::Leaving) => {}
+                // The row is unchanged, so a later pass repeats the wake-up.
+                Err(error) => {
+                    plane.nest.event(Event::NotWoken { bird: name, why: error.to_string() })
+                }
             }
             drop(permit);
         });

@@ -185,8 +185,9 @@ impl StoredBird {
                 let args_of_name = species.args_of_name.ok_or_else(gone)?;
                 let args = caught(|| args_of_name(self.entry.name.as_str(), Format::Extended));
                 let args = args.map_err(InstanceEnd::NotHatched)?.ok_or_else(gone)?;
-                if !self.origin.labels.is_empty() {
-                    // These are the labels of a bird that has been stopped since it was looked up.
+                if self.had_row || !self.origin.labels.is_empty() {
+                    // The registry's record belongs to a bird that has been stopped elsewhere. The
+                    // new bird needs a record of its own, which that stop can't remove.
                     return Err(InstanceEnd::Displaced(SpeciesId::of(species.name)));
                 }
                 (
