@@ -90,7 +90,7 @@ impl Hatching {
     /// of `T`, use [`state_with`](Self::state_with).
     ///
     /// # Errors
-    /// The stored state isn't a `T`, or has another version. It stays untouched, and calls fail
+    /// The stored state isn't a `T`, or has a higher version. It stays untouched, and calls fail
     /// with [`NotHatched`](CallError::NotHatched). It is also an error to call this twice in one
     /// `hatch`, or for a species that isn't durable.
     pub fn state<T>(&self) -> anyhow::Result<Stored<T>>
@@ -99,12 +99,13 @@ impl Hatching {
     {
         self.state_with(1, |old| match old {
             None => Ok(T::default()),
-            Some(old) => bail!("`state` can't upgrade version {}; use `state_with`", old.version),
+            Some(migrated) => migrated.decode(),
         })
     }
 
     /// Like [`state`](Self::state), for a state with this `version`. If the store has no such state,
-    /// `make` makes it: from `None` for a new bird, or from the state of a lower version.
+    /// `make` makes it: from `None` for a new bird, or from the state of a lower version. Version 0 is
+    /// the [snapshot](crate::Migrate) of a bird that has moved here while its species became durable.
     ///
     /// An upgraded state is committed at once. The state of a new bird on demand is committed only
     /// with its first change, so `make(None)` should depend only on the bird's arguments. It may

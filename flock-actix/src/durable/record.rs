@@ -40,6 +40,11 @@ pub(crate) struct State {
     pub(crate) value: Bytes,
 }
 
+impl State {
+    /// The version of a snapshot from the time before the species became durable.
+    pub(crate) const MIGRATED: u32 = 0;
+}
+
 impl Record {
     pub(crate) fn encode(&self) -> Bytes {
         let state = self.state.as_ref().map_or(0, |state| state.value.len());

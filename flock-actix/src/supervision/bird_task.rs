@@ -147,7 +147,9 @@ impl Restarter {
             restarter.rare = Some(Box::new(Rare { crashes, snapshot, merges, ..Rare::default() }));
         }
         if let Some(origin) = order.origin {
-            restarter.rare().stored = StoredBird::new(restarter.entry(), *origin).map(Box::new);
+            let snapshot = restarter.rare().snapshot.take();
+            restarter.rare().stored =
+                StoredBird::new(restarter.entry(), *origin, snapshot).map(Box::new);
         }
         restarter
     }

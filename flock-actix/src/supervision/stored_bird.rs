@@ -15,7 +15,7 @@ use crate::delivery::bird_entry::Entry;
 use crate::delivery::effects::{InstanceEnd, fail_all};
 use crate::delivery::species::Species;
 use crate::durable::gate::Gate;
-use crate::durable::record::{Birth, Record};
+use crate::durable::record::{Birth, Record, State};
 use crate::durable::reminders::ReminderList;
 use crate::durable::storage::{READ_AGAIN_AFTER, Storage};
 use crate::durable::trust::Epoch;
@@ -29,6 +29,8 @@ pub(super) struct StoredBird {
     entry: Arc<Entry>,
     storage: Arc<Storage>,
     origin: Origin,
+    /// The state that the bird has brought from a nest on which its species isn't durable yet.
+    snapshot: Option<Bytes>,
     /// The bird that the last instance was, or was about to be.
     birth: Option<Birth>,
     /// The instance that is hatching or running, or whose last commit is still to come.
@@ -56,12 +58,13 @@ impl Loaded {
 }
 
 impl StoredBird {
-    pub(super) fn new(entry: &Arc<Entry>, origin: Origin) -> Option<Self> {
+    pub(super) fn new(entry: &Arc<Entry>, origin: Origin, snapshot: Option<Bytes>) -> Option<Self> {
         let (entry, storage) = (entry.clone(), entry.home.storage.get()?.clone());
         Some(Self {
             entry,
             storage,
             origin,
+            snapshot,
             birth: None,
             instance: None,
             had_row: false,
@@ -116,10 +119,15 @@ impl StoredBird {
             });
         }
         let old = row.map(|row| Record::decode(&row.record)).transpose();
-        let record = match old.map_err(InstanceEnd::NotHatched)? {
+        let mut record = match old.map_err(InstanceEnd::NotHatched)? {
             Some(record) if has_row => self.check_stored(record, species)?,
             stopped => self.new_record(stopped, species, args, is_first_hatch)?,
         };
+        if stamp.is_some() {
+            self.snapshot = None;
+        } else if let Some(value) = self.snapshot.clone() {
+            record.state = Some(State { version: State::MIGRATED, value });
+        }
         self.birth = Some(record.birth);
         let gate =
             Gate::new(self.storage.clone(), self.entry.name.clone(), species.name.into(), stamp);
