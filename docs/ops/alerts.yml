@@ -68,6 +68,12 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: "Birds of species {{ $labels.species }} can't hatch on {{ $labels.instance }}. The log has the reason."
+      - alert: FlockStoreFails
+        expr: flock_store_up == 0
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "The store of {{ $labels.instance }} fails, so calls to durable birds fail. The log has the reason."
       - alert: FlockThreadBlocked
         expr: flock_blocked_threads > 0
         for: 1m

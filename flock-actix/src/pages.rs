@@ -10,6 +10,7 @@ pages! {
     #[cfg(feature = "noise")] Readme "../../README.md"
     Errors "../../docs/errors.md"
     CrateReadme "../README.md"
+    Durable "../../docs/durable.md"
     OnDemand "../../docs/on-demand.md"
     Placement "../../docs/placement.md"
     Reminders "../../docs/reminders.md"

@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use flock_actix::Flock;
 use flock_actix::prometheus_client::{encoding::text::encode, registry::Registry};
+use flock_actix::testing::MemoryStore;
 use serde_json::{Value, json};
 
 use crate::client::{Server, fetch, is_installed, poll, url};
@@ -108,7 +109,12 @@ async fn peers_with_wrong_clocks_and_refused_peers_show_in_the_metrics() {
 
 #[tokio::test]
 async fn the_documentation_the_board_and_the_alerts_name_the_exported_metrics() {
-    let nest = lone("documented").name("a \"quoted\" name").local().await.unwrap();
+    let nest = lone("documented")
+        .name("a \"quoted\" name")
+        .store(MemoryStore::new())
+        .local()
+        .await
+        .unwrap();
     let (mut registry, mut text) = (Registry::default(), String::new());
     registry.register_collector(nest.collector());
     encode(&mut text, &registry).unwrap();
