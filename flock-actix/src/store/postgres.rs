@@ -8,7 +8,7 @@
 //! - `connection`: finds a server that accepts writes.
 //! - `tls`, `channel_binding`: encrypt a connection, and check the server.
 //! - `schema`: creates the tables, and checks their format.
-//! - `queries`: the SQL of each operation.
+//! - `queries`: calls the function of each operation, which is in `schema.sql`.
 //! - `failure`: says what an error of PostgreSQL means.
 
 mod channel_binding;
@@ -86,7 +86,7 @@ impl Store for PostgresStore {
 
     fn expire<'a>(&'a self, flock: &'a str, older_than: Duration) -> StoreFuture<'a, ()> {
         let expire =
-            move |db: pool::Db| async move { queries::expire(&db, flock, older_than).await };
+            move |db: connection::Db| async move { queries::expire(&db, flock, older_than).await };
         Box::pin(sql::remove_markers(move || self.0.run(Lane::Write, expire)))
     }
 }

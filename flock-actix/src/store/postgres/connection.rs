@@ -6,10 +6,10 @@ use std::time::Duration;
 
 use tokio::sync::oneshot;
 use tokio::time::{sleep, timeout};
+use tokio_postgres::Client;
 use tokio_postgres::config::SslMode;
 
 use crate::store::postgres::failure::Failure;
-use crate::store::postgres::pool::Db;
 use crate::store::postgres::schema;
 use crate::store::postgres::tls::{Connector, Mode};
 use crate::store::postgres::url::{Server, Settings};
@@ -22,8 +22,10 @@ const CONNECT_LIMIT: Duration = Duration::from_secs(4);
 /// The default wait for one of several servers, which leaves an operation time for the next.
 const CONNECT_LIMIT_OF_SEVERAL: Duration = Duration::from_secs(2);
 
-/// How long a connection that was given up tries to cancel its statement, and then to close.
+/// How long a connection that was dropped waits for the server, to close in good order.
 const CLOSE_LIMIT: Duration = Duration::from_secs(1);
+
+pub(super) type Db = Arc<Client>;
 
 #[derive(Debug)]
 pub(super) struct Dialer {
@@ -84,37 +86,25 @@ impl Dialer {
             result => result?,
         };
 
-        let (send_end, ended) = oneshot::channel();
-        let (token, tls) = (client.cancel_token(), tls.clone());
+        let (keep_open, dropped) = oneshot::channel();
         tokio::spawn(async move {
-            // The server doesn't notice a closed connection while a statement waits for a lock.
-            // Without the cancellation, such sessions would use up the server's connections.
-            let close = async {
-                if ended.await == Ok(true) {
-                    let _ = timeout(CLOSE_LIMIT, token.cancel_query(tls)).await;
-                }
-                sleep(CLOSE_LIMIT).await;
-            };
             tokio::select! {
                 // The driver ends by itself once the client is gone and the server has answered.
                 _ = driver => {}
-                () = close => {}
+                () = async { _ = dropped.await; sleep(CLOSE_LIMIT).await } => {}
             }
         });
-        let mut connection =
-            Connection { client: Arc::new(client), is_busy: false, ended: Some(send_end) };
-        connection.run(|db| async move { schema::check_server(&db).await }).await?;
+        let connection = Connection { client: Arc::new(client), _keep_open: keep_open };
+        schema::check_server(&connection.client).await?;
         Ok(connection)
     }
 }
 
-/// Dropping a connection cancels its statement, and closes it.
+/// Dropping a connection closes it, even if the server doesn't answer.
 #[derive(Debug)]
 pub(super) struct Connection {
     client: Db,
-    is_busy: bool,
-    /// Tells the connection's task whether a statement is still running.
-    ended: Option<oneshot::Sender<bool>>,
+    _keep_open: oneshot::Sender<()>,
 }
 
 impl Connection {
@@ -122,18 +112,7 @@ impl Connection {
         !self.client.is_closed()
     }
 
-    pub(super) async fn run<F: Future>(&mut self, query: impl FnOnce(Db) -> F) -> F::Output {
-        self.is_busy = true;
-        let result = query(self.client.clone()).await;
-        self.is_busy = false;
-        result
-    }
-}
-
-impl Drop for Connection {
-    fn drop(&mut self) {
-        if let Some(ended) = self.ended.take() {
-            let _ = ended.send(self.is_busy);
-        }
+    pub(super) fn client(&self) -> Db {
+        self.client.clone()
     }
 }

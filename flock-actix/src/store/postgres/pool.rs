@@ -10,10 +10,9 @@ use tokio::runtime::{self, Handle};
 use tokio::sync::{Semaphore, oneshot};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout_at};
-use tokio_postgres::Client;
 
 use crate::runtime::lock;
-use crate::store::postgres::connection::{Connection, Dialer};
+use crate::store::postgres::connection::{Connection, Db, Dialer};
 use crate::store::postgres::failure::Failure;
 use crate::store::postgres::url::Settings;
 use crate::store::sql::OPERATION_LIMIT;
@@ -28,8 +27,6 @@ pub(super) enum Lane {
     Read,
     Write,
 }
-
-pub(super) type Db = Arc<Client>;
 
 #[derive(Debug)]
 pub(super) struct Pool {
@@ -84,9 +81,9 @@ impl Pool {
         };
         // Until the statement has ended, only this future has the connection. So a future that is
         // dropped or runs out of time closes it, and nobody gets it with a statement in progress.
-        let mut connection = connection?;
+        let connection = connection?;
         let failure = loop {
-            let result = timeout_at(deadline, connection.run(&query)).await;
+            let result = timeout_at(deadline, query(connection.client())).await;
             match result.unwrap_or(Err(Failure::TimedOut)) {
                 Ok(value) => {
                     lock(&self.idle).push(connection);

@@ -1,4 +1,4 @@
-//! The SQL of each operation.
+//! Calls the function of each operation, which is in `schema.sql`.
 
 use std::time::Duration;
 
@@ -57,11 +57,7 @@ pub(super) async fn load(
     flock: &str,
     names: &[BirdName],
 ) -> Result<Vec<Row>, Failure> {
-    // `OFFSET 0` forces one look-up for each name. Otherwise the planner may read all rows of a flock
-    // that its statistics don't know yet.
-    let sql = "
-        SELECT wanted, species, stamp, status, wake_at, record FROM unnest($2) AS wanted,
-        LATERAL (SELECT * FROM flock_birds WHERE flock = $1 AND name = wanted OFFSET 0) AS bird";
+    let sql = "SELECT name, species, stamp, status, wake_at, record FROM flock_load($1, $2)";
     let names: Vec<_> = names.iter().map(BirdName::as_str).collect();
     select(db, sql, &[(&flock, Type::TEXT), (&names, Type::TEXT_ARRAY)], |row| {
         let (name, status) = (parse_name(row.try_get(0)?)?, parse_status(row.try_get(3)?)?);
@@ -76,11 +72,7 @@ pub(super) async fn due(
     flock: &str,
     query: &DueQuery,
 ) -> Result<Vec<WakeUp>, Failure> {
-    let sql = "
-        SELECT wake_at, name FROM flock_birds
-        WHERE flock = $1 AND species = $2 AND (wake_at, name) > ($3, $4) AND wake_at <= $5
-          AND slot >= $6 AND slot < $7
-        ORDER BY wake_at, name LIMIT $8";
+    let sql = "SELECT * FROM flock_due($1, $2, $3, $4, $5, $6, $7, $8)";
     let (at, name) = page_start(query);
     let values: &Values<'_> = &[
         (&flock, Type::TEXT),
@@ -105,10 +97,7 @@ pub(super) async fn list(
     after: &str,
     limit: usize,
 ) -> Result<Vec<ListedBird>, Failure> {
-    let sql = "
-        SELECT name, status FROM flock_birds
-        WHERE flock = $1 AND species = $2 AND name > $3 AND status <> 'deleted'
-        ORDER BY name LIMIT $4";
+    let sql = "SELECT * FROM flock_list($1, $2, $3, $4)";
     let values: &Values<'_> = &[
         (&flock, Type::TEXT),
         (&species, Type::TEXT),
@@ -125,10 +114,7 @@ pub(super) async fn list(
 }
 
 pub(super) async fn announce(db: &Client, flock: &str, nest: &NestRow) -> Result<(), Failure> {
-    let sql = "
-        INSERT INTO flock_nests (flock, id, name, address, announced_at)
-        VALUES ($1, $2, $3, $4, now())
-        ON CONFLICT (flock, id) DO UPDATE SET name = $3, address = $4, announced_at = now()";
+    let sql = "SELECT flock_announce($1, $2, $3, $4)";
     let values: &Values<'_> = &[
         (&flock, Type::TEXT),
         (&nest.id.cast_signed(), Type::INT8),
@@ -140,14 +126,14 @@ pub(super) async fn announce(db: &Client, flock: &str, nest: &NestRow) -> Result
 }
 
 pub(super) async fn withdraw(db: &Client, flock: &str, id: u64) -> Result<(), Failure> {
-    let sql = "DELETE FROM flock_nests WHERE flock = $1 AND id = $2";
+    let sql = "SELECT flock_withdraw($1, $2)";
     db.execute_typed(sql, &[(&flock, Type::TEXT), (&id.cast_signed(), Type::INT8)]).await?;
     Ok(())
 }
 
 pub(super) async fn nests(db: &Client, flock: &str) -> Result<Vec<ListedNest>, Failure> {
     let sql = "SELECT id, name, address, (extract(epoch FROM now() - announced_at) * 1e6)::bigint
-               FROM flock_nests WHERE flock = $1";
+               FROM flock_announced($1)";
     select(db, sql, &[(&flock, Type::TEXT)], |row| {
         let id = row.try_get::<_, i64>(0)?.cast_unsigned();
         let nest = NestRow { id, name: row.try_get(1)?, address: row.try_get(2)? };
@@ -162,23 +148,14 @@ pub(super) async fn expire(
     flock: &str,
     older_than: Duration,
 ) -> Result<usize, Failure> {
-    // Skips the rows that others are writing, so it never waits, and can't be part of a deadlock.
-    let sql = "
-        WITH nests AS (
-            DELETE FROM flock_nests WHERE ctid = ANY (ARRAY(
-                SELECT ctid FROM flock_nests
-                WHERE flock = $1 AND announced_at < now() - make_interval(secs => $2)
-                FOR UPDATE SKIP LOCKED)))
-        DELETE FROM flock_birds WHERE ctid = ANY (ARRAY(
-            SELECT ctid FROM flock_birds
-            WHERE flock = $1 AND deleted_at < now() - make_interval(secs => $2)
-            ORDER BY deleted_at LIMIT $3 FOR UPDATE SKIP LOCKED))";
+    let sql = "SELECT flock_expire($1, make_interval(secs => $2), $3)";
     let values: &Values<'_> = &[
         (&flock, Type::TEXT),
         (&older_than.min(A_THOUSAND_YEARS).as_secs_f64(), Type::FLOAT8),
         (&i64::from(MARKERS_AT_ONCE), Type::INT8),
     ];
-    Ok(db.execute_typed(sql, values).await?.try_into().unwrap_or(usize::MAX))
+    let removed: i64 = db.query_typed_one(sql, values).await?.try_get(0)?;
+    Ok(removed.try_into().unwrap_or(0))
 }
 
 async fn select<T>(

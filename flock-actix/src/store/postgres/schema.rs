@@ -12,6 +12,7 @@ const OLDEST_SERVER: i32 = 120_000;
 
 /// Needs every permission that the operations need, and changes nothing.
 const TRY_PERMISSIONS: &str = "
+    SET LOCAL lock_timeout = 3000;
     SELECT flock_commit('', '{}', '{}', '{}', '{}', '{}', '{}', '{}', '{}');
     INSERT INTO flock_birds SELECT * FROM flock_birds WHERE false;
     INSERT INTO flock_nests SELECT * FROM flock_nests WHERE false;
