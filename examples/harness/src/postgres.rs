@@ -1,11 +1,17 @@
-//! A PostgreSQL server in a temporary directory. It listens only on a Unix socket there.
+//! A PostgreSQL server in a temporary directory. It listens on a Unix socket there, and on request
+//! on a port of the loopback address.
+//!
+//! - `programs`: finds PostgreSQL's programs.
 
 mod programs;
 
+use std::ffi::OsStr;
 use std::fs::{self, File};
 use std::io::Write as _;
-use std::os::unix::fs::{MetadataExt as _, chown};
+use std::net::TcpListener;
+use std::os::unix::fs::{MetadataExt as _, OpenOptionsExt as _, chown};
 use std::os::unix::process::CommandExt as _;
+use std::path::PathBuf;
 use std::process::{Child, Command};
 
 use anyhow::{Context as _, Result, ensure};
@@ -16,10 +22,12 @@ use crate::{TempDir, retry};
 /// start it as this user.
 const NOBODY: u32 = 65534;
 
-/// A running server. Dropping the value ends it, and removes its data.
+/// A server whose user `postgres` needs no password. Dropping the value ends the server, and removes
+/// its data.
 #[derive(Debug)]
 pub struct Postgres {
-    process: Child,
+    process: Option<Child>,
+    port: u16,
     dir: TempDir,
 }
 
@@ -39,62 +47,142 @@ impl Postgres {
         is_installed
     }
 
-    /// Starts a server, and waits until it answers.
+    /// Starts a server, and waits until it answers. It doesn't sync, so its data survives
+    /// [`kill`](Self::kill), but its speed says nothing.
     pub fn start() -> Result<Self> {
-        let dir = TempDir::new()?;
-        let log = dir.path().join("log");
-        let stderr = File::create(&log)?;
-        if dir.path().metadata()?.uid() == 0 {
-            chown(dir.path(), Some(NOBODY), Some(NOBODY))?;
+        Self::start_with("")
+    }
+
+    /// Starts a server with these further lines in `postgresql.conf`, such as `fsync = on`.
+    pub fn start_with(settings: &str) -> Result<Self> {
+        let mut server = Self { process: None, port: 5432, dir: TempDir::new()? };
+        if server.dir.path().metadata()?.uid() == 0 {
+            chown(server.dir.path(), Some(NOBODY), Some(NOBODY))?;
         }
-        output(command(&dir, "initdb")?.args([
-            "--username=postgres",
-            "--auth=trust",
-            "--no-sync",
-        ]))?;
-        // Without fsync, because the data is removed at the end anyway.
-        let options = ["--fsync=off", "--listen_addresses=", "-k"];
-        let process =
-            command(&dir, "postgres")?.args(options).arg(dir.path()).stderr(stderr).spawn()?;
-        let server = Self { process, dir };
-        retry(|| server.query("SELECT"))
-            .with_context(|| fs::read_to_string(log).unwrap_or_default())?;
+        let options = ["--username=postgres", "--auth=trust", "--no-sync", "--encoding=UTF8"];
+        output(server.postgres_command("initdb")?.args(options))?;
+        // With `mmap`, a killed server leaves nothing in /dev/shm.
+        server
+            .configure("fsync = off\nlisten_addresses = ''\ndynamic_shared_memory_type = mmap")?;
+        server.configure(settings)?;
+        server.restart()?;
         Ok(server)
     }
 
-    /// The address of the database.
+    /// The URL of the database `postgres`, by the Unix socket.
     pub fn url(&self) -> String {
-        format!("host='{}' user=postgres", self.dir.path().display())
+        let folder = self.dir.path().display().to_string().replace('/', "%2F").replace(' ', "%20");
+        format!("postgres://postgres@{folder}:{}/postgres", self.port)
+    }
+
+    /// Restarts the server on a free port of 127.0.0.1, and returns that port. This changes the
+    /// [`url`](Self::url).
+    pub fn listen(&mut self) -> Result<u16> {
+        self.configure("listen_addresses = '127.0.0.1'")?;
+        // PostgreSQL can't bind port 0 itself.
+        self.port = TcpListener::bind("127.0.0.1:0")?.local_addr()?.port();
+        self.restart()?;
+        Ok(self.port)
     }
 
     /// Executes SQL, and returns the result as text.
     pub fn query(&self, sql: &str) -> Result<String> {
         let options = ["--no-psqlrc", "--tuples-only", "--command", sql, &self.url()];
-        output(command(&self.dir, "psql")?.args(options))
+        output(self.postgres_command("psql")?.args(options))
+    }
+
+    /// Adds lines to `postgresql.conf`. They take effect at the next [`restart`](Self::restart).
+    pub fn configure(&self, settings: &str) -> Result<()> {
+        let path = self.dir.path().join("data/postgresql.conf");
+        Ok(writeln!(File::options().append(true).open(path)?, "{settings}")?)
+    }
+
+    /// Writes a file in the server's data directory, for the server's user only.
+    pub fn write_file(&self, name: &str, content: impl AsRef<[u8]>) -> Result<PathBuf> {
+        let (path, owner) = (self.dir.path().join("data").join(name), self.dir.path().metadata()?);
+        let mut options = File::options();
+        options.write(true).create(true).truncate(true).mode(0o600);
+        options.open(&path)?.write_all(content.as_ref())?;
+        chown(&path, Some(owner.uid()), Some(owner.gid()))?;
+        Ok(path)
+    }
+
+    /// Stops all of the server's processes, as `kill -STOP` does.
+    pub fn freeze(&self) -> Result<()> {
+        self.signal("STOP")
+    }
+
+    /// Lets a frozen server go on.
+    pub fn thaw(&self) -> Result<()> {
+        self.signal("CONT")
+    }
+
+    /// Ends all of the server's processes, as `kill -9` does.
+    pub fn kill(&mut self) -> Result<()> {
+        self.signal("KILL")?;
+        if let Some(mut process) = self.process.take() {
+            process.wait()?;
+        }
+        Ok(())
+    }
+
+    /// Kills the server if it runs, starts it on the same data and URL, and waits until it answers.
+    pub fn restart(&mut self) -> Result<()> {
+        self.kill()?;
+        let log = self.dir.path().join("log");
+        retry(|| {
+            // A new server refuses to start until the last process of the old one has ended.
+            if self.process.as_mut().is_none_or(|it| !matches!(it.try_wait(), Ok(None))) {
+                let mut command = self.postgres_command("postgres")?;
+                command.args(["-p", &self.port.to_string(), "-k"]).arg(self.dir.path());
+                self.process = Some(command.stderr(File::create(&log)?).spawn()?);
+            }
+            self.query("SELECT").map(drop)
+        })
+        .with_context(|| fs::read_to_string(&log).unwrap_or_default())
+    }
+
+    /// Builds a command that runs a program as the server's user. The program doesn't inherit
+    /// environment variables such as `PGPORT`.
+    pub fn command(&self, program: impl AsRef<OsStr>) -> Result<Command> {
+        let mut command = Command::new(program);
+        command
+            .current_dir(self.dir.path())
+            .env_clear()
+            .envs([("PGDATA", "data"), ("LC_ALL", "C")]);
+        if self.dir.path().metadata()?.uid() == NOBODY {
+            command.uid(NOBODY).gid(NOBODY);
+        }
+        Ok(command)
+    }
+
+    fn postgres_command(&self, program: &str) -> Result<Command> {
+        let programs = programs::find().context("PostgreSQL is missing: apt install postgresql")?;
+        self.command(programs.join(program))
+    }
+
+    /// Each child of the server has a process group of its own, so they are signalled one by one.
+    /// Meanwhile the server is stopped, so that it starts no child, and no child's id is reused.
+    fn signal(&self, signal: &str) -> Result<()> {
+        let Some(process) = &self.process else { return Ok(()) };
+        let script = r#"kill -STOP "$1" && kill "-$0" $(pgrep -P "$1") "$1""#;
+        output(Command::new("sh").args(["-c", script, signal, &process.id().to_string()])).map(drop)
     }
 }
 
 impl Drop for Postgres {
     fn drop(&mut self) {
-        // Try `pg_ctl stop` first, because SIGKILL would leak the server's shared memory.
-        if let Ok(mut pg_ctl) = command(&self.dir, "pg_ctl") {
+        // Only a server that ends by itself frees its shared memory, and that of a killed one.
+        let was_killed = self.process.is_none() && self.dir.path().join("log").exists();
+        let _ = if was_killed { self.restart() } else { self.thaw() };
+        if let Ok(mut pg_ctl) = self.postgres_command("pg_ctl") {
             let _ = output(pg_ctl.args(["stop", "--mode=immediate"]));
         }
-        let _ = self.process.kill();
-        let _ = self.process.wait();
+        if let Some(process) = &mut self.process {
+            let _ = process.kill();
+            let _ = process.wait();
+        }
     }
-}
-
-/// Builds a command that runs a PostgreSQL program as the owner of `dir`. The program doesn't
-/// inherit environment variables such as `PGPORT`.
-fn command(dir: &TempDir, program: &str) -> Result<Command> {
-    let programs = programs::find().context("PostgreSQL is missing: apt install postgresql")?;
-    let mut command = Command::new(programs.join(program));
-    command.current_dir(dir.path()).env_clear().envs([("PGDATA", "data"), ("LC_ALL", "C")]);
-    if dir.path().metadata()?.uid() == NOBODY {
-        command.uid(NOBODY).gid(NOBODY);
-    }
-    Ok(command)
 }
 
 fn output(command: &mut Command) -> Result<String> {
