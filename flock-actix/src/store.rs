@@ -1,7 +1,7 @@
 //! Where [durable](crate::Stored) birds are kept: the [`Store`] trait and its back ends.
 //!
 //! Most programs only pass a URL to [`Builder::store`](crate::Builder::store). This module is for
-//! those that write a back end of their own.
+//! those that write a back end of their own. The module `conformance` (feature `testing`) checks one.
 
 // For contributors:
 //
@@ -12,7 +12,10 @@
 // - `sqlite`: the store in one file.
 // - `postgres`: the store in a PostgreSQL database.
 // - `sql`: what the SQL stores have in common.
+// - `conformance`: checks a store.
 
+#[cfg(feature = "testing")]
+pub mod conformance;
 mod error;
 #[cfg(feature = "testing")]
 pub(crate) mod memory;
@@ -94,6 +97,6 @@ pub trait Store: Debug + Send + Sync + 'static {
 
     /// Removes deletion markers and rows of nests that were last written more than `older_than`
     /// ago, by the store's clock. A store may leave some for the next call. Flock passes at least
-    /// [`MARKER_LIFE`].
+    /// [`MARKER_LIFE`], but the conformance checks pass less.
     fn expire<'a>(&'a self, flock: &'a str, older_than: Duration) -> StoreFuture<'a, ()>;
 }

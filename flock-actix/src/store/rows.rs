@@ -103,6 +103,19 @@ pub struct DueQuery {
     pub limit: usize,
 }
 
+impl DueQuery {
+    /// Makes a query from its fields.
+    pub const fn new(
+        species: String,
+        slots: Range<u16>,
+        until: i64,
+        after: Option<WakeUp>,
+        limit: usize,
+    ) -> Self {
+        Self { species, slots, until, after, limit }
+    }
+}
+
 /// A bird that must wake. Ordered by time, and then by the name's bytes.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct WakeUp {

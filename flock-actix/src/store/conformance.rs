@@ -1,0 +1,129 @@
+//! Checks that a [`Store`] keeps the promises on which durable birds rely.
+//!
+//! ```
+//! use flock_actix::store::conformance;
+//! use flock_actix::testing::MemoryStore;
+//!
+//! # #[tokio::main(flavor = "current_thread")]
+//! # async fn main() {
+//! let store = MemoryStore::new(); // your own back end goes here
+//! conformance::check(|| store.clone()).await.unwrap();
+//! # }
+//! ```
+
+// For contributors:
+//
+// - `trial`: what a check has to work with.
+// - `commits`: which writes are accepted, also among rivals.
+// - `queries`: due birds, lists, nests and expiry.
+
+mod commits;
+mod queries;
+mod trial;
+
+use std::fmt;
+use std::pin::Pin;
+use std::time::Duration;
+
+use tokio::task::JoinSet;
+use tokio::time::timeout;
+
+#[cfg(doc)]
+use crate::store::Store;
+use crate::store::StoreSource;
+use crate::store::conformance::trial::{Trial, Verdict};
+
+/// How many nests the checks imitate.
+const RIVALS: usize = 4;
+
+/// How long one check may take.
+const CHECK_LIMIT: Duration = Duration::from_secs(120);
+
+type Check = fn(Trial) -> Pin<Box<dyn Future<Output = Verdict> + Send>>;
+
+macro_rules! checks {
+    ($($module:ident::$check:ident,)*) => {
+        &[$((stringify!($check), |trial| Box::pin($module::$check(trial))),)*]
+    };
+}
+
+const OPEN: &[(&str, Check)] = checks![commits::nests_can_open_the_store_together,];
+
+const CHECKS: &[(&str, Check)] = checks![
+    commits::a_row_is_loaded_as_it_was_written,
+    commits::names_are_data,
+    commits::a_write_needs_the_stamp_of_the_row,
+    commits::a_write_can_be_repeated,
+    commits::each_write_of_a_batch_has_its_own_answer,
+    commits::large_batches_and_records_are_stored,
+    commits::of_rival_writers_exactly_one_wins,
+    commits::a_dropped_commit_leaves_the_store_usable,
+    queries::due_birds_are_selected_by_time_species_and_slot,
+    queries::due_birds_come_in_pages,
+    queries::birds_are_listed_in_pages,
+    queries::nests_are_announced_and_withdrawn,
+    queries::only_old_markers_and_nests_expire,
+    queries::flocks_do_not_see_each_other,
+];
+
+/// Runs all checks, on a tokio runtime with timers.
+///
+/// `connect` is called several times. Each call must return another handle to the same database,
+/// or its URL, as each nest would have one. The checks use flocks with random names, and leave
+/// about 10 MB in them, so use a database for tests.
+///
+/// No check can tell whether a commit survives a power failure, or what a query costs.
+///
+/// # Errors
+/// Lists each check that failed, panicked or took more than two minutes. If the store can't be
+/// opened, no other check runs.
+pub async fn check<S: Into<StoreSource>>(mut connect: impl FnMut() -> S) -> Result<(), Failures> {
+    let stores: Result<Vec<_>, _> = (0..RIVALS).map(|_| connect().into().into_store()).collect();
+    let stores = stores.map_err(|error| Failures(vec![("connect", error.to_string())]))?;
+    for checks in [OPEN, CHECKS] {
+        let mut failures = Vec::new();
+        for &(name, check) in checks {
+            // In a task, so that a panic fails only this check.
+            let mut task = JoinSet::new();
+            task.spawn(timeout(CHECK_LIMIT, check(Trial::new(&stores))));
+            let why = match task.join_next().await {
+                Some(Ok(Ok(Ok(())))) => continue,
+                Some(Ok(Ok(Err(complaint)))) => complaint.0,
+                Some(Err(panic)) => panic.to_string(),
+                _ => format!("it didn't end within {CHECK_LIMIT:?}"),
+            };
+            failures.push((name, why));
+        }
+        if !failures.is_empty() {
+            return Err(Failures(failures));
+        }
+    }
+    Ok(())
+}
+
+/// The checks that a store has failed. `Display` and `Debug` show one line for each.
+#[derive(Clone)]
+pub struct Failures(Vec<(&'static str, String)>);
+
+impl Failures {
+    /// Returns the names of the failed checks.
+    pub fn checks(&self) -> impl Iterator<Item = &str> {
+        self.0.iter().map(|(name, _)| *name)
+    }
+}
+
+impl fmt::Display for Failures {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("the store failed these checks:")?;
+        self.0.iter().try_for_each(|(name, why)| write!(f, "\n- {name}: {why}"))
+    }
+}
+
+impl fmt::Debug for Failures {
+    /// The same as `Display`, because `unwrap` shows this.
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        fmt::Display::fmt(self, f)
+    }
+}
+
+impl std::error::Error for Failures {}
