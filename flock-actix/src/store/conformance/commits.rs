@@ -113,7 +113,11 @@ pub(super) async fn each_write_of_a_batch_has_its_own_answer(trial: Trial) -> Ve
         vec![true, true, false, false, false],
     )?;
     let rows = [row("a", 1), row("b", 2), row("c", 1), row("e", 2)];
-    trial.expect_stored("the rows after the batch", &rows).await
+    trial.expect_stored("the rows after the batch", &rows).await?;
+
+    let writes = ["e", "d", "b", "a"].map(|name| Write::new(Some(2), row(name, 3)));
+    let answers = trial.commit(&writes).await?;
+    same("the answers to a batch without first writes", answers, vec![true, false, true, false])
 }
 
 pub(super) async fn large_batches_and_records_are_stored(trial: Trial) -> Verdict {

@@ -36,14 +36,15 @@ pub(super) async fn commit(
         (&column(&sorted, |it| it.row.wake_at), Type::INT8_ARRAY),
         (&column(&sorted, |it| &it.row.record[..]), Type::BYTEA_ARRAY),
     ];
-    let sql = "SELECT flock_commit($1, $2, $3, $4, $5, $6, $7, $8, $9)";
-    let answers: Vec<bool> = db.query_typed_one(sql, values).await?.try_get(0)?;
-    if answers.len() != writes.len() {
-        return Err(damaged("the function flock_commit was changed").into());
-    }
+    // As one row, so that the answer fits into the socket's buffer even if the nest freezes.
+    let sql = "SELECT ARRAY(SELECT flock_commit($1, $2, $3, $4, $5, $6, $7, $8, $9))";
+    let places: Vec<i64> = db.query_typed_one(sql, values).await?.try_get(0)?;
     let mut accepted = vec![false; writes.len()];
-    for ((position, _), answer) in sorted.into_iter().zip(answers) {
-        accepted[position] = answer;
+    for place in places {
+        let write = usize::try_from(place).ok().and_then(|it| sorted.get(it.checked_sub(1)?));
+        let (position, _) =
+            write.ok_or_else(|| damaged("the function flock_commit was changed"))?;
+        accepted[*position] = true;
     }
     Ok(accepted)
 }

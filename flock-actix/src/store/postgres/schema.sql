@@ -34,25 +34,40 @@ CREATE TABLE flock_nests (
 -- pooler. The settings are at the end. No function returns a table's row type: the server would lock that table
 -- before it applies `lock_timeout`.
 
--- A loop, because it locks the rows in the order of the arrays, so batches that are sorted can't deadlock. And each of
--- its statements sees the latest commits, so a repeated first write finds the row of an attempt that was still running.
+-- Locks the rows in the order of the arrays, so batches that are sorted can't deadlock. Returns the positions of the
+-- accepted writes, counted from 1.
 CREATE FUNCTION flock_commit(
     in_flock text, names text[], species_names text[], seens bigint[], stamps bigint[], statuses text[],
     slots smallint[], wake_ats bigint[], records bytea[]
-) RETURNS boolean[] LANGUAGE plpgsql AS $$
+) RETURNS SETOF bigint LANGUAGE plpgsql AS $$
 DECLARE
     w record;
-    accepted boolean[] := '{}';
     is_written boolean;
 BEGIN
     -- For this transaction only. Every other value waits for the disk already.
     IF current_setting('synchronous_commit') = 'off' THEN
         PERFORM set_config('synchronous_commit', 'on', true);
     END IF;
+
+    -- Without first writes, one statement does it, and faster. The conditions avoid `=`, so that the only plan is one
+    -- look-up for each write, in their order.
+    IF array_position(seens, NULL) IS NULL THEN
+        RETURN QUERY UPDATE flock_birds AS b
+            SET species = u.species, stamp = u.stamp, status = u.status, wake_at = u.wake_at,
+                deleted_at = CASE u.status WHEN 'deleted' THEN now() END, record = u.record
+            FROM unnest(array_fill(in_flock, ARRAY[cardinality(names)]), names, species_names, seens, stamps, statuses,
+                wake_ats, records) WITH ORDINALITY AS u (flock, name, species, seen, stamp, status, wake_at, record, place)
+            WHERE b.flock = ANY (ARRAY[u.flock]) AND b.name BETWEEN u.name AND u.name
+              AND (b.stamp = u.seen OR b.stamp = u.stamp)
+            RETURNING u.place;
+        RETURN;
+    END IF;
+
+    -- Each statement sees the latest commits, so a repeated first write finds the row of an attempt that was running.
     FOR w IN
         SELECT *, CASE status WHEN 'deleted' THEN now() END AS deleted_at
         FROM unnest(names, species_names, seens, stamps, statuses, slots, wake_ats, records)
-            AS batch (name, species, seen, stamp, status, slot, wake_at, record)
+            WITH ORDINALITY AS batch (name, species, seen, stamp, status, slot, wake_at, record, place)
     LOOP
         is_written := false;
         IF w.seen IS NULL THEN
@@ -68,9 +83,10 @@ BEGIN
             WHERE flock = in_flock AND name = w.name AND (stamp = w.seen OR stamp = w.stamp);
             is_written := FOUND;
         END IF;
-        accepted := array_append(accepted, is_written);
+        IF is_written THEN
+            RETURN NEXT w.place;
+        END IF;
     END LOOP;
-    RETURN accepted;
 END
 $$;
 
