@@ -1,0 +1,142 @@
+//! The conformance checks pass the stores that Flock has, and fail stores with typical mistakes.
+
+use std::time::Duration;
+
+use flock_actix::store::conformance::check;
+use flock_actix::store::{
+    DueQuery, ListedBird, ListedNest, NestRow, Row, Store, StoreFuture, WakeUp, Write,
+};
+use flock_actix::testing::MemoryStore;
+use flock_proto::BirdName;
+use harness::TempDir;
+
+use crate::helpers::postgres;
+
+#[tokio::test]
+async fn the_store_in_memory_conforms() {
+    let store = MemoryStore::new();
+    check(|| store.clone()).await.unwrap();
+}
+
+#[tokio::test]
+async fn sqlite_conforms() {
+    let dir = TempDir::new().unwrap();
+    check(|| format!("sqlite:{}/flock.db", dir.path().display())).await.unwrap();
+}
+
+#[tokio::test]
+async fn postgres_conforms_without_a_deadlock() {
+    let Some(server) = postgres("deadlock_timeout = '1h'") else { return };
+    check(|| server.url()).await.unwrap();
+}
+
+#[tokio::test]
+async fn postgres_conforms_with_another_collation_and_isolation() {
+    let Some(server) = postgres("default_transaction_isolation = serializable") else { return };
+    let create = "CREATE DATABASE english TEMPLATE template0 LOCALE_PROVIDER icu ICU_LOCALE 'en'";
+    server.query(create).unwrap();
+    check(|| format!("{}?dbname=english", server.url())).await.unwrap();
+}
+
+#[tokio::test]
+async fn a_store_that_ignores_stamps_fails() {
+    let text = failures(Flaw::IgnoresStamps).await;
+    let line = "- a_write_needs_the_stamp_of_the_row: whether a write on an earlier stamp is \
+                accepted: expected false, but found true";
+    assert!(text.contains(line) && text.contains("of_rival_writers"), "{text}");
+}
+
+#[tokio::test]
+async fn a_store_that_compares_and_writes_in_two_steps_fails() {
+    let text = failures(Flaw::ComparesFirst).await;
+    assert!(text.contains("of_rival_writers") && text.lines().count() == 2, "{text}");
+}
+
+#[tokio::test]
+async fn a_store_that_panics_fails() {
+    let text = failures(Flaw::CannotList).await;
+    assert!(text.contains("birds_are_listed_in_pages") && text.contains("no lists"), "{text}");
+}
+
+async fn failures(flaw: Flaw) -> String {
+    let store = MemoryStore::new();
+    check(|| Flawed(store.clone(), flaw)).await.unwrap_err().to_string()
+}
+
+#[derive(Clone, Copy, Debug, PartialEq)]
+enum Flaw {
+    IgnoresStamps,
+    ComparesFirst,
+    CannotList,
+}
+
+#[derive(Debug)]
+struct Flawed(MemoryStore, Flaw);
+
+impl Flawed {
+    async fn stamp(&self, flock: &str, row: &Row) -> Option<i64> {
+        let rows = self.0.load(flock, std::slice::from_ref(&row.name)).await.unwrap();
+        rows.first().map(|row| row.stamp)
+    }
+}
+
+impl Store for Flawed {
+    fn commit<'a>(&'a self, flock: &'a str, writes: &'a [Write]) -> StoreFuture<'a, Vec<bool>> {
+        Box::pin(async move {
+            let mut answers = Vec::new();
+            for Write { seen, row, .. } in writes {
+                let stamp = self.stamp(flock, row).await;
+                let is_accepted =
+                    self.1 == Flaw::IgnoresStamps || stamp == *seen || stamp == Some(row.stamp);
+                if self.1 == Flaw::ComparesFirst {
+                    tokio::task::yield_now().await;
+                }
+                if is_accepted {
+                    let forced = Write::new(self.stamp(flock, row).await, row.clone());
+                    self.0.commit(flock, &[forced]).await?;
+                }
+                answers.push(is_accepted);
+            }
+            Ok(answers)
+        })
+    }
+
+    fn list<'a>(
+        &'a self,
+        flock: &'a str,
+        species: &'a str,
+        after: Option<&'a BirdName>,
+        limit: usize,
+    ) -> StoreFuture<'a, Vec<ListedBird>> {
+        assert!(self.1 != Flaw::CannotList, "no lists");
+        self.0.list(flock, species, after, limit)
+    }
+
+    fn open(&self) -> StoreFuture<'_, ()> {
+        self.0.open()
+    }
+
+    fn load<'a>(&'a self, flock: &'a str, names: &'a [BirdName]) -> StoreFuture<'a, Vec<Row>> {
+        self.0.load(flock, names)
+    }
+
+    fn due<'a>(&'a self, flock: &'a str, query: &'a DueQuery) -> StoreFuture<'a, Vec<WakeUp>> {
+        self.0.due(flock, query)
+    }
+
+    fn announce<'a>(&'a self, flock: &'a str, nest: &'a NestRow) -> StoreFuture<'a, ()> {
+        self.0.announce(flock, nest)
+    }
+
+    fn withdraw<'a>(&'a self, flock: &'a str, id: u64) -> StoreFuture<'a, ()> {
+        self.0.withdraw(flock, id)
+    }
+
+    fn nests<'a>(&'a self, flock: &'a str) -> StoreFuture<'a, Vec<ListedNest>> {
+        self.0.nests(flock)
+    }
+
+    fn expire<'a>(&'a self, flock: &'a str, older_than: Duration) -> StoreFuture<'a, ()> {
+        self.0.expire(flock, older_than)
+    }
+}

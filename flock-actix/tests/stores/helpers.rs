@@ -1,0 +1,121 @@
+//! What the tests of all stores share.
+
+use std::fmt::Debug;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use flock_actix::store::{Row, Status, Store, StoreError, StoreErrorKind, StoreSource, Write};
+use flock_proto::BirdName;
+use harness::{PATIENCE, Postgres};
+
+pub(crate) const FLOCK: &str = "hotel";
+
+/// The password of the tests. No error may contain it.
+pub(crate) const SECRET: &str = "hunter2";
+
+pub(crate) fn store(url: &str) -> Arc<dyn Store> {
+    StoreSource::from(url).into_store().unwrap()
+}
+
+pub(crate) async fn open(url: &str) -> Arc<dyn Store> {
+    let store = store(url);
+    store.open().await.unwrap();
+    store
+}
+
+/// Returns `None` if the test must be skipped.
+pub(crate) fn postgres(settings: &str) -> Option<Postgres> {
+    Postgres::is_installed().then(|| Postgres::start_with(settings).unwrap())
+}
+
+pub(crate) fn name(name: &str) -> BirdName {
+    BirdName::new(name).unwrap()
+}
+
+pub(crate) fn write(bird: &str, seen: Option<i64>, stamp: i64) -> Write {
+    let record = stamp.to_le_bytes().repeat(128);
+    Write::new(seen, Row::new(name(bird), "room".into(), stamp, Status::Live, None, record))
+}
+
+/// Commits one row, and returns whether it was accepted.
+pub(crate) async fn put(
+    store: &Arc<dyn Store>,
+    bird: &str,
+    seen: Option<i64>,
+    stamp: i64,
+) -> Result<bool, StoreError> {
+    Ok(store.commit(FLOCK, &[write(bird, seen, stamp)]).await? == [true])
+}
+
+pub(crate) async fn stamp(store: &Arc<dyn Store>, bird: &str) -> Result<Option<i64>, StoreError> {
+    Ok(store.load(FLOCK, &[name(bird)]).await?.first().map(|row| row.stamp))
+}
+
+#[track_caller]
+pub(crate) fn assert_fails<T: Debug>(
+    result: Result<T, StoreError>,
+    kind: StoreErrorKind,
+    words: &str,
+) {
+    let error = result.expect_err(words);
+    assert!(error.kind() == kind && error.to_string().contains(words), "{words:?}: {error:?}");
+    assert!(!format!("{error:?}").contains(SECRET), "{error:?}");
+}
+
+pub(crate) async fn assert_refused(url: &str, words: &str) {
+    assert_fails(store(url).open().await, StoreErrorKind::Misconfigured, words);
+}
+
+/// Checks that an operation ends within its five seconds, with a margin for a busy machine.
+pub(crate) async fn in_time<T>(operation: impl Future<Output = T>) -> T {
+    tokio::time::timeout(Duration::from_secs(10), operation).await.expect("it ends in time")
+}
+
+pub(crate) async fn until(what: &str, mut is_true: impl AsyncFnMut() -> bool) {
+    let deadline = Instant::now() + PATIENCE;
+    while !is_true().await {
+        assert!(Instant::now() < deadline, "waited in vain until {what}");
+        tokio::time::sleep(Duration::from_millis(20)).await;
+    }
+}
+
+/// Says that a test is skipped, or fails if `FLOCK_TESTS_REQUIRE` names what is missing.
+pub(crate) fn skip(missing: &str) {
+    let required = std::env::var("FLOCK_TESTS_REQUIRE").unwrap_or_default();
+    assert!(!required.contains(missing), "{missing} is required, but isn't available");
+    // Write to stderr directly, because the test harness hides the output of `eprintln!`.
+    let line = format!("SKIPPED a test: {missing} isn't available\n");
+    std::io::Write::write_all(&mut std::io::stderr(), line.as_bytes()).unwrap();
+}
+
+/// Runs each operation whose cost must not depend on the number of rows, on [`MANY_ROWS`].
+pub(crate) async fn use_a_large_store(store: &Arc<dyn Store>) {
+    use flock_actix::store::{DueQuery, MARKER_LIFE, WakeUp};
+    assert_eq!(stamp(store, "bird-70000").await, Ok(Some(1)));
+    assert_eq!(put(store, "bird-70000", Some(1), 1).await, Ok(true));
+    assert_eq!(put(store, "bird-70000", None, 2).await, Ok(false));
+    let middle = name("bird-5");
+    for after in [None, Some(WakeUp { at: 50_000, name: middle.clone() })] {
+        let query = DueQuery::new("room".into(), 0..256, 90_000, after, 10);
+        assert_eq!(store.due(FLOCK, &query).await.unwrap().len(), 10);
+    }
+    let nothing_due = DueQuery::new("room".into(), 0..256, 0, None, 10);
+    assert_eq!(store.due(FLOCK, &nothing_due).await, Ok(vec![]));
+    assert_eq!(store.list(FLOCK, "room", Some(&middle), 10).await.unwrap().len(), 10);
+    assert_eq!(store.list(FLOCK, "guest", None, 10).await, Ok(vec![]));
+    store.expire(FLOCK, MARKER_LIFE).await.unwrap();
+}
+
+/// Adds 100,000 birds with a reminder each, in either database.
+pub(crate) const MANY_ROWS: &str = "
+    WITH RECURSIVE numbers (n) AS (SELECT 1 UNION ALL SELECT n + 1 FROM numbers WHERE n < 100000)
+    INSERT INTO flock_birds (flock, name, species, stamp, status, slot, wake_at, record)
+    SELECT 'hotel', 'bird-' || n, 'room', 1, 'live', n % 256, n, record
+    FROM numbers, (SELECT record FROM flock_birds WHERE name = 'model') AS model";
+
+/// Writes the row whose record [`MANY_ROWS`] copies.
+pub(crate) async fn write_model(store: &Arc<dyn Store>) {
+    let mut model = write("model", None, 1);
+    model.row.record.truncate(8);
+    store.commit(FLOCK, &[model]).await.unwrap();
+}

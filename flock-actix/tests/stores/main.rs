@@ -1,0 +1,16 @@
+//! The stores, through the trait `Store`: on real files, and on a real PostgreSQL server.
+
+#[path = "../common/authority.rs"]
+mod authority;
+mod conformance;
+mod helpers;
+mod pgbouncer;
+mod postgres;
+mod postgres_faults;
+mod postgres_tls;
+mod sqlite;
+#[cfg(target_os = "linux")]
+mod sqlite_resources;
+mod urls;
+
+use flock_actix::Tls;
