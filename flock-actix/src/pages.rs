@@ -23,5 +23,6 @@ pages! {
     RollingRestarts "../../docs/rolling-restarts.md"
     #[cfg(all(feature = "noise", feature = "tls"))] Security "../../docs/security.md"
     State "../../docs/state.md"
+    #[cfg(feature = "testing")] Stores "../../docs/stores.md"
     #[cfg(feature = "testing")] TestingBirds "../../docs/testing-birds.md"
 }
