@@ -9,7 +9,7 @@ use flock_actix::{Bird, Builder, CallError, Flock, Hatching, OnDemand, bird};
 use serde::{Deserialize, Serialize};
 
 use crate::common::{PATIENCE, seed};
-use crate::stores::{eventually, refusal};
+use crate::directory::{eventually, refusal};
 
 /// Asks a bird whether it is of the durable build.
 #[derive(Debug, Message, Serialize, Deserialize)]
