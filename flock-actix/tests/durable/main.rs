@@ -4,10 +4,11 @@
 //! - `gate`: answers and commits. `outages`: a store that fails.
 //! - `lives`: the state through crashes, moves and restarts. `rivals`: two instances of one bird.
 //! - `names`: starts, stops and deletions. `evolution`: states of other builds.
-//! - `reminders`: reminders that commit with the state.
+//! - `reminders`: reminders that commit with the state. `deploy`: a species that becomes durable.
 
 mod bench;
 mod birds;
+mod deploy;
 mod evolution;
 mod gate;
 mod lives;

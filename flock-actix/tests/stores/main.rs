@@ -3,6 +3,7 @@
 #[path = "../common/authority.rs"]
 mod authority;
 mod conformance;
+mod formats;
 mod helpers;
 mod pgbouncer;
 mod postgres;

@@ -1,0 +1,90 @@
+//! A rolling deploy that makes a species durable keeps the states of its birds.
+
+use actix::prelude::*;
+use flock_actix::{Bird, Flock, Hatching, Migrate, SnapshotError, bird};
+
+use crate::bench::*;
+use crate::birds::{Deposit, Vault};
+
+/// [`Vault`] before the deploy.
+struct OldVault(u64);
+
+bird!(OldVault as "vault", migrates { Deposit });
+
+impl Actor for OldVault {
+    type Context = Context<Self>;
+}
+
+impl Bird for OldVault {
+    type Args = String;
+
+    async fn hatch(_: String, _: &Hatching) -> anyhow::Result<Self> {
+        Ok(Self(0))
+    }
+}
+
+impl Migrate for OldVault {
+    type Snapshot = u64;
+
+    fn snapshot(&mut self) -> u64 {
+        self.0
+    }
+
+    fn restore(_: String, sum: Result<u64, SnapshotError>, _: &Hatching) -> anyhow::Result<Self> {
+        Ok(Self(sum?))
+    }
+}
+
+impl Handler<Deposit> for OldVault {
+    type Result = MessageResult<Deposit>;
+
+    fn handle(&mut self, Deposit(amount): Deposit, _: &mut Context<Self>) -> Self::Result {
+        self.0 += amount;
+        MessageResult((String::new(), self.0, "old".into()))
+    }
+}
+
+#[actix::test]
+async fn birds_get_a_row_with_their_state_when_they_move_and_never_run_without_it_again() {
+    let (store, names) = (Valve::default(), (0..30).map(|n| format!("vault-{n}")));
+    let names: Vec<_> = names.collect();
+    let old = Flock::builder("test").name("old").species::<OldVault>().join().await.unwrap();
+    let deposit = async |name: &str| {
+        old.bird::<OldVault>(name).unwrap().send(Deposit(1)).deadline(PATIENCE).await
+    };
+    for name in &names {
+        old.start::<OldVault>(name, "ada".into()).await.unwrap();
+        deposit(name).await.unwrap();
+    }
+    let new = |name: &str| {
+        let nest = Flock::builder("test").name(name).store(store.clone()).data(Diary::default());
+        nest.species::<Vault>()
+    };
+    let join =
+        |name| new(name).seeds(old.address().map(|it| it.to_string())).form_after(PATIENCE).join();
+
+    let first = join("first").await.unwrap();
+    eventually(async || !first.local_birds().await.is_empty()).await;
+    first.leave().await.unwrap();
+    let (mut stored, mut answered) = (0, 0);
+    for name in &names {
+        let has_row = store.row(name).await.is_some();
+        let runs = deposit(name).await.is_ok();
+        assert!(!(has_row && runs), "{name} runs without its store");
+        answered += usize::from(runs);
+        stored += usize::from(has_row);
+    }
+    assert!(stored > 0);
+
+    let second = join("second").await.unwrap();
+    old.leave().await.unwrap();
+    eventually(async || second.local_birds().await.len() == names.len()).await;
+    second.leave().await.unwrap();
+    let last = new("last").local().await.unwrap();
+    let mut sum = 0;
+    for name in &names {
+        let vault = last.bird::<Vault>(name).unwrap();
+        sum += vault.send(Deposit(0)).deadline(PATIENCE).await.unwrap().1;
+    }
+    assert_eq!(sum, (names.len() + answered) as u64);
+}
