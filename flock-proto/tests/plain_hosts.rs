@@ -95,6 +95,21 @@ fn a_plain_host_is_excluded_once_the_last_one_is_gone() {
 }
 
 #[test]
+fn a_plain_host_without_a_weight_joins_unless_the_birds_may_sleep() {
+    for (sleeps, state) in [(false, NestState::Up), (true, NestState::Joining)] {
+        let mut flock = Direct::none();
+        flock.add(Duration::ZERO, |me, _| {
+            let rules = SpeciesRules { durable: true, sleeps, ..SpeciesRules::default() };
+            me.hosting.species.insert(SPECIES, rules);
+        });
+        flock.come_up();
+        let tool = flock.add(Duration::ZERO, |me, _| me.weight = 0);
+        flock.pass(20 * SECOND);
+        assert_eq!(flock.nest(tool).view().my_state(), Some(state));
+    }
+}
+
+#[test]
 fn two_plain_hosts_that_come_together_do_not_vouch_for_each_other() {
     let mut flock = flock(&[true]);
     let late = [add(&mut flock, false), add(&mut flock, false)];

@@ -5,6 +5,10 @@
 //! registry, and their records keep them on durable hosts. Afterwards sleeping birds have no
 //! record, and a plain host would start them anew. So it is refused from then on.
 //!
+//! One exception lets an older tool, which has the species only to call it, go on working: a plain
+//! host without a weight may join if the species' birds never sleep. All of them then have records,
+//! which keep them off that nest even if it gets a weight later.
+//!
 //! A nest of version 0.1.0 sends no profile. If it has a weight, it counts as a plain host of every
 //! species. It also makes all nests ignore what records need. It can't run a durable bird itself,
 //! because it can't decode the record's arguments, but a plain host of version 0.1.1 would. So
@@ -31,12 +35,18 @@ impl Host<'_> {
     }
 }
 
-/// Returns why a flock whose `members` are up must refuse `newcomer`, if it must.
-pub(crate) fn exclusion(members: &[Host<'_>], newcomer: Host<'_>) -> Option<Exclusion> {
+/// Returns why a flock whose `members` are up must refuse `newcomer`, if it must. `sleeps`
+/// says whether birds of a species may exist without a record.
+pub(crate) fn exclusion(
+    members: &[Host<'_>],
+    newcomer: Host<'_>,
+    sleeps: impl Fn(SpeciesId) -> bool,
+) -> Option<Exclusion> {
     let profiles = members.iter().filter_map(|host| host.profile);
     let durable: BTreeSet<SpeciesId> = profiles.flat_map(|it| &it.durable).copied().collect();
     durable.into_iter().find_map(|species| {
-        if newcomer.is_plain(species) && !members.iter().any(|host| host.is_plain(species)) {
+        let is_a_risk = newcomer.is_plain(species) && (newcomer.has_weight || sleeps(species));
+        if is_a_risk && !members.iter().any(|host| host.is_plain(species)) {
             let is_old = newcomer.profile.is_none();
             return Some(if is_old { Exclusion::OldHost } else { Exclusion::PlainHost(species) });
         }

@@ -19,7 +19,12 @@ impl Nest {
         // A nest that has been up in this flock is a member, or returns after a partition.
         let is_newcomer = self.registry.vector().seq(peer) == 0 && !self.is_up(card);
         let judges = is_newcomer && self.state != NestState::Joining && self.has_durable_species();
-        if judges && let Some(why) = exclusion(&self.hosts_up(), self.host(card)) {
+        // A nest without the species doesn't know. The nests that run it judge the peer, too.
+        let sleeps = |species| {
+            let rules = self.me.hosting.rules(species);
+            rules.sleeps || rules.on_demand
+        };
+        if judges && let Some(why) = exclusion(&self.hosts_up(), self.host(card), sleeps) {
             self.out.push(Effect::Exclude { peer, why });
             self.on_link_closed(peer);
             return false;
