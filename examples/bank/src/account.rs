@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use actix::prelude::*;
 use anyhow::Result;
-use flock_actix::{Bird, CallError, Fence, FenceHandle, Flock, Gone, Hatching, OnDemand, bird};
+use flock_actix::{Bird, ById, CallError, Fence, FenceHandle, Flock, Gone, Hatching, bird};
 
 use crate::store::Store;
 use crate::transfer::{Outcome, Transfer};
@@ -14,14 +14,10 @@ pub(crate) const IDLE_AFTER: Duration = Duration::from_secs(60);
 
 /// Calls the payer's bird.
 pub(crate) async fn call(flock: &Flock, transfer: Transfer) -> Result<Outcome> {
-    match flock.bird::<Account>(&name_of(transfer.payer))?.send(transfer).await {
+    match flock.by_id::<Account>(transfer.payer)?.send(transfer).await {
         Err(CallError::NoSuchBird) => Ok(Outcome::UnknownAccount),
         answer => answer?.map_err(anyhow::Error::msg),
     }
-}
-
-fn name_of(id: i32) -> String {
-    format!("account-{id}")
 }
 
 pub(crate) struct Account {
@@ -58,12 +54,8 @@ impl Bird for Account {
     }
 }
 
-impl OnDemand for Account {
-    fn args(name: &str) -> Option<i32> {
-        // Rejects non-canonical names such as `account-07`, so that an account can't have two
-        // birds.
-        name.strip_prefix("account-")?.parse().ok().filter(|&id| name == name_of(id))
-    }
+impl ById for Account {
+    const PREFIX: &str = "account-";
 }
 
 impl Handler<Transfer> for Account {
