@@ -1,8 +1,9 @@
-//! The four steps of the tour, and the state that they share.
+//! The five steps of the tour, and the state that they share.
 
 pub mod join;
 pub mod kill;
 pub mod partition;
+pub mod restart;
 pub mod start;
 
 use std::collections::BTreeMap;
@@ -16,12 +17,15 @@ use crate::calls::{Deed, Outcome};
 use crate::child::Nest;
 use crate::progress::Progress;
 use crate::protocol::Command;
-use crate::serve::Orders;
+use crate::serve::{Orders, STORE};
 use crate::ticker;
 
 /// How long to wait for the flock to settle; it normally needs far less. The flock has settled when
 /// each bird runs on exactly one nest and every nest knows each bird's location.
 pub const PATIENCE: Duration = Duration::from_secs(30);
+
+/// The names of the nests.
+const NESTS: [&str; 3] = ["nest-1", "nest-2", "nest-3"];
 
 /// The state that all steps of the tour share.
 #[derive(Debug)]
@@ -40,6 +44,8 @@ pub struct Stage {
     pub show: Progress,
     /// Whether a person is watching. If so, the tour pauses between steps.
     pub is_watched: bool,
+    /// The port of the live page that the tour has announced; 0 before that.
+    page_port: u16,
     // Declared last, so that the folder is removed only after the nests have been killed.
     folder: Folder,
 }
@@ -55,6 +61,7 @@ impl Stage {
             complaints: Vec::new(),
             show,
             is_watched,
+            page_port: 0,
             folder: Folder::new()?,
         })
     }
@@ -62,12 +69,16 @@ impl Stage {
     /// Starts a nest with this name, using the running nests as seeds.
     pub async fn start_nest(&mut self, name: &str) -> anyhow::Result<()> {
         let seeds = self.nests.iter().map(|nest| nest.address.clone()).collect();
-        let orders = Orders { name: name.into(), folder: self.folder.0.clone(), seeds };
+        // After a restart of all, the first nest serves the page that the user has open.
+        let page_port = if self.nests.is_empty() { self.page_port } else { 0 };
+        let orders = Orders { name: name.into(), folder: self.folder.0.clone(), seeds, page_port };
         let nest = Nest::start(&orders).await?;
-        if self.nests.is_empty() {
-            self.show.note(&format!("Watch the flock at {}", nest.page));
-            self.show
-                .act("1 start", "each nest is a process; each ticker is a bird (a named actor)");
+        if self.nests.is_empty() && nest.page_port != page_port {
+            self.show.note(&format!("Watch the flock at {}", nest.page()));
+            if std::mem::replace(&mut self.page_port, nest.page_port) == 0 {
+                let what = "each nest is a process; each ticker is a durable bird (a named actor)";
+                self.show.act("1 start", what);
+            }
         }
         self.show.detail(&format!("{name}: process {} listens on {}", nest.pid, nest.address));
         self.nests.push(nest);
@@ -105,9 +116,15 @@ impl Stage {
         Ok(answers)
     }
 
-    /// Records the positions that birds acknowledged.
+    /// Records the positions that birds acknowledged. A position that isn't new is a problem.
     pub fn acknowledge(&mut self, answers: &Answers) {
-        self.positions.extend(answers.positions.iter().map(|(name, at)| (name.clone(), *at)));
+        let repeated = answers.repeated(&self.positions);
+        let complaint = |name| format!("{} birds went back or stood still: {name}", repeated.len());
+        self.complain(repeated.first().map(complaint));
+        for (name, at) in &answers.positions {
+            let last = self.positions.entry(name.clone()).or_default();
+            *last = (*last).max(*at);
+        }
     }
 
     /// The running nests with these names.
@@ -125,19 +142,14 @@ impl Stage {
         self.complaints.extend(complaint);
     }
 
-    /// The path of the file in which the birds save their positions in the price stream.
+    /// The path of the SQLite file in which Flock keeps the birds.
     pub fn store(&self) -> PathBuf {
-        let orders =
-            Orders { name: String::new(), folder: self.folder.0.clone(), seeds: Vec::new() };
-        orders.store()
+        self.folder.0.join(STORE)
     }
 
-    /// Kills all nests.
+    /// Kills all nests at once.
     pub async fn close(&mut self) -> anyhow::Result<()> {
-        for nest in self.nests.drain(..) {
-            nest.kill().await?;
-        }
-        Ok(())
+        try_join_all(self.nests.drain(..).map(Nest::kill)).await.map(drop)
     }
 }
 
@@ -151,6 +163,13 @@ pub struct Answers {
 }
 
 impl Answers {
+    /// The birds that answered with a position that they had already reached in `before`.
+    pub fn repeated(&self, before: &BTreeMap<String, u64>) -> Vec<&str> {
+        let is_old = |name: &String, at: &u64| before.get(name).is_some_and(|last| at <= last);
+        let old = self.positions.iter().filter(|(name, at)| is_old(name, at));
+        old.map(|(name, _)| name.as_str()).collect()
+    }
+
     /// Describes the first failure; `None` if every bird answered.
     pub fn complaint(&self, when: &str) -> Option<String> {
         let (name, why) = self.failures.first_key_value()?;
@@ -206,4 +225,17 @@ impl Drop for Folder {
 /// Milliseconds since `then`.
 fn millis(then: std::time::Instant) -> u64 {
     u64::try_from(then.elapsed().as_millis()).unwrap_or(u64::MAX)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_position_is_repeated_unless_it_is_beyond_the_acknowledged_one() {
+        let positions =
+            |all: [u64; 3]| ["back", "on", "same"].map(String::from).into_iter().zip(all);
+        let answers = Answers { positions: positions([1, 6, 5]).collect(), ..Answers::default() };
+        assert_eq!(answers.repeated(&positions([5, 5, 5]).collect()), ["back", "same"]);
+    }
 }

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use flock_actix::Flock;
+use flock_actix::{CallError, Flock};
 use serde::{Deserialize, Serialize};
 use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
@@ -14,12 +14,15 @@ use crate::ticker::{Next, Ticker, symbol};
 /// calls all birds at once.
 pub const IN_FLIGHT: usize = 64;
 
+/// The pause before a call is repeated whose change the store has refused.
+const REPEAT_AFTER: Duration = Duration::from_millis(20);
+
 /// What to do with each bird.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Deed {
-    /// Start the bird.
+    /// Start the bird, unless it exists. Tickers are durable, so an earlier run may have started it.
     Start,
-    /// Ask the bird for its next price, once.
+    /// Ask the bird for its next price. The call is repeated only if it had no effect.
     Call,
     /// Ask the bird for its next price, and retry until it answers or this much time has passed.
     /// All birds are called concurrently.
@@ -82,7 +85,7 @@ pub async fn forever(flock: Flock, names: Vec<String>) {
 async fn one(flock: &Flock, name: &str, deed: Deed, begun: Instant) -> Result<u64, String> {
     match deed {
         Deed::Start => {
-            let started = flock.start::<Ticker>(name, symbol(name)).await;
+            let started = flock.start_or_get::<Ticker>(name, symbol(name)).await;
             started.map(|_| 0).map_err(|e| e.to_string())
         }
         Deed::Call => call(flock, name, Duration::from_secs(5)).await,
@@ -92,8 +95,17 @@ async fn one(flock: &Flock, name: &str, deed: Deed, begun: Instant) -> Result<u6
 
 async fn call(flock: &Flock, name: &str, deadline: Duration) -> Result<u64, String> {
     let ticker = flock.bird::<Ticker>(name).map_err(|e| e.to_string())?;
-    let tick = ticker.send(Next).deadline(deadline).await.map_err(|e| e.to_string())?;
-    tick.map(|tick| tick.position).map_err(|e| e.to_string())
+    let end = Instant::now() + deadline;
+    loop {
+        match ticker.send(Next).deadline(end.saturating_duration_since(Instant::now())).await {
+            // Another instance of the ticker has written its row, during a partition. Nothing of
+            // this call was stored, so it is safe to repeat.
+            Err(CallError::NotStored { .. }) if Instant::now() + REPEAT_AFTER < end => {
+                tokio::time::sleep(REPEAT_AFTER).await;
+            }
+            answer => return answer.map_err(|e| e.to_string())?.map(|tick| tick.position),
+        }
+    }
 }
 
 async fn call_until(flock: &Flock, name: &str, end: Instant) -> Result<u64, String> {

@@ -27,8 +27,8 @@ pub struct Nest {
     pub name: String,
     /// The address on which the nest listens.
     pub address: String,
-    /// The URL of the nest's live page (its web dashboard).
-    pub page: String,
+    /// The port of the nest's live page (its web dashboard).
+    pub page_port: u16,
     /// The process id.
     pub pid: u32,
     process: tokio::process::Child,
@@ -64,19 +64,24 @@ impl Nest {
         let hello = tokio::time::timeout(PATIENCE, lines.next_line()).await;
         let hello = hello.with_context(|| format!("{} didn't start in time", orders.name))??;
         let hello = hello.with_context(|| format!("{} ended during its start", orders.name))?;
-        let Hello { address, page } = serde_json::from_str(&hello)?;
+        let Hello { address, page_port } = serde_json::from_str(&hello)?;
         let open = Open::new(Mutex::new(Some(HashMap::new())));
         tokio::spawn(read_replies(lines, Arc::clone(&open)));
         Ok(Self {
             name: orders.name.clone(),
             address,
-            page,
+            page_port,
             pid,
             process,
             questions: stdin.into(),
             open,
             next: AtomicU64::new(0),
         })
+    }
+
+    /// The URL of the nest's live page.
+    pub fn page(&self) -> String {
+        format!("http://127.0.0.1:{}/", self.page_port)
     }
 
     /// Kills the process with SIGKILL, like `kill -9`: the nest can't hand its birds over.

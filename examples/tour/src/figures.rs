@@ -27,6 +27,8 @@ pub struct Figures {
     pub join: Join,
     /// Results of partitioning the flock and then healing the partition.
     pub partition: Partition,
+    /// Results of killing all nests and starting them again.
+    pub restart: Restart,
 }
 
 /// Results of killing a nest.
@@ -72,10 +74,23 @@ pub struct Partition {
     pub doubled: usize,
 }
 
+/// Results of killing all nests and starting them again.
+#[derive(Clone, Debug, Default, Serialize)]
+pub struct Restart {
+    /// Time from the SIGKILL until every bird had answered a new call.
+    pub recovered_ms: u64,
+    /// Birds that don't answer at the end of the step.
+    pub lost: usize,
+    /// Birds that ran on two nests at the same time.
+    pub doubled: usize,
+    /// Birds whose first answer came after their last acknowledged position.
+    pub resumed: usize,
+}
+
 impl Figures {
     /// The promises that weren't kept, each as one line of text.
     pub fn broken_promises(&self) -> Vec<String> {
-        let Self { kill, join, partition, birds, .. } = self;
+        let Self { kill, join, partition, restart, birds, .. } = self;
         let shares: f64 = self.share.values().sum();
         // With only a few birds, the hash ring may assign none to the new nest. So a small flock
         // passes even if no bird moved.
@@ -96,6 +111,9 @@ impl Figures {
             (partition.side_b == *birds, "tickers didn't answer on the larger side of the cut"),
             (partition.after_heal == *birds, "tickers didn't answer after the heal"),
             (partition.doubled == 0, "tickers ran on two nests of one side, or after the heal"),
+            (restart.lost == 0, "tickers were lost in the restart of all nests"),
+            (restart.doubled == 0, "tickers ran on two nests after the restart"),
+            (restart.resumed == *birds, "tickers lost their position in the restart"),
         ];
         promises.iter().filter(|(kept, _)| !kept).map(|(_, what)| (*what).into()).collect()
     }
@@ -115,6 +133,7 @@ mod tests {
             kill: Kill { recovered_ms: 100, resumed: 24, orphaned: 24, ..Kill::default() },
             join: Join { moved: 24, ..Join::default() },
             partition: Partition { side_a: 60, side_b: 60, after_heal: 60, doubled: 0 },
+            restart: Restart { recovered_ms: 900, resumed: 60, ..Restart::default() },
         }
     }
 
@@ -131,6 +150,13 @@ mod tests {
     }
 
     #[test]
+    fn a_position_that_is_lost_in_the_restart_breaks_a_promise() {
+        let mut figures = as_promised();
+        figures.restart.resumed = 59;
+        assert_eq!(figures.broken_promises(), ["tickers lost their position in the restart"]);
+    }
+
+    #[test]
     fn the_object_has_the_documented_keys_in_their_order() {
         let text = serde_json::to_string(&as_promised()).unwrap_or_default();
         let expected = concat!(
@@ -138,7 +164,8 @@ mod tests {
             r#""share":{"nest-1":0.4,"nest-2":0.6},"#,
             r#""kill":{"recovered_ms":100,"lost":0,"doubled":0,"resumed":24},"#,
             r#""join":{"moved":24,"moved_between_old_nests":0,"lost":0,"doubled":0},"#,
-            r#""partition":{"side_a":60,"side_b":60,"after_heal":60,"doubled":0}}"#,
+            r#""partition":{"side_a":60,"side_b":60,"after_heal":60,"doubled":0},"#,
+            r#""restart":{"recovered_ms":900,"lost":0,"doubled":0,"resumed":60}}"#,
         );
         assert_eq!(text, expected);
     }

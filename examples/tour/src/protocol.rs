@@ -14,8 +14,8 @@ use crate::calls::Deed;
 pub struct Hello {
     /// The nest's address, as `host:port`.
     pub address: String,
-    /// The URL of the nest's live page (its web dashboard).
-    pub page: String,
+    /// The port of the nest's live page (its web dashboard).
+    pub page_port: u16,
 }
 
 /// A request from the tour to a nest.

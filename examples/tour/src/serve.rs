@@ -14,11 +14,13 @@ use tokio::sync::mpsc;
 use crate::calls;
 use crate::options::{Misuse, Words};
 use crate::protocol::{Command, Hello, NestSeen, Question, Reply};
-use crate::store::Store;
-use crate::ticker::Ticker;
+use crate::store::Files;
 
 /// The subcommand that makes this program run as one of the tour's nests.
 pub const SUBCOMMAND: &str = "serve-as-nest";
+
+/// The name of the store in the folder of a run.
+pub const STORE: &str = "tickers.db";
 
 /// A nest's startup options. The tour passes them as JSON in the argument after [`SUBCOMMAND`].
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -30,14 +32,11 @@ pub struct Orders {
     pub folder: PathBuf,
     /// The addresses of other nests.
     pub seeds: Vec<String>,
+    /// The port for the live page. The nest picks a free one if this is 0 or taken.
+    pub page_port: u16,
 }
 
 impl Orders {
-    /// The path of the file in which the birds save their positions in the price stream.
-    pub fn store(&self) -> PathBuf {
-        self.folder.join("positions.txt")
-    }
-
     /// Parses the argument after [`SUBCOMMAND`].
     pub fn from_words(words: &mut Words) -> Result<Self, Misuse> {
         let orders = words.value(SUBCOMMAND)?;
@@ -76,14 +75,15 @@ async fn serve(
     orders: Orders,
     mut questions: mpsc::UnboundedReceiver<Question>,
 ) -> anyhow::Result<()> {
-    Store::open_here(&orders.store())?;
-    let flock = crate::builder()?
+    let is_free = std::net::TcpListener::bind(("127.0.0.1", orders.page_port)).is_ok();
+    let page_port = if is_free { orders.page_port } else { 0 };
+    let flock = Files::at(&orders.folder.join(STORE))?
+        .host_tickers(crate::builder()?)?
         .name(&orders.name)
         .bind("127.0.0.1:0")
         .seeds(orders.seeds.clone())
-        .species::<Ticker>()
         .workers(1)
-        .http("127.0.0.1:0")
+        .http(format!("127.0.0.1:{page_port}"))
         // The first nest has no seeds, and founds the flock at once. The others look for the flock
         // for 10 s before they form one of their own.
         .form_after(Duration::from_millis(if orders.seeds.is_empty() { 0 } else { 10_000 }))
@@ -91,7 +91,7 @@ async fn serve(
         .await?;
     let address = flock.address().context("the nest has no address")?;
     let page = flock.http_address().context("the nest serves no page")?;
-    say(&Hello { address: address.to_string(), page: format!("http://{page}/") });
+    say(&Hello { address: address.to_string(), page_port: page.port() });
     while let Some(Question { id, command }) = questions.recv().await {
         let flock = flock.clone();
         tokio::spawn(async move {

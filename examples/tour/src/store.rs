@@ -1,142 +1,58 @@
-//! The store in which the tour's birds save their positions in the price stream: one file, shared
-//! by all nests on this machine. A real service would use its database instead.
-//!
-//! Each process accesses the file on a dedicated thread, so that birds never block. That thread
-//! handles requests in batches, and locks the file once per batch.
-
-mod file;
+//! Chooses the SQLite file in which Flock keeps the tickers.
 
 use std::path::{Path, PathBuf};
-use std::sync::{OnceLock, mpsc};
 
-use anyhow::Context as _;
-use tokio::sync::oneshot;
+use anyhow::{Context as _, ensure};
+use flock_actix::Builder;
 
-use file::PositionFile;
+use crate::old_files::{OldFile, OldFiles};
+use crate::ticker::Ticker;
 
-/// Maximum number of requests in one batch. It limits how long other processes wait for the lock.
-const BATCH: usize = 512;
-
-static STORE: OnceLock<Store> = OnceLock::new();
-
-/// A handle to the thread that owns the file. Clones are cheap.
-#[derive(Clone, Debug)]
-pub struct Store {
-    asks: mpsc::Sender<Ask>,
+/// The files that hold the tickers' positions.
+#[derive(Debug)]
+pub struct Files {
+    /// Flock's store.
+    pub store: PathBuf,
+    /// The files of earlier versions, which are only read.
+    pub old: Vec<OldFile>,
 }
 
-/// A position couldn't be read or saved. After a failed save, the store contains either the old or
-/// the new position.
-#[derive(Clone, Debug)]
-pub struct StoreError(String);
-
-impl std::fmt::Display for StoreError {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        write!(f, "the store failed: {}", self.0)
-    }
-}
-
-impl std::error::Error for StoreError {}
-
-enum Ask {
-    Load { ticker: String, answer: oneshot::Sender<Result<u64, StoreError>> },
-    Save { ticker: String, position: u64, answer: oneshot::Sender<Result<(), StoreError>> },
-}
-
-impl Store {
-    /// Opens the file, and creates it if it doesn't exist.
-    pub fn open(path: &Path) -> anyhow::Result<Self> {
-        let file = PositionFile::open(path)
-            .with_context(|| format!("cannot open the store {}", path.display()))?;
-        let (asks, inbox) = mpsc::channel();
-        std::thread::Builder::new()
-            .name("store".into())
-            .spawn(move || serve(file, &inbox))
-            .context("cannot start the store's thread")?;
-        Ok(Self { asks })
-    }
-
-    /// Opens the file for all birds of this process, which get it from [`Store::here`].
-    pub fn open_here(path: &Path) -> anyhow::Result<()> {
-        let store = Self::open(path)?;
-        STORE.set(store).map_err(|_| anyhow::anyhow!("this process has already opened a store"))
-    }
-
-    /// Returns this process's store. It lives in a static because an open file can't be passed in a
-    /// bird's arguments, which are sent to other nests.
-    pub fn here() -> anyhow::Result<Self> {
-        STORE.get().cloned().context("this process hasn't opened a store")
-    }
-
-    /// The saved position of a ticker; 0 if it has never saved one.
-    pub async fn load(&self, ticker: &str) -> Result<u64, StoreError> {
-        let (answer, loaded) = oneshot::channel();
-        self.ask(Ask::Load { ticker: ticker.into(), answer })?;
-        loaded.await.unwrap_or_else(|_| Err(gone()))
-    }
-
-    /// Saves a position. Once the future resolves to `Ok`, every process can read it.
+impl Files {
+    /// The files for `--store PATH`. If `path` is the file of an earlier version, the store lies
+    /// beside it.
     ///
-    /// The request is queued when this function is called, not when the future is first polled. So
-    /// positions are saved in the order of the calls.
-    pub fn save(
-        &self,
-        ticker: &str,
-        position: u64,
-    ) -> impl Future<Output = Result<(), StoreError>> + Send + use<> {
-        let (answer, saved) = oneshot::channel();
-        let asked = self.ask(Ask::Save { ticker: ticker.into(), position, answer });
-        async move {
-            asked?;
-            saved.await.unwrap_or_else(|_| Err(gone()))
-        }
+    /// The old file isn't converted in place, because nests of its version may still be using it.
+    /// So there is also no conversion that a kill could interrupt, or that nests must take turns at.
+    pub fn at(path: &Path) -> anyhow::Result<Self> {
+        // Follow symbolic links, so that all nests arrive at the same store.
+        let path = path.canonicalize().or_else(|_| std::path::absolute(path));
+        let path = path.context("cannot find the store")?;
+        let mut beside = path.clone();
+        beside.as_mut_os_string().push(".flock");
+        let old = OldFile::open(&path)?;
+        // The store stays where it is after its old file has been removed or emptied.
+        let has_content = path.metadata().is_ok_and(|file| file.len() > 0);
+        let is_beside = old.is_some() || (!has_content && beside.exists());
+        Ok(Self { store: if is_beside { beside } else { path }, old: Vec::from_iter(old) })
     }
 
-    fn ask(&self, ask: Ask) -> Result<(), StoreError> {
-        self.asks.send(ask).map_err(|_| gone())
+    /// The files without `--store`. They are the same for all nests on one machine.
+    pub fn by_default() -> anyhow::Result<Self> {
+        let folder = std::env::temp_dir();
+        // These are the defaults of versions 0.1.0 and 0.1.1.
+        let mut files = Self::at(&folder.join("flock-tickers.db"))?;
+        files.old.extend(OldFile::open(&folder.join("flock-tickers.txt"))?);
+        Ok(files)
     }
-}
 
-/// The default path of the file. It is the same for all nests on one machine.
-pub fn default_path() -> PathBuf {
-    std::env::temp_dir().join("flock-tickers.txt")
-}
-
-fn gone() -> StoreError {
-    StoreError("its thread has ended".into())
-}
-
-fn serve(mut file: PositionFile, inbox: &mpsc::Receiver<Ask>) {
-    while let Ok(first) = inbox.recv() {
-        let mut batch = vec![first];
-        batch.extend(inbox.try_iter().take(BATCH - 1));
-        serve_batch(&mut file, batch);
+    /// Lets a nest run tickers on these files.
+    pub fn host_tickers(self, nest: Builder) -> anyhow::Result<Builder> {
+        let fits_url = |path: &str| !path.contains('?') && path.trim_end() == path;
+        let shown = self.store.display();
+        ensure!(
+            self.store.to_str().is_some_and(fits_url),
+            "the store's path \"{shown}\" must be UTF-8, without `?` or a space at its end"
+        );
+        Ok(nest.store(format!("sqlite:{shown}")).species::<Ticker>().data(OldFiles::new(self.old)))
     }
-}
-
-/// Executes all requests before replying, so that a position is only acknowledged once it is
-/// stored.
-fn serve_batch(file: &mut PositionFile, batch: Vec<Ask>) {
-    let done = execute(file, &batch).map_err(|e| StoreError(format!("{e:#}")));
-    for (at, ask) in batch.into_iter().enumerate() {
-        // Sending fails if the caller has stopped waiting, which is fine.
-        let _ = match (ask, &done) {
-            (Ask::Load { answer, .. }, Ok(loaded)) => {
-                answer.send(Ok(loaded.get(at).copied().unwrap_or(0))).is_ok()
-            }
-            (Ask::Save { answer, .. }, Ok(_)) => answer.send(Ok(())).is_ok(),
-            (Ask::Load { answer, .. }, Err(e)) => answer.send(Err(e.clone())).is_ok(),
-            (Ask::Save { answer, .. }, Err(e)) => answer.send(Err(e.clone())).is_ok(),
-        };
-    }
-}
-
-/// Returns one position for each request.
-fn execute(file: &mut PositionFile, batch: &[Ask]) -> anyhow::Result<Vec<u64>> {
-    let mut file = file.lock()?;
-    let positions = batch.iter().map(|ask| match ask {
-        Ask::Load { ticker, .. } => file.load(ticker),
-        Ask::Save { ticker, position, .. } => file.save(ticker, *position).map(|()| *position),
-    });
-    positions.collect()
 }

@@ -1,15 +1,15 @@
-//! The tour's bird: a ticker streams prices to one connected user, and remembers its position in
-//! the stream.
+//! The tour's durable bird: a ticker streams prices to one connected user, and remembers its
+//! position in the stream.
 
-use actix::{Actor, Context, Handler, Message, ResponseFuture};
-use flock_actix::{Bird, Hatching};
+use actix::{Actor, Context, Handler, Message};
+use flock_actix::{Bird, Hatching, Stored};
 use serde::{Deserialize, Serialize};
 
-use crate::store::{Store, StoreError};
+use crate::old_files::OldFiles;
 
-/// Asks for the next price.
+/// Asks for the next price. Released builds of `birds` and `nest` expect this type of answer.
 #[derive(Debug, Message, Serialize, Deserialize)]
-#[rtype(result = "Result<Tick, NotStored>")]
+#[rtype(result = "Result<Tick, String>")]
 pub struct Next;
 
 /// A price, and its position in the user's stream.
@@ -21,22 +21,6 @@ pub struct Tick {
     pub price: u64,
 }
 
-/// The error that a ticker returns instead of a price if it couldn't save its position.
-#[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct NotStored(pub String);
-
-impl std::fmt::Display for NotStored {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str(&self.0)
-    }
-}
-
-impl From<StoreError> for NotStored {
-    fn from(e: StoreError) -> Self {
-        Self(e.to_string())
-    }
-}
-
 /// The stock symbol that a ticker follows. A ticker gets it as an argument each time it hatches.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Symbol(pub String);
@@ -44,10 +28,8 @@ pub struct Symbol(pub String);
 /// Streams the prices of one symbol to one user.
 #[derive(Debug)]
 pub struct Ticker {
-    name: String,
     symbol: Symbol,
-    position: u64,
-    store: Store,
+    position: Stored<u64>,
 }
 
 impl Actor for Ticker {
@@ -58,31 +40,29 @@ impl Bird for Ticker {
     type Args = Symbol;
 
     async fn hatch(symbol: Symbol, bird: &Hatching) -> anyhow::Result<Self> {
-        // Resume from the stored position. Earlier instances saved each position before they
-        // answered, so no progress is lost if the ticker has moved or crashed.
-        let store = Store::here()?;
-        let position = store.load(bird.name().as_str()).await?;
-        Ok(Self { name: bird.name().to_string(), symbol, position, store })
+        let mut position: Stored<u64> = bird.state()?;
+        // A released build of `nest` may have run this ticker, and kept its position elsewhere.
+        let old = bird.data::<OldFiles>()?.position(bird.name().as_str()).await?;
+        if old > *position.read() {
+            *position.write() = old;
+        }
+        Ok(Self { symbol, position })
     }
 }
 
 impl Handler<Next> for Ticker {
-    type Result = ResponseFuture<Result<Tick, NotStored>>;
+    type Result = Result<Tick, String>;
 
-    /// Answers after the new position is saved. If the ticker crashes between saving and answering,
-    /// the user misses one price. No price is sent twice.
+    /// Flock holds the answer until the new position is committed. If the nest dies in between, the
+    /// user misses one price. No price is sent twice.
     fn handle(&mut self, _: Next, _: &mut Self::Context) -> Self::Result {
-        self.position += 1;
-        let tick = Tick { position: self.position, price: price(&self.symbol, self.position) };
-        let stored = self.store.save(&self.name, self.position);
-        Box::pin(async move {
-            stored.await?;
-            Ok(tick)
-        })
+        let mut position = self.position.write();
+        *position = position.checked_add(1).ok_or("the stream of prices has ended")?;
+        Ok(Tick { position: *position, price: price(&self.symbol, *position) })
     }
 }
 
-flock_actix::bird!(Ticker as "ticker" { Next });
+flock_actix::bird!(Ticker as "ticker", durable { Next });
 
 /// The name of a user's ticker.
 pub fn name(user: usize) -> String {

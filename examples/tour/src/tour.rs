@@ -3,7 +3,7 @@
 use std::io::IsTerminal as _;
 use std::process::ExitCode;
 
-use crate::acts::{Stage, join, kill, partition, start};
+use crate::acts::{Stage, join, kill, partition, restart, start};
 use crate::figures::Figures;
 use crate::options::{Misuse, Words, misused};
 use crate::progress::Progress;
@@ -11,7 +11,8 @@ use crate::serve;
 
 const HELP: &str = "\
 Run three nests (processes) on this machine with a thousand tickers. One nest is killed and started
-again, then the flock is cut in two and healed. Each step prints what happened to the tickers.
+again, then the flock is cut in two and healed. At last all nests are killed and started again. Each
+step prints what happened to the tickers.
 
 usage: cargo run -- [--once] [--json] [--birds N]
 
@@ -101,6 +102,8 @@ async fn show(stage: &mut Stage, options: Options) -> anyhow::Result<ExitCode> {
     figures.join = join::play(stage).await?;
     stage.pause(8, "cut nest-3 off").await;
     figures.partition = partition::play(stage).await?;
+    stage.pause(8, "kill all nests").await;
+    figures.restart = restart::play(stage).await?;
     let status = judge(stage, &figures);
     if options.json {
         println!("{}", serde_json::to_string(&figures)?);
@@ -130,7 +133,7 @@ async fn stay(stage: &Stage) -> anyhow::Result<()> {
     if !stage.is_watched {
         return Ok(());
     }
-    let (address, page, store) = (&nest.address, &nest.page, stage.store());
+    let (address, page, store) = (&nest.address, nest.page(), stage.store());
     let hint = format!(
         "\nThe nests stay up until Ctrl-C, and so does {page}
 Try these commands in another terminal:

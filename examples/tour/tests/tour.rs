@@ -1,15 +1,19 @@
 //! Runs the programs `tour`, `nest` and `birds` as a user does.
 
+#[path = "tour/programs.rs"]
+mod programs;
+#[path = "tour/store.rs"]
+mod store;
+
 use std::io::{BufRead as _, BufReader};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Output, Stdio};
-use std::time::{Duration, Instant};
 
 use serde_json::Value;
 
+use crate::programs::{BIRDS, NEST, TempFolder, nest, wait_until};
+
 const TOUR: &str = env!("CARGO_BIN_EXE_tour");
-const NEST: &str = env!("CARGO_BIN_EXE_nest");
-const BIRDS: &str = env!("CARGO_BIN_EXE_birds");
 
 #[test]
 fn the_tour_keeps_every_promise_and_leaves_nothing_behind() {
@@ -33,6 +37,9 @@ fn the_tour_keeps_every_promise_and_leaves_nothing_behind() {
         ("/partition/side_b", 60),
         ("/partition/after_heal", 60),
         ("/partition/doubled", 0),
+        ("/restart/lost", 0),
+        ("/restart/doubled", 0),
+        ("/restart/resumed", 60),
     ] {
         assert_eq!(figures.pointer(path), Some(&Value::from(expected)), "{path} in {figures}");
     }
@@ -155,33 +162,6 @@ fn with_a_key_in_its_environment_a_nest_lets_in_only_birds_that_have_it() {
     assert!(status.success() && told.contains('5'), "{told}");
 }
 
-/// A child process that is killed when this value is dropped.
-struct Ended(Child);
-
-impl Drop for Ended {
-    fn drop(&mut self) {
-        let _ = self.0.kill();
-        let _ = self.0.wait();
-    }
-}
-
-/// Starts a nest and waits until it listens. Returns the nest's process and address.
-fn nest(words: &[&str], key: Option<&str>) -> (Ended, String) {
-    let mut nest = Command::new(NEST);
-    nest.args(words).env_remove("FLOCK_KEY").envs(key.map(|key| ("FLOCK_KEY", key)));
-    let mut nest = Ended(nest.stdout(Stdio::piped()).spawn().unwrap());
-    let mut told = BufReader::new(nest.0.stdout.take().unwrap());
-    let address = loop {
-        let mut line = String::new();
-        assert!(told.read_line(&mut line).unwrap() > 0, "the nest ended early");
-        if let Some((_, address)) = line.split_once(" listens on ") {
-            break address.trim().to_owned();
-        }
-    };
-    std::thread::spawn(move || std::io::copy(&mut told, &mut std::io::sink()));
-    (nest, address)
-}
-
 /// Starts a tour and waits until its three nests run. Returns the tour's process and the process
 /// ids of the nests.
 fn tour_with_three_nests(temp: &Path) -> (Child, Vec<u32>) {
@@ -213,28 +193,4 @@ fn runs(pid: u32) -> bool {
     }
     let status = std::fs::read_to_string(format!("/proc/{pid}/status")).unwrap_or_default();
     status.lines().any(|line| line.starts_with("State:") && !line.contains('Z'))
-}
-
-fn wait_until(what: &str, mut holds: impl FnMut() -> bool) {
-    let end = Instant::now() + Duration::from_secs(20);
-    while !holds() {
-        assert!(Instant::now() < end, "timed out while waiting for {what}");
-        std::thread::sleep(Duration::from_millis(20));
-    }
-}
-
-/// An empty folder for one test. Tests that start a tour make it the tour's `TMPDIR`.
-struct TempFolder(PathBuf);
-
-impl TempFolder {
-    fn new(name: &str) -> Self {
-        let path = Path::new(env!("CARGO_TARGET_TMPDIR")).join(name);
-        let _ = std::fs::remove_dir_all(&path);
-        std::fs::create_dir_all(&path).unwrap();
-        Self(path)
-    }
-
-    fn entries(&self) -> Vec<PathBuf> {
-        std::fs::read_dir(&self.0).unwrap().map(|entry| entry.unwrap().path()).collect()
-    }
 }

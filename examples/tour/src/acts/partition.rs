@@ -1,12 +1,16 @@
 //! Step 4 of the tour: a partition splits the flock in two. Each side runs all birds until the
 //! partition heals.
+//!
+//! Both sides still reach the store, so two instances of each ticker write one row. The store
+//! refuses the instance that is behind. That instance hatches again from the row, and its call is
+//! repeated. So the two sides never get the same position.
 
 use std::collections::BTreeSet;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use futures_util::future::{try_join, try_join_all};
 
-use super::{PATIENCE, Stage, each};
+use super::{Answers, NESTS, PATIENCE, Stage, each};
 use crate::calls::Deed;
 use crate::census::settle;
 use crate::figures::Partition;
@@ -22,9 +26,11 @@ pub async fn play(stage: &mut Stage) -> anyhow::Result<Partition> {
     let mut twins = BTreeSet::new();
     stage.show.act("4 partition", "nest-3 is cut off from nest-1 and nest-2");
     cut(stage).await?;
-    let (side_a, side_b) = apart(stage, &mut twins).await?;
+    let (from_a, from_b) = apart(stage, &mut twins).await?;
+    let (side_a, side_b) = (from_a.positions.len(), from_b.positions.len());
     let (a, b) = (thousands(side_a), thousands(side_b));
     stage.show.act("", &format!("{a} tickers answered on nest-3, {b} on the other side"));
+    compare(stage, &from_a, from_b);
     stage.pause(8, "heal the partition").await;
     stage.show.now("healing");
     let healed_at = Instant::now();
@@ -37,7 +43,7 @@ pub async fn play(stage: &mut Stage) -> anyhow::Result<Partition> {
     stage.complain(settled.missing);
     stage.homes = settled.homes;
     twins.extend(crate::census::doubled(&stage.all()).await?);
-    let answers = stage.call(&["nest-1", "nest-2", "nest-3"], Deed::Call).await?;
+    let answers = stage.call(&NESTS, Deed::Call).await?;
     stage.complain(answers.complaint("after the heal"));
     let after_heal = answers.positions.len();
     let partition = Partition { side_a, side_b, after_heal, doubled: twins.len() };
@@ -58,21 +64,39 @@ async fn cut(stage: &Stage) -> anyhow::Result<()> {
     try_join_all(cuts).await.map(drop)
 }
 
-/// Waits until each side runs all birds by itself, then calls them. Returns how many birds answered
-/// on side A and on side B.
-async fn apart(stage: &mut Stage, twins: &mut BTreeSet<String>) -> anyhow::Result<(usize, usize)> {
+/// Waits until each side runs all birds by itself, then calls them. Returns the answers of side A
+/// and of side B.
+async fn apart(
+    stage: &mut Stage,
+    twins: &mut BTreeSet<String>,
+) -> anyhow::Result<(Answers, Answers)> {
     let (a, b) = (stage.side(&SIDE_A), stage.side(&SIDE_B));
     let names = &stage.names;
     stage.show.now("waiting until each side notices the cut and starts the missing tickers");
     let (rest_a, rest_b) =
         try_join(settle(&a, names, PATIENCE), settle(&b, names, PATIENCE)).await?;
     stage.show.now("calling all birds on both sides");
-    let deed = Deed::CallUntil(Duration::from_secs(10));
+    let deed = Deed::CallUntil(PATIENCE);
     let (from_a, from_b) = try_join(each(&a, names, deed), each(&b, names, deed)).await?;
     for (rest, answers, side) in [(rest_a, &from_a, "side a"), (rest_b, &from_b, "side b")] {
         twins.extend(rest.doubled);
         stage.complain(rest.missing.map(|missing| format!("{side}: {missing}")));
         stage.complain(answers.complaint(side));
     }
-    Ok((from_a.positions.len(), from_b.positions.len()))
+    Ok((from_a, from_b))
+}
+
+/// Checks that each ticker gave the two sides different positions, and that both are new.
+fn compare(stage: &mut Stage, from_a: &Answers, from_b: Answers) {
+    let (mut earlier, mut later, mut same) = (from_b.clone(), from_b, 0);
+    for (name, &a) in &from_a.positions {
+        let b = earlier.positions.get(name).copied();
+        earlier.positions.insert(name.clone(), b.map_or(a, |b| a.min(b)));
+        later.positions.extend(b.map(|b| (name.clone(), a.max(b))));
+        same += usize::from(b == Some(a));
+    }
+    later.positions.retain(|name, _| from_a.positions.contains_key(name));
+    stage.acknowledge(&earlier);
+    stage.acknowledge(&later);
+    stage.show.act("", &format!("both sides share the store: {same} prices were sent twice"));
 }

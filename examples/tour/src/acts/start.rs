@@ -3,13 +3,11 @@
 use std::collections::BTreeMap;
 use std::time::Instant;
 
-use super::{PATIENCE, Stage, each};
+use super::{NESTS, PATIENCE, Stage, each};
 use crate::calls::Deed;
 use crate::census::settle;
 use crate::figures::Figures;
 use crate::progress::thousands;
-
-const NESTS: [&str; 3] = ["nest-1", "nest-2", "nest-3"];
 
 /// Starts the nests, then the birds, and calls each bird once.
 pub async fn play(stage: &mut Stage) -> anyhow::Result<Figures> {

@@ -7,14 +7,14 @@ use flock_actix::{Event, Events, Flock};
 use tour::calls::{Deed, Outcome, each};
 use tour::options::{Misuse, Words, misused};
 use tour::progress::thousands;
-use tour::ticker::{Ticker, names};
+use tour::ticker::names;
 
 const HELP: &str = "\
 Start, call, find and stop tickers from the command line.
 
 usage: birds --join HOST:PORT [--join HOST:PORT]... COMMAND
 
-  start N        start the tickers user-0001 to user-N
+  start N        start the tickers user-0001 to user-N, except those that exist
   call N         ask each of these tickers for its next price
   whereis NAME   print the nest on which this ticker runs
   stop NAME      stop this ticker
@@ -90,11 +90,11 @@ fn read(mut words: Words) -> Result<Option<(Vec<String>, Command)>, Misuse> {
 /// bird.
 async fn run(join: Vec<String>, command: Command) -> anyhow::Result<bool> {
     let seeds = join.join(", ");
+    // Starting and calling tickers needs neither their species nor their store.
     let visitor = tour::builder()?
         .name(format!("birds-{}", std::process::id()))
         .bind("127.0.0.1:0")
         .seeds(join)
-        .species::<Ticker>()
         .weight(0)
         .join_only()
         .form_after(PATIENCE);

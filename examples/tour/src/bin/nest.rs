@@ -10,8 +10,7 @@ use flock_actix::{Event, Flock};
 use tour::FLOCK;
 use tour::options::{Misuse, Words, misused};
 use tour::progress::thousands;
-use tour::store::{self, Store};
-use tour::ticker::Ticker;
+use tour::store::Files;
 
 const HELP: &str = "\
 Run one nest of the flock of tickers.
@@ -20,14 +19,15 @@ usage: nest --listen HOST:PORT [--join HOST:PORT]... [--name NAME] [--weight N] 
 
   --listen    the address to listen on; port 0 picks a free port
   --join      the address of another nest; give several in case one is down
+              (nests with the same store also find each other without it)
   --name      the nest's name, which must stay the same across restarts (default: its address)
   --weight    its share of the birds relative to other nests (default 1; with 0 it runs none)
-  --store     the file with the tickers' positions, the same for all nests
-              (default: flock-tickers.txt in the system's temporary folder)
+  --store     the SQLite file with the tickers, the same for all nests; may also be a file of
+              an earlier version (default: flock-tickers.db in the system's temporary folder)
   --help      print this text
 
 Set FLOCK_KEY (openssl rand -hex 32) to the same value for all nests. Then only nests with this key
-can join, and --listen may be an address that other machines can reach.
+can join, and --listen may be an address that `birds` can reach from other machines.
 
 Ctrl-C leaves the flock after moving the birds to other nests. A second Ctrl-C exits at once.";
 
@@ -37,7 +37,7 @@ struct Options {
     join: Vec<String>,
     name: Option<String>,
     weight: u32,
-    store: PathBuf,
+    store: Option<PathBuf>,
 }
 
 fn main() -> ExitCode {
@@ -63,14 +63,14 @@ fn main() -> ExitCode {
 /// Parses the command line. Returns `None` if it asks for help.
 fn read(mut words: Words) -> Result<Option<Options>, Misuse> {
     let (mut listen, mut join, mut name) = (None, Vec::new(), None);
-    let (mut weight, mut store) = (1, store::default_path());
+    let (mut weight, mut store) = (1, None);
     while let Some(word) = words.next() {
         match word.as_str() {
             "--listen" => listen = Some(words.value("--listen")?),
             "--join" => join.push(words.value("--join")?),
             "--name" => name = Some(words.value("--name")?),
             "--weight" => weight = words.parse("--weight")?,
-            "--store" => store = words.value("--store")?.into(),
+            "--store" => store = Some(words.value("--store")?.into()),
             "--help" | "-h" => return Ok(None),
             other => return Err(Misuse(format!("unknown option: {other}"))),
         }
@@ -80,11 +80,15 @@ fn read(mut words: Words) -> Result<Option<Options>, Misuse> {
 }
 
 async fn run(options: Options) -> anyhow::Result<()> {
-    Store::open_here(&options.store)?;
-    let mut builder = tour::builder()?
+    let files = options.store.as_deref().map_or_else(Files::by_default, Files::at)?;
+    let mut kept = format!("positions are kept in {}", files.store.display());
+    for old in &files.old {
+        kept += &format!("\nearlier positions are read from {}", old.path.display());
+    }
+    let mut builder = files
+        .host_tickers(tour::builder()?)?
         .bind(&options.listen)
         .seeds(options.join.clone())
-        .species::<Ticker>()
         .weight(options.weight);
     if let Some(name) = &options.name {
         builder = builder.name(name);
@@ -100,7 +104,7 @@ async fn run(options: Options) -> anyhow::Result<()> {
     };
     let address = flock.address().context("the nest has no address")?;
     println!("{} of the flock {FLOCK} listens on {address}", flock.name());
-    println!("positions are kept in {}", options.store.display());
+    println!("{kept}");
     tokio::select! {
         () = watch(&flock) => println!("the nest has ended"),
         interrupted = tokio::signal::ctrl_c() => {
@@ -175,6 +179,7 @@ impl Digest {
             Event::Hatching { .. } => "birds hatched here",
             Event::Moved { .. } => "birds moved from here",
             Event::Merged(..) => "birds ran on both sides and were merged",
+            Event::Superseded(..) => "birds hatched again, as another instance had written",
             _ => return self.lines.push(event.to_string()),
         };
         let (count, text) = self.many.entry(kind).or_default();
