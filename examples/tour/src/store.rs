@@ -4,6 +4,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, ensure};
 use flock_actix::Builder;
+use flock_actix::store::StoreSource;
 
 use crate::old_files::{OldFile, OldFiles};
 use crate::ticker::Ticker;
@@ -46,13 +47,9 @@ impl Files {
     }
 
     /// Lets a nest run tickers on these files.
-    pub fn host_tickers(self, nest: Builder) -> anyhow::Result<Builder> {
-        let fits_url = |path: &str| !path.contains('?') && path.trim_end() == path;
-        let shown = self.store.display();
-        ensure!(
-            self.store.to_str().is_some_and(fits_url),
-            "the store's path \"{shown}\" must be UTF-8, without `?` or a space at its end"
-        );
-        Ok(nest.store(format!("sqlite:{shown}")).species::<Ticker>().data(OldFiles::new(self.old)))
+    pub fn host_tickers(self, nest: Builder) -> Builder {
+        nest.store(StoreSource::sqlite(self.store))
+            .species::<Ticker>()
+            .data(OldFiles::new(self.old))
     }
 }

@@ -12,10 +12,18 @@ pub struct StoreSource(Source);
 #[derive(Clone)]
 enum Source {
     Url(String),
+    #[cfg(feature = "sqlite-system")]
+    SqliteFile(std::path::PathBuf),
     Store(Arc<dyn Store>),
 }
 
 impl StoreSource {
+    /// The SQLite file at this path. Unlike a URL, the path may contain any character.
+    #[cfg(feature = "sqlite-system")]
+    pub fn sqlite(path: impl Into<std::path::PathBuf>) -> Self {
+        Self(Source::SqliteFile(path.into()))
+    }
+
     /// Returns the store, without connecting to it.
     ///
     /// # Errors
@@ -24,6 +32,8 @@ impl StoreSource {
         match self.0 {
             Source::Store(store) => Ok(store),
             Source::Url(url) => from_url(&url),
+            #[cfg(feature = "sqlite-system")]
+            Source::SqliteFile(path) => Ok(Arc::new(super::sqlite::SqliteStore::at(&path)?)),
         }
     }
 }

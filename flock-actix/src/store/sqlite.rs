@@ -37,7 +37,14 @@ pub(super) struct SqliteStore {
 impl SqliteStore {
     /// Takes what follows `sqlite:` in the URL. Doesn't touch the file.
     pub(super) fn new(url: &str) -> Result<Self, StoreError> {
-        let location = Location::parse(url)?;
+        Self::start(Location::parse(url)?)
+    }
+
+    pub(super) fn at(path: &std::path::Path) -> Result<Self, StoreError> {
+        Self::start(Location::of(path)?)
+    }
+
+    fn start(location: Location) -> Result<Self, StoreError> {
         Ok(Self {
             reader: Worker::spawn(location.clone(), Role::Reader)?,
             writer: Worker::spawn(location, Role::Writer)?,

@@ -75,3 +75,11 @@ async fn all_spellings_of_a_url_lead_to_the_same_file() {
         assert_eq!(stamp(&open(&url).await, "a").await, Ok(Some(1)), "{url:?}");
     }
 }
+
+#[tokio::test]
+async fn a_path_may_contain_what_a_url_cannot() {
+    let folder = harness::TempDir::new().unwrap();
+    let path = folder.path().join("what? .db ");
+    flock_actix::store::StoreSource::sqlite(&path).into_store().unwrap().open().await.unwrap();
+    assert!(path.is_file());
+}

@@ -86,7 +86,7 @@ async fn run(options: Options) -> anyhow::Result<()> {
         kept += &format!("\nearlier positions are read from {}", old.path.display());
     }
     let mut builder = files
-        .host_tickers(tour::builder()?)?
+        .host_tickers(tour::builder()?)
         .bind(&options.listen)
         .seeds(options.join.clone())
         .weight(options.weight);

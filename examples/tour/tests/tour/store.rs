@@ -141,7 +141,7 @@ fn a_foreign_or_damaged_file_is_refused_and_stays_unchanged() {
 #[test]
 fn the_error_names_a_path_that_cannot_be_a_store() {
     let temp = TempFolder::new("paths");
-    for (name, expected) in [("no/such.db", "doesn't exist"), ("", "a folder"), ("a?b", "`?`")] {
+    for (name, expected) in [("no/such.db", "doesn't exist"), ("", "a folder")] {
         let told = refusal(&temp.0.join(name));
         assert!(told.contains(expected) && told.contains("paths"), "{told}");
     }

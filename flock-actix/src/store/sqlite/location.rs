@@ -33,10 +33,14 @@ impl Location {
             // `mode=rwc` is common in URLs for other libraries, and asks for what Flock does anyway.
             "takes no options after `?`"
         } else {
-            return path::absolute(path).map(Self).map_err(|why| refusal("find the folder", &why));
+            return Self::of(path.as_ref());
         };
         let text = format!("the SQLite URL {mistake}. Write it like `sqlite:data/flock.db`");
         Err(StoreError::misconfigured(text))
+    }
+
+    pub(super) fn of(path: &Path) -> Result<Self, StoreError> {
+        path::absolute(path).map(Self).map_err(|why| refusal("find the folder", &why))
     }
 
     pub(super) fn path(&self) -> &Path {
