@@ -41,6 +41,11 @@ async fn calls_are_counted_by_route_and_outcome() {
     assert_eq!(value(nest, "flock_calls_total no_such_bird"), 1.0);
     assert_eq!(value(nest, "flock_calls_total cancelled"), 1.0);
     assert!((4752.0..=5002.0).contains(&value(nest, "flock_call_seconds_count")));
+    // Without this bucket, Prometheus computes no quantile.
+    assert_eq!(
+        value(nest, "flock_call_seconds_bucket +Inf"),
+        value(nest, "flock_call_seconds_count")
+    );
     assert_eq!(value(nest, "flock_links control"), 1.0);
     assert!(!nest.metrics().await.contains("user-"), "labels contain no names of birds");
 }

@@ -52,16 +52,16 @@ impl Histogram {
     }
 
     /// The upper bound of each bucket in seconds, with the bucket's count. The last bound is
-    /// `f64::MAX`.
+    /// infinite.
     pub fn buckets(&self) -> impl Iterator<Item = (f64, u64)> {
-        BOUNDS.into_iter().map(|bound| bound as f64 / 1e6).chain([f64::MAX]).zip(self.counts)
+        BOUNDS.into_iter().map(|bound| bound as f64 / 1e6).chain([f64::INFINITY]).zip(self.counts)
     }
 
     /// Estimates a quantile in seconds by linear interpolation. `None` if the histogram is empty.
     pub fn quantile(&self, quantile: f64) -> Option<f64> {
         let (mut rank, mut lower) = (self.count() as f64 * quantile, 0.0);
         for (upper, count) in self.buckets() {
-            let (upper, count) = (if upper < f64::MAX { upper } else { lower }, count as f64);
+            let (upper, count) = (if upper.is_finite() { upper } else { lower }, count as f64);
             if count > 0.0 && rank <= count {
                 return Some(lower + (upper - lower) * rank / count);
             }
