@@ -1,0 +1,171 @@
+//! Compares a history with the lists that the store has at the end.
+//!
+//! A list only grows, so the final list is the one order on which all answers must agree, and no
+//! search is needed. Together, the rules say that each bird is linearizable, with one exception:
+//! see [`Rule::Fresh`].
+
+#[cfg(test)]
+mod tests;
+
+use std::collections::{BTreeMap, HashMap};
+use std::fmt;
+use std::time::Duration;
+
+use crate::history::{Entry, History};
+use crate::protocol::{Action, Outcome, View};
+
+/// What must hold for each bird.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Rule {
+    /// An acknowledged number is in the list, and in the answer that acknowledged it.
+    Kept,
+    /// No number is in the list twice.
+    Once,
+    /// The list has only numbers that were sent to this bird. An answer has only those that were
+    /// sent before it arrived.
+    Sent,
+    /// The list has no number whose call was refused.
+    Refused,
+    /// A call that panics gets no answer, and the list doesn't have its number.
+    Undone,
+    /// Each answer has seen a beginning of the list.
+    OneOrder,
+    /// An answer has seen all that any answer had seen before the call began. Exempt are reads that
+    /// began while a nest was cut off, until the last nest had got the order to heal.
+    Fresh,
+    /// No call is told that the bird doesn't exist.
+    Named,
+}
+
+/// What the checker has found.
+#[derive(Debug, Default)]
+pub struct Findings {
+    /// The cases of each rule that was broken.
+    pub broken: BTreeMap<Rule, Vec<String>>,
+    /// How many stale reads [`Rule::Fresh`] has exempted.
+    pub excused: u64,
+}
+
+/// `lists` has the final list of each bird.
+pub(crate) fn check(history: &History, lists: &[Vec<u64>]) -> Findings {
+    let mut findings = Findings::default();
+    for (bird, list) in lists.iter().enumerate() {
+        let entries: Vec<_> = history.entries.iter().filter(|it| it.call.bird == bird).collect();
+        findings.check_numbers(bird, list, &entries);
+        findings.check_views(list, &entries);
+        findings.check_freshness(history, &entries);
+    }
+    findings
+}
+
+impl Findings {
+    fn check_numbers(&mut self, bird: usize, list: &[u64], entries: &[&Entry]) {
+        let sent = by_number(entries);
+        let mut places = HashMap::new();
+        for (place, number) in list.iter().enumerate() {
+            match sent.get(number) {
+                None => self.add(Rule::Sent, format_args!("bird {bird} has {number}")),
+                Some(entry) if places.contains_key(number) => self.add(Rule::Once, entry),
+                Some(_) => drop(places.insert(*number, place)),
+            }
+        }
+        for entry in entries {
+            let place = entry.action().number().and_then(|number| places.get(&number));
+            match (entry.action(), &entry.outcome) {
+                (_, Outcome::NoSuchBird) => self.add(Rule::Named, entry),
+                (Action::AppendAndPanic(_), _) if place.is_some() || entry.view().is_some() => {
+                    self.add(Rule::Undone, entry);
+                }
+                (Action::Append(_), Outcome::Answered { view, .. })
+                    if place.is_none_or(|place| *place >= view.length) =>
+                {
+                    self.add(Rule::Kept, entry);
+                }
+                (_, Outcome::Refused(_)) if place.is_some() => self.add(Rule::Refused, entry),
+                _ => {}
+            }
+        }
+    }
+
+    fn check_views(&mut self, list: &[u64], entries: &[&Entry]) {
+        let sent = by_number(entries);
+        // For each beginning of the list: its view, and when the last of its numbers was sent.
+        let mut beginnings = vec![(View::default(), Duration::ZERO)];
+        for (length, number) in list.iter().enumerate() {
+            let (view, last) = beginnings[length];
+            let time = sent.get(number).map_or(last, |entry| entry.time.start.max(last));
+            beginnings.push((view.then(*number), time));
+        }
+        for entry in entries {
+            let Some(seen) = entry.view() else { continue };
+            match beginnings.get(seen.length).filter(|(view, _)| *view == seen) {
+                None => self.add(Rule::OneOrder, entry),
+                Some((_, sent)) if *sent > entry.time.end => self.add(Rule::Sent, entry),
+                Some(_) => {}
+            }
+        }
+    }
+
+    fn check_freshness(&mut self, history: &History, entries: &[&Entry]) {
+        let mut by_start: Vec<_> =
+            entries.iter().filter_map(|entry| Some((entry.view()?.length, *entry))).collect();
+        let mut by_end = by_start.clone();
+        by_start.sort_by_key(|(_, entry)| entry.time.start);
+        by_end.sort_by_key(|(_, entry)| entry.time.end);
+        let (mut ended, mut longest) = (by_end.into_iter().peekable(), None);
+        for (length, entry) in by_start {
+            while let Some(earlier) = ended.next_if(|(_, it)| it.time.end < entry.time.start) {
+                longest = longest.filter(|(most, _)| *most >= earlier.0).or(Some(earlier));
+            }
+            let Some((most, earlier)) = longest else { continue };
+            // An append must also come after all that was seen, so it adds one to that.
+            let least = most + usize::from(entry.is_acknowledged());
+            if length >= least {
+                continue;
+            }
+            let is_cut = history.cuts.iter().any(|cut| cut.contains(&entry.time.start));
+            match entry.action() {
+                Action::Read if is_cut => self.excused += 1,
+                _ => self.add(Rule::Fresh, format_args!("{entry}, after {earlier}")),
+            }
+        }
+    }
+
+    fn add(&mut self, rule: Rule, case: impl fmt::Display) {
+        self.broken.entry(rule).or_default().push(case.to_string());
+    }
+}
+
+fn by_number<'a>(entries: &[&'a Entry]) -> HashMap<u64, &'a Entry> {
+    entries.iter().filter_map(|entry| Some((entry.action().number()?, *entry))).collect()
+}
+
+impl Rule {
+    /// All rules.
+    pub const ALL: [Self; 8] = [
+        Self::Kept,
+        Self::Once,
+        Self::Sent,
+        Self::Refused,
+        Self::Undone,
+        Self::OneOrder,
+        Self::Fresh,
+        Self::Named,
+    ];
+}
+
+/// Names the cases that break the rule.
+impl fmt::Display for Rule {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::Kept => "acknowledged numbers that are lost",
+            Self::Once => "numbers that are stored twice",
+            Self::Sent => "numbers that nobody had sent",
+            Self::Refused => "refused numbers that are stored",
+            Self::Undone => "panics that weren't undone",
+            Self::OneOrder => "answers that disagree with the stored order",
+            Self::Fresh => "stale answers",
+            Self::Named => "calls that found no bird",
+        })
+    }
+}

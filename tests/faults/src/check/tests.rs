@@ -1,0 +1,130 @@
+//! Each rule finds a history that breaks it, and accepts the nearest one that doesn't.
+
+use std::ops::Range;
+use std::time::Duration;
+
+use crate::check::{Rule, check};
+use crate::history::{Entry, History};
+use crate::protocol::Action::{Append, AppendAndPanic, Read};
+use crate::protocol::{Action, Call, Kind, Outcome, View, Work};
+
+fn seconds(time: Range<u64>) -> Range<Duration> {
+    Duration::from_secs(time.start)..Duration::from_secs(time.end)
+}
+
+fn call(time: Range<u64>, action: Action, outcome: Outcome) -> Entry {
+    let call =
+        Call { bird: 0, kind: Kind::Plain, by_router: false, work: Work { action, turn: 0 } };
+    Entry { call, via: "nest".into(), time: seconds(time), outcome }
+}
+
+fn saw(list: &[u64]) -> Outcome {
+    Outcome::Answered { view: View::of(list), by: "nest".into() }
+}
+
+fn timed_out() -> Outcome {
+    Outcome::Unknown("TimedOut".into())
+}
+
+/// The rules that these calls break, if the nests were cut from second 100 to second 200.
+fn broken(entries: &[Entry], list: &[u64]) -> Vec<Rule> {
+    let history = History { entries: entries.into(), cuts: vec![seconds(100..200)] };
+    check(&history, &[list.into()]).broken.into_keys().collect()
+}
+
+#[test]
+fn overlapping_calls_may_take_effect_in_any_order() {
+    let calls = [
+        call(0..5, Append(1), saw(&[2, 1])),
+        call(1..2, Append(2), saw(&[2])),
+        call(1..6, Read, saw(&[])),
+    ];
+    assert_eq!(broken(&calls, &[2, 1]), []);
+}
+
+#[test]
+fn an_acknowledged_number_must_be_stored_and_in_its_own_answer() {
+    assert_eq!(broken(&[call(0..1, Append(1), saw(&[1]))], &[]), [Rule::Kept, Rule::OneOrder]);
+    assert_eq!(broken(&[call(0..1, Append(1), saw(&[]))], &[1]), [Rule::Kept]);
+}
+
+#[test]
+fn a_number_with_an_unknown_outcome_may_be_stored_once_and_late() {
+    let calls = [call(0..1, Append(1), timed_out()), call(2..3, Read, saw(&[]))];
+    assert_eq!(broken(&calls, &[]), []);
+    assert_eq!(broken(&calls, &[1]), []);
+    assert_eq!(broken(&calls, &[1, 1]), [Rule::Once]);
+}
+
+#[test]
+fn a_number_must_not_reach_another_bird() {
+    let history = History { entries: vec![call(0..1, Append(1), timed_out())], cuts: Vec::new() };
+    assert!(check(&history, &[vec![], vec![1]]).broken.keys().eq(&[Rule::Sent]));
+}
+
+#[test]
+fn a_number_must_not_be_seen_before_it_is_sent() {
+    let calls = [call(0..1, Read, saw(&[1])), call(2..3, Append(1), timed_out())];
+    assert_eq!(broken(&calls, &[1]), [Rule::Sent]);
+}
+
+#[test]
+fn a_refused_number_must_not_be_stored() {
+    let calls = [call(0..1, Append(1), Outcome::Refused("NotStored".into()))];
+    assert_eq!(broken(&calls, &[]), []);
+    assert_eq!(broken(&calls, &[1]), [Rule::Refused]);
+}
+
+#[test]
+fn a_panic_must_be_undone_whatever_its_caller_is_told() {
+    for outcome in [Outcome::Crashed, timed_out()] {
+        let calls = [call(0..1, AppendAndPanic(1), outcome)];
+        assert_eq!(broken(&calls, &[]), []);
+        assert_eq!(broken(&calls, &[1]), [Rule::Undone]);
+    }
+    assert_eq!(broken(&[call(0..1, AppendAndPanic(1), saw(&[]))], &[]), [Rule::Undone]);
+}
+
+#[test]
+fn a_read_must_not_see_another_order_or_a_change_that_is_dropped() {
+    let calls = [
+        call(0..1, Append(1), timed_out()),
+        call(0..1, Append(2), timed_out()),
+        call(2..3, Read, saw(&[1, 2])),
+    ];
+    assert_eq!(broken(&calls, &[1, 2]), []);
+    assert_eq!(broken(&calls, &[2, 1]), [Rule::OneOrder]);
+    assert_eq!(broken(&calls, &[1]), [Rule::OneOrder]);
+}
+
+#[test]
+fn a_read_may_be_stale_only_if_it_begins_during_a_cut() {
+    let read_at =
+        |time| broken(&[call(0..1, Append(1), saw(&[1])), call(time, Read, saw(&[]))], &[1]);
+    assert_eq!(read_at(99..150), [Rule::Fresh]);
+    assert_eq!(read_at(199..250), []);
+    assert_eq!(read_at(200..201), [Rule::Fresh]);
+}
+
+#[test]
+fn a_read_must_not_miss_what_an_earlier_read_has_seen() {
+    let calls = [
+        call(0..1, Append(1), timed_out()),
+        call(2..4, Read, saw(&[1])),
+        call(3..5, Read, saw(&[])),
+        call(6..7, Read, saw(&[])),
+    ];
+    assert_eq!(broken(&calls[..3], &[1]), []);
+    assert_eq!(broken(&calls, &[1]), [Rule::Fresh]);
+}
+
+#[test]
+fn appends_keep_their_order_even_during_a_cut() {
+    let calls = [call(110..111, Append(1), saw(&[2, 1])), call(112..113, Append(2), saw(&[2]))];
+    assert_eq!(broken(&calls, &[2, 1]), [Rule::Sent, Rule::Fresh]);
+}
+
+#[test]
+fn a_bird_must_not_lose_its_name() {
+    assert_eq!(broken(&[call(0..1, Read, Outcome::NoSuchBird)], &[]), [Rule::Named]);
+}

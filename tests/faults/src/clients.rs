@@ -1,0 +1,149 @@
+//! The clients: threads that each make one random call after another through one place's nest.
+
+use std::ops::Range;
+use std::sync::Mutex;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::thread;
+use std::time::{Duration, Instant};
+
+use anyhow::{Result, ensure};
+use harness::retry;
+use rand::rngs::Xoshiro256PlusPlus;
+use rand::{RngExt as _, SeedableRng as _};
+
+use crate::cluster::{Cluster, PLACES};
+use crate::history::{Entry, History};
+use crate::nest::{Pending, lock};
+use crate::protocol::{Action, BIRDS, Call, Kind, Order, Outcome, Work};
+
+const CLIENTS_PER_NEST: usize = 8;
+
+/// The longest pause of a client between two calls. It leaves the machine time for other tests.
+const PAUSE_MS: u64 = 60;
+
+/// Half of all calls go to this many birds. So calls overlap, and both sides of a cut write to the
+/// same bird. The other birds have time to go idle.
+const HOT_BIRDS: usize = 6;
+
+pub(crate) struct Clients<'a> {
+    cluster: &'a Cluster,
+    begun: Instant,
+    history: Mutex<History>,
+    next_number: AtomicU64,
+    is_over: AtomicBool,
+}
+
+/// A call whose outcome isn't in the history yet.
+pub(crate) struct Open {
+    call: Call,
+    via: String,
+    begun: Duration,
+    pending: Pending,
+}
+
+/// Ends the clients when it is dropped, also by a panic.
+struct Ending<'a>(&'a AtomicBool);
+
+impl<'a> Clients<'a> {
+    pub(crate) fn new(cluster: &'a Cluster) -> Self {
+        let (history, next_number, is_over) = Default::default();
+        Self { cluster, begun: Instant::now(), history, next_number, is_over }
+    }
+
+    /// Runs the clients until `work` returns.
+    pub(crate) fn run_during<T>(&self, seed: u64, work: impl FnOnce() -> T) -> T {
+        let mut seeds = Xoshiro256PlusPlus::seed_from_u64(!seed);
+        thread::scope(|scope| {
+            let _ending = Ending(&self.is_over);
+            for place in PLACES.repeat(CLIENTS_PER_NEST) {
+                let random = Xoshiro256PlusPlus::seed_from_u64(seeds.random());
+                scope.spawn(move || self.keep_calling(place, random));
+            }
+            work()
+        })
+    }
+
+    fn keep_calling(&self, place: usize, mut random: Xoshiro256PlusPlus) {
+        while !self.is_over.load(Ordering::Relaxed) {
+            self.finish(self.begin(place, self.random_call(&mut random)));
+            thread::sleep(Duration::from_millis(random.random_range(0..PAUSE_MS)));
+        }
+    }
+
+    fn random_call(&self, random: &mut Xoshiro256PlusPlus) -> Call {
+        let number = self.next_number.fetch_add(1, Ordering::Relaxed);
+        let action = match random.random_range(0..100) {
+            0..3 => Action::AppendAndPanic(number),
+            3..60 => Action::Append(number),
+            _ => Action::Read,
+        };
+        let birds = if random.random() { HOT_BIRDS } else { BIRDS };
+        Call {
+            bird: random.random_range(0..birds),
+            kind: Kind::ALL[random.random_range(0..Kind::ALL.len())],
+            by_router: random.random_ratio(1, 4),
+            work: Work { action, turn: random.random_range(0..3) },
+        }
+    }
+
+    /// Sends a read of each bird to this nest, even if it is frozen.
+    pub(crate) fn begin_reads(&self, place: usize) -> Vec<Open> {
+        let work = Work { action: Action::Read, turn: 0 };
+        // Divided by 2, so that both species get each kind.
+        let kind = |bird| Kind::ALL[bird / 2 % Kind::ALL.len()];
+        let read = |bird| Call { bird, kind: kind(bird), by_router: false, work };
+        (0..BIRDS).filter_map(|bird| self.begin(place, read(bird))).collect()
+    }
+
+    /// Returns `None` if the place has no running nest.
+    fn begin(&self, place: usize, call: Call) -> Option<Open> {
+        let (nest, begun) = (self.cluster.nest(place), self.now());
+        let pending = nest.begin(&Order::Call(call)).ok()?;
+        Some(Open { call, via: nest.name.clone(), begun, pending })
+    }
+
+    /// Waits for the outcomes of these calls, and adds them to the history.
+    pub(crate) fn finish(&self, calls: impl IntoIterator<Item = Open>) {
+        for Open { call, via, begun, pending } in calls {
+            let outcome = pending.wait().unwrap_or_else(|why| Outcome::Unknown(why.to_string()));
+            let entry = Entry { call, via, time: begun..self.now(), outcome };
+            lock(&self.history).entries.push(entry);
+        }
+    }
+
+    /// Waits until `count` calls that began after `since` have ended as `is_wanted` says.
+    pub(crate) fn wait_for(
+        &self,
+        count: usize,
+        since: Duration,
+        is_wanted: impl Fn(&Entry) -> bool,
+    ) -> Result<()> {
+        retry(|| {
+            let history = lock(&self.history);
+            // The entries are roughly in the order of their ends.
+            let recent = history.entries.iter().rev().take_while(|it| it.time.end >= since);
+            let found = recent.filter(|it| it.time.start >= since && is_wanted(it)).count();
+            let last = history.entries.last().map(Entry::to_string).unwrap_or_default();
+            ensure!(found >= count, "only {found} of {count} calls; the last was {last}");
+            Ok(())
+        })
+    }
+
+    pub(crate) fn note_cut(&self, time: Range<Duration>) {
+        lock(&self.history).cuts.push(time);
+    }
+
+    pub(crate) fn now(&self) -> Duration {
+        self.begun.elapsed()
+    }
+
+    pub(crate) fn into_history(self) -> History {
+        std::mem::take(&mut lock(&self.history))
+    }
+}
+
+impl Drop for Ending<'_> {
+    fn drop(&mut self) {
+        self.0.store(true, Ordering::Relaxed);
+    }
+}

@@ -1,0 +1,147 @@
+//! The nests and their store. Each nest has a place, which its successor takes over. The nests get
+//! no seeds: they find each other through the store.
+
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Arc, Mutex};
+
+use anyhow::{Context as _, Result, anyhow, ensure};
+use harness::{Postgres, TempDir, retry};
+
+use crate::Plan;
+use crate::nest::{Nest, lock};
+use crate::protocol::{BIRDS, Order, Settings, Tally, is_resident};
+
+pub(crate) const PLACES: [usize; 3] = [0, 1, 2];
+
+/// A kind of store. Each run makes a temporary one.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Store {
+    /// One file that all nests share.
+    Sqlite,
+    /// A server, which must be installed.
+    Postgres,
+}
+
+pub(crate) struct Cluster {
+    plan: Plan,
+    /// Declared before the store, so that the nests end first.
+    nests: Vec<Mutex<Arc<Nest>>>,
+    names_used: AtomicUsize,
+    /// The sum over the nests that have ended.
+    earlier: Mutex<Tally>,
+    url: String,
+    pub(crate) postgres: Option<Mutex<Postgres>>,
+    _folder: TempDir,
+}
+
+impl Cluster {
+    /// Starts the store, all nests at once, and the residents.
+    pub(crate) fn start(plan: &Plan) -> Result<Self> {
+        let folder = TempDir::new()?;
+        let postgres = (plan.store == Store::Postgres).then(Postgres::start).transpose()?;
+        let file = || format!("sqlite:{}", folder.path().join("birds.db").display());
+        let mut cluster = Self {
+            plan: plan.clone(),
+            nests: Vec::new(),
+            names_used: AtomicUsize::new(0),
+            earlier: Mutex::default(),
+            url: postgres.as_ref().map_or_else(file, Postgres::url),
+            postgres: postgres.map(Mutex::new),
+            _folder: folder,
+        };
+        for _ in PLACES {
+            cluster.nests.push(cluster.spawn(cluster.new_name())?.into());
+        }
+        cluster.wait_for_flock(&PLACES)?;
+        for bird in (0..BIRDS).filter(|bird| is_resident(*bird)) {
+            cluster.insist::<()>(&Order::Start(bird))?;
+        }
+        Ok(cluster)
+    }
+
+    pub(crate) fn nest(&self, place: usize) -> Arc<Nest> {
+        lock(&self.nests[place]).clone()
+    }
+
+    pub(crate) fn names(&self, places: &[usize]) -> Vec<String> {
+        let mut names: Vec<_> = places.iter().map(|place| self.nest(*place).name.clone()).collect();
+        names.sort_unstable();
+        names
+    }
+
+    /// Kills these nests, one right after the other.
+    pub(crate) fn kill(&self, places: &[usize]) -> Result<()> {
+        places.iter().try_for_each(|place| self.keep_tally(*place))?;
+        places.iter().for_each(|place| self.nest(*place).kill());
+        Ok(())
+    }
+
+    /// Lets a nest hand its birds over, and ends its process.
+    pub(crate) fn leave(&self, place: usize) -> Result<()> {
+        self.keep_tally(place)?;
+        // On a busy machine the nest may run out of time. It must lose nothing then, either.
+        let _ = self.nest(place).ask::<Result<(), String>>(&Order::Leave)?;
+        self.nest(place).kill();
+        Ok(())
+    }
+
+    /// Starts a nest in the place of one that has ended.
+    pub(crate) fn refill(&self, place: usize, keeps_name: bool) -> Result<()> {
+        let name = if keeps_name { self.nest(place).name.clone() } else { self.new_name() };
+        *lock(&self.nests[place]) = self.spawn(name)?;
+        Ok(())
+    }
+
+    /// Waits until each of these nests sees them all as up, and no other.
+    pub(crate) fn wait_for_flock(&self, places: &[usize]) -> Result<()> {
+        let names = self.names(places);
+        // The outer result is for a disagreement, which may pass. The inner is for a dead process.
+        retry(|| {
+            for nest in places.iter().map(|place| self.nest(*place)) {
+                let seen: Vec<String> = match nest.ask(&Order::Members) {
+                    Ok(seen) => seen,
+                    Err(error) => return Ok(Err(error)),
+                };
+                ensure!(seen == names, "{} sees {seen:?} instead of {names:?}", nest.name);
+            }
+            Ok(Ok(()))
+        })?
+    }
+
+    /// The sum over all nests that have ever run.
+    pub(crate) fn tally(&self) -> Result<Tally> {
+        let mut sum = *lock(&self.earlier);
+        for place in PLACES {
+            sum += self.nest(place).ask(&Order::Tally)?;
+        }
+        Ok(sum)
+    }
+
+    /// Kills all nests, and reads each bird's list through a new one.
+    pub(crate) fn stored_lists(&self) -> Result<Vec<Vec<u64>>> {
+        self.kill(&PLACES)?;
+        self.refill(0, false)?;
+        self.wait_for_flock(&[0])?;
+        (0..BIRDS).map(|bird| self.insist(&Order::List(bird))).collect()
+    }
+
+    /// Repeats an order to the first nest until it succeeds.
+    fn insist<T: serde::de::DeserializeOwned>(&self, order: &Order) -> Result<T> {
+        retry(|| self.nest(0).ask::<Result<T, String>>(order)?.map_err(|why| anyhow!(why)))
+            .with_context(|| format!("{order:?} keeps failing"))
+    }
+
+    fn keep_tally(&self, place: usize) -> Result<()> {
+        let tally = self.nest(place).ask(&Order::Tally)?;
+        *lock(&self.earlier) += tally;
+        Ok(())
+    }
+
+    fn new_name(&self) -> String {
+        format!("nest-{}", self.names_used.fetch_add(1, Ordering::Relaxed))
+    }
+
+    fn spawn(&self, name: String) -> Result<Arc<Nest>> {
+        Nest::start(&self.plan, &Settings { name, store: self.url.clone() }).map(Arc::new)
+    }
+}

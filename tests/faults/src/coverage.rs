@@ -1,0 +1,118 @@
+//! Counts what has happened in a run. A history in which little has happened breaks no rule either.
+
+use std::collections::BTreeMap;
+
+use crate::cluster::Store;
+use crate::faults::Fault;
+use crate::history::{Entry, History};
+use crate::protocol::{Action, Kind, Outcome, Tally};
+
+const MIN_ACKNOWLEDGED: u64 = 1000;
+
+/// The fewest answered appends, and reads, for each kind of handler on each route.
+const MIN_EACH: u64 = 10;
+
+/// What has happened in a run.
+#[derive(Debug, Default)]
+pub struct Coverage {
+    /// How often each thing has happened.
+    pub counts: Vec<(String, u64)>,
+    /// The things that have happened too rarely.
+    pub gaps: Vec<String>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Route {
+    Local,
+    Remote,
+    Router,
+}
+
+impl Coverage {
+    pub(crate) fn new(
+        history: &History,
+        store: Store,
+        faults: &BTreeMap<Fault, u64>,
+        tally: Tally,
+    ) -> Self {
+        let count = |is_it: &dyn Fn(&Entry) -> bool| {
+            history.entries.iter().filter(|entry| is_it(entry)).count() as u64
+        };
+        let mut all = Self::default();
+        all.show("acknowledged appends", count(&Entry::is_acknowledged), MIN_ACKNOWLEDGED);
+        all.show("answered reads", count(&is_answered_read), MIN_ACKNOWLEDGED / 2);
+        let refused = |it: &Entry| is_append(it) && matches!(it.outcome, Outcome::Refused(_));
+        all.show("refused appends", count(&refused), 0);
+        let unknown = |it: &Entry| is_append(it) && it.view().is_none() && !refused(it);
+        all.show("appends with an unknown outcome", count(&unknown), 0);
+        all.show("panics after an append", count(&has_panicked), 1);
+        all.show("idle ends", tally.idle_ends, 1);
+        all.show("superseded instances", tally.superseded, 1);
+        for fault in Fault::all(store) {
+            all.show(fault.text(), faults.get(&fault).copied().unwrap_or(0), 1);
+        }
+        for kind in Kind::ALL {
+            let panics = count(&|it| it.call.kind == kind && has_panicked(it));
+            all.require(&format!("panics ({kind:?})"), panics, 1);
+            for route in [Route::Local, Route::Remote, Route::Router] {
+                let is_here = |it: &Entry| it.call.kind == kind && route_of(it) == Some(route);
+                let appends = count(&|it| is_here(it) && it.is_acknowledged());
+                all.require(&format!("appends ({kind:?}, {route:?})"), appends, MIN_EACH);
+                let reads = count(&|it| is_here(it) && is_answered_read(it));
+                all.require(&format!("reads ({kind:?}, {route:?})"), reads, MIN_EACH);
+            }
+        }
+        all
+    }
+
+    fn show(&mut self, what: &str, count: u64, least: u64) {
+        self.counts.push((what.into(), count));
+        self.require(what, count, least);
+    }
+
+    fn require(&mut self, what: &str, count: u64, least: u64) {
+        if count < least {
+            self.gaps.push(format!("{what}: {count} instead of {least}"));
+        }
+    }
+}
+
+const fn is_append(entry: &Entry) -> bool {
+    matches!(entry.action(), Action::Append(_))
+}
+
+fn is_answered_read(entry: &Entry) -> bool {
+    entry.action() == Action::Read && entry.view().is_some()
+}
+
+fn has_panicked(entry: &Entry) -> bool {
+    matches!(entry.action(), Action::AppendAndPanic(_)) && entry.outcome == Outcome::Crashed
+}
+
+fn route_of(entry: &Entry) -> Option<Route> {
+    match &entry.outcome {
+        Outcome::Answered { .. } if entry.call.by_router => Some(Route::Router),
+        Outcome::Answered { by, .. } if *by == entry.via => Some(Route::Local),
+        Outcome::Answered { .. } => Some(Route::Remote),
+        _ => None,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn too_few_answers_and_a_fault_that_never_happened_are_gaps() {
+        let faults = Fault::all(Store::Sqlite).into_iter().map(|fault| (fault, 1)).collect();
+        let has_gap = |store, what: &str| {
+            let coverage = Coverage::new(&History::default(), store, &faults, Tally::default());
+            coverage.gaps.iter().any(|gap| gap.contains(what))
+        };
+        assert!(has_gap(Store::Sqlite, "acknowledged appends"));
+        assert!(has_gap(Store::Sqlite, "reads (AtomicResponse, Router)"));
+        assert!(
+            has_gap(Store::Postgres, "kills of PostgreSQL") && !has_gap(Store::Sqlite, "kills")
+        );
+    }
+}

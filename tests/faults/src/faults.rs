@@ -1,0 +1,211 @@
+//! The faults. Each lasts until it has had its effect, not for a fixed time, so a busy machine makes
+//! a run longer but no weaker.
+
+use std::collections::BTreeMap;
+use std::time::{Duration, Instant};
+
+use anyhow::{Context as _, Result, bail};
+use harness::PATIENCE;
+use rand::rngs::Xoshiro256PlusPlus;
+use rand::seq::SliceRandom as _;
+use rand::{RngExt as _, SeedableRng as _};
+
+use crate::clients::Clients;
+use crate::cluster::{Cluster, PLACES, Store};
+use crate::history::Entry;
+use crate::nest::{Nest, lock};
+use crate::protocol::{Order, Outcome};
+
+/// How many appends each nest must acknowledge before a fault ends, and before the next begins.
+const APPENDS: usize = 60;
+
+/// The most appends between two faults after the first round. A long calm lets the nests trust their
+/// birds again, and a short one lets faults overlap with the recovery from the last.
+const LONGEST_CALM: usize = 1500;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Fault {
+    Freeze,
+    Cut,
+    KillOne,
+    Replace,
+    KillStore,
+    FreezeWriter,
+    KillAll,
+}
+
+impl Fault {
+    /// The freeze is first, because nests that have seen no fault answer reads without the store.
+    pub(crate) const fn all(store: Store) -> [Self; 6] {
+        let outage = match store {
+            Store::Sqlite => Self::FreezeWriter,
+            Store::Postgres => Self::KillStore,
+        };
+        [Self::Freeze, Self::Cut, Self::KillOne, Self::Replace, outage, Self::KillAll]
+    }
+
+    pub(crate) const fn text(self) -> &'static str {
+        match self {
+            Self::Freeze => "freezes of a nest until it was declared dead",
+            Self::Cut => "cuts until both sides had declared each other dead",
+            Self::KillOne => "kills of one nest",
+            Self::Replace => "nests that left and were replaced",
+            Self::KillStore => "kills of PostgreSQL",
+            Self::FreezeWriter => "freezes of a nest that had locked the SQLite file",
+            Self::KillAll => "kills of all nests",
+        }
+    }
+}
+
+pub(crate) struct Faults<'a> {
+    cluster: &'a Cluster,
+    clients: &'a Clients<'a>,
+    random: Xoshiro256PlusPlus,
+    counts: BTreeMap<Fault, u64>,
+}
+
+impl<'a> Faults<'a> {
+    pub(crate) fn new(cluster: &'a Cluster, clients: &'a Clients<'a>, seed: u64) -> Self {
+        let random = Xoshiro256PlusPlus::seed_from_u64(seed);
+        Self { cluster, clients, random, counts: BTreeMap::new() }
+    }
+
+    /// Injects each fault once, and then again in random orders until the time has passed.
+    pub(crate) fn inject(&mut self, at_least: Duration, progress: &dyn Fn(&str)) -> Result<()> {
+        let store = if self.cluster.postgres.is_some() { Store::Postgres } else { Store::Sqlite };
+        let (mut faults, mut longest_calm) = (Fault::all(store), APPENDS);
+        self.wait_for_appends(&PLACES, APPENDS).context("before the first fault")?;
+        loop {
+            for &fault in &faults {
+                let place = self.random.random_range(0..PLACES.len());
+                let name = self.cluster.nest(place).name.clone();
+                let what = format!("{fault:?} ({name}) at {:.1?}", self.clients.now());
+                progress(&what);
+                self.cause(fault, place).with_context(|| format!("during {what}"))?;
+                *self.counts.entry(fault).or_default() += 1;
+                let calm = self.random.random_range(APPENDS..=longest_calm);
+                self.recover(calm).with_context(|| format!("after {what}"))?;
+            }
+            if self.clients.now() >= at_least {
+                return Ok(());
+            }
+            faults.shuffle(&mut self.random);
+            longest_calm = LONGEST_CALM;
+        }
+    }
+
+    pub(crate) fn into_counts(self) -> BTreeMap<Fault, u64> {
+        self.counts
+    }
+
+    fn cause(&mut self, fault: Fault, place: usize) -> Result<()> {
+        let others: Vec<_> = PLACES.into_iter().filter(|other| *other != place).collect();
+        match fault {
+            Fault::Freeze => self.freeze(place, &others),
+            Fault::Cut => self.cut(place, &others),
+            Fault::KillOne => {
+                self.cluster.kill(&[place])?;
+                self.wait_for_appends(&others, APPENDS)?;
+                self.cluster.refill(place, self.random.random())
+            }
+            Fault::Replace => {
+                self.cluster.leave(place)?;
+                self.cluster.refill(place, false)
+            }
+            Fault::KillStore => self.kill_store(),
+            Fault::FreezeWriter => self.freeze_writer(place),
+            Fault::KillAll => {
+                self.cluster.kill(&PLACES)?;
+                PLACES.into_iter().try_for_each(|it| self.cluster.refill(it, self.random.random()))
+            }
+        }
+    }
+
+    fn freeze(&self, place: usize, others: &[usize]) -> Result<()> {
+        let nest = self.cluster.nest(place);
+        // SQLite has one writer at a time. If that is the frozen nest, nothing can supersede it.
+        freeze_when(&nest, false)?;
+        let superseded = (self.cluster.wait_for_flock(others))
+            .and_then(|()| self.wait_for_appends(others, APPENDS));
+        // The nest finds these reads when it thaws, before it can learn that it was declared dead.
+        let reads = self.clients.begin_reads(place);
+        nest.thaw()?;
+        self.clients.finish(reads);
+        superseded
+    }
+
+    fn freeze_writer(&self, place: usize) -> Result<()> {
+        let nest = self.cluster.nest(place);
+        freeze_when(&nest, true)?;
+        let failed = self.wait_for_failures();
+        nest.thaw()?;
+        failed
+    }
+
+    fn cut(&self, place: usize, others: &[usize]) -> Result<()> {
+        let (cluster, begun) = (self.cluster, self.clients.now());
+        for (side, beyond) in [(&[place][..], others), (others, &[place][..])] {
+            let order = Order::Cut(cluster.names(beyond));
+            side.iter().try_for_each(|it| cluster.nest(*it).ask::<()>(&order))?;
+        }
+        cluster.wait_for_flock(&[place])?;
+        cluster.wait_for_flock(others)?;
+        // Both sides reach the store, and write to the same birds.
+        self.wait_for_appends(&PLACES, 2 * APPENDS)?;
+        PLACES.into_iter().try_for_each(|it| cluster.nest(it).ask::<()>(&Order::Heal))?;
+        self.clients.note_cut(begun..self.clients.now());
+        let reads: Vec<_> =
+            PLACES.into_iter().flat_map(|it| self.clients.begin_reads(it)).collect();
+        self.clients.finish(reads);
+        Ok(())
+    }
+
+    fn kill_store(&self) -> Result<()> {
+        let mut postgres = lock(self.cluster.postgres.as_ref().context("the store is no server")?);
+        postgres.kill()?;
+        let failed = self.wait_for_failures();
+        postgres.restart()?;
+        failed
+    }
+
+    /// Waits until some callers have given up. Others still wait for commits that will succeed.
+    fn wait_for_failures(&self) -> Result<()> {
+        let has_failed =
+            |it: &Entry| matches!(it.outcome, Outcome::Refused(_) | Outcome::Unknown(_));
+        let failed = self.clients.wait_for(8, self.clients.now(), has_failed);
+        failed.context("calls don't fail without the store")
+    }
+
+    fn recover(&self, appends: usize) -> Result<()> {
+        self.cluster.wait_for_flock(&PLACES)?;
+        // In portions, because each wait has a deadline.
+        (0..appends / APPENDS).try_for_each(|_| self.wait_for_appends(&PLACES, APPENDS))
+    }
+
+    /// Waits until each of these nests has acknowledged this many further appends.
+    fn wait_for_appends(&self, places: &[usize], count: usize) -> Result<()> {
+        let since = self.clients.now();
+        self.cluster.names(places).iter().try_for_each(|name| {
+            (self.clients.wait_for(count, since, |it| it.via == *name && it.is_acknowledged()))
+                .with_context(|| format!("{name} acknowledges too few appends"))
+        })
+    }
+}
+
+/// Freezes a nest at a moment when it has locked the SQLite file, or when it hasn't.
+fn freeze_when(nest: &Nest, is_locking: bool) -> Result<()> {
+    let begun = Instant::now();
+    while begun.elapsed() < PATIENCE {
+        nest.freeze()?;
+        if nest.is_locking_sqlite()? == is_locking {
+            return Ok(());
+        }
+        nest.thaw()?;
+        std::thread::sleep(Duration::from_millis(2));
+    }
+    bail!(
+        "{} {} the SQLite file",
+        nest.name,
+        if is_locking { "never locks" } else { "never frees" }
+    )
+}

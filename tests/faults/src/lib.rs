@@ -1,0 +1,102 @@
+//! Checks from outside that durable birds lose no answered call, whatever fails.
+//!
+//! Clients append unique numbers to the lists of many birds, and read the lists, on three nests that
+//! are real processes. Meanwhile one fault follows another. At the end all nests are killed, a new
+//! nest reads the lists from the store, and a checker compares them with what the clients were told.
+//!
+//! In the nests:
+//!
+//! - `birds`: the birds, with a handler for each kind of result.
+//! - `nest_program`: executes the orders that `protocol` defines.
+//!
+//! In the test's process:
+//!
+//! - `nest`: one child process. `cluster`: all of them, and their store.
+//! - `clients`: make the calls, and write the `history`.
+//! - `faults`: what happens to the cluster.
+//! - `check`: whether the history is one that durable birds allow.
+//! - `coverage`: whether enough has happened for that to mean something.
+
+mod birds;
+mod check;
+mod clients;
+mod cluster;
+mod coverage;
+mod faults;
+mod history;
+mod nest;
+pub mod nest_program;
+mod protocol;
+
+use std::fmt;
+use std::path::PathBuf;
+use std::time::Duration;
+
+use anyhow::Context as _;
+
+pub use crate::check::{Findings, Rule};
+use crate::clients::Clients;
+use crate::cluster::Cluster;
+pub use crate::cluster::Store;
+pub use crate::coverage::Coverage;
+use crate::faults::Faults;
+
+/// What to run.
+#[derive(Clone, Debug)]
+pub struct Plan {
+    /// A program that calls [`nest_program::run`], and its arguments.
+    pub program: (PathBuf, Vec<String>),
+    /// Where the birds are kept.
+    pub store: Store,
+    /// Chooses the calls and the faults. It can't repeat their timing.
+    pub seed: u64,
+    /// Each fault happens once. Further rounds of faults begin until this time has passed.
+    pub at_least: Duration,
+}
+
+/// The result of a run.
+#[derive(Debug)]
+pub struct Verdict {
+    /// What the checker has found.
+    pub findings: Findings,
+    /// What has happened.
+    pub coverage: Coverage,
+}
+
+/// Runs the plan. `progress` is told of each fault.
+///
+/// # Errors
+/// A process can't be started, or the flock doesn't recover from a fault within a minute.
+pub fn run(plan: &Plan, progress: &dyn Fn(&str)) -> anyhow::Result<Verdict> {
+    let cluster = Cluster::start(plan)?;
+    let clients = Clients::new(&cluster);
+    let mut faults = Faults::new(&cluster, &clients, plan.seed);
+    clients.run_during(plan.seed, || faults.inject(plan.at_least, progress))?;
+    let (happened, history) = (faults.into_counts(), clients.into_history());
+    let tally = cluster.tally()?;
+    progress("reading the lists from the store");
+    let lists = cluster.stored_lists().context("the lists can't be read at the end")?;
+    let coverage = Coverage::new(&history, plan.store, &happened, tally);
+    Ok(Verdict { findings: check::check(&history, &lists), coverage })
+}
+
+impl Verdict {
+    /// Whether no rule was broken, and everything has happened that should.
+    pub fn is_proven(&self) -> bool {
+        self.findings.broken.is_empty() && self.coverage.gaps.is_empty()
+    }
+}
+
+impl fmt::Display for Verdict {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        for (what, count) in &self.coverage.counts {
+            writeln!(f, "{count:>7} {what}")?;
+        }
+        writeln!(f, "{:>7} stale reads while a nest was cut off", self.findings.excused)?;
+        for (rule, cases) in &self.findings.broken {
+            writeln!(f, "BROKEN {} times: {rule}", cases.len())?;
+            cases.iter().take(3).try_for_each(|case| writeln!(f, "    {case}"))?;
+        }
+        self.coverage.gaps.iter().try_for_each(|gap| writeln!(f, "TOO FEW: {gap}"))
+    }
+}

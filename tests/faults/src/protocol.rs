@@ -1,0 +1,141 @@
+//! What the test and its nests tell each other, as one line of JSON each.
+//!
+//! The first line to a nest is its [`Settings`]. Each further line is a number and an [`Order`], and
+//! the nest answers with that number and the order's result.
+
+use std::hash::{DefaultHasher, Hash as _, Hasher as _};
+
+use serde::{Deserialize, Serialize};
+
+/// The birds are numbered from 0.
+pub(crate) const BIRDS: usize = 48;
+
+/// Birds with an even number are started by a request and never sleep. The others start on demand,
+/// and end when they are idle.
+pub(crate) const fn is_resident(bird: usize) -> bool {
+    bird.is_multiple_of(2)
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct Settings {
+    pub(crate) name: String,
+    pub(crate) store: String,
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) enum Order {
+    /// Gives an [`Outcome`].
+    Call(Call),
+    /// Starts this resident. Gives a `Result<(), String>`.
+    Start(usize),
+    /// Gives the whole list of this bird, as a `Result<Vec<u64>, String>`.
+    List(usize),
+    /// Gives the sorted names of the nests that are up.
+    Members,
+    /// Gives a [`Tally`].
+    Tally,
+    /// Drops all traffic with these nests.
+    Cut(Vec<String>),
+    Heal,
+    /// Gives a `Result<(), String>`.
+    Leave,
+}
+
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+pub(crate) struct Call {
+    pub(crate) bird: usize,
+    pub(crate) kind: Kind,
+    pub(crate) by_router: bool,
+    pub(crate) work: Work,
+}
+
+/// The type of the handler's result.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum Kind {
+    Plain,
+    ResponseFuture,
+    ResponseActFuture,
+    AtomicResponse,
+}
+
+impl Kind {
+    pub(crate) const ALL: [Self; 4] =
+        [Self::Plain, Self::ResponseFuture, Self::ResponseActFuture, Self::AtomicResponse];
+}
+
+/// What a handler does before it answers with a [`View`].
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+pub(crate) struct Work {
+    pub(crate) action: Action,
+    /// For a handler of three turns, the one that takes the action: 0, 1 or 2.
+    pub(crate) turn: u8,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum Action {
+    Read,
+    Append(u64),
+    AppendAndPanic(u64),
+}
+
+impl Action {
+    pub(crate) const fn number(self) -> Option<u64> {
+        match self {
+            Self::Read => None,
+            Self::Append(number) | Self::AppendAndPanic(number) => Some(number),
+        }
+    }
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum Outcome {
+    Answered {
+        view: View,
+        /// The nest that ran the handler.
+        by: String,
+    },
+    /// The call has failed with an error whose documentation says that nothing has changed.
+    Refused(String),
+    /// The error says that the bird doesn't exist.
+    NoSuchBird,
+    /// The bird has crashed, perhaps because of another call.
+    Crashed,
+    /// The call has failed, and may have taken effect.
+    Unknown(String),
+}
+
+/// A list as an answer has seen it. Whole lists would make the history quadratic.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct View {
+    pub(crate) length: usize,
+    digest: u64,
+}
+
+impl View {
+    pub(crate) fn of(list: &[u64]) -> Self {
+        list.iter().fold(Self::default(), |view, number| view.then(*number))
+    }
+
+    /// The view of the same list with one more number.
+    pub(crate) fn then(self, number: u64) -> Self {
+        // `new` has fixed keys, so all processes of one build agree.
+        let mut hasher = DefaultHasher::new();
+        (self.digest, number).hash(&mut hasher);
+        Self { length: self.length + 1, digest: hasher.finish() }
+    }
+}
+
+/// What has happened to the birds of a nest.
+#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
+pub(crate) struct Tally {
+    pub(crate) idle_ends: u64,
+    /// Instances that ended because another one had changed the state.
+    pub(crate) superseded: u64,
+}
+
+impl std::ops::AddAssign for Tally {
+    fn add_assign(&mut self, other: Self) {
+        self.idle_ends += other.idle_ends;
+        self.superseded += other.superseded;
+    }
+}

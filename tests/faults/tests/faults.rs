@@ -1,0 +1,31 @@
+//! One round of all faults on each store. `cargo measure durable-faults` runs many.
+
+use std::hash::{BuildHasher as _, RandomState};
+use std::time::Duration;
+
+use flock_faults::{Plan, Store};
+use harness::Postgres;
+
+#[test]
+fn no_answered_call_is_lost_on_sqlite() {
+    prove(Store::Sqlite);
+}
+
+#[test]
+fn no_answered_call_is_lost_on_postgres() {
+    if Postgres::is_installed() {
+        prove(Store::Postgres);
+    }
+}
+
+fn prove(store: Store) {
+    let given = std::env::var("SEED").map(|seed| seed.parse().expect("SEED must be a number"));
+    let seed = given.unwrap_or_else(|_| RandomState::new().hash_one(0) % 1_000_000);
+    println!("{store:?}: repeat with `SEED={seed} cargo test -p flock-faults --test faults`");
+    let program = (env!("CARGO_BIN_EXE_faults-nest").into(), Vec::new());
+    let plan = Plan { program, store, seed, at_least: Duration::ZERO };
+    let verdict = flock_faults::run(&plan, &|fault| println!("{store:?}: {fault}"));
+    let verdict = verdict.unwrap_or_else(|error| panic!("{store:?}: {error:#}"));
+    println!("{store:?}:\n{verdict}");
+    assert!(verdict.is_proven(), "a rule was broken, or too little has happened: see above");
+}
