@@ -32,6 +32,8 @@
 //! - `demand`: the first call to an on-demand bird, and the per-call overhead of idle time-outs and
 //!   nest labels.
 //! - `demand::reminders`: many reminders, while a nest is killed.
+//! - `durable`: durable birds, compared with bare SQL and with other birds.
+//! - `durable::faults`: whether durable birds lose an answered call while nests and stores fail.
 //! - `examples`: a million transfers in the bank example, and the latency that the rate limiter
 //!   example adds.
 //! - `watch` (feature `http`): the cost of metric scrapes, bird searches and the live web page.
@@ -41,6 +43,7 @@ pub mod bulk;
 mod calls;
 mod demand;
 mod deploy;
+mod durable;
 mod examples;
 mod idle;
 mod kill;
@@ -105,6 +108,8 @@ const BENCHES: &[Bench] = &[
     idle::BENCH,
     demand::BENCH,
     demand::reminders::BENCH,
+    durable::BENCH,
+    durable::faults::BENCH,
     examples::BANK,
     examples::LIMITER,
     #[cfg(feature = "http")]
@@ -117,7 +122,9 @@ pub const AS_NEST: &str = "nest-under-test";
 /// Runs this program as a bench's child process, such as a nest or an echo server. `word` is the
 /// program's first argument, and selects the kind of child. Returns `None` if `word` is unknown.
 pub fn play(word: &str) -> Option<anyhow::Result<()>> {
-    calls::play(word).or_else(|| soak::play(word)).or_else(|| demand::nest::play(word))
+    let roles =
+        [calls::play, soak::play, demand::nest::play, durable::nest::play, durable::faults::play];
+    roles.into_iter().find_map(|play| play(word))
 }
 
 /// Starts this many nests on the loopback, each in its own process. Waits until they all see each

@@ -1,0 +1,48 @@
+//! Makes a number of calls, for `cargo measure durable` to count their instructions.
+//!
+//! - `calls`: the scenes `local` and `remote`. This file adds `durable`.
+
+mod calls;
+
+use actix::prelude::*;
+use anyhow::{Context as _, Result};
+use flock_actix::{Bird, Hatching, Stored, bird};
+use serde_bytes::ByteBuf;
+
+use crate::calls::Get;
+
+/// A count, and 1 KiB beside it.
+struct Durable(Stored<(u64, ByteBuf)>);
+
+bird!(Durable as "durable", durable { Get });
+
+impl Actor for Durable {
+    type Context = Context<Self>;
+}
+
+impl Bird for Durable {
+    type Args = ();
+
+    async fn hatch((): (), bird: &Hatching) -> Result<Self> {
+        bird.state_with(1, |_| Ok((0, vec![0; 1024].into()))).map(Self)
+    }
+}
+
+impl Handler<Get> for Durable {
+    type Result = u64;
+
+    fn handle(&mut self, _: Get, _: &mut Context<Self>) -> u64 {
+        self.0.read().0
+    }
+}
+
+#[actix::main]
+async fn main() -> Result<()> {
+    let (scene, count) = calls::arguments()?;
+    if scene != "durable" {
+        return calls::play(&scene, count).await;
+    }
+    let store = std::env::args().nth(3).context("the scene needs a store")?;
+    let flock = calls::nest("host").store(store).species::<Durable>().join().await?;
+    calls::call_locally::<Durable>(&flock, count).await
+}

@@ -1,0 +1,176 @@
+//! What durability costs. Each figure is measured beside its baseline, with the stores' default
+//! settings, which survive a power failure.
+//!
+//! What is measured:
+//!
+//! - `commits`: many birds, one call at a time, and one hot bird.
+//! - `instructions`: reads, and calls to birds that aren't durable.
+//! - `sleepers`: millions of sleeping birds.
+//! - `faults`: the bench `durable-faults`.
+//!
+//! What with:
+//!
+//! - `database`: a temporary store. `bare`: writes its rows without Flock.
+//! - `nest`: a child process that runs the `birds`, and calls them.
+
+mod bare;
+mod birds;
+mod commits;
+mod database;
+pub(super) mod faults;
+mod instructions;
+pub(super) mod nest;
+mod sleepers;
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use flock_faults::Store;
+
+use super::calls::meter::round;
+use super::{Bench, Misuse, Options, Progress, Report};
+
+pub(super) const BENCH: Bench = Bench {
+    name: "durable",
+    what: "durable birds, compared with bare SQL and with other birds; keeps its data in TMPDIR",
+    options: &[
+        ("--only", "many,single,hot,instructions,sleepers"),
+        ("--stores", "sqlite,postgres"),
+        ("--rounds", "5"),
+        ("--seconds", "2"),
+        ("--birds", "4096"),
+        ("--calls", "25600"),
+        ("--sleepers", "10000000"),
+    ],
+    run,
+};
+
+type Part = fn(Store, &Run<'_>, &mut Figures) -> anyhow::Result<()>;
+
+/// The parts that run once for each store.
+const PARTS: [(&str, Part); 4] = [
+    ("many", commits::many),
+    ("single", commits::single),
+    ("hot", commits::hot),
+    ("sleepers", sleepers::measure),
+];
+
+/// The settings of a run.
+struct Run<'a> {
+    rounds: usize,
+    /// How long each side of a comparison runs in a round.
+    span: Duration,
+    birds: u64,
+    calls: u64,
+    sleepers: u64,
+    progress: &'a Progress,
+}
+
+/// The figures so far, with their targets.
+#[derive(Default)]
+struct Figures {
+    /// Begins the text of each further figure.
+    heading: String,
+    rows: Vec<(String, f64, Option<Target>)>,
+}
+
+/// A target as text, and whether it was met.
+type Target = (String, bool);
+
+fn run(options: &Options, progress: &Progress) -> anyhow::Result<Report> {
+    let only: Vec<_> = options.text("--only").split(',').collect();
+    let is_part = |name: &str| name == "instructions" || PARTS.iter().any(|it| it.0 == name);
+    if let Some(unknown) = only.iter().find(|name| !is_part(name)) {
+        return Err(Misuse(format!("--only: unknown part: {unknown}")).into());
+    }
+    let span = Duration::try_from_secs_f64(options.get("--seconds")?)
+        .map_err(|why| Misuse(format!("--seconds: {why}")))?;
+    let run = Run {
+        rounds: options.get::<std::num::NonZero<usize>>("--rounds")?.get(),
+        span,
+        birds: options.get("--birds")?,
+        calls: options.get("--calls")?,
+        sleepers: options.get("--sleepers")?,
+        progress,
+    };
+    let (stores, mut figures) = (stores(options)?, Figures::default());
+    if only.contains(&"instructions") {
+        instructions::measure(&run, &mut figures)?;
+    }
+    for (name, part) in PARTS.into_iter().filter(|(name, _)| only.contains(name)) {
+        for &store in &stores {
+            figures.heading = format!("{}, {name}: ", name_of(store));
+            part(store, &run, &mut figures)?;
+        }
+    }
+    Ok(figures.into_report())
+}
+
+fn stores(options: &Options) -> Result<Vec<Store>, Misuse> {
+    let store = |name| {
+        let known = [Store::Sqlite, Store::Postgres].into_iter().find(|it| name_of(*it) == name);
+        known.ok_or_else(|| Misuse(format!("--stores: unknown store: {name}")))
+    };
+    options.text("--stores").split(',').map(store).collect()
+}
+
+const fn name_of(store: Store) -> &'static str {
+    match store {
+        Store::Sqlite => "sqlite",
+        Store::Postgres => "postgres",
+    }
+}
+
+impl Run<'_> {
+    /// Calls `measure` once for each round.
+    fn repeat<T>(
+        &self,
+        what: &str,
+        mut measure: impl FnMut() -> anyhow::Result<T>,
+    ) -> anyhow::Result<Vec<T>> {
+        let rounds = (1..=self.rounds).map(|round| {
+            self.progress.now(format_args!("{what}round {round} of {}", self.rounds));
+            measure()
+        });
+        rounds.collect()
+    }
+}
+
+impl Figures {
+    fn show(&mut self, what: &str, figure: f64) {
+        self.add(what, figure, None);
+    }
+
+    fn at_least(&mut self, what: &str, figure: f64, least: f64) {
+        self.add(what, figure, Some((format!("≥ {least}"), figure >= least)));
+    }
+
+    fn at_most(&mut self, what: &str, figure: f64, most: f64) {
+        self.add(what, figure, Some((format!("≤ {most}"), figure <= most)));
+    }
+
+    fn add(&mut self, what: &str, figure: f64, target: Option<Target>) {
+        self.rows.push((format!("{}{what}", self.heading), figure, target));
+    }
+
+    fn into_report(self) -> Report {
+        let figures = self.rows.iter().map(|(what, figure, _)| (what, round(*figure)));
+        let mut report = Report::new(&figures.collect::<BTreeMap<_, _>>());
+        for (what, figure, target) in self.rows {
+            let found = match figure >= 1000.0 {
+                true => super::thousands(figure.round() as u64),
+                false => format!("{figure:.3}"),
+            };
+            match target {
+                Some((must, is_met)) => report.promise(what, found, must, is_met),
+                None => report.row(what, found),
+            }
+        }
+        report
+    }
+}
+
+/// The median of one figure over all rounds.
+fn median<T>(rounds: &[T], figure: impl Fn(&T) -> f64) -> f64 {
+    super::calls::meter::median(rounds.iter().map(figure))
+}

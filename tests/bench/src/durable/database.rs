@@ -1,0 +1,56 @@
+//! A temporary store on a real disk.
+
+use std::path::PathBuf;
+use std::process::Command;
+
+use anyhow::{Context as _, Result, ensure};
+use flock_faults::Store;
+use harness::{Postgres, TempDir};
+
+/// Dropping the value removes the data.
+pub(super) struct Database {
+    /// `None` for SQLite.
+    pub(super) server: Option<Postgres>,
+    pub(super) folder: TempDir,
+}
+
+impl Database {
+    pub(super) fn new(store: Store) -> Result<Self> {
+        let folder = TempDir::new()?;
+        let stat = Command::new("stat").args(["-f", "-c", "%T"]).arg(folder.path()).output();
+        let kind = String::from_utf8(stat.context("cannot run `stat`")?.stdout)?;
+        ensure!(
+            !matches!(kind.trim(), "tmpfs" | "ramfs"),
+            "{} is in memory, where a sync costs nothing; set TMPDIR to a folder on a disk",
+            std::env::temp_dir().display()
+        );
+        // The harness turns `fsync` off. With it, all settings for durability are the defaults.
+        let server = (store == Store::Postgres).then(|| Postgres::start_with("fsync = on"));
+        Ok(Self { server: server.transpose()?, folder })
+    }
+
+    pub(super) fn url(&self) -> String {
+        let file = || format!("sqlite:{}", self.file().display());
+        self.server.as_ref().map_or_else(file, Postgres::url)
+    }
+
+    /// The file of an SQLite store.
+    pub(super) fn file(&self) -> PathBuf {
+        self.folder.path().join("birds.db")
+    }
+
+    pub(super) fn execute(&self, sql: &str) -> Result<()> {
+        match &self.server {
+            Some(server) => server.query(sql).map(drop),
+            None => Ok(rusqlite::Connection::open(self.file())?.execute_batch(sql)?),
+        }
+    }
+
+    /// Runs a query whose result is one number.
+    pub(super) fn number(&self, sql: &str) -> Result<i64> {
+        Ok(match &self.server {
+            Some(server) => server.query(sql)?.parse()?,
+            None => rusqlite::Connection::open(self.file())?.query_row(sql, [], |it| it.get(0))?,
+        })
+    }
+}

@@ -1,0 +1,68 @@
+//! Counts the instructions of a call with callgrind, in the program `counted-calls`.
+
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use anyhow::{Context as _, Result, ensure};
+use flock_faults::Store;
+use flock_tests::{Release, cargo};
+
+use super::database::Database;
+use super::{Figures, Run, median};
+
+/// The calls that the program has in flight between two nests. It makes only whole batches.
+const BATCH: u64 = 256;
+
+pub(super) fn measure(run: &Run<'_>, figures: &mut Figures) -> Result<()> {
+    let is_whole = run.calls > 0 && run.calls.is_multiple_of(BATCH);
+    ensure!(is_whole, "--calls must be a multiple of {BATCH}");
+    figures.heading = "instructions: ".into();
+    run.progress.now("building the program, with this version and with 0.1.1");
+    let profile = ["--profile", if cfg!(debug_assertions) { "dev" } else { "release" }];
+    let (current, released) = (build(&profile)?, Release::V0_1_1.counted_calls(&profile)?);
+    let mut count = |what: &str, program: &Path, scene: &str| {
+        let rounds = run.repeat(&format!("{what}, "), || per_call(program, scene, run.calls))?;
+        let instructions = median(&rounds, |it| *it);
+        figures.show(what, instructions);
+        anyhow::Ok(instructions)
+    };
+    let read = count("a local read of a durable bird", &current, "durable")?;
+    let local = count("a local call to another species", &current, "local")?;
+    let old_local = count("a local call in 0.1.1", &released, "local")?;
+    let remote = count("a remote call to another species", &current, "remote")?;
+    let old_remote = count("a remote call in 0.1.1", &released, "remote")?;
+    figures.at_most("a durable read ÷ a call to another species", read / local, 1.1);
+    figures.at_most("a local call to another species ÷ 0.1.1", local / old_local, 1.02);
+    figures.at_most("a remote call to another species ÷ 0.1.1", remote / old_remote, 1.02);
+    Ok(())
+}
+
+/// `cargo measure` builds only `bench`, whose allocator counts and would add instructions.
+fn build(profile: &[&str]) -> Result<PathBuf> {
+    let options = ["--bin", "counted-calls"].iter().chain(profile);
+    cargo::build(Path::new(env!("CARGO_MANIFEST_DIR")), "", options)
+}
+
+/// Runs the program with two numbers of calls. The difference leaves out its start and its end.
+fn per_call(program: &Path, scene: &str, calls: u64) -> Result<f64> {
+    let (short, long) = (total(program, scene, calls)?, total(program, scene, 3 * calls)?);
+    Ok((long - short) / (2 * calls) as f64)
+}
+
+/// The instructions of all threads.
+fn total(program: &Path, scene: &str, calls: u64) -> Result<f64> {
+    let database = Database::new(Store::Sqlite)?;
+    let file = database.folder.path().join("callgrind");
+    // Valgrind runs one thread at a time. Without fair turns, the control thread would starve.
+    let done = Command::new("valgrind")
+        .args(["--tool=callgrind", "--fair-sched=yes", "--quiet"])
+        .arg(format!("--callgrind-out-file={}", file.display()))
+        .arg(program)
+        .args([scene, &calls.to_string(), &database.url()])
+        .output()
+        .context("cannot run `valgrind`")?;
+    ensure!(done.status.success(), "{scene}: {}", String::from_utf8_lossy(&done.stderr));
+    let profile = std::fs::read_to_string(file)?;
+    let total = profile.lines().find_map(|line| line.strip_prefix("totals:"));
+    Ok(total.context("callgrind has written no total")?.trim().parse()?)
+}

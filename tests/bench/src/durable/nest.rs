@@ -1,0 +1,166 @@
+//! A nest in a child process. Its callers run on a thread that isn't the nest's, as the handlers of a
+//! web server do.
+
+use std::ffi::OsString;
+use std::io;
+use std::time::{Duration, Instant};
+
+use anyhow::{Context as _, Result, ensure};
+use flock_actix::{BirdRef, ById, Flock, Hears};
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+use serde_json::json;
+
+use super::birds::{Add, Durable, Get, Sleeper, Volatile};
+use super::database::Database;
+use crate::calls::meter::median;
+use crate::talk::Talk;
+
+const ROLE: &str = "durable-under-test";
+pub(super) const FLOCK: &str = "bench";
+const PATIENCE: Duration = Duration::from_secs(300);
+
+pub(super) struct Nest(Talk);
+
+/// Each caller changes one bird after the other, and waits for each answer. With at least as many
+/// birds as callers, no two callers share a bird, so each call writes a row.
+#[derive(Clone, Copy, Serialize, Deserialize)]
+pub(super) struct Load {
+    pub(super) is_durable: bool,
+    pub(super) birds: u64,
+    pub(super) callers: u64,
+    /// Each caller also goes on until it has called all its birds.
+    pub(super) span: Duration,
+}
+
+/// The result of a [`Load`], or of the same work in bare SQL.
+#[derive(Clone, Copy, Serialize, Deserialize)]
+pub(super) struct Speed {
+    pub(super) done: u64,
+    pub(super) per_second: f64,
+    /// The median time of a call or a commit. Zero for several callers, which read no clock for it.
+    pub(super) p50_ms: f64,
+}
+
+#[derive(Serialize, Deserialize)]
+enum Order {
+    Run(Load),
+    Remind(u64),
+    Wake(Vec<u64>),
+    Leave,
+}
+
+impl Nest {
+    pub(super) fn start(database: &Database) -> Result<Self> {
+        Self::start_under(Vec::new(), database)
+    }
+
+    /// `wrapper` is the beginning of the command line, such as `strace` and its options.
+    pub(super) fn start_under(mut wrapper: Vec<OsString>, database: &Database) -> Result<Self> {
+        wrapper.extend([std::env::current_exe()?.into(), ROLE.into()]);
+        let mut talk = Talk::start(wrapper[0].as_ref(), &wrapper[1..])?;
+        talk.tell(&database.url())?;
+        talk.next_line(PATIENCE).context("the nest didn't start")?;
+        Ok(Self(talk))
+    }
+
+    pub(super) fn pid(&self) -> u32 {
+        self.0.pid()
+    }
+
+    pub(super) fn run(&mut self, load: Load) -> Result<Speed> {
+        self.ask(&Order::Run(load))
+    }
+
+    /// Gives this sleeper the count 1 and a reminder.
+    pub(super) fn remind(&mut self, id: u64) -> Result<()> {
+        self.ask::<u64>(&Order::Remind(id)).map(drop)
+    }
+
+    /// Reads the counts of these sleepers, one at a time. Returns the median time in milliseconds.
+    pub(super) fn wake(&mut self, ids: Vec<u64>) -> Result<f64> {
+        self.ask(&Order::Wake(ids))
+    }
+
+    /// Ends the nest properly, so that the next one doesn't look for it.
+    pub(super) fn leave(mut self) -> Result<()> {
+        self.ask(&Order::Leave)
+    }
+
+    fn ask<T: DeserializeOwned>(&mut self, order: &Order) -> Result<T> {
+        self.0.tell(order)?;
+        self.0.next_json(PATIENCE)
+    }
+}
+
+pub(crate) fn play(word: &str) -> Option<Result<()>> {
+    (word == ROLE).then(serve)
+}
+
+fn serve() -> Result<()> {
+    let (system, mut lines) = (actix::System::new(), io::stdin().lines());
+    let url: String = serde_json::from_str(&lines.next().context("no URL")??)?;
+    let nest = Flock::builder(FLOCK).bind("127.0.0.1:0").store(url);
+    let nest = nest.species::<Durable>().species::<Volatile>().species::<Sleeper>();
+    let flock = system.block_on(nest.join())?;
+    println!("joined");
+    for line in lines {
+        println!("{}", system.block_on(execute(&flock, serde_json::from_str(&line?)?))?);
+    }
+    Ok(())
+}
+
+async fn execute(flock: &Flock, order: Order) -> Result<serde_json::Value> {
+    Ok(match order {
+        Order::Run(load) if load.is_durable => json!(run::<Durable>(flock, load).await?),
+        Order::Run(load) => json!(run::<Volatile>(flock, load).await?),
+        Order::Remind(id) => json!(flock.by_id::<Sleeper>(id)?.send(Add).await?),
+        Order::Wake(ids) => {
+            let mut times = Vec::new();
+            for id in ids {
+                let begun = Instant::now();
+                let count = flock.by_id::<Sleeper>(id)?.send(Get).await?;
+                times.push(begun.elapsed().as_secs_f64() * 1e3);
+                ensure!(count == 1, "sleeper {id} didn't wake from its row");
+            }
+            json!(median(times.into_iter()))
+        }
+        Order::Leave => json!(flock.leave().await.map(drop)?),
+    })
+}
+
+async fn run<B: ById<Args = u64> + Hears<Add>>(flock: &Flock, load: Load) -> Result<Speed> {
+    let birds_of = |caller| {
+        let ids = (caller % load.birds..load.birds).step_by(load.callers as usize);
+        ids.map(|id| flock.by_id::<B>(id)).collect::<Result<Vec<_>, _>>()
+    };
+    let birds = (0..load.callers).map(birds_of).collect::<Result<Vec<_>, _>>()?;
+    let begun = Instant::now();
+    let callers: Vec<_> = birds.into_iter().map(|it| actix::spawn(call(it, begun, load))).collect();
+    let (mut done, mut times) = (0, Vec::new());
+    for caller in callers {
+        let (calls, timed) = caller.await??;
+        done += calls;
+        times.extend(timed);
+    }
+    let per_second = done as f64 / begun.elapsed().as_secs_f64();
+    Ok(Speed { done, per_second, p50_ms: median(times.into_iter()) })
+}
+
+/// Returns the number of calls and, for a single caller, their times in milliseconds.
+async fn call<B: Hears<Add>>(
+    birds: Vec<BirdRef<B>>,
+    begun: Instant,
+    load: Load,
+) -> Result<(u64, Vec<f64>)> {
+    let (mut calls, mut times) = (0, Vec::new());
+    while calls == 0 || begun.elapsed() < load.span {
+        for bird in &birds {
+            let sent = (load.callers == 1).then(Instant::now);
+            bird.send(Add).await?;
+            times.extend(sent.map(|sent| sent.elapsed().as_secs_f64() * 1e3));
+            calls += 1;
+        }
+    }
+    Ok((calls, times))
+}
