@@ -58,9 +58,11 @@
 //!
 //! - A call ends exactly once: with the answer, or with a [`CallError`] that says whether the bird
 //!   may have handled it. A bird never handles a call twice.
-//! - An actor's state is lost when the bird or its nest crashes, and when the bird moves to another
-//!   nest. Then [`Bird::hatch`] builds the actor again. With [`Migrate`] the state moves with the
-//!   bird, and another nest can hold a copy in case the process dies.
+//! - A durable bird keeps its state in a store, and sends no answer before the state that it could
+//!   have seen is committed: see [`Stored`].
+//! - Any other bird loses its state when it or its nest crashes, and when it moves to another nest.
+//!   Then [`Bird::hatch`] builds the actor again. With [`Migrate`] the state moves with the bird,
+//!   and another nest can hold a copy in case the process dies.
 //! - In a network partition each side runs its own instance of each bird, unless a [`Policy`]
 //!   forbids it.
 //!
@@ -70,7 +72,8 @@
 //!
 //! | to | see |
 //! |---|---|
-//! | write an actor | [`Bird`], [`bird!`], [`Migrate`] |
+//! | write an actor | [`Bird`], [`bird!`] |
+//! | keep its state | [`Stored`], [`Builder::store`], [`Migrate`] |
 //! | have one actor per user, device or room | [`ById`], [`OnDemand`], [`Builder::idle_after`], [`Reminders`] |
 //! | choose where birds run | [`Builder::label`], [`Bird::NEST_LABELS`], [`Builder::zone`] |
 //! | start a nest and connect it to others | [`Builder`], [`ClusterKey`] |
