@@ -51,7 +51,7 @@ pub(crate) mod reply;
 pub(crate) mod send;
 pub(crate) mod species;
 pub(crate) mod stats;
-mod stored_names;
+pub(crate) mod stored_names;
 pub(crate) mod unanswered_calls;
 
 use std::collections::VecDeque;

@@ -10,7 +10,7 @@ use crate::api::request::{DEADLINE, Request};
 use crate::bird::Bird;
 use crate::durable::record::Record;
 use crate::durable::storage::{Operation, PATIENCE, Storage};
-use crate::error::RequestError;
+use crate::error::{CallError, RequestError};
 use crate::flock::Flock;
 use crate::store::{ListedBird, Row, Status};
 
@@ -174,8 +174,11 @@ impl Flock {
             (self.core().ok_or(RequestError::Closed)?, self.plane(), name.clone());
         let registered =
             core.inspect(move |nest| nest.find(&wanted)).await.ok_or(RequestError::Closed)?;
-        let species = registered.as_ref().and_then(|bird| plane.species(bird.species));
-        if species.is_some_and(|species| !species.rules.durable) {
+        let view = plane.view();
+        let is_durable = |species| {
+            view.members().iter().flat_map(|it| &it.profile).any(|it| it.is_durable(species))
+        };
+        if registered.as_ref().is_some_and(|bird| !is_durable(bird.species)) {
             return self.stop_registered(name, within).await;
         }
         let row = storage.load_patiently(&name).await.map_err(RequestError::Store)?;
@@ -188,11 +191,8 @@ impl Flock {
             let _ = plane.wake(&name, SpeciesId::of(&species), plane.hlc(), PATIENCE).await;
         }
         let was_running = was_found(self.stop_registered(name.clone(), within).await)?;
-        if storage.mark_stopped(&name, birth).await.map_err(RequestError::Store)? {
-            // A call may have woken the bird just before its row was marked.
-            return was_found(self.stop_registered(name, within).await).map(drop);
-        }
-        was_running.then_some(()).ok_or(RequestError::NoSuchBird)
+        let marked = storage.mark_stopped(&name, birth).await.map_err(RequestError::Store)?;
+        self.finish(&name, was_running, marked, within).await
     }
 
     async fn delete_stored(
@@ -202,11 +202,28 @@ impl Flock {
         within: Duration,
     ) -> Result<(), RequestError> {
         let was_running = was_found(self.stop_registered(name.clone(), within).await)?;
-        if storage.erase(&name).await.map_err(RequestError::Store)? {
-            // A call may have started a bird with the old state just before that was erased.
-            return was_found(self.stop_registered(name, within).await).map(drop);
+        let erased = storage.erase(&name).await.map_err(RequestError::Store)?;
+        self.finish(&name, was_running, erased, within).await
+    }
+
+    /// Completes a stop or a deletion. `replaced` is the species of the row that it has replaced.
+    async fn finish(
+        &self,
+        name: &BirdName,
+        was_running: bool,
+        replaced: Option<String>,
+        within: Duration,
+    ) -> Result<(), RequestError> {
+        let Some(species) = replaced else {
+            return was_running.then_some(()).ok_or(RequestError::NoSuchBird);
+        };
+        // A call may have hatched the bird from the old row just before that was replaced.
+        match self.plane().check_row(name, SpeciesId::of(&species), within).await {
+            Err(CallError::TimedOut | CallError::OutcomeUnknown | CallError::NotStored { .. }) => {
+                Err(RequestError::TimedOut)
+            }
+            _ => Ok(()),
         }
-        was_running.then_some(()).ok_or(RequestError::NoSuchBird)
     }
 
     /// Stops the bird that has this name in the registry.

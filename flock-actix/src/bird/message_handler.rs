@@ -19,9 +19,10 @@ use crate::delivery::due::Retry;
 use crate::delivery::envelope::{Append, CallInfo, EncodedCall, Envelope, TypedMessage};
 use crate::delivery::pending_calls::Completion;
 use crate::delivery::reply::{AnswerTo, Caller};
+use crate::delivery::stored_names::{CHECK, WAKE};
 use crate::delivery::unanswered_calls::LazyInFlight;
 use crate::delivery::{DataPlane, gated_answers};
-use crate::durable::firing::Outcome;
+use crate::durable::firing::{Failure, Outcome};
 use crate::error::CallError;
 use crate::runtime::activity;
 use crate::spans;
@@ -126,7 +127,11 @@ pub(crate) fn run<B: Bird>(
                 let actual = Some(B::SPECIES.into());
                 return call.reply.fail(CallError::WrongSpecies { actual });
             }
-            match B::HANDLERS.iter().find(|handler| handler.id == call.info.message) {
+            let message = match call.info.message {
+                WAKE | CHECK if B::DURABLE => const { MessageId::of("flock.chirp") },
+                message => message,
+            };
+            match B::HANDLERS.iter().find(|handler| handler.id == message) {
                 Some(handler) => (handler.run)(bird, ctx, in_flight, call),
                 None => call.reply.fail(CallError::NotHeard),
             }
@@ -159,9 +164,10 @@ fn fire<B: Hears<M>, M: Wire>(
     Ok(Box::new(move |task| {
         // `unconstrained`, so that a result is seen in the turn in which it appears.
         Pin::new(&mut tokio::task::unconstrained(&mut from)).poll(task).map(|result| {
-            let result = result.map_err(|_| "its handler was interrupted")?;
+            let result =
+                result.map_err(|_| Failure::Unfinished("its handler was interrupted".into()))?;
             match (&result as &dyn Any).downcast_ref::<Result<(), Retry>>() {
-                Some(Err(retry)) => Err(retry.reason().to_owned()),
+                Some(Err(retry)) => Err(Failure::Retry(retry.reason().to_owned())),
                 _ => Ok(()),
             }
         })
@@ -190,6 +196,8 @@ fn handle<B: Hears<M>, M: Wire>(
         return finish(ctx, answer_to, Ok(answer));
     }
     let span = spans::are_on().then(|| traced_response::instrument::<B, M::Result>(&mut response));
+    let saw_undone =
+        turns.and_then(|it| gated_answers::watch_future::<M::Result>(it, &mut response));
     let Some(response) = response else {
         return finish(ctx, answer_to, Err(CallError::Interrupted));
     };
@@ -205,7 +213,13 @@ fn handle<B: Hears<M>, M: Wire>(
         Err(oneshot::error::TryRecvError::Empty) => {
             match (in_flight.get_or_init(Rc::default), gate) {
                 (in_flight, Some((turns, since))) if B::DURABLE => {
-                    gated_answers::follow((in_flight, turns), since, (from, answer_to), span);
+                    gated_answers::follow(
+                        (in_flight, turns),
+                        since,
+                        (from, answer_to),
+                        saw_undone,
+                        span,
+                    );
                 }
                 (in_flight, _) => in_flight.follow(from, answer_to, span),
             }

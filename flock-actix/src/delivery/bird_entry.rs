@@ -110,6 +110,7 @@ struct Rare {
     /// guard exists.
     awake: Arc<()>,
     look_up: LookUp,
+    withdrawals: u32,
 }
 
 /// The state of the search for a bird in the store.
@@ -176,6 +177,21 @@ impl State {
     #[cfg(feature = "http")]
     pub(crate) fn restarts(&self) -> (u32, String) {
         self.rare.as_ref().map(|rare| rare.restarts.clone()).unwrap_or_default()
+    }
+
+    /// Takes messages out of the inbox of a bird that may be running.
+    pub(crate) fn withdraw<R>(&mut self, take: impl FnOnce(&mut Inbox) -> R) -> R {
+        let before = self.inbox.len();
+        let taken = take(&mut self.inbox);
+        if self.inbox.len() < before {
+            self.rare().withdrawals = self.withdrawals().wrapping_add(1);
+        }
+        taken
+    }
+
+    /// A number that changes whenever [`Self::withdraw`] takes a message.
+    pub(crate) fn withdrawals(&self) -> u32 {
+        self.rare.as_ref().map_or(0, |rare| rare.withdrawals)
     }
 
     /// Notes that the bird is being looked up in the store. Returns `false` if it already is.

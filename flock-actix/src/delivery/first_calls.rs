@@ -7,6 +7,7 @@ use flock_proto::{BirdName, FirstCall, Hlc, Input, Local, NestId};
 use crate::delivery::DataPlane;
 use crate::delivery::bird_entry::Entry;
 use crate::delivery::envelope::{CallInfo, Envelope};
+use crate::delivery::stored_names::WAKE;
 use crate::error::CallError;
 use crate::runtime::panics::caught;
 
@@ -19,9 +20,11 @@ impl DataPlane {
     /// Returns an error if the call can't start the bird. That error matters only if the bird turns
     /// out not to exist. The call then fails with it.
     fn first_call(&self, name: &BirdName, info: &CallInfo) -> Result<FirstCall, CallError> {
-        let &CallInfo { species, made, .. } = info;
-        let args =
-            self.species(species).and_then(|it| it.args_of_name).filter(|_| made > NEVER_STARTS);
+        let &CallInfo { species, made, message, .. } = info;
+        let args = self
+            .species(species)
+            .and_then(|it| it.args_of_name)
+            .filter(|_| made > NEVER_STARTS && message != WAKE);
         let args = args.filter(|_| self.view.load().has_profiles()).ok_or(CallError::NoSuchBird)?;
         let args = caught(|| args(name.as_str(), self.format()))
             .map_err(|reason| CallError::NotHatched { reason })?;

@@ -1,11 +1,15 @@
 //! Passes the answers of a durable bird through its gate.
 
+use std::any::Any;
+use std::cell::Cell;
+use std::future::poll_fn;
 use std::pin::Pin;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::task::{Context, Poll, Wake, Waker};
 
+use actix::ResponseFuture;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use tokio::sync::{Notify, oneshot};
@@ -60,16 +64,14 @@ pub(crate) fn follow<R: Serialize + DeserializeOwned + Send + 'static>(
     (in_flight, turns): (&Rc<InFlight>, &Rc<Turns>),
     since: u64,
     (mut answer, answer_to): (oneshot::Receiver<R>, AnswerTo<R>),
+    saw_undone: Option<Rc<Cell<bool>>>,
     span: Option<tracing::Span>,
 ) {
     if let Err(error) = turns.end_turn_of_call() {
         return answer_to.finish(Err(error));
     }
-    let appearance = Arc::new(Appearance {
-        turns: turns.turn_counter().clone(),
-        turn: AtomicU64::new(0),
-        news: Notify::new(),
-    });
+    let news = Arc::new(News::default());
+    let appearance = TurnWaker::new(turns, &Waker::from(news.clone()));
     // `unconstrained` makes the poll register the waker even if the task has used up its budget.
     let waker = Waker::from(appearance.clone());
     let mut unconstrained = tokio::task::unconstrained(&mut answer);
@@ -80,31 +82,75 @@ pub(crate) fn follow<R: Serialize + DeserializeOwned + Send + 'static>(
     actix_rt::spawn(async move {
         let _span = span;
         let sent = async {
-            appearance.news.notified().await;
+            news.0.notified().await;
             answer.try_recv().ok()
         };
         let outcome = flight.answer(sent).await.and_then(|answer| {
             turns.end_turn();
-            turns.check_turn(appearance.turn.load(Ordering::Relaxed)).map(|()| answer)
+            let is_undone = turns.was_dropped(appearance.turn.load(Ordering::Relaxed))
+                || saw_undone.is_some_and(|it| it.get());
+            if is_undone { Err(turns.undone(since)) } else { Ok(answer) }
         });
         pass(&turns, since, answer_to, outcome);
         turns.publish();
     });
 }
 
-/// Notes the turn in which an answer appears.
+/// If `response` is a `ResponseFuture` in an `Option`, returns a flag that is set when a turn that
+/// was undone has woken it.
 ///
-/// The task that passes the answer on runs only after the bird has yielded. By then a panic may
-/// have undone that turn. But the channel's waker runs at once.
-struct Appearance {
-    turns: Arc<AtomicU64>,
-    turn: AtomicU64,
-    news: Notify,
+/// Such a future runs apart from the bird, and outlives the panics of other calls. But a long poll
+/// gets its answer through a channel from another turn, and must share that turn's fate.
+pub(crate) fn watch_future<R: 'static>(
+    turns: &Rc<Turns>,
+    response: &mut dyn Any,
+) -> Option<Rc<Cell<bool>>> {
+    let response = response.downcast_mut::<Option<ResponseFuture<R>>>()?;
+    let (mut future, saw_undone) = (response.take()?, Rc::new(Cell::new(false)));
+    let (turns, flag, mut waker) = (turns.clone(), saw_undone.clone(), None);
+    *response = Some(Box::pin(poll_fn(move |task| {
+        // actix polls the future in a task of its own, whose waker never changes.
+        let waker: &Arc<TurnWaker> =
+            waker.get_or_insert_with(|| TurnWaker::new(&turns, task.waker()));
+        flag.set(flag.get() || turns.was_dropped(waker.turn.load(Ordering::Relaxed)));
+        future.as_mut().poll(&mut Context::from_waker(&Waker::from(waker.clone())))
+    })));
+    Some(saw_undone)
 }
 
-impl Wake for Appearance {
+/// A waker that notes the turn in which it was last woken.
+///
+/// The woken task runs only after the bird has yielded. By then a panic may have undone that turn.
+/// But a channel calls its waker at once.
+struct TurnWaker {
+    turns: Arc<AtomicU64>,
+    turn: AtomicU64,
+    task: Waker,
+}
+
+impl TurnWaker {
+    fn new(turns: &Turns, task: &Waker) -> Arc<Self> {
+        Arc::new(Self {
+            turns: turns.turn_counter().clone(),
+            turn: AtomicU64::new(0),
+            task: task.clone(),
+        })
+    }
+}
+
+impl Wake for TurnWaker {
     fn wake(self: Arc<Self>) {
         self.turn.store(self.turns.load(Ordering::Relaxed), Ordering::Relaxed);
-        self.news.notify_one();
+        self.task.wake_by_ref();
+    }
+}
+
+/// Passes a wake-up on to a task that doesn't exist yet.
+#[derive(Default)]
+struct News(Notify);
+
+impl Wake for News {
+    fn wake(self: Arc<Self>) {
+        self.0.notify_one();
     }
 }

@@ -9,7 +9,7 @@ use flock_proto::{
 };
 
 use crate::delivery::DataPlane;
-use crate::delivery::bird_entry::Phase;
+use crate::delivery::bird_entry::{Inbox, Phase};
 use crate::delivery::envelope::{CallInfo, EncodedCall, Envelope, Payload};
 use crate::delivery::relay::REPORT_WITHIN;
 use crate::delivery::reply::ReplyTo;
@@ -179,8 +179,8 @@ impl DataPlane {
         let step = if self.is_me(head.dest) {
             let mut local = Local::Unknown;
             if let Some(entry) = self.table.find(head.name, hash) {
-                if let Some(call) = entry.with(|state| state.inbox.take_call(head.origin, head.id))
-                {
+                let take = |inbox: &mut Inbox| inbox.take_call(head.origin, head.id);
+                if let Some(call) = entry.with(|state| state.withdraw(take)) {
                     return call.disarm();
                 }
                 // The call isn't in the inbox. If the bird has moved, forward the cancellation.

@@ -16,8 +16,12 @@ use crate::durable::storage::Storage;
 use crate::error::CallError;
 use crate::store::{Row, Status};
 
-/// The wire name of `Chirp`, which every bird accepts.
-pub(crate) const CHIRP: &str = "flock.chirp";
+/// A message that wakes a sleeping durable bird, but never starts one on demand.
+pub(crate) const WAKE: MessageId = MessageId::of("flock.wake");
+
+/// A message that makes a durable bird check its row if it is awake. Like [`WAKE`], it is handled as
+/// a `Chirp`.
+pub(crate) const CHECK: MessageId = MessageId::of("flock.check");
 
 impl DataPlane {
     /// Returns the store in which this call's bird may be asleep, if the call may wake it.
@@ -73,8 +77,27 @@ impl DataPlane {
         made: Hlc,
         within: Duration,
     ) -> Result<(), CallError> {
-        let info = CallInfo { made, ..CallInfo::new(self.me(), species, MessageId::of(CHIRP)) };
-        let body = codec::encode_for(CHIRP, self.format(), &())?.0.to_vec();
+        self.signal(name, CallInfo { made, ..CallInfo::new(self.me(), species, WAKE) }, within)
+            .await
+    }
+
+    /// Makes sure that no instance of a bird runs on a row that has been replaced.
+    pub(crate) async fn check_row(
+        self: &Arc<Self>,
+        name: &BirdName,
+        species: SpeciesId,
+        within: Duration,
+    ) -> Result<(), CallError> {
+        self.signal(name, CallInfo::new(self.me(), species, CHECK), within).await
+    }
+
+    async fn signal(
+        self: &Arc<Self>,
+        name: &BirdName,
+        info: CallInfo,
+        within: Duration,
+    ) -> Result<(), CallError> {
+        let body = codec::encode_for("", self.format(), &())?.0.to_vec();
         self.call_encoded(name.as_str(), info, &body, within).await
     }
 }

@@ -79,6 +79,11 @@ impl InFlight {
         Flight(self.clone())
     }
 
+    /// How many calls are in progress. A reminder counts as one.
+    pub(crate) fn calls(&self) -> u32 {
+        self.count.get()
+    }
+
     /// Whether a call is in progress, or something still has to be merged or committed.
     pub(crate) fn has_work(&self) -> bool {
         self.count.get() > 0

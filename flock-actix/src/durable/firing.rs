@@ -11,8 +11,17 @@ use crate::durable::reminders::{StoredReminder, micros};
 /// A handler that takes longer than this counts as failed, so that the bird's other reminders fire.
 const HANDLE_WITHIN: Duration = Duration::from_secs(600);
 
+/// Why a reminder wasn't handled.
+#[derive(Clone)]
+pub(crate) enum Failure {
+    /// The handler has asked to be tried again.
+    Retry(String),
+    /// The handler couldn't begin, or didn't come to its end.
+    Unfinished(String),
+}
+
 /// Polls for the result of a reminder's handler.
-pub(crate) type Outcome = Box<dyn FnMut(&mut Context<'_>) -> Poll<Result<(), String>>>;
+pub(crate) type Outcome = Box<dyn FnMut(&mut Context<'_>) -> Poll<Result<(), Failure>>>;
 
 pub(super) struct Firing {
     pub(super) reminder: StoredReminder,
@@ -32,12 +41,12 @@ impl Firing {
         Self { reminder, outcome: None, is_advanced: false, is_overruled: false, deadline }
     }
 
-    pub(super) fn poll(&mut self, now: i64) -> Poll<Result<(), String>> {
+    pub(super) fn poll(&mut self, now: i64) -> Poll<Result<(), Failure>> {
         let Some((outcome, task)) = &mut self.outcome else { return Poll::Pending };
         match outcome(&mut Context::from_waker(task)) {
-            Poll::Pending if now >= self.deadline => {
-                Poll::Ready(Err(format!("it took longer than {HANDLE_WITHIN:?}")))
-            }
+            Poll::Pending if now >= self.deadline => Poll::Ready(Err(Failure::Unfinished(
+                format!("it took longer than {HANDLE_WITHIN:?}"),
+            ))),
             polled => polled,
         }
     }

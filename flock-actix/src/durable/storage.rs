@@ -173,12 +173,12 @@ impl Storage {
     }
 
     /// Marks the row of a live bird as stopped, and cancels its reminders. If `birth` is given,
-    /// another bird of the same name is spared. Returns whether this call changed the row.
+    /// another bird of the same name is spared. Returns the species if this call changed the row.
     pub(crate) async fn mark_stopped(
         self: &Arc<Self>,
         name: &BirdName,
         birth: Option<Birth>,
-    ) -> Result<bool, StoreError> {
+    ) -> Result<Option<String>, StoreError> {
         self.replace(name, |row| {
             if row.status != Status::Live {
                 return Ok(None);
@@ -190,8 +190,11 @@ impl Storage {
         .await
     }
 
-    /// Replaces a bird's row with a deletion marker. Returns whether there was anything to delete.
-    pub(crate) async fn erase(self: &Arc<Self>, name: &BirdName) -> Result<bool, StoreError> {
+    /// Replaces a bird's row with a deletion marker. Returns the species, if there was a bird.
+    pub(crate) async fn erase(
+        self: &Arc<Self>,
+        name: &BirdName,
+    ) -> Result<Option<String>, StoreError> {
         self.replace(name, |row| Ok((row.status != Status::Deleted).then(|| Version::deleted(1))))
             .await
     }
@@ -201,14 +204,14 @@ impl Storage {
         self: &Arc<Self>,
         name: &BirdName,
         change: impl Fn(&Row) -> Result<Option<Version>, StoreError>,
-    ) -> Result<bool, StoreError> {
+    ) -> Result<Option<String>, StoreError> {
         loop {
-            let Some(row) = self.load_patiently(name).await? else { return Ok(false) };
-            let Some(version) = change(&row)? else { return Ok(false) };
-            let gate = Gate::new(self.clone(), name.clone(), row.species, Some(row.stamp));
+            let Some(row) = self.load_patiently(name).await? else { return Ok(None) };
+            let Some(version) = change(&row)? else { return Ok(None) };
+            let gate = Gate::new(self.clone(), name.clone(), row.species.clone(), Some(row.stamp));
             gate.publish(Some(version), []);
             if gate.committed(1).await.is_ok() {
-                return Ok(true);
+                return Ok(Some(row.species));
             }
         }
     }

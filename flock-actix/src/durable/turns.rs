@@ -226,7 +226,7 @@ impl Turns {
 
     /// Resolves when the open turn and all earlier ones are committed.
     pub(crate) fn committed(&self) -> impl Future<Output = Result<(), CallError>> + Send + use<> {
-        let (held, committed) = Held::waiter(self.version.get(), 0);
+        let (held, committed) = Held::waiter(self.gate.last_committed(), 0);
         if self.books.borrow().is_hatching {
             let reason = "nothing is committed until `hatch` has returned".into();
             (held.release)(Err(CallError::NotStored { reason }));
@@ -296,16 +296,32 @@ impl Turns {
         &self.count
     }
 
-    /// Fails if an answer that appeared in this turn may show changes that were dropped.
-    pub(crate) fn check_turn(&self, turn: u64) -> Result<(), CallError> {
-        match (self.dropped.get(), self.halt()) {
-            (dropped, _) if dropped.is_none_or(|(first, last)| turn < first || last < turn) => {
-                Ok(())
+    /// Whether this turn may have seen changes that were dropped.
+    pub(crate) fn was_dropped(&self, turn: u64) -> bool {
+        self.dropped.get().is_some_and(|(first, last)| (first..=last).contains(&turn))
+    }
+
+    /// The error for a call whose answer may show dropped changes. `since` is the version before the
+    /// call.
+    pub(crate) fn undone(&self, since: u64) -> CallError {
+        match self.halt() {
+            Some(Halt::NotEncodable { why, .. }) if self.version.get() == since => {
+                CallError::NotEncodable(why)
             }
-            (_, Some(Halt::NotEncodable { why, .. })) => Err(CallError::NotEncodable(why)),
-            (_, Some(_)) => Err(CallError::Interrupted),
-            (_, None) => Err(CallError::Crashed),
+            Some(_) => CallError::Interrupted,
+            None => CallError::Crashed,
         }
+    }
+
+    /// If the last turn couldn't be stored, notes that a call fails because of it, and returns why.
+    #[cold]
+    pub(crate) fn blame_call(&self) -> Option<String> {
+        let Some(Halt::NotEncodable { why, is_reported }) = &mut self.books.borrow_mut().halt
+        else {
+            return None;
+        };
+        *is_reported = true;
+        Some(why.clone())
     }
 
     /// Ends the open turn, and seals its changes. If they can't be stored, the instance halts.
@@ -358,13 +374,10 @@ impl Turns {
     #[inline]
     pub(crate) fn end_turn_of_call(&self) -> Result<(), CallError> {
         self.end_turn();
-        if self.is_halted.get()
-            && let Some(Halt::NotEncodable { why, is_reported }) = &mut self.books.borrow_mut().halt
-        {
-            *is_reported = true;
-            return Err(CallError::NotEncodable(why.clone()));
+        match self.is_halted.get().then(|| self.blame_call()).flatten() {
+            Some(why) => Err(CallError::NotEncodable(why)),
+            None => Ok(()),
         }
-        Ok(())
     }
 
     /// Holds an answer until the newest sealed version is committed.

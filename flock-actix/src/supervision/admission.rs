@@ -1,4 +1,4 @@
-//! Decides when a durable bird may take its next message.
+//! Decides when a durable bird may take its next message, or fire a reminder.
 //!
 //! It may not while too much waits for the store, or while another instance may have superseded it.
 //! In the second case it reads its row first. That check covers the messages that had arrived when
@@ -13,6 +13,8 @@ use flock_proto::Time;
 use tokio::time::{Sleep, sleep};
 
 use crate::delivery::bird_entry::Entry;
+use crate::delivery::envelope::Envelope;
+use crate::delivery::stored_names::CHECK;
 use crate::durable::storage::READ_AGAIN_AFTER;
 use crate::durable::trust::Epoch;
 use crate::durable::turns::Turns;
@@ -27,6 +29,10 @@ pub(super) struct Admission {
     epoch: Option<Epoch>,
     /// How many more messages the last check covers.
     covered: usize,
+    /// The inbox's count of withdrawals when that check began. After another, `covered` is too large.
+    withdrawals: u32,
+    /// Whether a check has succeeded in this poll.
+    is_fresh: bool,
     check: Option<Check>,
     look: Option<Pin<Box<Sleep>>>,
 }
@@ -40,12 +46,13 @@ struct Check {
 
 impl Admission {
     pub(super) const fn new(epoch: Option<Epoch>) -> Self {
-        Self { epoch, covered: 0, check: None, look: None }
+        Self { epoch, covered: 0, withdrawals: 0, is_fresh: false, check: None, look: None }
     }
 
     /// Whether the bird may read its inbox. If not, its task is woken when that may have changed.
     #[inline]
     pub(super) fn is_open(&mut self, turns: &Turns, entry: &Entry, task: &mut Context<'_>) -> bool {
+        self.is_fresh = false;
         (self.check.is_none() && turns.is_committed()) || self.poll(turns, entry, task)
     }
 
@@ -54,12 +61,14 @@ impl Admission {
             && let Poll::Ready(is_own) = check.is_own.as_mut().poll(task)
         {
             match is_own {
-                Ok(true) => (self.epoch, self.covered) = (check.epoch, check.messages),
+                Ok(true) => {
+                    (self.epoch, self.covered, self.is_fresh) = (check.epoch, check.messages, true)
+                }
                 Ok(false) => turns.gate().supersede(),
                 Err(error) => fail_waiting_calls(entry, &error),
             }
             self.check = None;
-            if self.covered == 0 {
+            if !self.is_fresh {
                 task.waker().wake_by_ref();
                 return false;
             }
@@ -84,21 +93,47 @@ impl Admission {
         false
     }
 
-    /// Whether the bird may handle a message that it took from its inbox before `now`.
+    /// Whether the bird may handle this message, which it took from its inbox before `now`.
     #[inline]
-    pub(super) fn admits(&mut self, turns: &Turns, now: Time, is_last: bool) -> bool {
-        if self.covered > 0 {
-            // Messages can leave the inbox in other ways, so an empty inbox ends the count.
-            self.covered = if is_last { 0 } else { self.covered - 1 };
+    pub(super) fn admits(
+        &mut self,
+        turns: &Turns,
+        entry: &Entry,
+        envelope: &Envelope,
+        now: Time,
+    ) -> bool {
+        if self.covered > 0 && self.take_cover(entry) {
             return true;
         }
+        // Flock's own messages are always encoded, so typed ones need no look at their ids.
+        let demands_check =
+            matches!(envelope, Envelope::Encoded(call) if call.info.message == CHECK);
+        !demands_check && self.is_trusted(turns, now)
+    }
+
+    #[cold]
+    fn take_cover(&mut self, entry: &Entry) -> bool {
+        let is_valid = entry.with(|state| state.withdrawals()) == self.withdrawals;
+        self.covered = if is_valid { self.covered - 1 } else { 0 };
+        is_valid
+    }
+
+    /// Whether the bird may fire a reminder. Another instance may have handled or cancelled it.
+    pub(super) fn admits_reminder(&self, turns: &Turns, now: Time) -> bool {
+        self.is_fresh || self.is_trusted(turns, now)
+    }
+
+    #[inline]
+    fn is_trusted(&self, turns: &Turns, now: Time) -> bool {
         self.epoch.is_some() && turns.gate().storage().trust.epoch(now) == self.epoch
     }
 
     /// Begins to check the row for the messages that are in the inbox now.
     #[cold]
     pub(super) fn begin_check(&mut self, turns: &Rc<Turns>, entry: &Entry, task: &Context<'_>) {
-        let (turns, messages) = (turns.clone(), entry.with(|state| state.inbox.len()));
+        let (messages, withdrawals) = entry.with(|state| (state.inbox.len(), state.withdrawals()));
+        (self.covered, self.withdrawals) = (0, withdrawals);
+        let turns = turns.clone();
         let storage = turns.gate().storage().clone();
         let epoch = storage.trust.epoch(storage.now());
         let is_own = Box::pin(async move {

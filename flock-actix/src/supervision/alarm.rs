@@ -15,7 +15,7 @@ use crate::delivery::DataPlane;
 use crate::delivery::due::EncodedDue;
 use crate::delivery::reminders::Reminder;
 use crate::delivery::unanswered_calls::InFlight;
-use crate::durable::firing::Outcome;
+use crate::durable::firing::{Failure, Outcome};
 use crate::durable::reminders::StoredReminder;
 use crate::durable::turns::Turns;
 use crate::error::CallError;
@@ -65,7 +65,7 @@ pub(super) fn handle<B: Bird>(
             let _in_progress = &flight;
             outcome(task)
         }),
-        Err(why) => Box::new(move |_| Poll::Ready(Err(why.clone()))),
+        Err(why) => Box::new(move |_| Poll::Ready(Err(Failure::Unfinished(why.clone())))),
     }
 }
 

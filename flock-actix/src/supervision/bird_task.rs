@@ -269,11 +269,11 @@ impl Restarter {
     /// Reads the row of a durable bird for its next instance.
     async fn load<B: Bird>(&mut self, species: Option<&Species>) -> Result<(), InstanceEnd> {
         let no_store = || InstanceEnd::NotHatched("this nest has no store".into());
-        let (is_first, args) = (self.is_first_hatch(), self.args.clone());
+        let (why, is_first, args) = (self.why, self.is_first_hatch(), self.args.clone());
         let read = self.stored::<B>().ok_or_else(no_store)?.read(is_first);
         let row = self.unless_ended(read).await??;
         let (stored, species) = self.stored_mut().zip(species).ok_or_else(no_store)?;
-        stored.open(species, row, &args, is_first)
+        stored.open(species, row, &args, (why, is_first))
     }
 
     /// Waits for a hatch that has begun, and starts the instance.
@@ -480,15 +480,18 @@ impl Restarter {
     /// Returns how the instance ended, which the nest's core may change meanwhile.
     async fn finish_commits<B: Bird>(&mut self, mut end: InstanceEnd) -> InstanceEnd {
         let Some(last_commit) = self.stored::<B>().map(StoredBird::last_commit) else { return end };
-        if matches!(end, InstanceEnd::Crashed(_) | InstanceEnd::Outdated) {
+        if matches!(end, InstanceEnd::Crashed(_) | InstanceEnd::Outdated | InstanceEnd::Itself) {
             self.entry().with(|state| state.enter(Phase::Hatching));
             end = self.unless_ended(last_commit).await.err().unwrap_or(end);
         }
-        if let Some(stored) = self.stored_mut() {
-            stored.drain().await;
-            stored.report_halt();
+        let Some(stored) = self.stored_mut() else { return end };
+        stored.drain().await;
+        stored.report_halt();
+        match end {
+            // The bird has stopped itself on old state. The store has refused that, like any change.
+            InstanceEnd::Itself if stored.has_lost_changes() => InstanceEnd::Outdated,
+            end => end,
         }
-        end
     }
 
     /// Counts a crash and waits for the backoff. Returns an error if the bird must not hatch again:
@@ -546,10 +549,14 @@ impl Restarter {
         );
         let running = RunningBird::of::<B>(self.entry());
         let (ended, state) = instance.wind_down(running, self.plane(), !is_final).await;
+        let is_stored = self.loaded::<B>().is_some_and(Loaded::may_have_row);
         match ended {
             // The bird was about to move, but stopped itself first. So there is nothing left to
             // move.
-            Some(Ok(())) if matches!(end, InstanceEnd::Departed(_)) => return InstanceEnd::Itself,
+            // The stop of a stored bird counts only once it is committed, so its next nest decides.
+            Some(Ok(())) if matches!(end, InstanceEnd::Departed(_)) && !is_stored => {
+                return InstanceEnd::Itself;
+            }
             Some(Err(Fault::Panic(reason))) => _ = self.record_crash(reason),
             Some(Ok(()) | Err(Fault::Outdated)) | None => {}
         }

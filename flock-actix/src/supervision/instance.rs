@@ -108,6 +108,12 @@ impl<B: Bird> Instance<B> {
             Poll::Ready(Ok(())) => running.run(|| turns.end_stopped()),
             Poll::Ready(Err(_)) => turns.close(),
         }
+        if turns.is_halted()
+            && self.in_flight.get().is_some_and(|it| it.calls() > turns.is_firing().into())
+        {
+            // The turn may be a later one of a call in progress, which fails now.
+            turns.blame_call();
+        }
         match turns.halt() {
             Some(halt) if !matches!(polled, Poll::Ready(Err(_))) => {
                 Poll::Ready(self.halt(halt, running, cx))

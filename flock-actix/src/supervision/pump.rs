@@ -118,6 +118,10 @@ impl Pump {
         }
         if alarm.is_due(turns, task) && !ctx.waiting() && self.entry.phase() == Phase::Running {
             let (plane, in_flight) = (&self.entry.home, self.in_flight.get_or_init(Rc::default));
+            if !admission.admits_reminder(turns, plane.now()) {
+                self.may_have_waited = true;
+                return admission.begin_check(turns, &self.entry, task);
+            }
             turns.fire(task.waker(), |due| alarm::handle(due, (bird, ctx), plane, in_flight));
             self.idle.iter_mut().for_each(|idle| idle.quiet_ticks = 0);
         }
@@ -135,15 +139,9 @@ impl Pump {
     /// Returns the message if a durable bird may handle it now. Otherwise it goes back to the inbox
     /// until the bird has checked its row.
     #[inline]
-    fn admit(
-        &mut self,
-        envelope: Envelope,
-        more: bool,
-        now: Time,
-        task: &TaskContext<'_>,
-    ) -> Option<Envelope> {
+    fn admit(&mut self, envelope: Envelope, now: Time, task: &TaskContext<'_>) -> Option<Envelope> {
         let Durable { turns, admission, .. } = self.durable.as_deref_mut()?;
-        if admission.admits(turns, now, !more) {
+        if admission.admits(turns, &self.entry, &envelope, now) {
             return Some(envelope);
         }
         self.entry.put_back(envelope).into_iter().for_each(|it| it.fail(CallError::Leaving));
@@ -182,7 +180,7 @@ impl Pump {
             let envelope = if B::DURABLE {
                 // The process may have been paused since the last message, so each needs the time.
                 let now = *now.insert(self.entry.home.now());
-                let Some(admitted) = self.admit(envelope, more, now, task) else { return };
+                let Some(admitted) = self.admit(envelope, now, task) else { return };
                 admitted
             } else {
                 envelope

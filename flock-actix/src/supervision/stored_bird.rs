@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
-use flock_proto::{EndWhy, Event, Origin, SpeciesId};
+use flock_proto::{EndWhy, Event, Origin, SpeciesId, Why};
 use tokio::time::{Instant, sleep};
 
 use crate::bird::HatchWhy;
@@ -14,6 +14,7 @@ use crate::codec::Format;
 use crate::delivery::bird_entry::Entry;
 use crate::delivery::effects::{InstanceEnd, fail_all};
 use crate::delivery::species::Species;
+use crate::delivery::stored_names::WAKE;
 use crate::durable::gate::Gate;
 use crate::durable::record::{Birth, Record, State};
 use crate::durable::reminders::ReminderList;
@@ -52,7 +53,7 @@ pub(super) struct Loaded {
 }
 
 impl Loaded {
-    fn may_have_row(&self) -> bool {
+    pub(super) fn may_have_row(&self) -> bool {
         self.has_row || self.turns.version() > 0
     }
 }
@@ -103,7 +104,7 @@ impl StoredBird {
         species: &Species,
         (row, epoch): (Option<Row>, Option<Epoch>),
         args: &Bytes,
-        is_first_hatch: bool,
+        (why, is_first_hatch): (Why, bool),
     ) -> Result<(), InstanceEnd> {
         let stamp = row.as_ref().map(|row| row.stamp);
         let row = row.filter(|row| row.status != Status::Deleted);
@@ -121,7 +122,10 @@ impl StoredBird {
         let old = row.map(|row| Record::decode(&row.record)).transpose();
         let mut record = match old.map_err(InstanceEnd::NotHatched)? {
             Some(record) if has_row => self.check_stored(record, species)?,
-            stopped => self.new_record(stopped, species, args, is_first_hatch)?,
+            stopped => {
+                self.check_new(species, stamp.is_some(), (why, is_first_hatch))?;
+                self.new_record(stopped, species, args, is_first_hatch)?
+            }
         };
         if stamp.is_some() {
             self.snapshot = None;
@@ -165,6 +169,35 @@ impl StoredBird {
         }
     }
 
+    /// Checks that a name without a live row may get a new bird. The registry's record can outlast a
+    /// stop or a deletion, for example beyond a partition. `has_ended` says whether the store knows
+    /// of one. Without any row, an older record is from before the species became durable.
+    fn check_new(
+        &self,
+        species: &Species,
+        has_ended: bool,
+        (why, is_first_hatch): (Why, bool),
+    ) -> Result<(), InstanceEnd> {
+        if self.origin.request.is_some() {
+            let is_gone = !is_first_hatch && (has_ended || self.had_row);
+            return if is_gone { Err(InstanceEnd::Itself) } else { Ok(()) };
+        }
+        // A wake-up was meant for the bird that has ended. Only a call starts a new one.
+        let (wake_ups, is_called) = self.entry.with(|state| {
+            (state.inbox.take_if(|it| it.info().message == WAKE), !state.inbox.is_empty())
+        });
+        let is_only_woken = !wake_ups.is_empty() && !is_called;
+        fail_all(wake_ups, &CallError::NoSuchBird);
+        let is_left_over = self.had_row
+            || !self.origin.labels.is_empty()
+            || (has_ended && matches!(why, Why::Move | Why::NestLost));
+        // The next call then makes a record of its own, which the old stop can't remove.
+        match is_only_woken || is_left_over {
+            true => Err(InstanceEnd::Displaced(SpeciesId::of(species.name))),
+            false => Ok(()),
+        }
+    }
+
     /// Makes the record of a bird whose name has no live row.
     fn new_record(
         &self,
@@ -177,34 +210,19 @@ impl StoredBird {
             true => InstanceEnd::NoSuchThing("it was stopped before it hatched".into()),
             false => InstanceEnd::Itself,
         };
-        let (birth, args, labels) = match self.origin.request {
-            Some(key) => {
-                // The registry's record can outlast a stop, for example beyond a partition. Without
-                // any row, this is a bird from before its species became durable.
-                let birth = Birth::Start(key);
-                let was_stopped =
-                    stopped.as_ref().is_some_and(|it| it.birth == birth || !is_first_hatch);
-                if was_stopped || (self.had_row && !is_first_hatch) {
-                    return Err(gone());
-                }
-                (birth, args.clone(), self.origin.labels.clone())
+        let (birth, args) = match self.origin.request.map(Birth::Start) {
+            Some(birth) if stopped.as_ref().is_some_and(|it| it.birth == birth) => {
+                return Err(gone());
             }
+            Some(birth) => (birth, args.clone()),
             None => {
                 let args_of_name = species.args_of_name.ok_or_else(gone)?;
                 let args = caught(|| args_of_name(self.entry.name.as_str(), Format::Extended));
                 let args = args.map_err(InstanceEnd::NotHatched)?.ok_or_else(gone)?;
-                if self.had_row || !self.origin.labels.is_empty() {
-                    // The registry's record belongs to a bird that has been stopped elsewhere. The
-                    // new bird needs a record of its own, which that stop can't remove.
-                    return Err(InstanceEnd::Displaced(SpeciesId::of(species.name)));
-                }
-                (
-                    Birth::Call(self.storage.random()),
-                    args.map_err(InstanceEnd::NotHatched)?,
-                    Vec::new(),
-                )
+                (Birth::Call(self.storage.random()), args.map_err(InstanceEnd::NotHatched)?)
             }
         };
+        let labels = self.origin.labels.clone();
         let state = stopped.and_then(|stopped| stopped.state);
         Ok(Record { birth, args, labels, reminders: ReminderList::default(), state })
     }
@@ -234,6 +252,11 @@ impl StoredBird {
                 let _ = committed.await;
             }
         }
+    }
+
+    /// Whether the store has refused a change of the last instance, or the instance has given it up.
+    pub(super) fn has_lost_changes(&self) -> bool {
+        self.instance.as_ref().is_some_and(|it| !it.turns.is_committed())
     }
 
     /// Reports why the last instance ended, if it was for the store's sake.
@@ -304,6 +327,6 @@ impl StoredBird {
 /// Fails the calls in the inbox of a bird that can't take them because its store fails. Casts go on
 /// waiting, as nobody would learn of their loss.
 pub(super) fn fail_waiting_calls(entry: &Entry, error: &StoreError) {
-    let calls = entry.with(|state| state.inbox.take_if(|envelope| envelope.info().is_call));
+    let calls = entry.with(|state| state.withdraw(|inbox| inbox.take_if(|it| it.info().is_call)));
     fail_all(calls, &CallError::NotStored { reason: error.to_string() });
 }

@@ -179,6 +179,14 @@ impl Bench {
         self.nest(nest).by_id::<List>(id).unwrap()
     }
 
+    /// Cuts two nests off from each other, and waits until each has declared the other dead.
+    pub(crate) async fn partition(&self) {
+        self.flock.partition(&[0], &[1]);
+        for nest in self.flock.nests() {
+            eventually(async || nest.nests().await.len() == 1).await;
+        }
+    }
+
     /// Waits until the registry is empty on all nests.
     pub(crate) async fn all_asleep(&self) {
         for nest in self.flock.nests() {

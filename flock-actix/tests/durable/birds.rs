@@ -7,6 +7,7 @@ use flock_actix::{
     Bird, ById, Due, Gone, Hatching, Reminder, Reminders, Retry, Schedule, Stored, bird,
 };
 use serde::{Deserialize, Serialize};
+use tokio::sync::oneshot;
 
 use crate::bench::Diary;
 
@@ -15,6 +16,7 @@ pub(crate) struct List {
     numbers: Stored<Vec<u64>>,
     diary: Diary,
     reminders: Reminders,
+    pollers: Vec<oneshot::Sender<Vec<u64>>>,
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -22,6 +24,8 @@ pub(crate) enum Step {
     Push(u64),
     /// Appends this many large numbers.
     Grow(usize),
+    /// Answers the long polls.
+    Announce,
     Panic,
     Stop,
     Delete,
@@ -60,6 +64,8 @@ messages! {
     InTwoTurns(pub(crate) Vec<Step>, pub(crate) Vec<Step>);
     /// Runs the steps of two turns in an `AtomicResponse`.
     Atomically(pub(crate) Vec<Step>, pub(crate) Vec<Step>);
+    /// Waits for `Step::Announce`.
+    LongPoll();
     /// Pushes a number, and notes when it is committed, all within an `AtomicResponse`.
     PushAndConfirm(pub(crate) u64);
     /// Sets a reminder through the handle that birds in memory use, and lists the reminders.
@@ -67,7 +73,7 @@ messages! {
 }
 
 bird!(List as "list", durable {
-    Do, DoThenWait, InTwoTurns, Atomically, PushAndConfirm, RemindByHandle, Reminder, Due<Job>
+    Do, DoThenWait, InTwoTurns, Atomically, LongPoll, PushAndConfirm, RemindByHandle, Reminder, Due<Job>
 });
 
 impl ById for List {
@@ -80,7 +86,7 @@ impl Bird for List {
     async fn hatch(id: u64, bird: &Hatching) -> anyhow::Result<Self> {
         let diary = bird.data::<Diary>()?.clone();
         diary.note(format!("hatch {id} {:?}", bird.why()));
-        Ok(Self { numbers: bird.state()?, diary, reminders: bird.reminders() })
+        Ok(Self { numbers: bird.state()?, diary, reminders: bird.reminders(), pollers: Vec::new() })
     }
 }
 
@@ -95,6 +101,9 @@ impl List {
             match step {
                 Step::Push(number) => self.numbers.write().push(number),
                 Step::Grow(count) => self.numbers.write().extend(vec![u64::MAX; count]),
+                Step::Announce => {
+                    self.pollers.drain(..).for_each(|it| drop(it.send(self.numbers.read().clone())))
+                }
                 Step::Panic => panic!("on purpose"),
                 Step::Stop => ctx.stop(),
                 Step::Delete => self.numbers.delete(),
@@ -172,6 +181,20 @@ impl Handler<Atomically> for List {
     }
 }
 
+impl Handler<LongPoll> for List {
+    type Result = ResponseFuture<Vec<u64>>;
+
+    fn handle(&mut self, _: LongPoll, _: &mut Context<Self>) -> Self::Result {
+        let (poller, announced) = oneshot::channel();
+        self.pollers.push(poller);
+        let diary = self.diary.clone();
+        Box::pin(async move {
+            diary.note("polls");
+            announced.await.unwrap()
+        })
+    }
+}
+
 impl Handler<PushAndConfirm> for List {
     type Result = AtomicResponse<Self, Vec<u64>>;
 
@@ -211,6 +234,9 @@ impl Handler<Reminder> for List {
     fn handle(&mut self, reminder: Reminder, _: &mut Context<Self>) {
         self.numbers.write().push(reminder.name.parse().unwrap());
         self.diary.note(format!("fired {}", reminder.name));
+        if reminder.name == "666" {
+            self.numbers.delete();
+        }
         let is_first_time = self.diary.lines("fired 13").len() == 1;
         assert!(reminder.name != "13" || !is_first_time, "this reminder panics once");
     }

@@ -88,3 +88,18 @@ async fn birds_get_a_row_with_their_state_when_they_move_and_never_run_without_i
     }
     assert_eq!(sum, (names.len() + answered) as u64);
 }
+
+#[actix::test]
+async fn a_started_bird_that_sleeps_through_the_deploy_keeps_its_name_and_arguments() {
+    let old = Flock::builder("test").name("old").species::<OldVault>().idle_after::<OldVault>(SOON);
+    let old = old.join().await.unwrap();
+    old.start::<OldVault>("vault", "ada".into()).await.unwrap();
+    eventually(async || old.local_birds().await.is_empty()).await;
+    let new = Flock::builder("test").name("new").store(Valve::default()).data(Diary::default());
+    let new = new.species::<Vault>().idle_after::<Vault>(SOON).form_after(PATIENCE);
+    let new = new.seeds(old.address().map(|it| it.to_string())).join().await.unwrap();
+    old.leave().await.unwrap();
+    eventually(async || new.count().await == 0).await;
+    let answer = new.bird::<Vault>("vault").unwrap().send(Deposit(0)).deadline(PATIENCE).await;
+    assert_eq!(answer.map(|(owner, ..)| owner).as_deref(), Ok("ada"));
+}

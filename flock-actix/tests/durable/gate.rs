@@ -159,7 +159,26 @@ async fn a_change_that_makes_the_state_too_large_is_undone_and_never_grounds_the
             "{refused:?}"
         );
     }
-    let late = list.send(InTwoTurns(vec![], vec![Grow(200)])).deadline(PATIENCE).await;
-    assert!(matches!(late, Err(CallError::NotEncodable(_))), "{late:?}");
-    assert_eq!(push(&list, 3).await, Ok(vec![1, 3]));
+    for _ in 0..10 {
+        let late = list.send(InTwoTurns(vec![], vec![Grow(200)])).deadline(PATIENCE).await;
+        assert!(matches!(late, Err(CallError::NotEncodable(_))), "{late:?}");
+    }
+    let half = list.send(InTwoTurns(vec![Push(3)], vec![Grow(200)])).deadline(PATIENCE).await;
+    assert_eq!(half, Err(CallError::Interrupted), "its first turn is stored");
+    assert_eq!(read(&list).await, [1, 3]);
+}
+
+#[actix::test]
+async fn a_long_poll_shares_the_fate_of_the_turn_that_answers_it() {
+    let bench = Bench::new(1).await;
+    let list = bench.list(0, 1);
+    let poll = list.send(LongPoll()).deadline(PATIENCE).at_once();
+    bench.diary.has("polls", 1).await;
+    run(&list, [Push(1), Announce]).await.unwrap();
+    assert_eq!(poll.await, Ok(vec![1]));
+
+    let poll = list.send(LongPoll()).deadline(PATIENCE).at_once();
+    bench.diary.has("polls", 2).await;
+    run(&list, [Push(2), Announce, Panic]).await.unwrap_err();
+    assert_eq!(poll.await, Err(CallError::Crashed));
 }

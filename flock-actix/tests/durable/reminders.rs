@@ -119,3 +119,21 @@ async fn the_handle_of_birds_in_memory_stores_the_reminders_of_a_durable_bird() 
     clock.set_ahead(2 * HOUR);
     bench.diary.has("fired 1", 1).await;
 }
+
+#[actix::test]
+async fn a_wake_up_that_comes_too_late_does_not_start_a_deleted_bird_on_demand() {
+    let bench = Bench::new(1).await;
+    run(&bench.list(0, 1), [Remind(666, Duration::from_millis(300))]).await.unwrap();
+    // While the deletion waits, the row is due, and the nest keeps sending wake-ups.
+    bench.store.set(Commits::Wait);
+    bench.diary.has("fired", 1).await;
+    eventually(async || {
+        bench.nest(0).metrics().await.contains("queue=\"inbox\"} 1\n")
+            || bench.store.row("list-1").await.is_some_and(|it| it.wake_at.is_none())
+    })
+    .await;
+    bench.store.set(Commits::Pass);
+    bench.all_asleep().await;
+    read(&bench.list(0, 2)).await;
+    assert_eq!(bench.diary.lines("hatch"), ["hatch 1 Start", "hatch 2 Start"]);
+}

@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use flock_actix::store::Status;
+use flock_actix::testing::TestClock;
 use flock_actix::{CallError, Event};
 
 use crate::bench::*;
@@ -62,10 +64,7 @@ async fn both_sides_of_a_partition_and_the_healed_flock_read_and_write_one_histo
     for id in 0..8 {
         push(&bench.list(0, id), 0).await.unwrap();
     }
-    bench.flock.partition(&[0], &[1]);
-    for nest in bench.flock.nests() {
-        eventually(async || nest.nests().await.len() == 1).await;
-    }
+    bench.partition().await;
     for number in 1..=4 {
         let (writer, reader) = (number as usize % 2, (number as usize + 1) % 2);
         history.push(number);
@@ -88,10 +87,7 @@ async fn both_sides_of_a_partition_and_the_healed_flock_read_and_write_one_histo
 #[actix::test]
 async fn of_two_starts_of_one_name_on_both_sides_of_a_partition_one_succeeds() {
     let bench = Bench::new(2).await;
-    bench.flock.partition(&[0], &[1]);
-    for nest in bench.flock.nests() {
-        eventually(async || nest.nests().await.len() == 1).await;
-    }
+    bench.partition().await;
     let start = |nest, owner: &str| {
         bench.nest(nest).start::<Vault>("vault", owner.into()).deadline(PATIENCE)
     };
@@ -108,4 +104,50 @@ async fn of_two_starts_of_one_name_on_both_sides_of_a_partition_one_succeeds() {
     let vault = bench.nest(0).bird::<Vault>("vault").unwrap();
     let (owner, sum, _) = vault.send(Deposit(0)).deadline(PATIENCE).await.unwrap();
     assert_eq!((owner.as_str(), sum), (winner, 2));
+}
+
+#[actix::test]
+async fn a_stop_or_a_deletion_on_top_of_an_old_version_is_refused_like_any_change() {
+    let bench = Bench::new(1).await;
+    for (id, step) in [(1, Stop), (2, Delete)] {
+        let (list, name) = (bench.list(0, id), format!("list-{id}"));
+        run(&list, [Push(1), Remind(9, PATIENCE)]).await.unwrap();
+        bench.store.overwrite(bench.store.row(&name).await.unwrap()).await;
+        let rivals = bench.store.row(&name).await;
+        assert!(matches!(run(&list, [step]).await, Err(CallError::NotStored { .. })));
+        assert_eq!(read(&list).await, [1]);
+        assert_eq!(bench.store.row(&name).await, rivals);
+    }
+}
+
+#[actix::test]
+async fn an_instance_that_is_cut_off_does_not_fire_a_reminder_that_its_rival_has_cancelled() {
+    let clock = TestClock::default();
+    let shared = clock.clone();
+    let bench = Bench::with(2, move |nest| nest.clock(&shared)).await;
+    let home = bench.nest(0).nest_for::<List>("list-1", &[]).unwrap();
+    let home = usize::from(home.as_str() == "nest-1");
+    let hour = Duration::from_secs(3600);
+    run(&bench.list(home, 1), [Remind(1, hour), Remind(2, hour)]).await.unwrap();
+    bench.partition().await;
+    run(&bench.list(1 - home, 1), [Cancel(1)]).await.unwrap();
+    clock.set_ahead(2 * hour);
+    bench.diary.has("fired 2", 1).await;
+    eventually(async || run(&bench.list(home, 1), []).await == Ok(vec![2])).await;
+    assert_eq!(bench.diary.lines("fired 1"), [""; 0]);
+}
+
+#[actix::test]
+async fn a_record_that_outlasts_a_deletion_does_not_bring_the_bird_back() {
+    let bench = Bench::new(2).await;
+    bench.nest(0).start::<Vault>("vault", "ada".into()).await.unwrap();
+    let home = bench.nest(0).nest_for::<Vault>("vault", &[]).unwrap();
+    let home = usize::from(home.as_str() == "nest-1");
+    // The other nest keeps the record, and hatches the bird when it has given up on its home.
+    let mut marker = bench.store.row("vault").await.unwrap();
+    (marker.status, marker.record) = (Status::Deleted, Default::default());
+    bench.store.overwrite(marker).await;
+    bench.partition().await;
+    eventually(async || bench.nest(1 - home).count().await == 0).await;
+    assert_eq!(bench.store.row("vault").await.unwrap().status, Status::Deleted);
 }

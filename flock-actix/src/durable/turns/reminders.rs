@@ -5,7 +5,7 @@ use std::task::{Poll, Waker};
 
 use flock_proto::{BirdName, Event};
 
-use crate::durable::firing::{Firing, Outcome};
+use crate::durable::firing::{Failure, Firing, Outcome};
 use crate::durable::gate::Held;
 use crate::durable::reminders::{ReminderList, StoredReminder, Wish};
 use crate::durable::turns::{Books, Turns};
@@ -48,6 +48,10 @@ impl Turns {
             drop(answer.send(verdict.map_err(|_| RequestError::NoSuchBird).and(list)));
         });
         self.change(|books| books.open.waiters.push(Held { since: 0, needs: 0, release }));
+    }
+
+    pub(crate) fn is_firing(&self) -> bool {
+        self.books.borrow().firing.is_some()
     }
 
     /// When the bird must next look at its reminders, in microseconds since 1970.
@@ -96,7 +100,9 @@ impl Turns {
                     books.put_reminder(&reminder.name, reminder.next(now));
                 }
             }
-            Err(why) => {
+            // Its changes are committed without it, so another firing would repeat them.
+            Err(Failure::Unfinished(_)) if is_advanced => {}
+            Err(Failure::Retry(why) | Failure::Unfinished(why)) => {
                 if !is_overruled {
                     books.put_reminder(&reminder.name, Some(reminder.again(now)));
                 }

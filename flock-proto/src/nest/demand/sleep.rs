@@ -78,8 +78,13 @@ impl Nest {
         {
             return Some(Why::Wake);
         }
-        let is_recreated =
-            record.token == ON_DEMAND || self.me.hosting.rules(record.species).durable;
+        let is_durable = self.me.hosting.rules(record.species).durable;
+        if is_durable && record.token != ON_DEMAND && !self.demand.asleep.contains_key(name) {
+            // A started bird has a row for certain only once it has run here. It may have been
+            // asleep since before its species became durable.
+            return Some(Why::Wake);
+        }
+        let is_recreated = record.token == ON_DEMAND || is_durable;
         if is_recreated && (!self.has_reminders(name) || planted(Bug::IdleDeletes)) {
             if self.may_remove_sleepers() && !self.keeps_off_plain_hosts(record) {
                 self.demand.asleep.remove(name);
