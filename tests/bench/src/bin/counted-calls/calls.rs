@@ -1,6 +1,6 @@
 //! Calls to a bird that isn't durable. `tests/released` compiles this file for version 0.1.1, too.
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use actix::prelude::*;
 use anyhow::{Context as _, Result, bail};
@@ -79,18 +79,26 @@ async fn call_remotely(host: &Flock, calls: u64) -> Result<()> {
     start::<Counter>(host).await?;
     let seed = host.address().context("the nest has no address")?.to_string();
     // With the weight 0, the caller's nest takes no birds.
-    let caller = nest("caller").weight(0).seeds([seed]).join_only().join().await?;
+    let caller = nest("caller").weight(0).seeds([seed]).form_after(PATIENCE).join().await?;
     let bird = caller.bird::<Counter>("bird")?;
     on_worker(&caller, async move || {
+        // Valgrind translates code when it first runs. That can take long enough to break the link.
+        let begun = Instant::now();
+        while call_in_a_batch(&bird).await.is_err() && begun.elapsed() < PATIENCE {}
         for _ in 0..calls / BATCH {
-            let send = |_| bird.send(Get).deadline(PATIENCE).at_once();
-            for reply in (0..BATCH).map(send).collect::<Vec<_>>() {
-                reply.await?;
-            }
+            call_in_a_batch(&bird).await?;
         }
         Ok(())
     })
     .await
+}
+
+async fn call_in_a_batch(bird: &BirdRef<Counter>) -> Result<()> {
+    let send = |_| bird.send(Get).deadline(PATIENCE).at_once();
+    for reply in (0..BATCH).map(send).collect::<Vec<_>>() {
+        reply.await?;
+    }
+    Ok(())
 }
 
 async fn start<B: Bird<Args = ()>>(flock: &Flock) -> Result<BirdRef<B>> {
