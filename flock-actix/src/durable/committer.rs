@@ -1,7 +1,8 @@
 //! Commits the changes of many birds together (group commit), and repeats failed commits.
 //!
 //! There is no timer. The birds that change during one commit make the next batch, and each is
-//! written as it is when that batch begins.
+//! written as it is when that batch begins. A full batch doesn't wait for that commit: it takes a
+//! second lane, so that the store has work while the nest releases answers.
 
 use std::collections::{HashSet, VecDeque};
 use std::sync::atomic::Ordering;
@@ -27,7 +28,26 @@ const LAST_PAUSE: Duration = Duration::from_millis(250);
 #[derive(Default)]
 pub(super) struct Committer {
     queue: Mutex<Queue>,
-    news: Notify,
+    /// Wakes each [`Lane`].
+    news: [Notify; 2],
+}
+
+#[derive(Clone, Copy)]
+pub(super) enum Lane {
+    AnyBatch,
+    FullBatch,
+}
+
+impl Lane {
+    pub(super) const ALL: [Self; 2] = [Self::AnyBatch, Self::FullBatch];
+
+    /// How many gates must wait before this lane commits.
+    const fn min_rows(self) -> usize {
+        match self {
+            Self::AnyBatch => 1,
+            Self::FullBatch => MAX_ROWS,
+        }
+    }
 }
 
 /// The gates that have something to commit. Each is here at most once, which bounds the queue.
@@ -57,9 +77,9 @@ impl Committer {
             return gate.abandon();
         }
         queue.gates.push_back(gate);
-        if queue.gates.len() == 1 {
+        if let Some(lane) = Lane::ALL.into_iter().find(|it| it.min_rows() == queue.gates.len()) {
             drop(queue);
-            self.news.notify_one();
+            self.news[lane as usize].notify_one();
         }
     }
 
@@ -71,14 +91,14 @@ impl Committer {
     pub(super) fn close(&self) -> Abandoned {
         let closed = Queue { gates: VecDeque::new(), is_closed: true };
         let queue = std::mem::replace(&mut *lock(&self.queue), closed);
-        self.news.notify_one();
+        self.news.iter().for_each(Notify::notify_one);
         Abandoned(queue.gates.into())
     }
 
-    pub(super) async fn run(storage: Arc<Storage>) {
+    pub(super) async fn run(storage: Arc<Storage>, lane: Lane) {
         let (mut max_rows, mut pause) = (MAX_ROWS, FIRST_PAUSE);
         while let Some(mut batch) =
-            storage.committer.next_batch(max_rows, pause > FIRST_PAUSE).await
+            storage.committer.next_batch(lane, max_rows, pause > FIRST_PAUSE).await
         {
             match commit(&storage, &batch.writes).await {
                 Ok(accepted) => {
@@ -102,16 +122,17 @@ impl Committer {
 
     /// Waits for something to commit. While commits fail, returns an empty batch instead of waiting,
     /// so that the nest notices the end of the outage even if its birds have given up.
-    async fn next_batch(&self, max_rows: usize, is_failing: bool) -> Option<Batch> {
+    async fn next_batch(&self, lane: Lane, max_rows: usize, is_failing: bool) -> Option<Batch> {
         loop {
             let (mut batch, mut bytes, mut later) = (Batch::default(), 0, Vec::new());
             let mut gates: VecDeque<_> = {
                 let mut queue = lock(&self.queue);
-                let count = queue.gates.len().min(max_rows);
+                let is_ready = is_failing || queue.gates.len() >= lane.min_rows();
+                let count = if is_ready { queue.gates.len().min(max_rows) } else { 0 };
                 (!queue.is_closed).then(|| queue.gates.drain(..count).collect())?
             };
             if gates.is_empty() && !is_failing {
-                self.news.notified().await;
+                self.news[lane as usize].notified().await;
                 continue;
             }
             let mut names = HashSet::with_capacity(gates.len());
@@ -128,6 +149,7 @@ impl Committer {
             if !later.is_empty() {
                 let mut queue = lock(&self.queue);
                 later.into_iter().rev().for_each(|gate| queue.gates.push_front(gate));
+                self.news[Lane::AnyBatch as usize].notify_one();
             }
             if !batch.writes.is_empty() || (is_failing && self.len() == 0) {
                 return Some(batch);

@@ -10,7 +10,7 @@ use std::time::Duration;
 use flock_proto::{BirdName, Event, Histogram, Time};
 use tokio::time::{sleep, timeout};
 
-use crate::durable::committer::{Abandoned, Committer};
+use crate::durable::committer::{Abandoned, Committer, Lane};
 use crate::durable::gate::{Gate, Version};
 use crate::durable::loader::Loader;
 pub(crate) use crate::durable::outage::Operation;
@@ -84,7 +84,9 @@ impl Storage {
 
     /// Starts the tasks that commit and load. They end with the thread, or after [`Self::close`].
     pub(crate) fn start(self: &Arc<Self>, commits_on: &Executor, loads_on: &Executor) {
-        commits_on.spawn(Committer::run(self.clone()));
+        for lane in Lane::ALL {
+            commits_on.spawn(Committer::run(self.clone(), lane));
+        }
         loads_on.spawn(Loader::run(self.clone()));
     }
 
