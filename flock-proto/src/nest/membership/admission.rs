@@ -49,7 +49,7 @@ impl Nest {
         durable.iter().any(ignored).then_some(Exclusion::MixedReleases)
     }
 
-    /// The peers that may run this species without a store, including admitted ones that are joining.
+    /// The peers that may run this species without a store. Admitted joining nests count, too.
     pub(crate) fn plain_hosts(&self, species: SpeciesId) -> impl Iterator<Item = NestId> {
         let is_in = |card: &&Card| {
             self.is_up(card) || (!card.left && self.membership.admitted.contains(&card.id))
