@@ -170,6 +170,7 @@ async fn a_fence_guards_a_store_through_moves_crashes_kills_and_partitions() {
     // Add a nest, so that some birds move to it.
     flock.start_nest("nest-2").await;
     flock.agree().await;
+    flock.eventually(PATIENCE, || async { !flock.nest(2).local_birds().await.is_empty() }).await;
     flock.one_life_each(BIRDS, PATIENCE).await;
     let moved: Vec<String> =
         flock.nest(2).local_birds().await.iter().map(ToString::to_string).collect();
