@@ -25,7 +25,11 @@ fn flock(durable: &[bool]) -> Direct {
 }
 
 fn add(flock: &mut Direct, is_durable: bool) -> usize {
-    flock.add(Duration::ZERO, |me, _| is_durable.then(|| make_durable(me)).unwrap_or_default())
+    flock.add(Duration::ZERO, |me, _| {
+        if is_durable {
+            make_durable(me)
+        }
+    })
 }
 
 fn start_on(flock: &mut Direct, at: usize) -> BirdName {

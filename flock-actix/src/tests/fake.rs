@@ -155,6 +155,7 @@ fn plane(me: NestId, nests: &[NestId], net: &Arc<MemNet>, settings: Settings) ->
         args_of_name: None,
         idle_after: None,
         reminder: None,
+        message_of_type: |_| None,
         rules: Default::default(),
         has_checkpoints: false,
         message: |_| None,

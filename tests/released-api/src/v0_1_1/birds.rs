@@ -98,7 +98,7 @@ fn hatching(bird: &Hatching, room: &mut Room) {
     let _: fn(&Awake) -> KeepAwake = Awake::keep;
     let _: fn(&BirdRef<Deaf>, Duration) -> KeepAwake = BirdRef::keep_awake;
     let _: fn(&str) -> Option<u64> = <Room as OnDemand>::args;
-    let _: ResponseFuture<anyhow::Result<()>> = <Room as Bird>::before_idle_end(room);
+    let _saved: ResponseFuture<anyhow::Result<()>> = <Room as Bird>::before_idle_end(room);
     let _: &'static [&'static str] = <Deaf as Bird>::NEST_LABELS;
     let _: fn(&SnapshotError) -> Result<u32, SnapshotError> = SnapshotError::read::<u32>;
     const SPREAD: Standby = Standby::WHEN_ASKED.spread();
