@@ -193,7 +193,15 @@ fn handle<B: Hears<M>, M: Wire>(
     };
     let mut response = Some(activity::handling(B::ID, || B::handle(bird, message, ctx)));
     if let Some(answer) = ready_answer::<M, _>(&mut response) {
-        return finish(ctx, answer_to, Ok(answer));
+        return match turns {
+            Some(turns) if !turns.is_quiet() || !turns.is_committed() || ctx.state().stopping() => {
+                finish(ctx, answer_to, Ok(answer));
+            }
+            _ => {
+                turns.inspect(|turns| turns.end_quiet_turn(false));
+                answer_to.finish(Ok(answer));
+            }
+        };
     }
     let span = spans::are_on().then(|| traced_response::instrument::<B, M::Result>(&mut response));
     let saw_undone =

@@ -244,8 +244,21 @@ impl Turns {
         self.read_news();
     }
 
-    /// Call this after a poll of the actor that didn't panic.
+    /// Whether the open turn has changed nothing, and nothing waits for the gate. Such a turn needs
+    /// only [`Self::end_quiet_turn`].
     #[inline]
+    pub(crate) fn is_quiet(&self) -> bool {
+        !(self.is_dirty.get() | self.is_halted.get() | self.has_unpublished.get())
+    }
+
+    /// The short way for reads. `is_last` says whether the poll of the actor ends, too.
+    #[inline]
+    pub(crate) fn end_quiet_turn(&self, is_last: bool) {
+        self.is_polled.set(!is_last);
+        self.next_turn();
+    }
+
+    /// Call this after a poll of the actor that didn't panic.
     pub(crate) fn end_poll(&self) {
         self.end_turn();
         self.publish();

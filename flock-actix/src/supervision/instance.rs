@@ -103,6 +103,21 @@ impl<B: Bird> Instance<B> {
     ) -> Poll<Ended> {
         turns.begin_poll();
         let polled = if turns.is_halted() { Poll::Pending } else { self.poll_actor(running, cx) };
+        if polled.is_pending() && turns.is_quiet() {
+            turns.end_quiet_turn(true);
+            return Poll::Pending;
+        }
+        self.end_poll(turns, polled, running, cx)
+    }
+
+    #[inline(never)]
+    fn end_poll(
+        &mut self,
+        turns: &Turns,
+        polled: Poll<Ended>,
+        running: RunningBird,
+        cx: &mut TaskContext<'_>,
+    ) -> Poll<Ended> {
         match &polled {
             Poll::Pending => running.run(|| turns.end_poll()),
             Poll::Ready(Ok(())) => running.run(|| turns.end_stopped()),
