@@ -62,6 +62,8 @@ impl Pace {
             match plane.wake(&name, species, seen, WAKE_WITHIN).await {
                 // The bird was stopped meanwhile, or another nest takes over the wake-up.
                 Ok(()) | Err(CallError::NoSuchBird | CallError::Leaving) => {}
+                // An outage of the store is reported once, not for each bird.
+                Err(CallError::NotStored { .. }) => {}
                 // The row is unchanged, so a later pass repeats the wake-up.
                 Err(error) => {
                     plane.nest.event(Event::NotWoken { bird: name, why: error.to_string() })

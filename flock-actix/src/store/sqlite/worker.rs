@@ -172,13 +172,16 @@ impl Ticket<'_> {
 
     fn give_up(&self) -> StoreError {
         let has_begun = !self.take_back();
-        let slow = format!("the disk didn't answer within {OPERATION_LIMIT:?}");
+        let slow = format!(
+            "there was no answer within {OPERATION_LIMIT:?}. The disk is slow, or another program \
+             has a transaction open"
+        );
         if has_begun && self.shared.role == Role::Writer {
             StoreError::new(StoreErrorKind::OutcomeUnknown, slow)
         } else if lock(&self.shared.queue).waits_for_lock {
             StoreError::unavailable(format!(
                 "another nest has held its lock for {OPERATION_LIMIT:?}. If that nest's process \
-                 is frozen, resume it or kill it"
+                 is frozen, resume it or kill it. If another program has a transaction open, end it"
             ))
         } else {
             StoreError::unavailable(slow)
