@@ -44,6 +44,9 @@ enum Do {
 
 static BLOCKED: AtomicBool = AtomicBool::new(false);
 
+/// Held by each test that uses [`BLOCKED`], so that no test releases another one's thread.
+static BLOCKING: tokio::sync::Mutex<()> = tokio::sync::Mutex::const_new(());
+
 fn block() {
     while BLOCKED.load(Ordering::SeqCst) {
         std::thread::sleep(Duration::from_millis(5));
@@ -165,6 +168,7 @@ impl Handler<Dropped> for Meddler {
 
 #[tokio::test]
 async fn calls_that_fail_are_not_dropped_on_the_control_thread() {
+    let _turn = BLOCKING.lock().await;
     let flock = Flock::builder("zoo").species::<Meddler>().local().await.expect("up");
     let nobody = flock.bird::<Meddler>("nobody").expect("a name");
     assert_eq!(nobody.send(Dropped).await, Err(CallError::NoSuchBird));
@@ -182,6 +186,7 @@ async fn calls_that_fail_are_not_dropped_on_the_control_thread() {
 
 #[tokio::test]
 async fn a_service_that_blocks_its_thread_blocks_neither_membership_nor_requests() {
+    let _turn = BLOCKING.lock().await;
     let flock = TestFlock::with(2, |nest| nest.species::<Meddler>().workers(1)).await;
     let (_, bird) = start_on::<Meddler>(&flock, 0, || ()).await;
     let mut events = flock.nest(1).events();
@@ -232,7 +237,10 @@ async fn a_nest_is_shut_down_if_a_bird_stops_the_system() {
 
 #[tokio::test]
 async fn a_warning_names_the_code_that_blocks_a_thread() {
+    let _turn = BLOCKING.lock().await;
     let log = Warnings::install();
+    let earlier = log.lines().len();
+    let lines = || log.lines().split_off(earlier);
     let flock = Flock::builder("zoo").species::<Meddler>().local().await.expect("up");
     let robin = flock.start::<Meddler>("robin", ()).await.expect("it starts");
     let wren = flock.start::<Meddler>("wren", ()).await.expect("it starts");
@@ -249,21 +257,21 @@ async fn a_warning_names_the_code_that_blocks_a_thread() {
         // Twenty calls are blocked. They must not cause twenty warnings.
         let calls: Vec<_> =
             (0..20).map(|_| wren.send(Do::Nothing).deadline(PATIENCE).at_once()).collect();
-        let warnings = || log.lines().iter().filter(|line| line.contains(named)).count();
+        let warnings = || lines().iter().filter(|line| line.contains(named)).count();
         let warned = tokio::time::timeout(PATIENCE, async {
             while warnings() < 2 {
                 tokio::time::sleep(Duration::from_millis(20)).await;
             }
         });
-        assert!(warned.await.is_ok(), "{named}: {:#?}", log.lines());
+        assert!(warned.await.is_ok(), "{named}: {:#?}", lines());
         BLOCKED.store(false, Ordering::SeqCst);
         for call in calls {
             assert_eq!(call.await, Ok(()));
         }
         // This call is answered only when the thread runs again.
         assert_eq!(wren.send(Do::Nothing).deadline(PATIENCE).await, Ok(()));
-        let others = log.lines().iter().filter(|line| line.contains("has blocked")).count();
-        assert!(warnings() <= 3, "{:#?}", log.lines());
-        assert!(others <= 9, "no other code is named: {:#?}", log.lines());
+        let others = lines().iter().filter(|line| line.contains("has blocked")).count();
+        assert!(warnings() <= 3, "{:#?}", lines());
+        assert!(others <= 9, "no other code is named: {:#?}", lines());
     }
 }
