@@ -11,6 +11,18 @@ const SOON: Duration = Duration::from_secs(10);
 /// A freeze of this length is enough for the other nests to declare the frozen nest dead.
 const LONG: Duration = Duration::from_secs(12);
 
+/// Waits until the process has stopped. Its threads go on answering until one of them has taken the
+/// signal.
+fn freeze(nest: &Nest) {
+    nest.signal("STOP");
+    let mut ps = std::process::Command::new("ps");
+    ps.args(["-o", "stat=", "-p", &nest.pid().to_string()]);
+    eventually(SOON, || {
+        let state = ps.output().expect("cannot run `ps`").stdout;
+        if state.trim_ascii().starts_with(b"T") { Ok(()) } else { Err("the nest still runs") }
+    });
+}
+
 #[test]
 fn a_nest_that_is_frozen_for_a_second_loses_no_bird() {
     let birds = names(200);
@@ -19,7 +31,7 @@ fn a_nest_that_is_frozen_for_a_second_loses_no_bird() {
     let homes = nests.one_life_each(&birds, SOON);
     let frozen = nests.nest("nest-2");
 
-    frozen.signal("STOP");
+    freeze(frozen);
     throughout(Duration::from_secs(1), || {
         // Skip the frozen nest, which can't answer. Its birds can't change while it is frozen.
         let awake = census([nests.nest("nest-0"), nests.nest("nest-1")]);
@@ -49,7 +61,7 @@ fn a_nest_that_is_frozen_for_five_seconds_is_suspected_but_keeps_its_birds() {
         seen.into_iter().find(|seen| seen.name == "nest-2")
     };
 
-    frozen.signal("STOP");
+    freeze(frozen);
     let stopped = Instant::now();
     let suspected = eventually(Duration::from_secs(4), || {
         let suspects = |by: &&Nest| seen(by).is_some_and(|seen| seen.suspected);
@@ -76,7 +88,7 @@ fn a_nest_that_is_frozen_for_long_is_declared_dead_and_merged_after_it_resumes()
     let homes = nests.one_life_each(&birds, SOON);
     let (frozen, awake) = (nests.nest("nest-2"), [nests.nest("nest-0"), nests.nest("nest-1")]);
 
-    frozen.signal("STOP");
+    freeze(frozen);
     let stopped = Instant::now();
     nests.answer_to(awake, &birds, LONG);
     println!("all answer again after {:?}", stopped.elapsed());
