@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use flock_proto::wire::Frame;
-use flock_proto::{BirdName, Exclusion, Input, Me, NestState, SpeciesRules, Why};
+use flock_proto::{BirdName, Exclusion, Features, Input, Me, NestState, SpeciesRules, Why};
 
 use crate::direct::{Direct, SPECIES};
 
@@ -143,4 +143,23 @@ fn a_flock_of_plain_hosts_does_not_merge_with_one_that_has_none() {
     flock.feed(stranger, Input::Hints(vec!["0".into()]));
     flock.pass(20 * SECOND);
     assert_eq!((flock.nest(0).view().members().len(), flock.excluded.len()), (1, 1));
+}
+
+#[test]
+fn a_nest_whose_card_comes_before_its_profile_is_admitted() {
+    let mut flock = flock(&[true]);
+    let late = add(&mut flock, true);
+    flock.meet(late, 0);
+    while flock.bring_one_but(|frame| matches!(frame, Frame::Knows(_) | Frame::Profile(_))) {}
+    assert!(!flock.wire.is_empty() && flock.excluded.is_empty(), "{:?}", flock.excluded);
+    flock.come_up();
+}
+
+#[test]
+fn a_nest_that_never_sends_a_profile_is_excluded() {
+    let mut flock = flock(&[true]);
+    let old = flock.add(Duration::ZERO, |_, config| config.features = Features::NONE);
+    flock.pass(5 * SECOND);
+    assert_eq!(flock.excluded, [((0, old), Exclusion::OldHost)].into());
+    assert_eq!(flock.nest(old).view().my_state(), Some(NestState::Joining));
 }

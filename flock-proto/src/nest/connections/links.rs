@@ -10,7 +10,7 @@ use crate::collections::nest_map::without;
 use crate::nest::Nest;
 use crate::nest::connections::Connections;
 use crate::nest::connections::pings::Pings;
-use crate::wire::{Frame, Probe, Probed};
+use crate::wire::{Card, Frame, Probe, Probed};
 use crate::{Config, DialFailure, Effect, NestId, NestName, NestState, Peer, Time};
 
 /// An open control link.
@@ -21,6 +21,8 @@ pub(crate) struct Link {
     pub(crate) last_sent: Time,
     /// When this nest last sent the metadata of all nests to the peer.
     pub(crate) cards_at: Option<Time>,
+    /// The peer's card and its arrival time, if it came without a profile and would be refused.
+    pub(crate) unjudged: Option<Box<(Card, Time)>>,
     pub(super) pings: Pings,
 }
 
@@ -86,6 +88,7 @@ impl Nest {
             last_received: self.now,
             last_sent: self.now,
             cards_at: None,
+            unjudged: None,
             pings: Pings::default(),
         };
         self.connections.links.insert(id, link);
@@ -287,6 +290,7 @@ impl Nest {
         self.forget_late_requests();
         self.ask_missing_seals();
         self.repeat_over_relays();
+        self.judge_peers_without_profile();
         self.send_held_to_joiners();
         self.forget_aftermath();
     }

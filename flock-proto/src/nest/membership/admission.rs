@@ -4,13 +4,20 @@
 //! A peer is judged once, when it introduces itself. If the flock has durable species, only a peer
 //! that was admitted gets `Held`, without which it can't come up.
 
+use std::time::Duration;
+
 use crate::placement::plain_hosts::{Host, exclusion, ignores_needs};
 use crate::wire::Card;
 use crate::{Effect, Exclusion, Nest, NestId, NestState, SpeciesId};
 
+/// A peer counts as version 0.1.0 if no profile follows its card within this time. The card can come
+/// first: when two nests dial each other, the greeting may be lost with the link that is closed, and
+/// is repeated only after other frames have taken the new one.
+const PROFILE_WITHIN: Duration = Duration::from_secs(2);
+
 impl Nest {
-    /// Judges the nest that published `card`, and excludes it if necessary. Its profile must have
-    /// arrived, if it has one. Returns whether the nest is admitted.
+    /// Judges the nest that published `card`, and excludes it if necessary. Returns whether the nest
+    /// is admitted.
     pub(crate) fn admit(&mut self, card: &Card) -> bool {
         let peer = card.id;
         if self.membership.admitted.contains(&peer) {
@@ -25,6 +32,14 @@ impl Nest {
             rules.sleeps || rules.on_demand
         };
         if judges && let Some(why) = exclusion(&self.hosts_up(), self.host(card), sleeps) {
+            if self.profile_of(peer).is_none()
+                && let Some(link) = self.connections.link_mut(peer)
+                && let (_, since) =
+                    &**link.unjudged.get_or_insert_with(|| Box::new((card.clone(), self.now)))
+                && self.now < *since + PROFILE_WITHIN
+            {
+                return false;
+            }
             self.out.push(Effect::Exclude { peer, why });
             self.on_link_closed(peer);
             return false;
@@ -34,6 +49,19 @@ impl Nest {
             self.send_held(peer);
         }
         true
+    }
+
+    /// Judges again the peers whose profile was missing.
+    pub(crate) fn judge_peers_without_profile(&mut self) {
+        for peer in self.connections.linked().collect::<Vec<_>>() {
+            let unjudged = self.connections.link_mut(peer).and_then(|link| link.unjudged.clone());
+            if let Some(unjudged) = unjudged
+                && self.admit(&unjudged.0)
+                && let Some(link) = self.connections.link_mut(peer)
+            {
+                link.unjudged = None;
+            }
+        }
     }
 
     /// Whether this joining nest must wait for `Held` until it has been admitted.
