@@ -7,7 +7,7 @@
 use std::time::Duration;
 
 use crate::placement::plain_hosts::{Host, exclusion, ignores_needs};
-use crate::wire::Card;
+use crate::wire::{Card, Roster};
 use crate::{Effect, Exclusion, Nest, NestId, NestState, SpeciesId};
 
 /// A peer counts as version 0.1.0 if no profile follows its card within this time. The card can come
@@ -51,12 +51,13 @@ impl Nest {
         true
     }
 
-    /// Judges again the peers whose profile was missing.
+    /// Takes up again the cards that came without a profile.
     pub(crate) fn judge_peers_without_profile(&mut self) {
         for peer in self.connections.linked().collect::<Vec<_>>() {
             let unjudged = self.connections.link_mut(peer).and_then(|link| link.unjudged.clone());
-            if let Some(unjudged) = unjudged
-                && self.admit(&unjudged.0)
+            let Some(unjudged) = unjudged else { continue };
+            self.on_roster(peer, Roster { cards: vec![unjudged.0] });
+            if self.membership.admitted.contains(&peer)
                 && let Some(link) = self.connections.link_mut(peer)
             {
                 link.unjudged = None;
