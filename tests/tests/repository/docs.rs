@@ -18,15 +18,15 @@ fn pages() -> Vec<PathBuf> {
     files_below(vec![root()], ".md")
 }
 
-/// Finds all files under `folders` whose names end with `ending`. Skips `target` and hidden
-/// folders.
+/// Finds all files under `folders` whose names end with `ending`. Skips `target`,
+/// `node_modules` and hidden folders.
 fn files_below(mut folders: Vec<PathBuf>, ending: &str) -> Vec<PathBuf> {
     let mut files = Vec::new();
     while let Some(folder) = folders.pop() {
         for entry in fs::read_dir(folder).expect("a folder") {
             let path = entry.expect("an entry").path();
             let name = path.file_name().unwrap_or_default().to_string_lossy().into_owned();
-            if name.starts_with('.') || name == "target" {
+            if name.starts_with('.') || name == "target" || name == "node_modules" {
                 continue;
             }
             if path.is_dir() {
