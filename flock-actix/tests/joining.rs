@@ -1,9 +1,10 @@
 //! A nest that fails to join must not look healthy. The reason must appear in the result of `join`
 //! or in the log.
 
-use std::io::{Read as _, Write as _};
+use std::io::{self, Read as _, Write as _};
 use std::net::{SocketAddr, TcpListener, TcpStream};
 use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
 use crate::common::*;
@@ -183,6 +184,34 @@ async fn a_load_balancer_works_as_a_seed_even_if_it_leads_back_to_the_nest_at_fi
     let nest = nest.join().await.expect("up");
     sees(&nest, 2).await;
     sees(&first, 2).await;
+}
+
+#[tokio::test]
+async fn a_nest_waits_for_the_name_of_its_seed_and_says_so_instead_of_founding_a_flock() {
+    let first = lone("shop").join().await.expect("up");
+    let record = Arc::new(OnceLock::new());
+    let cached = record.clone();
+    let resolver = move |_: &str| cached.get().cloned().ok_or(io::Error::other("no such name"));
+    let nest = Flock::builder("shop").species::<Counter>().seeds([EVERYWHERE]).resolver(resolver);
+    let mut events = nest.events();
+    let joining = tokio::spawn(nest.join());
+    let alone = |event: &Event| matches!(event, Event::Alone { .. }).then(|| event.to_string());
+    let told = until(&mut events, alone).await;
+    assert!(told.contains("waits up to 40s") && told.contains("no such name"), "{told}");
+    record.set(first.address().into_iter().collect::<Vec<_>>()).expect("it is set once");
+    let nest = joining.await.expect("no panic").expect("up");
+    assert_eq!(nest.nests().await.len(), 2);
+}
+
+#[tokio::test]
+async fn form_after_also_limits_the_wait_for_the_name_of_a_seed() {
+    let nest = Flock::builder("shop").seeds([EVERYWHERE]).form_after(Duration::ZERO);
+    let nest = nest.resolver(|_: &str| Err(io::Error::other("no such name")));
+    let mut events = nest.events();
+    let _nest = nest.join().await.expect("up");
+    let alone = |event: &Event| matches!(event, Event::Alone { .. }).then(|| event.to_string());
+    let told = until(&mut events, alone).await;
+    assert!(told.contains("has founded a flock"), "{told}");
 }
 
 #[tokio::test]

@@ -62,6 +62,10 @@ const MAX_SNAPSHOT_BYTES: usize = 4 << 20;
 /// its former peers are dialling it once a second, and the wait lets them get through.
 const LISTEN_TIME: Duration = Duration::from_millis(1500);
 
+/// How long a nest waits for the host name of a seed to resolve, unless `form_after` is set. The DNS
+/// of a Kubernetes cluster remembers a failed look-up for 30 s.
+const RESOLVE_TIME: Duration = Duration::from_secs(40);
+
 /// The upper limit of [`Builder::drain_timeout`].
 const MAX_DRAIN_TIMEOUT: Duration = Duration::from_secs(365 * 24 * 60 * 60);
 
@@ -150,7 +154,7 @@ impl Builder {
             keys: None,
             #[cfg(feature = "tls")]
             tls: None,
-            config: Config::default(),
+            config: Config { resolve_for: RESOLVE_TIME, ..Config::default() },
             settings: Settings::default(),
             clock_ahead: Duration::ZERO,
             clock_error: Arc::default(),
@@ -264,9 +268,10 @@ impl Builder {
     }
 
     /// Sets how long [`join`](Self::join) looks for an existing flock before it founds a new one.
-    /// Default: 2 s.
+    /// Default: 2 s, and up to 40 s while the host name of a seed doesn't resolve.
     pub const fn form_after(mut self, wait: Duration) -> Self {
         self.config.form_after = wait;
+        self.config.resolve_for = wait;
         self
     }
 

@@ -93,7 +93,7 @@ pub(crate) async fn resolve(
 }
 
 /// Resolves `host:port` to the addresses that may be dialled. The name is resolved for each dial,
-/// because its addresses may change.
+/// because its addresses may change. `NotFound` means that the name didn't resolve.
 pub(crate) async fn find(
     host: &Host,
     address: &str,
@@ -101,12 +101,16 @@ pub(crate) async fn find(
     patience: Duration,
 ) -> io::Result<Vec<SocketAddr>> {
     let found = resolve(host, address, patience).await;
-    let failed = |e| io::Error::other(format!("the address can't be resolved: {e}"));
+    let failed = |e| unresolved(format!("the address can't be resolved: {e}"));
     allowed(found.map_err(failed)?, loopback_only)
 }
 
+fn unresolved(why: String) -> io::Error {
+    io::Error::new(io::ErrorKind::NotFound, why)
+}
+
 fn allowed(mut found: Vec<SocketAddr>, loopback_only: bool) -> io::Result<Vec<SocketAddr>> {
-    let first = found.first().ok_or_else(|| io::Error::other("the name has no address"))?.ip();
+    let first = found.first().ok_or_else(|| unresolved("the name has no address".into()))?.ip();
     found.retain(|at| !loopback_only || at.ip().is_loopback());
     if found.is_empty() {
         return Err(io::Error::other(format!(

@@ -42,6 +42,7 @@ impl DialFailed {
         use HandshakeError::{Distrusted, Mismatch, Refused};
         match self {
             Self::Network(e) if e.kind() == io::ErrorKind::ConnectionRefused => DialFailure::Closed,
+            Self::Network(e) if e.kind() == io::ErrorKind::NotFound => DialFailure::Unresolved,
             Self::Handshake(Mismatch(_) | Refused(_) | Distrusted(_)) => DialFailure::Barred,
             Self::Unfit(_) => DialFailure::Barred,
             Self::Network(_) | Self::Handshake(_) => DialFailure::Other,
@@ -66,6 +67,8 @@ impl DialFailed {
             DialFailure::Excluded
         } else if kinds().any(|how| how == DialFailure::Barred) {
             DialFailure::Barred
+        } else if kinds().any(|how| how == DialFailure::Unresolved) {
+            DialFailure::Unresolved
         } else if others.all(|how| how == DialFailure::Closed) {
             DialFailure::Closed
         } else {

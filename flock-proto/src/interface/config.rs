@@ -67,6 +67,9 @@ pub enum Rebalancing {
 pub struct Config {
     /// How long a nest looks for an existing flock before it forms one alone.
     pub form_after: Duration,
+    /// Replaces [`form_after`](Self::form_after) while the host name of a seed hasn't resolved. A
+    /// resolver may remember a failed look-up long after the seed has come up.
+    pub resolve_for: Duration,
     /// How long a nest without seeds waits before it forms a flock alone. The wait lets a restarted
     /// nest rejoin its previous flock, whose members dial its address once a second.
     pub listen_for: Duration,
@@ -278,6 +281,7 @@ impl Default for Config {
     fn default() -> Self {
         Self {
             form_after: Duration::from_secs(2),
+            resolve_for: Duration::ZERO,
             listen_for: Duration::ZERO,
             wait_for_name: Duration::from_secs(60),
             ask_name_every: Duration::from_millis(250),

@@ -340,6 +340,8 @@ pub enum DialFailure {
     Excluded,
     /// The address leads back to this nest.
     Myself,
+    /// The host name has no address, or its look-up failed.
+    Unresolved,
     /// Any other error, such as a timeout. The next dial may succeed.
     Other,
 }

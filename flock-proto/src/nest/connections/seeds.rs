@@ -2,6 +2,7 @@
 //! this nest.
 
 use std::collections::BTreeMap;
+use std::net::SocketAddr;
 use std::time::Duration;
 
 use crate::nest::Nest;
@@ -101,6 +102,27 @@ impl Nest {
         })
     }
 
+    /// Until when this nest must not form a flock, because the host name of a seed may yet resolve
+    /// and lead to one.
+    pub(crate) fn awaits_names_until(&self) -> Time {
+        let is_unresolved = |seed: &String| match self.connections.failed.get(seed) {
+            Some(failure) => failure.how == DialFailure::Unresolved,
+            // The first look-up may hang for longer than `form_after`.
+            None => seed.parse::<SocketAddr>().is_err(),
+        };
+        let is_open = |seed: &&String| {
+            **seed != self.me.address && !self.connections.found_at.contains_key(*seed)
+        };
+        let waits = self.me.seeds.iter().filter(is_open).any(is_unresolved)
+            && !self.joining.is_renewed()
+            && !self.is_refused_by_seed();
+        if waits { self.joining.since() + self.config.resolve_for } else { Time::default() }
+    }
+
+    fn is_refused_by_seed(&self) -> bool {
+        self.failed_seeds().any(|(_, failure)| failure.how == DialFailure::Barred)
+    }
+
     /// The seeds, and the hints whose nests are alive. Failures of other hints aren't reported.
     fn reported_seeds(&self) -> impl Iterator<Item = &String> {
         let hints = self.connections.hints.lasting(self.now);
@@ -196,8 +218,20 @@ impl Nest {
         let failed = failed.filter(|(_, it)| it.how != DialFailure::Myself);
         let why: Vec<_> = failed.map(|(seed, it)| format!("{seed}: {}", it.why)).collect();
         if !why.is_empty() {
-            self.connections.reminder = Some((self.now + pause, (pause * 2).min(LAST_REMINDER)));
+            let (mut next, names_until) = (self.now + pause, self.awaits_names_until());
+            let awaits_names = self.state == NestState::Joining && self.now < names_until;
+            if awaits_names {
+                // Report soon what the nest has done at the end of its wait.
+                next = next.min(names_until + FIRST_PAUSE);
+            }
+            self.connections.reminder = Some((next, (pause * 2).min(LAST_REMINDER)));
+            let waiting = format!(
+                "it waits up to {:?} for the names of its seeds to resolve, because they may lead \
+                 to a running flock (`Builder::form_after` sets another time)",
+                self.config.resolve_for
+            );
             let state = match self.state {
+                _ if awaits_names => &waiting,
                 NestState::Joining => "it is still joining, and keeps dialling",
                 _ if self.joining.had_contact() => "its peers are gone, and it keeps dialling",
                 _ => {
@@ -213,8 +247,7 @@ impl Nest {
     /// birds must keep running. Otherwise [`Config::founds`](crate::Config::founds) must be on, and
     /// no seed may have rejected this nest: a rejection shows that a flock already exists.
     pub(crate) fn may_found(&mut self) -> bool {
-        let refused = self.failed_seeds().any(|(_, failure)| failure.how == DialFailure::Barred);
-        if self.joining.is_renewed() || (self.config.founds && !refused) {
+        if self.joining.is_renewed() || (self.config.founds && !self.is_refused_by_seed()) {
             return true;
         }
         let failed = self.failed_seeds_and_hints();
@@ -341,6 +374,29 @@ mod tests {
                 matches!(effect, Effect::NotJoined { seeds } if seeds.contains_key("there:1"))
             });
             assert_eq!(gave_up.count(), usize::from(!up), "{founds} {how:?}");
+        }
+    }
+
+    #[test]
+    fn a_nest_waits_a_limited_time_for_the_name_of_a_seed_and_reports_both() {
+        let mut nest = nest(&["there:1"], true);
+        nest.config.resolve_for = Duration::from_secs(40);
+        let mut says = |millis, text: &str| {
+            let (_, others) = run(&mut nest, millis, DialFailure::Unresolved);
+            let says = |it: &Effect| matches!(it, Effect::Tell(Event::Alone { why }) if why.contains(text));
+            (others.iter().any(says), nest.state)
+        };
+        assert_eq!(says(38_000, "waits up to 40s"), (true, NestState::Joining));
+        assert_eq!(says(6_000, "has founded"), (true, NestState::Up));
+    }
+
+    #[test]
+    fn a_look_up_that_hangs_is_awaited_and_an_address_that_is_silent_is_not() {
+        for (seed, state) in [("there:1", NestState::Joining), ("10.0.0.7:1", NestState::Up)] {
+            let mut nest = nest(&[seed], true);
+            nest.config.resolve_for = Duration::from_secs(40);
+            nest.handle(START + Duration::from_secs(3), Input::Tick);
+            assert_eq!(nest.state, state, "{seed}");
         }
     }
 

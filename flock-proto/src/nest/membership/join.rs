@@ -238,6 +238,7 @@ impl Nest {
     /// flock together.
     fn is_time_to_form(&mut self, at: Time) -> bool {
         let at = at.max(self.refused_until()).max(self.awaits_hints_until());
+        let at = at.max(self.awaits_names_until());
         if self.now < at {
             self.timers.join = at;
         }
