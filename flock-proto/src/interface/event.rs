@@ -204,6 +204,12 @@ pub enum Event {
         /// How far the clock is ahead, in milliseconds; negative if it is behind.
         ahead_ms: i64,
     },
+    /// This nest's system clock was set by more than 10 s, and no other nest contradicts it.
+    /// Reminders follow the new time. Fencing tokens do so only once another nest has confirmed it.
+    ClockSet {
+        /// How far the clock was set ahead, in milliseconds; negative if it was set back.
+        ahead_ms: i64,
+    },
     /// The registries of this nest and another differ, though both nests applied the same
     /// operations. The cause is a bug in Flock or a hardware fault.
     ///
@@ -349,6 +355,12 @@ impl Event {
             Self::ClockSkew { nest, ahead_ms } => {
                 write!(f, "the clock of {nest} is off by {ahead_ms} ms; check that NTP runs there")
             }
+            Self::ClockSet { ahead_ms } => write!(
+                f,
+                "the system clock was set {} by {} ms, and reminders follow it",
+                if *ahead_ms < 0 { "back" } else { "ahead" },
+                ahead_ms.unsigned_abs()
+            ),
             Self::Diverged { nest } => {
                 write!(
                     f,

@@ -7,6 +7,9 @@
 //! Nests on one machine see the same jump, and could keep voting for each other's old time forever.
 //! To prevent that, each nest also tells its peers what its system clock shows. A vote for the old
 //! time is ignored if the voter's system clock shows the new time.
+//!
+//! Reminders need less proof than timestamps, because users compute their times from the system
+//! clock. They follow a disputed jump unless a peer votes against it.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -32,6 +35,8 @@ pub(super) struct Dispute {
     /// Peers whose system clocks jumped to the same time as the local system clock, each with the
     /// time of its last report.
     doubters: NestMap<Time>,
+    /// The time that reminders follow. `None` until the peers have had time to vote.
+    calendar: Option<Side>,
     /// True if [`Event::ClockSkew`] has been reported for this machine's clock.
     reported: bool,
     /// The values last sent to the driver in [`Effect::WallClock`].
@@ -61,6 +66,20 @@ impl Clocks {
     /// The greatest timestamp that this nest has issued or received.
     pub(crate) const fn last(&self) -> Hlc {
         self.hlc.last()
+    }
+
+    /// The time by which reminders are due. While it is open which of two times is right, this is
+    /// the earlier one, so that no reminder fires early.
+    pub(crate) fn calendar_time(&self, now: Time) -> Time {
+        let wall = self.wall.at(now);
+        let Some(system) = self.wall.disputed().map(|ahead| now.shifted(ahead)) else {
+            return wall;
+        };
+        match self.dispute.calendar {
+            Some(Side::System) => system,
+            Some(Side::Ours) => wall,
+            None => wall.min(system),
+        }
     }
 
     /// Forgets that a former member's clock skew was reported, so that the skew is reported again
@@ -107,6 +126,7 @@ impl Nest {
                 ..Dispute::default()
             };
         }
+        self.choose_calendar();
         self.show_wall_clock();
         self.dial_refusers();
     }
@@ -207,7 +227,27 @@ impl Nest {
             let ahead_ms = system.saturating_sub(self.clocks.wall.ahead()) / 1000;
             self.report(Event::ClockSkew { nest: self.me.name.clone(), ahead_ms });
         }
+        self.choose_calendar();
         self.show_wall_clock();
+    }
+
+    /// Decides whether reminders follow a disputed jump of the system clock. A clock that peers have
+    /// shown to be wrong stays wrong when they fall silent.
+    fn choose_calendar(&mut self) {
+        let Some(system) = self.clocks.wall.disputed() else { return };
+        let Dispute { calendar, doubters, .. } = &self.clocks.dispute;
+        let may_follow = match calendar {
+            None => true,
+            Some(Side::Ours) => !doubters.is_empty(),
+            Some(Side::System) => false,
+        };
+        if self.is_system_clock_wrong() {
+            self.clocks.dispute.calendar = Some(Side::Ours);
+        } else if may_follow && !self.is_time_backed() {
+            self.clocks.dispute.calendar = Some(Side::System);
+            let ahead_ms = system.saturating_sub(self.clocks.wall.ahead()) / 1000;
+            self.report(Event::ClockSet { ahead_ms });
+        }
     }
 
     fn show_wall_clock(&mut self) {

@@ -120,6 +120,7 @@ const fn occurs_in_masses(event: &Event) -> bool {
             | Event::NameTaken(_)
             | Event::Refused { .. }
             | Event::ClockSkew { .. }
+            | Event::ClockSet { .. }
             | Event::Diverged { .. }
             | Event::BadFrame { .. }
     )
@@ -157,6 +158,7 @@ pub(super) const fn level(event: &Event) -> Level {
         | Event::Refused { .. }
         | Event::Alone { .. }
         | Event::ClockSkew { .. }
+        | Event::ClockSet { .. }
         | Event::Diverged { .. }
         | Event::Renewed
         | Event::BadFrame { .. } => Level::WARN,

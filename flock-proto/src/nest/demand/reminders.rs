@@ -50,12 +50,16 @@ impl Nest {
         all
     }
 
+    fn reminder_time(&self) -> Time {
+        self.clocks.calendar_time(self.now)
+    }
+
     pub(super) fn has_reminders(&self, name: &BirdName) -> bool {
         self.demand.map.of(name).next().is_some()
     }
 
     pub(super) fn has_due_reminder(&self, name: &BirdName) -> bool {
-        self.demand.map.of(name).any(|it| it.fire_at <= self.wall_time())
+        self.demand.map.of(name).any(|it| it.fire_at <= self.reminder_time())
     }
 
     pub(crate) fn on_reminder_request(&mut self, request: ReminderRequest) {
@@ -84,7 +88,7 @@ impl Nest {
     /// Fires the reminder that `new` replaces, if that reminder is due and hasn't fired yet.
     /// Otherwise a bird that sets its reminders in `hatch` would lose the one that woke it.
     fn fire_replaced(&mut self, new: &ReminderEntry) {
-        let now = self.wall_time();
+        let now = self.reminder_time();
         let old = self.demand.map.of(&new.bird).find(|it| {
             it.entry.key == new.key && it.entry.due <= now.as_micros() && it.fire_at != Time::NEVER
         });
@@ -171,7 +175,7 @@ impl Nest {
     /// Schedules a check of the birds whose reminders have become due.
     pub(crate) fn check_reminders(&mut self) {
         self.serve_reminder_requests();
-        let now = self.wall_time();
+        let now = self.reminder_time();
         self.dirty.extend(std::iter::from_fn(|| self.demand.map.pop_due(now)).take(PAGE));
     }
 
@@ -193,7 +197,8 @@ impl Nest {
     pub(crate) fn reminder_deadline(&self) -> Time {
         let retry = self.demand.requests.sent.first().map_or(Time::NEVER, |it| it.1);
         // Cap the wait, so that `now + wait` can't overflow for a reminder in the far future.
-        let wait = self.demand.map.next_timer().since(self.wall_time()).min(self.config.aftermath);
+        let wait =
+            self.demand.map.next_timer().since(self.reminder_time()).min(self.config.aftermath);
         retry.min(self.now + wait)
     }
 
@@ -208,7 +213,7 @@ impl Nest {
             self.demand.requests.delayed.insert(name.clone());
             return;
         }
-        let now = self.wall_time();
+        let now = self.reminder_time();
         let due =
             self.demand.map.of(name).filter(|it| it.fire_at <= now && it.entry.birth == birth);
         let mut due: Vec<_> = due.map(|it| it.entry.clone()).collect();
@@ -228,7 +233,7 @@ impl Nest {
         if self.demand.map.get(&fired.bird, &fired.key) != Some(&fired) {
             return;
         }
-        let now = self.wall_time();
+        let now = self.reminder_time();
         match (outcome, &mut fired.value) {
             (Firing::Handled, _) => {
                 self.dirty.insert(fired.bird.clone());
