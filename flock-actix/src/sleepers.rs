@@ -31,7 +31,7 @@ pub(crate) fn start(
     let pace = Arc::new(Pace::new(plane.clone(), storage.clone()));
     for species in plane.all_species().filter(|species| species.rules.durable) {
         thread.spawn(reminders::wake_when_due(pace.clone(), species.name));
-        if !species.rules.sleeps {
+        if species.rules.idle_after.is_none() {
             thread.spawn(residents::keep_running(pace.clone(), core.clone(), species.name));
         }
     }

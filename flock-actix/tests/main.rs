@@ -22,6 +22,7 @@ mod moving;
 mod names;
 mod nested;
 mod on_demand;
+mod orphans;
 mod partition;
 mod payloads;
 mod placement;

@@ -100,10 +100,10 @@ fn a_plain_host_is_excluded_once_the_last_one_is_gone() {
 
 #[test]
 fn a_plain_host_without_a_weight_joins_unless_the_birds_may_sleep() {
-    for (sleeps, state) in [(false, NestState::Up), (true, NestState::Joining)] {
+    for (idle_after, state) in [(None, NestState::Up), (Some(SECOND), NestState::Joining)] {
         let mut flock = Direct::none();
         flock.add(Duration::ZERO, |me, _| {
-            let rules = SpeciesRules { durable: true, sleeps, ..SpeciesRules::default() };
+            let rules = SpeciesRules { durable: true, idle_after, ..SpeciesRules::default() };
             me.hosting.species.insert(SPECIES, rules);
         });
         flock.come_up();

@@ -29,7 +29,6 @@ pub(crate) struct Species {
     pub(crate) name: &'static str,
     pub(crate) fenced: bool,
     pub(crate) args_of_name: Option<ArgsOfName>,
-    pub(crate) idle_after: Option<Duration>,
     /// The message id of `Reminder`, if the species handles reminders.
     pub(crate) reminder: Option<MessageId>,
     /// Returns the wire name of the message with this type, if the species accepts it.

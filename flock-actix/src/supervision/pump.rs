@@ -95,7 +95,7 @@ impl Pump {
             Box::new(Durable { turns: turns.clone(), admission, alarm })
         });
         let species = entry.home.species(const { SpeciesId::of(B::SPECIES) });
-        let idle = species.and_then(|it| it.idle_after).map(IdleTimer::new);
+        let idle = species.and_then(|it| it.rules.idle_after).map(IdleTimer::new);
         let checkpointer = checkpointer.map(Box::new);
         // The inbox may contain messages from the time before this instance started.
         Self { entry, in_flight, idle, checkpointer, durable, may_have_waited: true }

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::fmt;
+use std::time::Duration;
 
 use litemap::LiteMap;
 
@@ -28,8 +29,9 @@ pub struct SpeciesRules {
     pub spread: bool,
     /// Whether calling a bird that doesn't exist starts it.
     pub on_demand: bool,
-    /// Whether idle birds are passivated: they end, and hatch again only when they are needed.
-    pub sleeps: bool,
+    /// Set if birds that were idle for this long are passivated: they end, and hatch again only
+    /// when they are needed.
+    pub idle_after: Option<Duration>,
     /// Whether a store keeps these birds, so that an idle one needs no registry record.
     pub durable: bool,
 }

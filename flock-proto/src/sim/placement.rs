@@ -8,6 +8,9 @@ use crate::sim::World;
 use crate::sim::world::SPECIES;
 use crate::{BirdName, Hosting, SpeciesId, SpeciesRules, with_labels};
 
+/// How long a nest keeps the unused birds of a dead nest. Scripts decide when a running bird is idle.
+const IDLE_AFTER: std::time::Duration = std::time::Duration::from_secs(1);
+
 const GPU: &str = "gpu";
 
 /// The build and the settings of a host's nest.
@@ -78,8 +81,12 @@ impl World {
         }
         let build = self.build(host);
         let (spread, on_demand) = (build.zone.is_some(), self.variety.on_demand);
-        let rules =
-            SpeciesRules { spread, on_demand, sleeps: on_demand, ..SpeciesRules::default() };
+        let rules = SpeciesRules {
+            spread,
+            on_demand,
+            idle_after: on_demand.then_some(IDLE_AFTER),
+            ..SpeciesRules::default()
+        };
         let hosting = Hosting {
             labels: build.gpu.then(|| GPU.into()).into_iter().collect(),
             zone: build.zone.map(|zone| zone.to_string()),

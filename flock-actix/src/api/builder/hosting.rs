@@ -50,7 +50,7 @@ impl Builder {
         }
         for species in self.species.values_mut().filter(|it| it.rules.durable && it.rules.on_demand)
         {
-            (species.idle_after, species.rules.sleeps) = (Some(DURABLE_IDLE_TIME), true);
+            species.rules.idle_after = Some(DURABLE_IDLE_TIME);
         }
         for &(name, time) in &self.idle_times {
             let species = self
@@ -58,7 +58,7 @@ impl Builder {
                 .get_mut(&SpeciesId::of(name))
                 .ok_or(StartError::MissingSpecies(name))?;
             let time = Some(time).filter(|time| *time < Duration::MAX || !species.rules.durable);
-            (species.idle_after, species.rules.sleeps) = (time, time.is_some());
+            species.rules.idle_after = time;
         }
         self.hosting.species = self.species.iter().map(|(id, it)| (*id, it.rules)).collect();
         Ok(())

@@ -4,7 +4,8 @@
 //! The registry doesn't say which birds are asleep. If a species may sleep, the owner hatches its
 //! birds only when needed: for a call, a request, a reminder, or a snapshot to restore. A sleeping
 //! bird is removed from the registry if it has no reminders here, and a call can bring it back: it
-//! was started on demand, or a store keeps it.
+//! was started on demand, or a store keeps it. If this nest has taken such a bird over and never ran
+//! it, the bird is an *orphan*. It may have been busy, so it stays for its idle time first.
 
 use std::time::Duration;
 
@@ -24,6 +25,8 @@ pub(super) struct Sleeper {
     record: Record,
     /// When the entry expires. [`Time::NEVER`] while this nest owns the bird.
     until: Time,
+    /// Set if the bird is an orphan: the time at which it counts as idle.
+    orphan_until: Option<Time>,
 }
 
 impl Nest {
@@ -50,9 +53,9 @@ impl Nest {
         if called && !planted(Bug::LostWakeUps) {
             self.ownership.add_callers(&name);
         }
-        self.demand
-            .asleep
-            .insert(name.clone(), Sleeper { record: bird.record(&name), until: Time::NEVER });
+        let sleeper =
+            Sleeper { record: bird.record(&name), until: Time::NEVER, orphan_until: None };
+        self.demand.asleep.insert(name.clone(), sleeper);
         self.forget_instance(bird.life(&name), Vec::new());
     }
 
@@ -68,24 +71,30 @@ impl Nest {
     /// Decides whether to hatch a bird that this nest owns. The bird must be neither running nor
     /// moving. Returns the reason to hatch, or `None` to let the bird sleep.
     pub(crate) fn wake_or_sleep(&mut self, record: &Record) -> Option<Why> {
-        let name = &record.name;
-        if !self.me.hosting.rules(record.species).sleeps || self.snapshots.has_state_of(name) {
+        let (name, rules) = (&record.name, self.me.hosting.rules(record.species));
+        let Some(idle_after) = rules.idle_after.filter(|_| !self.snapshots.has_state_of(name))
+        else {
             return Some(Why::NestLost);
-        }
-        if self.ownership.has_callers(name)
+        };
+        let is_recreated = record.token == ON_DEMAND || rules.durable;
+        let is_removable = is_recreated && (!self.has_reminders(name) || planted(Bug::IdleDeletes));
+        let sleeper = self.demand.asleep.get(name);
+        let orphan_until = match sleeper {
+            Some(sleeper) => sleeper.orphan_until,
+            None => is_removable.then(|| self.now + idle_after),
+        };
+        // A started bird has a row for certain only once it has run here. It may have been asleep
+        // since before its species became durable.
+        let may_lack_row = rules.durable && record.token != ON_DEMAND && sleeper.is_none();
+        if may_lack_row
+            || self.ownership.has_callers(name)
             || self.is_hatch_awaited(name)
             || self.has_due_reminder(name)
         {
-            return Some(Why::Wake);
+            let is_lost = orphan_until.is_some() && self.may_have_lost_nest(record);
+            return Some(if is_lost { Why::NestLost } else { Why::Wake });
         }
-        let is_durable = self.me.hosting.rules(record.species).durable;
-        if is_durable && record.token != ON_DEMAND && !self.demand.asleep.contains_key(name) {
-            // A started bird has a row for certain only once it has run here. It may have been
-            // asleep since before its species became durable.
-            return Some(Why::Wake);
-        }
-        let is_recreated = record.token == ON_DEMAND || is_durable;
-        if is_recreated && (!self.has_reminders(name) || planted(Bug::IdleDeletes)) {
+        if is_removable && orphan_until.is_none() {
             if self.may_remove_sleepers() && !self.keeps_off_plain_hosts(record) {
                 self.demand.asleep.remove(name);
                 self.push_reminders();
@@ -95,10 +104,15 @@ impl Nest {
             }
             self.demand.removals_wait = true;
         }
-        self.demand
-            .asleep
-            .insert(name.clone(), Sleeper { record: record.clone(), until: Time::NEVER });
+        let sleeper = Sleeper { record: record.clone(), until: Time::NEVER, orphan_until };
+        self.demand.asleep.insert(name.clone(), sleeper);
         None
+    }
+
+    /// Whether an orphan may come from a nest that is gone. If not, its record came here before its
+    /// first hatch, or while its removal was postponed.
+    fn may_have_lost_nest(&self, record: &Record) -> bool {
+        self.view.member(record.birth.origin).is_none() || !self.lost_nests().is_empty()
     }
 
     /// Whether idle birds may be removed from the registry. False while this nest may be missing
@@ -137,7 +151,12 @@ impl Nest {
 
     pub(super) fn maintain_sleepers(&mut self) {
         let now = self.now;
-        self.demand.asleep.retain(|_, sleeper| now < sleeper.until);
+        self.demand.asleep.retain(|name, sleeper| {
+            if sleeper.orphan_until.take_if(|until| *until <= now).is_some() {
+                self.dirty.insert(name.clone());
+            }
+            now < sleeper.until
+        });
         if self.is_cut() {
             self.demand.healed_at = now + HEALS_WITHIN;
         }

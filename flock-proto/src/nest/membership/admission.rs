@@ -29,7 +29,7 @@ impl Nest {
         // A nest without the species doesn't know. The nests that run it judge the peer, too.
         let sleeps = |species| {
             let rules = self.me.hosting.rules(species);
-            rules.sleeps || rules.on_demand
+            rules.idle_after.is_some() || rules.on_demand
         };
         if judges && let Some(why) = exclusion(&self.hosts_up(), self.host(card), sleeps) {
             if self.profile_of(peer).is_none()
