@@ -7,6 +7,7 @@
 //! - `reminder_pages.rs`: which entries fit into one frame.
 //! - `reminder_sync.rs`: replication of the map.
 //! - `reminders.rs`: setting, firing and deleting reminders.
+//! - `wake_ups.rs`: how many birds wake for their reminders at the same time.
 
 pub(crate) mod first_call;
 mod reminder_digests;
@@ -15,6 +16,7 @@ mod reminder_pages;
 mod reminder_sync;
 pub(crate) mod reminders;
 mod sleep;
+mod wake_ups;
 
 use crate::collections::name_map::NameMap;
 use crate::{BirdName, FirstCall, Hlc, Nest, Time};
@@ -42,6 +44,7 @@ pub(crate) struct Demand {
     rejoined_by: Time,
     sync: reminder_sync::ReminderSync,
     requests: reminders::OpenRequests,
+    wake_ups: wake_ups::WakeUps,
 }
 
 impl Demand {

@@ -172,11 +172,13 @@ impl Nest {
         self.out.extend(stored.map(|it| Effect::Answer { req: it.req, answer: Answer::Stored }));
     }
 
-    /// Schedules a check of the birds whose reminders have become due.
+    /// Schedules a check of the birds whose reminders have become due, or whose turn to wake has come.
     pub(crate) fn check_reminders(&mut self) {
         self.serve_reminder_requests();
         let now = self.reminder_time();
         self.dirty.extend(std::iter::from_fn(|| self.demand.map.pop_due(now)).take(PAGE));
+        let has_instance = |name: &BirdName| self.ownership.bird(name).is_some();
+        self.dirty.extend(self.demand.wake_ups.take_turns(self.now, has_instance));
     }
 
     /// Pushes changed reminders, retries unacknowledged changes, and pulls missing reminders.
@@ -199,7 +201,7 @@ impl Nest {
         // Cap the wait, so that `now + wait` can't overflow for a reminder in the far future.
         let wait =
             self.demand.map.next_timer().since(self.reminder_time()).min(self.config.aftermath);
-        retry.min(self.now + wait)
+        retry.min(self.now + wait).min(self.demand.wake_ups.deadline(self.now))
     }
 
     /// Fires the due reminders of a bird that runs here.
@@ -220,6 +222,7 @@ impl Nest {
         due.sort_unstable_by_key(|it| it.due);
         for entry in due {
             self.demand.map.postpone(&entry, Time::NEVER);
+            self.demand.wake_ups.on_fired(entry.species, name, self.now);
             if planted(Bug::EarlyDeletions) {
                 self.on_reminded(entry.clone(), Firing::Handled);
             }
@@ -230,6 +233,7 @@ impl Nest {
     /// Handles the result of a fired reminder.
     pub(crate) fn on_reminded(&mut self, mut fired: ReminderEntry, outcome: Firing) {
         self.counters.reminders += u64::from(outcome != Firing::Undelivered);
+        self.demand.wake_ups.on_handled(fired.species, &fired.bird);
         if self.demand.map.get(&fired.bird, &fired.key) != Some(&fired) {
             return;
         }

@@ -89,7 +89,8 @@ impl Nest {
         if may_lack_row
             || self.ownership.has_callers(name)
             || self.is_hatch_awaited(name)
-            || self.has_due_reminder(name)
+            || (self.has_due_reminder(name)
+                && self.demand.wake_ups.admit(record.species, name, self.now))
         {
             let is_lost = orphan_until.is_some() && self.may_have_lost_nest(record);
             return Some(if is_lost { Why::NestLost } else { Why::Wake });
