@@ -175,6 +175,12 @@ pub enum Event {
     /// reminders. They don't fire while their birds run on that member, and are lost if no newer
     /// nest remains.
     ReminderValuesUnsupported(NestName),
+    /// This nest has left as the last one that held the reminders in memory. Those of durable birds
+    /// aren't affected.
+    RemindersLost {
+        /// How many reminders will never fire.
+        count: usize,
+    },
     /// This member runs an older version of Flock. Until it leaves, newer features are off in the
     /// whole flock: placement ignores species and labels, calls don't start birds, idle birds keep
     /// running, and reminders can't be set.
@@ -347,6 +353,11 @@ impl Event {
             Self::ReminderFailed { bird, reminder, why } => {
                 write!(f, "the reminder {reminder} of {bird} failed and will fire again: {why}")
             }
+            Self::RemindersLost { count } => write!(
+                f,
+                "{count} reminders are lost, because no nest remains to hold them; replace nests \
+                 one at a time, or make their species durable"
+            ),
             Self::NameTaken(n) => write!(f, "a second nest with the name {n} was refused"),
             Self::Refused { peer, why } => write!(f, "no connection with {peer}: {why}"),
             Self::Alone { why } => {

@@ -154,6 +154,7 @@ pub(super) const fn level(event: &Event) -> Level {
         | Event::OldNest(_)
         | Event::ReminderValuesUnsupported(_)
         | Event::NameTaken(_)
+        | Event::RemindersLost { .. }
         | Event::Outnumbered { .. }
         | Event::Refused { .. }
         | Event::Alone { .. }

@@ -233,6 +233,14 @@ impl Nest {
         self.send(from, &Frame::Reminders(page));
     }
 
+    /// Reports the reminders that end with this nest. Call it when the nest has left.
+    pub(crate) fn report_lost_reminders(&mut self) {
+        let count = self.demand.map.count();
+        if count > 0 && self.reminder_peers().all(|it| it.state == NestState::Leaving) {
+            self.report(Event::RemindersLost { count });
+        }
+    }
+
     /// The members that must still pull the reminders of this leaving nest.
     pub(crate) fn lacking_reminders(&self) -> Vec<NestId> {
         let staying = self.reminder_peers().filter(|it| it.state == NestState::Up).map(|it| it.id);

@@ -83,6 +83,7 @@ impl Nest {
             leave.done = true;
             left_behind.extend(leave.cut_short.take().unwrap_or_default());
         }
+        self.report_lost_reminders();
         self.write_card();
         self.tell_news();
         self.with_swim(Swim::leave);
