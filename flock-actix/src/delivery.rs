@@ -28,6 +28,7 @@
 //! - `first_calls`: which calls start a bird on demand.
 //! - `stored_names`: finds and wakes the birds that sleep in the store.
 //! - `reminders`: delivers reminders. `due`: the message of a reminder with a value.
+//! - `reminders_in_progress`: whether a crash has interrupted the handler of a reminder.
 //! - `species`: the species that this nest can run, and the limit on their hatches.
 //! - `checkpoint_requests`: a bird's pending checkpoint requests.
 //!
@@ -47,6 +48,7 @@ pub(crate) mod pending_calls;
 pub(crate) mod receive;
 mod relay;
 pub(crate) mod reminders;
+pub(crate) mod reminders_in_progress;
 pub(crate) mod reply;
 pub(crate) mod send;
 pub(crate) mod species;

@@ -29,6 +29,7 @@ mod placement;
 mod quorum;
 mod rebalancing;
 mod reminder_clocks;
+mod reminder_outages;
 mod reminders;
 mod responses;
 mod restarting;

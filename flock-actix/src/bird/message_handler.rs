@@ -8,7 +8,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use actix::dev::MessageResponse;
-use actix::{Actor, ActorContext, Context, MessageResult};
+use actix::{Actor, ActorContext, Context, MessageResult, ResponseFuture};
 use flock_proto::{MessageId, SpeciesId};
 use tokio::sync::oneshot;
 
@@ -18,6 +18,7 @@ use crate::codec::{self, Format};
 use crate::delivery::due::Retry;
 use crate::delivery::envelope::{Append, CallInfo, EncodedCall, Envelope, TypedMessage};
 use crate::delivery::pending_calls::Completion;
+use crate::delivery::reminders_in_progress::is_reminder;
 use crate::delivery::reply::{AnswerTo, Caller};
 use crate::delivery::stored_names::{CHECK, WAKE};
 use crate::delivery::unanswered_calls::LazyInFlight;
@@ -191,6 +192,8 @@ fn handle<B: Hears<M>, M: Wire>(
         }
         _ => answer_to.finish(outcome),
     };
+    let mut reminder =
+        is_reminder::<M>().then(|| in_flight.get_or_init(Rc::default).reminders.begin());
     let mut response = Some(activity::handling(B::ID, || B::handle(bird, message, ctx)));
     if let Some(answer) = ready_answer::<M, _>(&mut response) {
         return match turns {
@@ -203,6 +206,8 @@ fn handle<B: Hears<M>, M: Wire>(
             }
         };
     }
+    // actix runs a `ResponseFuture` outside the actor, where no crash interrupts it.
+    reminder.take_if(|_| (&response as &dyn Any).is::<Option<ResponseFuture<M::Result>>>());
     let span = spans::are_on().then(|| traced_response::instrument::<B, M::Result>(&mut response));
     let saw_undone =
         turns.and_then(|it| gated_answers::watch_future::<M::Result>(it, &mut response));
@@ -229,7 +234,7 @@ fn handle<B: Hears<M>, M: Wire>(
                         span,
                     );
                 }
-                (in_flight, _) => in_flight.follow(from, answer_to, span),
+                (in_flight, _) => in_flight.follow(from, answer_to, (span, reminder)),
             }
         }
     }

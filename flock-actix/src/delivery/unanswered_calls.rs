@@ -10,6 +10,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use tokio::sync::{Notify, oneshot};
 
+use crate::delivery::reminders_in_progress::RemindersInProgress;
 use crate::delivery::reply::AnswerTo;
 use crate::durable::turns::Turns;
 use crate::error::CallError;
@@ -42,6 +43,7 @@ pub(crate) struct InFlight {
     pub(crate) merges: RefCell<Vec<Bytes>>,
     /// The snapshot that was requested through `wanted`, or why it couldn't be taken.
     pub(crate) taken: Cell<Option<Result<Bytes, String>>>,
+    pub(crate) reminders: RemindersInProgress,
     /// Set if the bird is durable.
     pub(crate) turns: Option<Rc<Turns>>,
 }
@@ -58,17 +60,17 @@ impl InFlight {
         self.news.notify_one();
     }
 
-    /// Spawns a task that awaits `answer` and passes it to `answer_to`. The handler's `span` stays
-    /// open until then.
+    /// Spawns a task that awaits `answer` and passes it to `answer_to`. `guards`, such as the
+    /// handler's span, are dropped then.
     pub(crate) fn follow<R: Serialize + DeserializeOwned + 'static>(
         self: &Rc<Self>,
         answer: oneshot::Receiver<R>,
         answer_to: AnswerTo<R>,
-        span: Option<tracing::Span>,
+        guards: impl Sized + 'static,
     ) {
         let flight = self.begin();
         actix_rt::spawn(async move {
-            let _span = span;
+            let _guards = guards;
             answer_to.finish(flight.answer(async { answer.await.ok() }).await);
         });
     }

@@ -22,7 +22,7 @@ use bytes::Bytes;
 use crate::durable::firing::Firing;
 use crate::durable::gate::{Gate, Held, Version};
 use crate::durable::record::{Record, State};
-use crate::durable::reminders::ReminderList;
+use crate::durable::reminders::{ReminderList, StoredReminder};
 use crate::error::CallError;
 use crate::runtime::panics::caught;
 use crate::store::Status;
@@ -67,6 +67,8 @@ struct Books {
     /// The version of the state's type, and how to encode the state.
     state: Option<(u32, Rc<Encode>)>,
     firing: Option<Firing>,
+    /// The reminder that was firing when the instance ended.
+    interrupted: Option<StoredReminder>,
     held: Vec<Held>,
     published: u64,
     halt: Option<Halt>,
@@ -105,6 +107,7 @@ impl Turns {
             open: OpenTurn::default(),
             state: None,
             firing: None,
+            interrupted: None,
             held: Vec::new(),
             published: 0,
             halt: None,
@@ -286,6 +289,7 @@ impl Turns {
             return;
         }
         let mut books = self.books.borrow_mut();
+        books.interrupted = books.firing.as_ref().map(|firing| firing.reminder.clone());
         let rest = (std::mem::take(&mut books.open), books.state.take(), books.firing.take());
         let last = self.count.load(Ordering::Relaxed);
         let first = self.dropped.get().map(|(first, _)| first);

@@ -100,6 +100,9 @@ impl<B: Bird> Running<B> {
                 restarter.wind_down(instance, end).await
             }
             end => {
+                if matches!(end, InstanceEnd::Crashed(_)) && instance.was_reminded() {
+                    restarter.crashes().excuse_next();
+                }
                 drop(instance);
                 end
             }

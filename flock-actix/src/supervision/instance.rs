@@ -79,6 +79,12 @@ impl<B: Bird> Instance<B> {
         }
     }
 
+    /// Whether the end of this instance has interrupted the handler of a reminder.
+    pub(super) fn was_reminded(&self) -> bool {
+        self.in_flight.get().is_some_and(|it| it.reminders.any())
+            || self.turns().is_some_and(|turns| turns.interrupted().is_some())
+    }
+
     /// Polls the actor. Ready when the bird has stopped itself, or can't go on.
     #[inline]
     pub(super) fn poll(&mut self, running: RunningBird, cx: &mut TaskContext<'_>) -> Poll<Ended> {

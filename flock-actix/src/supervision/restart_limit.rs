@@ -15,6 +15,7 @@ pub(super) struct CrashLog {
     window: Duration,
     times: VecDeque<Time>,
     rng: Rng,
+    is_next_excused: bool,
 }
 
 impl CrashLog {
@@ -32,12 +33,21 @@ impl CrashLog {
         let mut times: Vec<_> = recent.map(at).map(Time::from_micros).collect();
         times.sort_unstable();
         let rng = Rng::new(seed ^ now.as_micros());
-        Self { limit: limit as usize, window, times: times.into(), rng }
+        Self { limit: limit as usize, window, times: times.into(), rng, is_next_excused: false }
+    }
+
+    /// Makes the next crash not count, because it has interrupted a reminder. The pauses of that
+    /// reminder limit such crashes, and an outage that its handler meets must not ground the bird.
+    pub(super) const fn excuse_next(&mut self) {
+        self.is_next_excused = true;
     }
 
     /// Records a crash. Returns how long the bird must wait before it hatches again, or `None` if it
     /// has exceeded its restart limit. `first` is the wait after a single crash.
     pub(super) fn record(&mut self, now: Time, first: Duration) -> Option<Duration> {
+        if std::mem::take(&mut self.is_next_excused) {
+            return Some(self.backoff(1, first));
+        }
         self.times.push_back(now);
         // Keep at most `limit + 1` crashes, which is enough to tell that the limit was exceeded.
         while self.times.len() > self.limit.saturating_add(1)

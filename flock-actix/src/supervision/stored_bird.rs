@@ -17,7 +17,7 @@ use crate::delivery::species::Species;
 use crate::delivery::stored_names::WAKE;
 use crate::durable::gate::Gate;
 use crate::durable::record::{Birth, Record, State};
-use crate::durable::reminders::ReminderList;
+use crate::durable::reminders::{ReminderList, StoredReminder};
 use crate::durable::storage::{READ_AGAIN_AFTER, Storage};
 use crate::durable::trust::Epoch;
 use crate::durable::turns::{Halt, Turns};
@@ -39,6 +39,8 @@ pub(super) struct StoredBird {
     /// Whether an earlier instance on this nest has read or written a live row.
     had_row: bool,
     was_superseded: bool,
+    /// The reminder whose handler an earlier instance on this nest didn't finish.
+    interrupted: Option<StoredReminder>,
 }
 
 /// What an instance has found in the store.
@@ -70,6 +72,7 @@ impl StoredBird {
             instance: None,
             had_row: false,
             was_superseded: false,
+            interrupted: None,
         })
     }
 
@@ -140,6 +143,7 @@ impl StoredBird {
         if self.is_created_by(&loaded) {
             loaded.turns.write();
         }
+        self.interrupted.iter().for_each(|reminder| loaded.turns.back_off(reminder));
         self.instance = Some(loaded);
         Ok(())
     }
@@ -157,7 +161,9 @@ impl StoredBird {
 
     /// Call this before the bird hatches again.
     pub(super) fn forget_instance(&mut self) {
-        self.had_row |= self.instance.take().is_some_and(|it| it.may_have_row());
+        let Some(instance) = self.instance.take() else { return };
+        self.had_row |= instance.may_have_row();
+        self.interrupted = instance.turns.interrupted().or(self.interrupted.take());
     }
 
     /// Checks that the stored bird is the one that the registry means.

@@ -237,8 +237,8 @@ impl Handler<Reminder> for List {
         if reminder.name == "666" {
             self.numbers.delete();
         }
-        let is_first_time = self.diary.lines("fired 13").len() == 1;
-        assert!(reminder.name != "13" || !is_first_time, "this reminder panics once");
+        let is_early = self.diary.lines("fired 13").len() <= 2;
+        assert!(reminder.name != "13" || !is_early, "this reminder panics twice");
     }
 }
 

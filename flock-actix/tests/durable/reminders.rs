@@ -62,12 +62,14 @@ async fn a_firing_whose_commit_dies_with_its_nest_fires_again() {
 }
 
 #[actix::test]
-async fn a_reminder_whose_handler_panics_fires_again_and_changes_the_state_once() {
-    let bench = Bench::new(1).await;
+async fn a_reminder_whose_handler_panics_backs_off_grounds_no_bird_and_changes_the_state_once() {
+    let bench = Bench::with(1, |nest| nest.restarts(0, PATIENCE)).await;
     run(&bench.list(0, 1), [Remind(13, Duration::ZERO)]).await.unwrap();
-    bench.diary.has("fired", 2).await;
+    bench.diary.has("fired", 3).await;
     has_no_reminder(&bench, "list-1").await;
     assert_eq!(read(&bench.list(0, 1)).await, [13]);
+    // The reminder, a pause after each panic, and the change together with the removal.
+    assert_eq!(bench.store.memory.commits(), 4);
 }
 
 #[actix::test]

@@ -50,6 +50,19 @@ impl Turns {
         self.change(|books| books.open.waiters.push(Held { since: 0, needs: 0, release }));
     }
 
+    /// The reminder that was firing when the instance ended.
+    pub(crate) fn interrupted(&self) -> Option<StoredReminder> {
+        self.books.borrow().interrupted.clone()
+    }
+
+    /// Postpones a reminder that an earlier instance didn't finish, unless it has changed since.
+    pub(crate) fn back_off(&self, reminder: &StoredReminder) {
+        if self.reminders(|list| list.all().contains(reminder)) {
+            let again = reminder.again(self.gate.storage().system_time());
+            self.change(|books| books.put_reminder(&reminder.name, Some(again)));
+        }
+    }
+
     pub(crate) fn is_firing(&self) -> bool {
         self.books.borrow().firing.is_some()
     }

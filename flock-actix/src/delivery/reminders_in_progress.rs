@@ -1,0 +1,44 @@
+//! Tells whether a crash has interrupted the handler of a reminder.
+
+use std::any::TypeId;
+use std::cell::{Cell, OnceCell};
+use std::rc::Rc;
+
+use actix::Message;
+
+use crate::delivery::due::Retry;
+use crate::delivery::reminders::Reminder;
+
+/// Counts the handlers of reminders that an instance has begun and not finished.
+#[derive(Default)]
+pub(crate) struct RemindersInProgress(OnceCell<Rc<Cell<u32>>>);
+
+/// Counts one handler until it is dropped. If a panic drops it, the handler stays counted.
+pub(crate) struct InProgress(Rc<Cell<u32>>);
+
+/// Whether `M` is `Reminder` or a `Due<T>`.
+#[inline]
+pub(crate) fn is_reminder<M: Message + 'static>() -> bool {
+    TypeId::of::<M>() == TypeId::of::<Reminder>()
+        || TypeId::of::<M::Result>() == TypeId::of::<Result<(), Retry>>()
+}
+
+impl RemindersInProgress {
+    pub(crate) fn begin(&self) -> InProgress {
+        let count = self.0.get_or_init(Rc::default);
+        count.set(count.get() + 1);
+        InProgress(count.clone())
+    }
+
+    pub(crate) fn any(&self) -> bool {
+        self.0.get().is_some_and(|count| count.get() > 0)
+    }
+}
+
+impl Drop for InProgress {
+    fn drop(&mut self) {
+        if !std::thread::panicking() {
+            self.0.set(self.0.get() - 1);
+        }
+    }
+}
