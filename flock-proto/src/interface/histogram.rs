@@ -2,23 +2,37 @@
 
 use std::time::Duration;
 
-/// The upper bounds of the buckets, in microseconds. One more bucket holds all longer durations.
-const BOUNDS: [u64; 19] = [
-    10, 25, 50, 100, 250, 500, 1_000, 2_500, 5_000, 10_000, 25_000, 50_000, 100_000, 250_000,
-    500_000, 1_000_000, 2_500_000, 5_000_000, 10_000_000,
-];
+/// The bounds within each power of ten, in hundredths. None exceeds the one before by more than a
+/// third, which limits the error of a quantile.
+const STEPS: [u64; 10] = [100, 125, 150, 200, 250, 300, 400, 500, 600, 750];
 
-/// Counts durations in fixed buckets from 10 µs to 10 s.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+/// The upper bounds of the buckets, in nanoseconds. One more bucket holds all longer durations.
+const BOUNDS: [u64; 69] = {
+    let (mut bounds, mut at) = ([0; _], 0);
+    while at < bounds.len() {
+        bounds[at] = STEPS[at % STEPS.len()] * 100 * 10_u64.pow((at / STEPS.len()) as u32);
+        at += 1;
+    }
+    bounds
+};
+
+/// Counts durations in fixed buckets from 10 µs to 60 s.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Histogram {
     counts: [u64; BOUNDS.len() + 1],
     sum: Duration,
 }
 
+impl Default for Histogram {
+    fn default() -> Self {
+        Self { counts: [0; _], sum: Duration::ZERO }
+    }
+}
+
 impl Histogram {
     /// Adds `times` samples of this duration.
     pub fn add(&mut self, duration: Duration, times: u32) {
-        let at = BOUNDS.partition_point(|&bound| Duration::from_micros(bound) < duration);
+        let at = BOUNDS.partition_point(|&bound| Duration::from_nanos(bound) < duration);
         if let Some(count) = self.counts.get_mut(at) {
             *count += u64::from(times);
         }
@@ -54,7 +68,7 @@ impl Histogram {
     /// The upper bound of each bucket in seconds, with the bucket's count. The last bound is
     /// infinite.
     pub fn buckets(&self) -> impl Iterator<Item = (f64, u64)> {
-        BOUNDS.into_iter().map(|bound| bound as f64 / 1e6).chain([f64::INFINITY]).zip(self.counts)
+        BOUNDS.into_iter().map(|bound| bound as f64 / 1e9).chain([f64::INFINITY]).zip(self.counts)
     }
 
     /// Estimates a quantile in seconds by linear interpolation. `None` if the histogram is empty.
@@ -81,9 +95,20 @@ mod tests {
         assert_eq!(all.quantile(0.5), None);
         all.add(Duration::from_secs(1), 100);
         let earlier = all;
-        assert_eq!(all.quantile(0.5), Some(0.75));
+        assert_eq!(all.quantile(0.5), Some(0.875));
         all.add(Duration::MAX, 2);
-        assert_eq!(all.quantile(0.99), Some(10.0));
+        assert_eq!(all.quantile(0.99), Some(60.0));
         assert_eq!(all.since(&earlier).count(), 2);
+    }
+
+    #[test]
+    fn a_quantile_is_off_by_at_most_a_third() {
+        let durations = std::iter::successors(Some(10e-6), |it| Some(it * 1.01));
+        for seconds in durations.take_while(|it| *it < 60.0) {
+            let mut all = Histogram::default();
+            all.add(Duration::from_secs_f64(seconds), 100);
+            let error = all.quantile(0.99).unwrap() / seconds - 1.0;
+            assert!(error.abs() <= 1.0 / 3.0, "{seconds} s: {error}");
+        }
     }
 }
