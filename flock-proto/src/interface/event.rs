@@ -134,6 +134,24 @@ pub enum Event {
     /// No nest has the species and the labels that this bird needs. The bird hatches when such a nest
     /// joins.
     NoEligibleNest(BirdName),
+    /// Birds can't run, because no nest that could run them has this label. Reported when a start,
+    /// a call or an existing bird needs the label, and at once if it seems to be misspelt.
+    MissingLabel {
+        /// The wire name of the birds' species; `None` if this nest doesn't know it.
+        species: Option<String>,
+        /// The label that the birds need.
+        label: String,
+        /// A nest whose label is spelt nearly the same, and that label.
+        similar: Option<(NestName, String)>,
+    },
+    /// The first hatch of a bird that is durable or starts on demand has failed. The nest tries
+    /// again only when the bird is next needed.
+    NotHatched {
+        /// The bird that couldn't hatch.
+        bird: BirdName,
+        /// The error with which the hatch failed.
+        reason: String,
+    },
     /// An idle bird couldn't save its state. It keeps running, and tries again later.
     NotSaved {
         /// The idle bird.
@@ -319,6 +337,17 @@ impl Event {
             }
             Self::NoEligibleNest(b) => {
                 write!(f, "no nest is eligible for {b}; start a nest with its species and labels")
+            }
+            Self::MissingLabel { species, label, similar } => {
+                let species = species.as_deref().unwrap_or("(unknown here)");
+                write!(f, "birds of species {species} need a nest with the label \"{label}\"; ")?;
+                match similar {
+                    Some((nest, its)) => write!(f, "{nest} has \"{its}\", so check the spelling"),
+                    None => write!(f, "add it with `Builder::label` on a nest of that species"),
+                }
+            }
+            Self::NotHatched { bird, reason } => {
+                write!(f, "{bird} couldn't hatch, and its next call tries again: {reason}")
             }
             Self::OldNest(n) => write!(
                 f,

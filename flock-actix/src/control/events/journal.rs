@@ -160,6 +160,7 @@ impl Entry {
             | Event::Superseded(bird)
             | Event::NotWoken { bird, .. }
             | Event::NoEligibleNest(bird)
+            | Event::NotHatched { bird, .. }
             | Event::Hatching { bird, .. }
             | Event::Moved { bird, .. }
             | Event::Crashed { bird, .. }

@@ -115,6 +115,8 @@ const fn occurs_in_masses(event: &Event) -> bool {
             | Event::Superseded(_)
             | Event::NotWoken { .. }
             | Event::NoEligibleNest(_)
+            | Event::MissingLabel { .. }
+            | Event::NotHatched { .. }
             | Event::OldNest(_)
             | Event::ReminderValuesUnsupported(_)
             | Event::NameTaken(_)
@@ -151,6 +153,8 @@ pub(super) const fn level(event: &Event) -> Level {
         | Event::StoreFails { .. }
         | Event::NotWoken { .. }
         | Event::NoEligibleNest(_)
+        | Event::MissingLabel { .. }
+        | Event::NotHatched { .. }
         | Event::OldNest(_)
         | Event::ReminderValuesUnsupported(_)
         | Event::NameTaken(_)
