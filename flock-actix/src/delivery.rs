@@ -32,7 +32,11 @@
 //! - `species`: the species that this nest can run, and the limit on their hatches.
 //! - `checkpoint_requests`: a bird's pending checkpoint requests.
 //!
-//! `stats` holds the counters for metrics.
+//! For operators:
+//!
+//! - `stats`: the counters for metrics.
+//! - `failed_hatches`: reports the failed hatches that aren't retried.
+//! - `missing_labels`: finds the labels that birds need and no nest has.
 
 pub(crate) mod bird_entry;
 pub(crate) mod bird_table;
@@ -42,8 +46,10 @@ pub(crate) mod decode;
 pub(crate) mod due;
 pub(crate) mod effects;
 pub(crate) mod envelope;
+pub(crate) mod failed_hatches;
 pub(crate) mod first_calls;
 pub(crate) mod gated_answers;
+pub(crate) mod missing_labels;
 pub(crate) mod pending_calls;
 pub(crate) mod receive;
 mod relay;
@@ -190,6 +196,8 @@ pub(crate) struct DataPlane {
     /// finishing their calls.
     cut_short: watch::Sender<bool>,
     pub(crate) stats: stats::Stats,
+    failed_hatches: failed_hatches::FailedHatches,
+    unmet_needs: missing_labels::UnmetNeeds,
     bad_frames: AtomicU64,
     lost_casts: AtomicU64,
     lost_answers: AtomicU64,
@@ -237,6 +245,8 @@ impl DataPlane {
             closed: AtomicBool::new(false),
             cut_short: watch::Sender::new(false),
             stats: stats::Stats::default(),
+            failed_hatches: Default::default(),
+            unmet_needs: Default::default(),
             bad_frames: AtomicU64::new(0),
             lost_casts: AtomicU64::new(0),
             lost_answers: AtomicU64::new(0),

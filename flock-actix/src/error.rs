@@ -173,8 +173,11 @@ pub enum RequestError {
     #[error("the bird couldn't hatch: {}", Shown(.0))]
     HatchFailed(String),
     /// No nest is eligible to run the bird. An eligible nest must know the bird's species and have
-    /// all of its required labels. Nothing changed.
-    #[error("no nest is eligible for the bird; start one with its species and labels")]
+    /// all of its required labels. Nothing changed. [`Flock::health`](crate::Flock::health) and the
+    /// log name a missing label.
+    #[error(
+        "no nest is eligible for the bird; start one with its species and labels (the log and `Flock::health` name a missing label)"
+    )]
     NoEligibleNest,
     /// A label isn't a valid name. Nothing was sent.
     #[error("the label {0:?} is invalid: it needs 1 to 255 bytes and no control characters")]
@@ -362,9 +365,10 @@ pub enum CallError {
     )]
     OldNests,
     /// No nest is eligible to run the bird. An eligible nest must know the bird's species and have
-    /// all of its required labels. Nothing was handled.
+    /// all of its required labels. Nothing was handled. [`Flock::health`](crate::Flock::health) and
+    /// the log name a missing label.
     #[error(
-        "no nest is eligible for the bird; start one with `.species::<B>()` and the labels that the bird needs"
+        "no nest is eligible for the bird; start one with `.species::<B>()` and the labels that the bird needs (the log and `Flock::health` name a missing label)"
     )]
     NoEligibleNest,
     /// The nest that owns the name can't run this species. Normally another nest would take the
@@ -390,6 +394,14 @@ pub enum CallError {
 }
 
 impl CallError {
+    /// The [`label`](Self::label) of each variant.
+    #[cfg(feature = "metrics")]
+    pub(crate) fn labels() -> impl Iterator<Item = &'static str> {
+        let share_a_code = [Self::OldNests, Self::NotHatched { reason: String::new() }];
+        let all = (1..=u8::MAX).map(|code| Self::from_code(code, "")).chain(share_a_code);
+        all.map(|error| error.label()).collect::<std::collections::BTreeSet<_>>().into_iter()
+    }
+
     /// The error as a label for metrics and spans.
     pub(crate) const fn label(&self) -> &'static str {
         match self {

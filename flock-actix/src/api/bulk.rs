@@ -192,6 +192,7 @@ impl<B: Bird> StartMany<B> {
             }
             ends
         };
+        flock.check_labels::<B>(&labels, ends.iter().filter_map(|end| end.outcome.as_ref().err()));
         let labels: Vec<_> = labels.iter().map(String::as_str).collect();
         let repeated = |name: &str| RequestError::AlreadyExists {
             species: Some(B::SPECIES.into()),

@@ -134,7 +134,11 @@ impl Flock {
                 move |req, deadline| Input::Start { req, name, species, args, or_get, deadline };
             match flock.ask(within, start).await? {
                 Answer::Started { fresh } => Ok((bird, fresh)),
-                other => Err(flock.refusal(other)),
+                other => {
+                    let error = flock.refusal(other);
+                    flock.check_labels::<B>(&labels, [&error]);
+                    Err(error)
+                }
             }
         })
     }

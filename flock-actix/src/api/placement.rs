@@ -3,6 +3,7 @@
 use bytes::Bytes;
 use flock_proto::{BirdName, Needs, NestName, SpeciesId, with_labels};
 
+use crate::delivery::missing_labels::Need;
 use crate::{Bird, Flock, RequestError, Start, StartOrGet};
 
 /// Validates the required nest labels, and adds them to a bird's encoded arguments.
@@ -48,5 +49,17 @@ impl Flock {
         let runner = view.runner(hash, Needs::new(SpeciesId::of(B::SPECIES), &args));
         let runner = runner.and_then(|id| view.member(id));
         runner.map(|nest| nest.name.clone()).ok_or(RequestError::NoEligibleNest)
+    }
+
+    /// Reports the labels that are missing, if starts with these `added` labels have found no nest.
+    pub(super) fn check_labels<'a, B: Bird>(
+        &self,
+        added: &[String],
+        errors: impl IntoIterator<Item = &'a RequestError>,
+    ) {
+        use RequestError::{NoEligibleNest, UnknownSpecies};
+        if errors.into_iter().any(|it| matches!(it, NoEligibleNest | UnknownSpecies { .. })) {
+            self.plane().check_labels(Need::new(B::SPECIES, B::NEST_LABELS, added));
+        }
     }
 }

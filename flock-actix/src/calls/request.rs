@@ -21,6 +21,7 @@ use crate::delivery::DataPlane;
 use crate::delivery::envelope::CallInfo;
 use crate::delivery::envelope::Envelope;
 use crate::delivery::first_calls::NEVER_STARTS;
+use crate::delivery::missing_labels::Need;
 use crate::delivery::pending_calls::Completion;
 use crate::delivery::send::{Full, NoRoom, Target};
 use crate::delivery::stats::CallRoute;
@@ -305,6 +306,8 @@ impl<B: Hears<M>, M: Wire> Unsent<B, M> {
             callee: &const {
                 CalledSpecies {
                     id: SpeciesId::of(B::SPECIES),
+                    name: B::SPECIES,
+                    labels: B::NEST_LABELS,
                     on_demand: B::DEMAND.is_some() || B::DURABLE,
                 }
             },
@@ -369,6 +372,8 @@ pub struct Reply<R> {
 
 struct CalledSpecies {
     id: SpeciesId,
+    name: &'static str,
+    labels: &'static [&'static str],
     on_demand: bool,
 }
 
@@ -392,7 +397,7 @@ impl<R> Reply<R> {
             to: None,
             completion: Completion::failed(error),
             id: CallId::default(),
-            callee: &CalledSpecies { id: SpeciesId(0), on_demand: false },
+            callee: &CalledSpecies { id: SpeciesId(0), name: "", labels: &[], on_demand: false },
             room: None,
             measurement: None,
             #[cfg(feature = "testing")]
@@ -430,6 +435,9 @@ impl<R> Future for Reply<R> {
         if let Err(error) = &mut outcome {
             if self.callee.on_demand && *error == CallError::NoSuchBird {
                 *error = why_not_started(plane, to.hash(), self.callee.id);
+            }
+            if matches!(error, CallError::NoEligibleNest) {
+                plane.check_labels(Need::new(self.callee.name, self.callee.labels, &[]));
             }
             if matches!(error, CallError::TimedOut)
                 && let Some(reason) = plane.why_retrying(to.name())

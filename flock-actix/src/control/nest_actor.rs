@@ -287,6 +287,7 @@ impl NestActor {
         self.plane.publish(view);
         self.update_status();
         if up {
+            self.plane.check_spelling_of_labels();
             self.end_joining(Ok(()));
         }
     }
@@ -359,6 +360,7 @@ impl NestActor {
         self.check_system_clock(ctx);
         self.core.events.log_counts(self.plane.now());
         self.log_lost();
+        status::check_labels(&self.nest, &self.plane);
         self.update_status();
         self.moves.retain(|bird, _| self.nest.move_of(bird).is_some());
         ctx.run_later(Duration::from_secs(1), Self::every_second);

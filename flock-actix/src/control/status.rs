@@ -6,7 +6,11 @@ use std::time::Instant;
 
 use flock_proto::{LostNest, Nest, NestName, NestState, Time, Via};
 
+use crate::delivery::DataPlane;
 use crate::durable::trust::Contact;
+
+/// How many unplaced birds are checked for missing labels. Most birds need the same few labels.
+const MAX_CHECKED: usize = 64;
 
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Status {
@@ -53,6 +57,14 @@ impl Status {
         });
         self.states = all.collect();
     }
+}
+
+/// Reports the missing labels of unplaced birds and of this nest's species. Call this every second.
+pub(super) fn check_labels(nest: &Nest, plane: &DataPlane) {
+    for bird in nest.unplaced_birds().take(MAX_CHECKED).filter_map(|name| nest.find(name)) {
+        plane.check_labels(plane.need_of(bird.species, &bird.labels));
+    }
+    plane.check_spelling_of_labels();
 }
 
 pub(super) fn is_settled(nest: &Nest) -> bool {

@@ -345,8 +345,10 @@ impl DataPlane {
                 (Phase::Gone, Input::Displaced { name, fence, species }, None)
             }
             InstanceEnd::NotHatched(reason)
-                if entry.species().is_some_and(|it| it.rules.on_demand || it.rules.durable) =>
+                if let Some(species) = entry.species()
+                    && (species.rules.on_demand || species.rules.durable) =>
             {
+                self.report_failed_hatch(species.name, &name, &reason);
                 let error = CallError::NotHatched { reason: reason.clone() };
                 (Phase::Gone, Input::HatchFailed { name, fence, reason }, Some(error))
             }

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use flock_proto::{BirdName, FirstCall, Hlc, Input, MessageId, SpeciesId, with_labels};
+use flock_proto::{BirdName, FirstCall, Hlc, Input, MessageId, Needs, SpeciesId, with_labels};
 
 use crate::codec;
 use crate::delivery::DataPlane;
@@ -48,11 +48,28 @@ impl DataPlane {
             };
             entry.with(|state| state.end_look_up(matches!(call, Ok(None))));
             match call {
-                Ok(Some(call)) => plane.nest.tell(Input::FirstCall(call)),
+                Ok(Some(call)) => {
+                    plane.check_stored_labels(&call);
+                    plane.nest.tell(Input::FirstCall(call));
+                }
                 Ok(None) => plane.want_unstored(name.clone(), &info),
-                Err(error) => plane.refuse(&entry, &info, &error),
+                Err(error) => {
+                    if let CallError::NotHatched { reason } = &error {
+                        plane.report_bad_row(info.species, name, reason);
+                    }
+                    plane.refuse(&entry, &info, &error);
+                }
             }
         });
+    }
+
+    /// Reports the missing labels of a sleeping bird. Its caller can't, as only the row has them.
+    fn check_stored_labels(&self, call: &FirstCall) {
+        let labels: Vec<_> =
+            Needs::new(call.species, &call.args).labels().map(String::from).collect();
+        if !labels.is_empty() {
+            self.check_labels(self.need_of(call.species, &labels));
+        }
     }
 
     /// Fails the waiting messages for the species of `info`. The others are routed again.

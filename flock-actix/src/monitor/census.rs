@@ -9,6 +9,7 @@ use flock_proto::{BirdSummary, Histogram, NestId, SpeciesId, View};
 use crate::delivery::DataPlane;
 use crate::delivery::bird_entry::{Entry, Phase, State};
 use crate::delivery::stats::CallRoute;
+use crate::error::CallError;
 use crate::flock::Flock;
 use crate::runtime::lock;
 
@@ -103,6 +104,10 @@ pub(crate) struct Calls {
 impl Calls {
     pub(crate) fn of(plane: &DataPlane) -> Self {
         let mut all = Self::default();
+        // Each count begins at 0, because Prometheus sees no increase in the first sample.
+        for outcome in CallError::labels().chain(["cancelled"]) {
+            all.outcomes.extend([CallRoute::Local, CallRoute::Remote].map(|it| ((it, outcome), 0)));
+        }
         for shard in &plane.stats.calls {
             for route in [CallRoute::Local, CallRoute::Remote] {
                 let answered = shard.answered[route as usize].load(Ordering::Relaxed);

@@ -3,8 +3,10 @@
 use std::fmt;
 use std::time::Duration;
 
-use flock_proto::{NestName, Shown};
+use flock_proto::{BirdName, Event, NestName, Shown};
 
+use crate::delivery::failed_hatches::RecentFailures;
+use crate::delivery::missing_labels::MissingLabel;
 use crate::flock::Flock;
 use crate::runtime::lock;
 
@@ -58,6 +60,30 @@ pub enum Problem {
         /// How many such birds this nest owns.
         birds: usize,
     },
+    /// No nest that could run these birds has a label that they need. The problem ends when such a
+    /// nest joins, or a minute after the label was last needed.
+    #[non_exhaustive]
+    MissingLabel {
+        /// The wire name of the birds' species; `None` if this nest doesn't know it.
+        species: Option<String>,
+        /// The label that the birds need.
+        label: String,
+        /// A nest whose label is spelt nearly the same, and that label.
+        similar: Option<(NestName, String)>,
+    },
+    /// In the last minute, birds that are durable or start on demand have failed their first hatch,
+    /// for example because their stored state can't be read. Each call tries again.
+    #[non_exhaustive]
+    NotHatched {
+        /// The wire name of the birds' species.
+        species: &'static str,
+        /// How many birds have failed. Counts up to 256.
+        birds: usize,
+        /// The bird that failed last.
+        last: BirdName,
+        /// The error with which that bird's hatch failed.
+        reason: String,
+    },
     /// Birds can't hatch, and the nest keeps trying.
     HatchesFail {
         /// The wire name of the birds' species.
@@ -104,6 +130,12 @@ impl Flock {
             plane.storage.get().and_then(|it| it.problem()).map(|why| Problem::StoreFails { why }),
         ];
         let mut problems: Vec<_> = problems.into_iter().flatten().collect();
+        for MissingLabel { species, label, similar } in plane.missing_labels() {
+            problems.push(Problem::MissingLabel { species, label, similar });
+        }
+        for RecentFailures { species, birds, last, reason } in plane.recent_failed_hatches() {
+            problems.push(Problem::NotHatched { species, birds, last, reason });
+        }
         for (species, birds) in plane.all_species().map(|it| (it.name, it.outage.birds())) {
             problems.extend((birds > 0).then_some(Problem::HatchesFail { species, birds }));
         }
@@ -146,6 +178,17 @@ impl fmt::Display for Problem {
             Self::NoEligibleNest { birds } => write!(
                 f,
                 "birds without an eligible nest: {birds}; start a nest with their species and labels"
+            ),
+            Self::MissingLabel { species, label, similar } => {
+                let (species, label, similar) = (species.clone(), label.clone(), similar.clone());
+                Event::MissingLabel { species, label, similar }.fmt(f)
+            }
+            Self::NotHatched { species, birds, last, reason } => write!(
+                f,
+                "birds of species {species} that couldn't hatch in the last minute: {birds}; {} \
+                 failed last: {}",
+                Shown(last.as_str()),
+                Shown(reason)
             ),
             Self::HatchesFail { species, birds } => {
                 write!(f, "birds of species {species} can't hatch and keep retrying: {birds}")

@@ -106,6 +106,8 @@ fn health(out: &mut Writer<'_>, flock: &Flock) -> fmt::Result {
     out.gauge("alone", "1 if the nest is alone although it has seeds.", u32::from(is_alone))?;
     let has_quorum = !health.problems.contains(&Problem::NoQuorum);
     out.gauge("quorum", "1 if enough nests are up for the policy.", u32::from(has_quorum))?;
+    let missing = health.problems.iter().filter(|it| matches!(it, Problem::MissingLabel { .. }));
+    out.gauge("missing_labels", "Labels that birds need and no nest has.", missing.count())?;
     let (blocked, lag) = (lock(&stats.blocked).len(), lock(&stats.thread_lag).clone());
     out.gauge("blocked_threads", "Worker threads that are blocked.", blocked)?;
     let lag = lag.into_iter().map(|(thread, lag)| ([thread], lag));
@@ -162,6 +164,8 @@ fn birds(out: &mut Writer<'_>, plane: &DataPlane, census: &Census) -> fmt::Resul
     out.gauge("owned_names", "Birds that belong on this nest.", census.owned)?;
     out.gauge("unplaced_birds", "Birds for which no nest is eligible.", census.unplaced)?;
     out.counters("restarts", "Restarts of birds.", ["species", "cause"], restarts)?;
+    let rows = plane.all_species().map(|it| ([it.name], plane.failed_hatches_of(it.name)));
+    out.counters("failed_hatches", "Failed hatches that aren't retried.", ["species"], rows)?;
     let rows = [(["inbox"], census.queued), (["routing"], plane.parked_messages())];
     out.gauges("queued_messages", "Messages that wait on this nest.", ["queue"], rows)
 }

@@ -59,6 +59,11 @@ impl Nest {
         self.ownership.unplaced.len()
     }
 
+    /// The birds that this nest owns although it can't run them.
+    pub fn unplaced_birds(&self) -> impl Iterator<Item = &BirdName> {
+        self.ownership.unplaced.iter()
+    }
+
     /// Reports a bird that can't run here, and keeps its state for the next owner.
     pub(super) fn keep_unplaced(&mut self, record: &Record, mut snap: Option<Snap>) {
         let name = &record.name;
