@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
-use flock_proto::{Fingerprint, NestName};
+use flock_proto::{Fingerprint, LostNest, NestName};
 use serde_json::{Value, json};
 use tokio::sync::MutexGuard;
 
@@ -23,6 +23,8 @@ const RECOUNT_EVERY: Duration = Duration::from_secs(10);
 /// The number of evenly spaced positions at which `ring` reports the owner.
 const RING_SLOTS: u64 = 720;
 
+const DOWN: &str = "this nest is down; restart it, or call `Flock::forget` if it is gone for good";
+
 #[derive(Default)]
 pub(super) struct Reports {
     gathered: Option<Instant>,
@@ -37,6 +39,7 @@ struct Known {
     /// Set if the nest is a member but didn't report.
     absent: Option<Absent>,
     owned: usize,
+    grounded: usize,
     /// When this nest last counted the peer's birds locally, and the membership hash at that time.
     /// It counts them only if the peer sends no report.
     counted: Option<(Fingerprint, Instant)>,
@@ -52,14 +55,21 @@ impl Reports {
         self.nests.values().map(|known| known.owned).fold(0, usize::saturating_add)
     }
 
-    fn problems(&self, me: &NestName) -> Vec<Value> {
+    fn problems(&self, me: &NestName, lost: &[LostNest]) -> Vec<Value> {
         let my_view = self.fresh().find(|(name, _)| *name == me).map(|(_, it)| it.view);
-        let mut problems = Vec::new();
+        // The other lost nests may still run, and each nest reports that it is cut off from them.
+        let dead = lost.iter().filter(|it| it.has_ended);
+        let mut problems: Vec<_> = dead.map(|it| (&it.name, DOWN.to_owned())).collect();
+        problems.sort();
         for (nest, report) in self.fresh() {
             problems.extend(report.problems.iter().map(|text| (nest, text.clone())));
             if my_view.is_some_and(|view| view != report.view) {
                 problems.push((nest, format!("this nest disagrees with {me} about the members")));
             }
+        }
+        for (nest, Known { grounded, .. }) in self.nests.iter().filter(|(_, it)| it.grounded > 0) {
+            let advice = "they have crashed too often, so fix the cause and revive them";
+            problems.push((nest, format!("grounded birds: {grounded}; {advice}")));
         }
         for (nest, _) in self.nests.iter().filter(|(_, it)| it.absent == Some(Absent::Silent)) {
             problems.push((nest, "this nest doesn't answer, so its figures are stale".to_owned()));
@@ -91,17 +101,22 @@ impl Inspector {
                 |(of, at): (_, Instant)| of == view.fingerprint() && at.elapsed() < RECOUNT_EVERY;
             match answer {
                 Ok(report) => {
-                    known.owned = report.owned;
+                    (known.owned, known.grounded) = (report.owned, report.figures.grounded());
                     known.last = Some((report, Instant::now()));
                 }
                 Err(_) if known.counted.is_some_and(is_recent) => {}
                 Err(_) => {
                     known.counted = Some((view.fingerprint(), Instant::now()));
-                    let (view, id, mut owned) = (view.clone(), member.id, 0);
+                    let (view, id) = (view.clone(), member.id);
                     let count = self.scan(move |flock| {
-                        census::scan(flock, &view, id, |_| owned += 1).map(|()| owned)
+                        let (mut owned, mut grounded) = (0, 0);
+                        census::scan(flock, &view, id, |bird| {
+                            owned += 1;
+                            grounded += usize::from(bird.grounded);
+                        })?;
+                        Some((owned, grounded))
                     });
-                    known.owned = count.await?;
+                    (known.owned, known.grounded) = count.await?;
                 }
             }
         }
@@ -115,12 +130,13 @@ impl Inspector {
         let mut busiest: Vec<_> = reports.fresh().flat_map(|(_, it)| &it.busiest).collect();
         busiest.sort_by(|a, b| b.handled_per_second.total_cmp(&a.handled_per_second));
         busiest.truncate(LISTED);
+        let lost = lock(&self.flock.core()?.status).lost.clone();
         Some(json!({
             "nest": plane.name,
             "view": format!("{:016x}", plane.view().fingerprint().0),
             "birds": self.flock.count().await,
             "species": species,
-            "problems": reports.problems(&plane.name),
+            "problems": reports.problems(&plane.name, &lost),
             "busiest": busiest,
         }))
     }

@@ -55,6 +55,12 @@ pub(super) struct Figures {
     pub(super) merged: u64,
 }
 
+impl Figures {
+    pub(super) fn grounded(&self) -> usize {
+        self.birds.get("grounded").copied().unwrap_or(0)
+    }
+}
+
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(super) struct Busy {
     name: BirdName,
