@@ -3,6 +3,7 @@
 //!
 //! - `routes`: the paths, and the handlers that only read.
 //! - `access`: who may read and who may act.
+//! - `hosts`: under which names the page may be opened.
 //! - `actions`: stop, revive, drain and rebalance.
 //! - `event_stream`: events as server-sent events.
 //! - `server`: the nest's own HTTP server.
@@ -11,6 +12,7 @@
 pub(crate) mod access;
 mod actions;
 mod event_stream;
+pub(crate) mod hosts;
 mod routes;
 pub(crate) mod server;
 
@@ -53,6 +55,9 @@ impl Flock {
     /// its API always need the [token](crate::Builder::http_token). Requests from the loopback
     /// interface aren't exempt, because behind a reverse proxy every request would look local.
     ///
+    /// Like any scope, this one takes all requests below `path`. Only at `"/"` does it take just
+    /// its own paths, and leaves all others to the routes that the app adds later.
+    ///
     /// The scope doesn't keep the nest running.
     pub fn http_scope(&self, path: &str) -> Scope {
         self.scope(path, true)
@@ -64,7 +69,7 @@ impl Flock {
     }
 
     fn scope(&self, path: &str, is_mounted: bool) -> Scope {
-        let scope = Scope::new(path.trim_end_matches('/'));
+        let scope = routes::scope_at(path);
         let Some(site) = self.site() else { return scope };
         let (flock, state) = (Self::within(self.plane().clone()), site.inspector.clone());
         routes::add(scope, Context { site, inspector: Inspector { flock, state }, is_mounted })

@@ -5,9 +5,11 @@
 //! - `report`: the figures of this nest.
 //! - `overview`: combines the reports of all nests.
 //! - `birds`: searches birds, and describes one bird.
+//! - `reminders`: lists the reminders of one bird.
 
 pub(crate) mod birds;
 pub(crate) mod overview;
+pub(crate) mod reminders;
 mod report;
 
 use std::collections::HashMap;
@@ -50,6 +52,8 @@ pub(crate) enum Query {
     Report,
     Search(birds::Search),
     Bird(BirdName),
+    /// Only for nests that have a store.
+    StoredReminders(BirdName),
     Events {
         after: u64,
     },
@@ -199,6 +203,7 @@ impl Inspector {
                 json!(self.scan(move |it| search.run(it, &view, view.me())).await?)
             }
             Query::Bird(name) => json!(birds::describe(flock, name, for_peer).await?),
+            Query::StoredReminders(name) => json!(reminders::stored(flock, &name).await?),
             Query::Events { after } => json!(flock.core()?.events.journal.read(after, for_peer)),
             Query::Drain => {
                 if weight > 0 {

@@ -1,39 +1,48 @@
 //! Decides who may use the live page and its API, and adds security headers to the responses.
 
 use std::fmt;
-use std::net::IpAddr;
 
 use actix_web::body::BoxBody;
 use actix_web::dev::{ServiceRequest, ServiceResponse};
 use actix_web::http::header::{self, HeaderValue};
-use actix_web::http::uri::Authority;
 use actix_web::http::{ConnectionType, StatusCode};
 use actix_web::middleware::Next;
 use actix_web::web::Data;
 use actix_web::{HttpRequest, HttpResponse};
 use subtle::ConstantTimeEq;
 
+use crate::http::hosts::{Hosts, has_other_referrer};
 use crate::http::{Context, error};
 
 /// The Content Security Policy. It requires Trusted Types, so scripts can't insert strings as HTML.
-const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; \
-    connect-src 'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'; \
-    require-trusted-types-for 'script'";
+/// The hash is that of the script in `page/index.html`.
+const POLICY: &str = "default-src 'none'; \
+    script-src 'self' 'sha256-tlG4fOftrV/9Y3Al9fzQm7jfYcTbweiyHRShGl6mwxA='; \
+    style-src 'self'; img-src 'self'; connect-src 'self'; base-uri 'none'; form-action 'none'; \
+    frame-ancestors 'none'; require-trusted-types-for 'script'";
 
 #[derive(Default)]
 pub(crate) struct Access {
     pub(crate) token: Option<String>,
-    /// The host names that are accepted in addition to `localhost` and IP addresses.
-    pub(crate) hosts: Vec<String>,
+    pub(crate) hosts: Hosts,
+}
+
+/// What a request asks for.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Content {
+    /// A file of the page. It is the same for all flocks, so other sites learn nothing from it.
+    File,
+    Api,
 }
 
 /// The middleware around the page and the API.
 pub(super) async fn guard(
+    content: Content,
     context: Data<Context>,
     request: ServiceRequest,
     next: Next<BoxBody>,
 ) -> actix_web::Result<ServiceResponse> {
-    let mut response = match refusal(&context, request.request()) {
+    let mut response = match refusal(content, &context, request.request()) {
         Some(refusal) => request.into_response(refusal),
         None => next.call(request).await?,
     };
@@ -53,24 +62,27 @@ pub(super) async fn guard(
     Ok(response)
 }
 
-fn refusal(context: &Context, request: &HttpRequest) -> Option<HttpResponse> {
-    let access = &context.site.access;
-    if !access.accepts_host(request) {
-        let why = "this host name isn't allowed; add it with `Builder::http_hosts`";
+fn refusal(content: Content, context: &Context, request: &HttpRequest) -> Option<HttpResponse> {
+    let (access, is_api) = (&context.site.access, content == Content::Api);
+    if let Err(why) = access.hosts.check_host(request) {
         return Some(error(StatusCode::MISDIRECTED_REQUEST, why));
     }
-    if is_cross_origin(request) {
-        return Some(error(StatusCode::FORBIDDEN, "pages of other sites can't use this API"));
+    // Browsers send `Origin` for the page's own scripts, too. Behind a proxy that replaces `Host`,
+    // refusing these would leave nothing that could show the refusal.
+    if is_api && let Err(why) = access.hosts.check_origin(request) {
+        return Some(error(StatusCode::FORBIDDEN, why));
     }
     let Some(token) = &access.token else {
         let is_loopback = context.site.address.is_some_and(|it| it.ip().is_loopback());
-        let is_proxied = ["forwarded", "x-forwarded-for", "x-real-ip"]
-            .iter()
-            .any(|name| request.headers().contains_key(*name));
+        let sign_of_proxy = ["Forwarded", "X-Forwarded-For", "X-Real-IP"]
+            .into_iter()
+            .find(|name| request.headers().contains_key(*name))
+            .or((is_api && has_other_referrer(request)).then_some("Referer"));
+        let sign = sign_of_proxy.map(|name| format!(", but the header `{name}` suggests one"));
         let why = "set a token with `Builder::http_token`; without one, only `Builder::http` serves \
                    the page, on a loopback address and without a proxy";
-        return (context.is_mounted || !is_loopback || is_proxied)
-            .then(|| error(StatusCode::FORBIDDEN, why));
+        return (context.is_mounted || !is_loopback || sign.is_some())
+            .then(|| error(StatusCode::FORBIDDEN, why.to_owned() + &sign.unwrap_or_default()));
     };
     if credentials(request)
         .is_some_and(|(_, given)| given.as_bytes().ct_eq(token.as_bytes()).into())
@@ -85,18 +97,6 @@ fn refusal(context: &Context, request: &HttpRequest) -> Option<HttpResponse> {
     Some(response)
 }
 
-/// Whether a script on another site sent the request. Checked here, because the user's app may
-/// allow all origins through CORS.
-fn is_cross_origin(request: &HttpRequest) -> bool {
-    let value = |name| request.headers().get(name).map(|it| it.to_str().unwrap_or_default());
-    // Browsers send `Sec-Fetch-Site` only over HTTPS or to localhost. If it is missing, compare
-    // `Origin` with `Host` instead.
-    value("origin").is_some_and(|origin| match value("sec-fetch-site") {
-        Some(site) => site != "same-origin",
-        None => origin.split_once("://").map(|(_, host)| host) != value("host"),
-    })
-}
-
 /// The user name and the token of a request. A bearer token has no user name.
 pub(super) fn credentials(request: &HttpRequest) -> Option<(Option<String>, String)> {
     let (scheme, value) =
@@ -109,21 +109,6 @@ pub(super) fn credentials(request: &HttpRequest) -> Option<(Option<String>, Stri
             Some((Some(user.to_owned()), token.to_owned()))
         }
         _ => None,
-    }
-}
-
-impl Access {
-    /// Protects against DNS rebinding, where an attacker points their own domain name at this
-    /// server.
-    fn accepts_host(&self, request: &HttpRequest) -> bool {
-        let authority = match request.headers().get(header::HOST) {
-            Some(host) => Authority::try_from(host.as_bytes()).ok(),
-            None => request.uri().authority().cloned(),
-        };
-        let Some(host) = authority.as_ref().map(Authority::host) else { return false };
-        let names = self.hosts.iter().filter_map(|name| name.split(':').next());
-        host.trim_matches(['[', ']']).parse::<IpAddr>().is_ok()
-            || names.chain(["localhost"]).any(|name| name.eq_ignore_ascii_case(host))
     }
 }
 

@@ -4,13 +4,14 @@
 use actix_web::http::StatusCode;
 use actix_web::web::{Bytes, Data};
 use actix_web::{HttpMessage, HttpRequest, HttpResponse};
-use flock_proto::{NestState, Shown};
-use serde::Deserialize;
-use serde_json::json;
+use flock_proto::{BirdName, NestState, Shown};
+use serde::{Deserialize, Serialize};
 
 use crate::error::RequestError;
 use crate::http::{Context, access, error};
 use crate::inspector::{Absent, Inspector, Query};
+
+pub(super) const NAMES: [&str; 5] = ["stop", "revive", "drain", "undrain", "rebalance"];
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -20,7 +21,18 @@ struct Body {
     name: String,
 }
 
-type Outcome = Result<(), (StatusCode, String)>;
+/// The response to an action that has succeeded.
+#[derive(Serialize)]
+struct Done {
+    done: bool,
+    /// The names of the reminders that a stop has deleted. Left out if they couldn't be read.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    deleted_reminders: Option<Vec<String>>,
+}
+
+const DONE: Done = Done { done: true, deleted_reminders: None };
+
+type Outcome = Result<Done, (StatusCode, String)>;
 
 pub(super) async fn respond(
     context: Data<Context>,
@@ -49,7 +61,7 @@ pub(super) async fn respond(
         outcome
     });
     match done.await {
-        Ok(Ok(())) => HttpResponse::Ok().json(json!({ "done": true })),
+        Ok(Ok(done)) => HttpResponse::Ok().json(done),
         Ok(Err((status, why))) => error(status, why),
         Err(_) => error(StatusCode::SERVICE_UNAVAILABLE, "the server is shutting down"),
     }
@@ -57,14 +69,13 @@ pub(super) async fn respond(
 
 async fn act(inspector: &Inspector, action: &str, name: &str) -> Outcome {
     let done = match action {
-        "stop" => inspector.flock.stop(name).await,
-        "revive" => inspector.flock.revive(name).await,
-        "rebalance" => inspector.flock.rebalance().await.map(drop),
+        "stop" => stop(inspector, name).await,
+        "revive" => inspector.flock.revive(name).await.map(|()| DONE),
+        "rebalance" => inspector.flock.rebalance().await.map(|_| DONE),
         "drain" => return weigh(inspector, name, Query::Drain).await,
         "undrain" => return weigh(inspector, name, Query::Undrain).await,
         _ => {
-            let why = "POST one of: stop, revive, drain, undrain, rebalance";
-            return Err((StatusCode::NOT_FOUND, why.to_owned()));
+            return Err((StatusCode::NOT_FOUND, format!("POST one of: {}", NAMES.join(", "))));
         }
     };
     done.map_err(|error| {
@@ -78,6 +89,13 @@ async fn act(inspector: &Inspector, action: &str, name: &str) -> Outcome {
     })
 }
 
+async fn stop(inspector: &Inspector, name: &str) -> Result<Done, RequestError> {
+    let listing = inspector.reminders(&BirdName::new(name)?).await.filter(|it| it.is_complete);
+    inspector.flock.stop(name).await?;
+    let names = listing.map(|it| it.reminders.into_iter().map(|it| it.name).collect());
+    Ok(Done { deleted_reminders: names, ..DONE })
+}
+
 async fn weigh(inspector: &Inspector, name: &str, query: Query) -> Outcome {
     let view = inspector.flock.plane().view();
     let Some(nest) = view.members().iter().find(|it| it.name.as_str() == name) else {
@@ -89,7 +107,7 @@ async fn weigh(inspector: &Inspector, name: &str, query: Query) -> Outcome {
         return Err((StatusCode::CONFLICT, "no other nest could take the birds".to_owned()));
     }
     match inspector.ask::<Result<(), String>>(nest.id, query).await {
-        Ok(done) => done.map_err(|why| (StatusCode::CONFLICT, why)),
+        Ok(done) => done.map(|()| DONE).map_err(|why| (StatusCode::CONFLICT, why)),
         Err(why @ Absent::Unsupported) => Err((StatusCode::CONFLICT, format!("the nest {why}"))),
         Err(why) => Err((
             StatusCode::GATEWAY_TIMEOUT,
@@ -106,8 +124,14 @@ fn log(inspector: &Inspector, request: &HttpRequest, action: &str, outcome: &Out
     if let Some(Ok(client)) = request.headers().get("x-forwarded-for").map(|it| it.to_str()) {
         from += &format!(" (forwarded for {})", Shown(client));
     }
-    let result = Shown(outcome.as_ref().err().map_or("done", |(_, why)| why));
-    let text = format!("{user} at {from} asked to {}: {result}", Shown(action));
+    let result = match outcome {
+        Ok(Done { deleted_reminders: Some(names), .. }) if !names.is_empty() => {
+            format!("done; deleted reminders: {}", names.join(", "))
+        }
+        Ok(_) => "done".to_owned(),
+        Err((_, why)) => why.clone(),
+    };
+    let text = format!("{user} at {from} asked to {}: {}", Shown(action), Shown(&result));
     tracing::info!(target: "flock_actix::audit", "{text}");
     if let Some(core) = inspector.flock.core() {
         core.events.journal.add_action(inspector.flock.plane().now(), text);

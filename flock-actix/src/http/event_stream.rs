@@ -9,10 +9,11 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use actix_web::http::StatusCode;
-use actix_web::web::{Bytes, Data};
+use actix_web::web::{self, Bytes, Data};
 use actix_web::{HttpRequest, HttpResponse};
 use flock_proto::NestId;
 use futures_util::stream;
+use serde::Deserialize;
 use serde_json::json;
 
 use crate::control::events::journal::Excerpt;
@@ -33,14 +34,24 @@ const MAX_ABSENT: usize = 64;
 /// The maximum number of open event streams, so that connections remain free for health probes.
 const MAX_STREAMS: usize = 64;
 
-pub(super) async fn respond(context: Data<Context>, request: HttpRequest) -> HttpResponse {
+#[derive(Deserialize)]
+pub(super) struct Parameters {
+    /// The last event id that the client has received.
+    #[serde(default)]
+    after: String,
+}
+
+pub(super) async fn respond(
+    context: Data<Context>,
+    request: HttpRequest,
+    parameters: web::Query<Parameters>,
+) -> HttpResponse {
     if Arc::strong_count(&context.site.streams) > MAX_STREAMS {
         return error(StatusCode::TOO_MANY_REQUESTS, "too many event streams are open; close some");
     }
     let counted = context.site.streams.clone();
     let header = request.headers().get("last-event-id").and_then(|id| id.to_str().ok());
-    let cursor =
-        Cursor::parse(header.or(request.query_string().strip_prefix("after=")).unwrap_or(""));
+    let cursor = Cursor::parse(header.filter(|id| !id.is_empty()).unwrap_or(&parameters.after));
     let begun = Instant::now();
     let batches = stream::unfold((cursor, Some(Duration::ZERO)), move |(mut cursor, pause)| {
         let (context, _counted) = (context.clone(), &counted);

@@ -1,8 +1,10 @@
 //! The paths of the scope, and the handlers that only read.
 
+use actix_web::body::BoxBody;
+use actix_web::dev::{ServiceRequest, ServiceResponse};
 use actix_web::error::InternalError;
-use actix_web::http::{StatusCode, header};
-use actix_web::middleware::from_fn;
+use actix_web::http::StatusCode;
+use actix_web::middleware::{Next, NormalizePath, TrailingSlash, from_fn};
 use actix_web::web::{self, Data, Query};
 use actix_web::{HttpRequest, HttpResponse, Route, Scope, guard};
 use flock_proto::BirdName;
@@ -10,6 +12,7 @@ use serde::Deserialize;
 use serde_json::Value;
 use std::time::{Duration, Instant};
 
+use crate::http::access::Content;
 use crate::http::{Context, access, actions, error, event_stream};
 use crate::inspector::birds::{STATES, Search};
 
@@ -37,33 +40,73 @@ const FILES: &[(&str, &str, &str)] = files! {
     "/uplot/LICENSE" "text/plain",
 };
 
+const DOCUMENTS: [&str; 8] =
+    ["cluster", "nests", "ring", "birds", "bird", "moves", "config", "events"];
+
+/// The name under which a scope at the root captures its own paths.
+const OWN_PATH: &str = "flock_path";
+
 type State = Data<Context>;
 
+/// An empty scope at `path`.
+///
+/// A scope takes all requests that begin with its prefix. So the prefix of a scope at the root is a
+/// pattern that matches each own path in full. A guard wouldn't do, because guards can't see how
+/// much of the path an outer scope has matched.
+pub(super) fn scope_at(path: &str) -> Scope {
+    if path != "/" {
+        return Scope::new(path.trim_end_matches('/'));
+    }
+    let files = FILES.iter().map(|(path, ..)| path.trim_start_matches('/'));
+    let plain = files.chain(["index.html", "alive", "ready", "metrics"]).collect::<Vec<_>>();
+    let (plain, api) = (plain.join("|"), [&DOCUMENTS[..], &actions::NAMES].concat().join("|"));
+    Scope::new(&format!("/{{{OWN_PATH}:(?:{}|api/(?:{api}))?$}}", plain.replace('.', "[.]")))
+}
+
+/// Hands the path that the pattern of [`scope_at`] has consumed back to the inner routes.
+async fn rewind(
+    mut request: ServiceRequest,
+    next: Next<BoxBody>,
+) -> actix_web::Result<ServiceResponse> {
+    let path = request.match_info_mut();
+    let prefix = path.get(OWN_PATH).and_then(|own| path.as_str().len().checked_sub(own.len() + 1));
+    if let Some(Ok(prefix)) = prefix.map(u16::try_from) {
+        path.reset();
+        path.skip(prefix);
+    }
+    next.call(request).await
+}
+
 pub(super) fn add(scope: Scope, context: Context) -> Scope {
+    let guard = |content| from_fn(move |state, it, next| access::guard(content, state, it, next));
     let bad_query = web::QueryConfig::default().error_handler(|why, _| {
         let response = error(StatusCode::BAD_REQUEST, &why);
         InternalError::from_response(why, response).into()
     });
-    let mut guarded = web::scope("")
+    let api = web::scope("/api")
         .app_data(bad_query)
+        .route("/birds", read().to(birds))
+        .route("/bird", read().to(bird))
+        .route("/events", web::get().to(event_stream::respond))
+        .route("/{document:.*}", read().to(document))
+        .route("/{action}", web::post().to(actions::respond));
+    let mut files = web::scope("")
         .route("", read().to(page))
         .route("/", read().to(page))
-        .route("/index.html", read().to(page))
-        .route("/api/birds", read().to(birds))
-        .route("/api/bird", read().to(bird))
-        .route("/api/events", web::get().to(event_stream::respond))
-        .route("/api/{document:.*}", read().to(document))
-        .route("/api/{action}", web::post().to(actions::respond));
+        .route("/index.html", read().to(page));
     for &(path, kind, content) in FILES {
         let file = move || async move { HttpResponse::Ok().content_type(kind).body(content) };
-        guarded = guarded.route(path, read().to(file));
+        files = files.route(path, read().to(file));
     }
-    scope
-        .app_data(Data::new(context))
+    let all = web::scope("")
         .route("/alive", read().to(alive))
         .route("/ready", read().to(ready))
         .route("/metrics", read().to(metrics))
-        .service(guarded.wrap(from_fn(access::guard)))
+        .service(api.wrap(guard(Content::Api)))
+        .service(files.wrap(guard(Content::File)));
+    // A proxy that replaces the prefix `/flock` with `/` doubles the slash that follows.
+    let all = all.wrap(NormalizePath::new(TrailingSlash::MergeOnly)).wrap(from_fn(rewind));
+    scope.app_data(Data::new(context)).service(all)
 }
 
 /// A route for GET and HEAD. Some load balancers probe with HEAD.
@@ -82,6 +125,9 @@ async fn ready(state: State) -> HttpResponse {
         // unauthenticated.
         crate::Problem::Blocked { .. } => "a worker thread is blocked; see the log\n".to_owned(),
         crate::Problem::StoreFails { .. } => "the store fails; see the log\n".to_owned(),
+        crate::Problem::NotHatched { species, .. } => {
+            format!("birds of species {species} couldn't hatch; see the log\n")
+        }
         problem => format!("{problem}\n"),
     });
     probe("ready", health.ready, &lines.collect::<String>())
@@ -114,16 +160,7 @@ async fn metrics(state: State) -> HttpResponse {
 }
 
 /// Serves the page. Its links are relative, so that it works under any prefix.
-async fn page(request: HttpRequest) -> HttpResponse {
-    // Relative links need a slash after the prefix, so redirect `/flock` to `/flock/index.html`. A
-    // redirect to `/flock/` would loop in apps that trim trailing slashes.
-    let segment = request.path().rsplit('/').next().unwrap_or_default();
-    if !segment.is_empty() && segment != "index.html" {
-        let target = format!("./{segment}/index.html");
-        return HttpResponse::TemporaryRedirect()
-            .insert_header((header::LOCATION, target))
-            .finish();
-    }
+async fn page() -> HttpResponse {
     HttpResponse::Ok()
         .content_type("text/html; charset=utf-8")
         .body(include_str!("page/index.html"))
@@ -137,8 +174,7 @@ async fn document(state: State, request: HttpRequest) -> HttpResponse {
         "ring" => Some(state.inspector.ring()),
         "config" => Some(state.site.config.clone()),
         _ => {
-            let why = "GET one of: cluster, nests, ring, birds, bird, moves, config, events; \
-                       actions need POST";
+            let why = format!("GET one of: {}; actions need POST", DOCUMENTS.join(", "));
             return error(StatusCode::NOT_FOUND, why);
         }
     })

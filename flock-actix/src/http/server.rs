@@ -6,9 +6,12 @@ use std::net::TcpListener;
 use std::sync::Arc;
 use std::time::Duration;
 
-use actix_web::{App, HttpServer};
+use actix_web::http::StatusCode;
+use actix_web::{App, HttpRequest, HttpResponse, HttpServer, web};
+use flock_proto::Shown;
 
 use crate::flock::Flock;
+use crate::http::error;
 
 /// Limits HTTP connections, so that they can't use up the file descriptors needed for links between
 /// nests.
@@ -33,7 +36,9 @@ async fn serve(flock: &Flock, listener: TcpListener) -> io::Result<()> {
         listener.local_addr()?
     );
     let (served, watched) = (flock.clone(), flock.clone());
-    let server = HttpServer::new(move || App::new().service(served.scope("", false)));
+    let server = HttpServer::new(move || {
+        App::new().service(served.scope("", false)).default_service(web::to(not_found))
+    });
     let server = server.workers(1).max_connections(MAX_CONNECTIONS).disable_signals();
     // actix-web has a timeout only for the first request of a connection. With keep-alive, stalled
     // clients could occupy all connections and lock out the probes.
@@ -52,4 +57,13 @@ async fn serve(flock: &Flock, listener: TcpListener) -> io::Result<()> {
         handle.stop(false).await;
     });
     server.await
+}
+
+async fn not_found(request: HttpRequest) -> HttpResponse {
+    let why = format!(
+        "nothing is at {}; the page is at /, so a proxy must remove its prefix (nginx: end \
+         `proxy_pass` with a slash)",
+        Shown(request.path())
+    );
+    error(StatusCode::NOT_FOUND, why)
 }

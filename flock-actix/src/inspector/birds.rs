@@ -4,6 +4,7 @@
 use std::collections::BinaryHeap;
 
 use flock_proto::{BirdName, BirdSummary, Nest, NestId, NestName, SpeciesId, View};
+use serde::de::IgnoredAny;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
@@ -32,6 +33,9 @@ pub(crate) struct Search {
     /// The pagination cursor: the name of the last bird on the previous page.
     after: String,
     limit: Option<usize>,
+    /// Some clients add the parameter `_` to get past caches. Older nests would refuse it.
+    #[serde(rename = "_", skip_serializing)]
+    _cache_buster: IgnoredAny,
 }
 
 #[derive(Default, Serialize, Deserialize)]
@@ -239,10 +243,7 @@ impl Inspector {
                 Err(_) => {}
             }
         }
-        let of = name.clone();
-        let reminders = self.flock.inspect(move |nest| nest.reminders_of(&of)).await?;
-        let reminders =
-            reminders.iter().map(|it| json!({ "name": it.key, "due_ms": it.due / 1000 }));
+        let listing = self.reminders(&name).await?;
         events.sort_by_key(|event| event.line.time_ms);
         let state = instances.first().map_or(state, |instance| &instance.state);
         Some(json!({
@@ -252,7 +253,9 @@ impl Inspector {
             "state": if bird.grounded.is_some() { "grounded" } else { state },
             "grounded": bird.grounded,
             "labels": bird.labels,
-            "reminders": reminders.collect::<Vec<_>>(),
+            "durable": listing.is_durable,
+            "reminders": listing.reminders,
+            "reminders_complete": listing.is_complete,
             "instances": instances,
             "waits_for": waits_for,
             "events": events,

@@ -10,6 +10,7 @@ use crate::api::builder::Builder;
 use crate::error::StartError;
 use crate::flock::Flock;
 use crate::http::access::Access;
+use crate::http::hosts::Hosts;
 use crate::http::{Site, server};
 use crate::inspector::{self, Inspector};
 
@@ -46,8 +47,11 @@ impl Builder {
 
     /// Sets the host names that may appear in the live page's URL. `localhost` and IP addresses are
     /// always allowed.
+    ///
+    /// An entry may also be the page's URL, such as `https://flock.example.com`. Pages of exactly
+    /// that origin may then use the API, even if a proxy replaces the header `Host`.
     pub fn http_hosts(mut self, names: impl IntoIterator<Item = impl Into<String>>) -> Self {
-        self.http.access.hosts = names.into_iter().map(Into::into).collect();
+        self.http.access.hosts = Hosts::new(names.into_iter().map(Into::into));
         self
     }
 

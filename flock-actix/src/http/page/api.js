@@ -12,6 +12,8 @@ export async function request(path, options = {}) {
   throw new Error(error);
 }
 
+const outcome = ({ deleted_reminders: names }) => (names?.length ? `done; deleted reminders: ${names.join(", ")}` : "done");
+
 /** A button that asks for confirmation, carries out an action, and shows the result. */
 export function actionButton(label, name, consequence) {
   const title = `${label} ${name}`.trim();
@@ -19,7 +21,7 @@ export function actionButton(label, name, consequence) {
     if (!confirm(`${title}? ${consequence}`)) return;
     show(byId("notice"), `${title}…`);
     const options = { method: "POST", headers: { "content-type": "application/json" }, body: JSON.stringify({ name }) };
-    const result = await request(label.toLowerCase(), options).then(() => "done", (error) => error.message);
+    const result = await request(label.toLowerCase(), options).then(outcome, (error) => error.message);
     show(byId("notice"), `${title}: ${result}`);
   }
   return html("button", { onclick, "aria-label": title }, label);

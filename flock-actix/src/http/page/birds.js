@@ -50,6 +50,12 @@ export async function searchView(parameters) {
   return [html("div", { class: "heading" }, count, html("p", {}, pages)), birds.length > 0 && table(columns, birds)];
 }
 
+function consequenceOfStop({ durable, reminders, reminders_complete }) {
+  const state = durable ? "its state stays in the store" : "its state in memory is lost";
+  const names = reminders_complete && reminders.length ? `: ${reminders.map((it) => it.name).join(", ")}` : "";
+  return `The bird ends, and ${state}. All its reminders are deleted${names}.`;
+}
+
 export async function birdView(name, config) {
   const bird = await request(`bird?${new URLSearchParams({ name })}`);
   const instances = bird.instances.flatMap((it) => [
@@ -66,12 +72,13 @@ export async function birdView(name, config) {
     ["Species", bird.species ?? "unknown"],
     ["Needs labels", bird.labels.join(", ")],
     ...bird.reminders.map((it) => ["Reminder", `${it.name}, ${new Date(it.due_ms).toLocaleString()}`]),
+    ["Reminders", !bird.reminders_complete && "Those in the store can't be read at the moment."],
     ["Belongs on", bird.nest && bird.nest !== bird.instances[0]?.nest && nestLink(bird.nest)],
     ...instances,
   ];
   const actions = [
     bird.state === "grounded" && actionButton("Revive", name, "The bird hatches again."),
-    actionButton("Stop", name, "The bird ends, and its state in memory is lost."),
+    actionButton("Stop", name, consequenceOfStop(bird)),
   ];
   return [
     html("div", { class: "heading" }, html("h2", {}, name), html("span", {}, !config.read_only && actions)),

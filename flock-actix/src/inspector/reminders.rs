@@ -1,0 +1,70 @@
+//! Lists the reminders of a bird, whether they are in the nests' memory or in the store.
+
+use std::time::{Duration, SystemTime};
+
+use flock_proto::{BirdName, Member, Nest};
+use serde::{Deserialize, Serialize};
+
+use crate::delivery::reminders::Reminder;
+use crate::durable::record::Record;
+use crate::flock::Flock;
+use crate::inspector::{DEADLINE, Inspector, Query};
+use crate::store::Status;
+
+#[derive(Serialize, Deserialize)]
+pub(crate) struct Listed {
+    pub(crate) name: String,
+    due_ms: u64,
+}
+
+impl From<Reminder> for Listed {
+    fn from(Reminder { name, due, .. }: Reminder) -> Self {
+        let due = due.duration_since(SystemTime::UNIX_EPOCH).unwrap_or(Duration::ZERO);
+        Self { name, due_ms: u64::try_from(due.as_millis()).unwrap_or(u64::MAX) }
+    }
+}
+
+/// The reminders of a bird, the earliest first.
+pub(crate) struct Listing {
+    pub(crate) reminders: Vec<Listed>,
+    /// Whether the bird is durable. A name that the registry lacks may be that of a sleeping
+    /// durable bird, and counts as durable if the flock has such species.
+    pub(crate) is_durable: bool,
+    /// False if the reminders in the store couldn't be read in time.
+    pub(crate) is_complete: bool,
+}
+
+impl Inspector {
+    /// Returns `None` if this nest is shut down.
+    pub(crate) async fn reminders(&self, name: &BirdName) -> Option<Listing> {
+        let (plane, bird) = (self.flock.plane(), name.clone());
+        let read = move |nest: &Nest| (nest.find(&bird), nest.reminders_of(&bird));
+        let (bird, in_memory) = self.flock.inspect(read).await?;
+        let mut reminders: Vec<Listed> =
+            in_memory.iter().map(|it| Reminder::of(it).into()).collect();
+        let keeps_it = |member: &&Member| {
+            let mut durable = member.profile.iter().flat_map(|it| &it.durable);
+            durable.any(|&species| bird.as_ref().is_none_or(|bird| bird.species == species))
+        };
+        let keeper = plane.view().members().iter().find(keeps_it).map(|member| member.id);
+        let stored = match keeper {
+            None => Some(Vec::new()),
+            Some(_) if plane.storage.get().is_some() => stored(&self.flock, name).await,
+            Some(keeper) => self.ask(keeper, Query::StoredReminders(name.clone())).await.ok(),
+        };
+        let is_complete = stored.is_some();
+        reminders.extend(stored.into_iter().flatten());
+        reminders.sort_by_key(|reminder| reminder.due_ms);
+        Some(Listing { reminders, is_durable: keeper.is_some(), is_complete })
+    }
+}
+
+/// Reads the reminders in a bird's row. Returns `None` if that fails or takes too long.
+pub(super) async fn stored(flock: &Flock, name: &BirdName) -> Option<Vec<Listed>> {
+    let row = tokio::time::timeout(DEADLINE, flock.plane().storage.get()?.load(name));
+    let Some(row) = row.await.ok()?.ok()?.filter(|row| row.status == Status::Live) else {
+        return Some(Vec::new());
+    };
+    let record = Record::decode(&row.record).ok()?;
+    Some(record.reminders.all().iter().map(|it| Reminder::of_stored(it).into()).collect())
+}
