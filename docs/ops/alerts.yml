@@ -2,12 +2,34 @@
 groups:
   - name: flock
     rules:
+      # Marks the jobs that are flocks. A job keeps its mark while it has targets, even if none of them answers.
+      - record: job:flock:known
+        expr: group by (job) (flock_alive or (last_over_time(job:flock:known[1d]) and on (job) up))
+      - record: job:flock_nests:alive
+        expr: sum by (job) (flock_alive)
+      # The most nests that ran for half an hour within the last day, so the extra nest of a rolling deploy doesn't
+      # count. If you know the number, for example from kube_statefulset_replicas, record it here with the flock's job.
+      - record: job:flock_nests:expected
+        expr: max_over_time(min_over_time(job:flock_nests:alive[30m])[1d:5m])
       - alert: FlockNestUnreachable
-        expr: up == 0 and on (job, instance) max_over_time(flock_alive[1h])
+        expr: up == 0 and on (job) job:flock:known
         for: 2m
         labels: { severity: critical }
         annotations:
           summary: "Prometheus can't scrape {{ $labels.instance }}. Check the process and its machine."
+      # A pod that isn't scheduled has no address, so it is no target and FlockNestUnreachable misses it.
+      - alert: FlockNestsMissing
+        expr: job:flock_nests:expected - (job:flock_nests:alive or job:flock_nests:expected * 0) > 0
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.job }} has {{ $value }} nests fewer than expected. Check for pods that don't start."
+      - alert: FlockDown
+        expr: group by (job) (job:flock:known or job:flock_nests:expected > 0) unless job:flock_nests:alive > 0
+        for: 2m
+        labels: { severity: critical }
+        annotations:
+          summary: "No nest of {{ $labels.job }} is alive."
       - alert: FlockNestNotReady
         expr: flock_ready == 0
         for: 5m
@@ -68,6 +90,17 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: "Birds of species {{ $labels.species }} can't hatch on {{ $labels.instance }}. The log has the reason."
+      - alert: FlockBirdsNotHatched
+        expr: sum by (job, species) (increase(flock_failed_hatches_total[10m])) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: "Calls can't start or wake some birds of species {{ $labels.species }}. The log has their names and the reason."
+      - alert: FlockLabelMissing
+        expr: flock_missing_labels > 0
+        for: 2m
+        labels: { severity: warning }
+        annotations:
+          summary: "Birds need a label that no nest has. The path /ready of {{ $labels.instance }} names it."
       - alert: FlockStoreFails
         expr: flock_store_up == 0
         for: 1m

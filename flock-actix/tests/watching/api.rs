@@ -1,11 +1,14 @@
 //! The JSON API, its event stream, and who may use them.
 
 use std::io::{BufRead, BufReader};
+use std::time::Duration;
 
-use actix_web::{App, HttpServer, middleware::NormalizePath, test};
+use actix_web::{App, HttpResponse, HttpServer, middleware::NormalizePath, test, web};
+use flock_actix::testing::TestFlock;
 use flock_actix::{Flock, Rebalancing, StartError};
-use serde_json::json;
+use serde_json::{Value, json};
 
+use crate::birds::{Clerk, Plan, Room};
 use crate::client::{BEARER, JSON, TOKEN, api, fetch, open, poll, url};
 use crate::common::{Boom, Counter, counter, lone, names, seed, start_on};
 use crate::fixtures::{Troubled, flock_with, ground, watched};
@@ -22,7 +25,11 @@ fn act(nest: &Flock, action: &str, name: &str) -> u16 {
 /// Reads the events that follow id `after`, until one contains `wanted`. Returns the events and the
 /// last id.
 fn events_until(nest: &Flock, after: &str, wanted: &str) -> (String, String) {
-    let body = open(&url(nest, "/api/events"), &[BEARER, ("last-event-id", after)], "").into_body();
+    read_events(open(&url(nest, "/api/events"), &[BEARER, ("last-event-id", after)], ""), wanted)
+}
+
+fn read_events(stream: ureq::http::Response<ureq::Body>, wanted: &str) -> (String, String) {
+    let body = stream.into_body();
     let mut text = String::new();
     for line in BufReader::new(body.into_reader()).lines().map(Result::unwrap) {
         match line.strip_prefix("id: ") {
@@ -84,6 +91,7 @@ async fn a_silent_nest_is_stale_and_an_old_nest_is_not_asked() {
     flock.partition(&[0], &[1]);
     let stale = poll(|| api(nest, "nests")[1].clone(), |it| it["stale"] == true);
     assert!(stale["age_seconds"].as_f64() >= Some(0.5), "{stale}");
+    assert!(stale["figures"]["birds"]["running"].as_u64() > Some(0), "{stale}");
     assert_eq!(stale["figures"]["birds"], fresh["figures"]["birds"]);
     assert_eq!(api(nest, "birds")["total"], 100);
     flock.heal();
@@ -113,6 +121,58 @@ async fn events_resume_on_any_nest_and_dropped_ones_are_marked() {
     flock.nest(0).stop_many(&many).await.into_result().unwrap();
     let (text, _) = events_until(flock.nest(0), &id, "many-1 crashed");
     assert!(text.contains("event: dropped"), "{text}");
+}
+
+#[tokio::test]
+async fn a_cache_buster_in_the_query_changes_nothing() {
+    let flock = flock_with(1, 2).await;
+    let nest = flock.nest(0);
+    assert_eq!(api(nest, "birds?_=1&after=user-0000")["birds"][0]["name"], "user-0001");
+    act(nest, "stop", "user-0000");
+    let (_, id) = events_until(nest, "", "stop user-0000");
+    act(nest, "stop", "user-0001");
+    let escaped = id.replace('-', "%2D");
+    for query in [format!("_=1&after={id}"), format!("after={id}&_=1"), format!("after={escaped}")]
+    {
+        let headers = [BEARER, ("last-event-id", "")];
+        let stream = open(&url(nest, &format!("/api/events?{query}")), &headers, "");
+        let (text, _) = read_events(stream, "stop user-0001");
+        assert!(!text.contains("user-0000"), "{query}: {text}");
+    }
+}
+
+#[tokio::test]
+async fn a_stop_lists_the_reminders_that_it_deletes() {
+    let flock = TestFlock::with(1, |nest| watched(nest).species::<Clerk>().species::<Room>()).await;
+    // This nest has no store, so it must ask the other one about durable birds.
+    let web = watched(Flock::builder("test")).weight(0).seeds([seed(flock.nest(0))]);
+    let web = web.join().await.unwrap();
+    web.by_id::<Clerk>(1).unwrap().send(Plan("lunch".into())).await.unwrap();
+    web.by_id::<Room>(1).unwrap().send(Plan("lunch".into())).await.unwrap();
+    for name in ["clerk-1", "room-1"] {
+        poll(
+            || api(&web, &format!("bird?name={name}")),
+            |it| it["reminders"][0]["name"] == "lunch",
+        );
+        assert_eq!(stop(&web, name), json!({ "done": true, "deleted_reminders": ["lunch"] }));
+        events_until(&web, "", &format!("stop {name}: done; deleted reminders: lunch"));
+    }
+}
+
+#[tokio::test]
+async fn a_stop_lists_the_reminders_of_a_bird_that_sleeps_in_the_store() {
+    let soon = Duration::from_millis(50);
+    let describe = move |nest| watched(nest).species::<Room>().idle_after::<Room>(soon);
+    let flock = TestFlock::with(1, describe).await;
+    let nest = flock.nest(0);
+    nest.by_id::<Room>(1).unwrap().send(Plan("lunch".into())).await.unwrap();
+    flock.eventually(crate::common::PATIENCE, async || nest.count().await == 0).await;
+    assert_eq!(stop(nest, "room-1")["deleted_reminders"], json!(["lunch"]));
+}
+
+fn stop(nest: &Flock, name: &str) -> Value {
+    let body = json!({ "name": name }).to_string();
+    serde_json::from_str(&fetch(&url(nest, "/api/stop"), &[BEARER, JSON], &body).1).unwrap()
 }
 
 #[tokio::test]
@@ -173,11 +233,70 @@ async fn with_a_token_only_its_holders_get_in_and_actions_must_be_json() {
     assert_eq!(status(&[BEARER, JSON, ("host", "other.example")], "{}"), 421);
     assert_eq!(status(&[BEARER, JSON], "{"), 400);
     assert_eq!(status(&[BEARER, JSON, ("host", "OPS.example:443")], "{}"), 200);
-    assert!(!api(&nest, "config").to_string().contains(TOKEN));
+    let config = api(&nest, "config");
+    assert!(config["flock"] == "closed" && !config.to_string().contains(TOKEN), "{config}");
     assert!(!format!("{:?}", watched(Flock::builder("closed"))).contains(TOKEN));
     assert!(matches!(lone("x").http_token("").local().await, Err(StartError::BadToken)));
     let taken = lone("x").http(nest.http_address().unwrap().to_string()).local().await;
     assert!(matches!(taken, Err(StartError::Bind { .. })));
+}
+
+#[tokio::test]
+async fn a_url_among_the_hosts_allows_its_host_and_exactly_its_origin() {
+    let hosts = ["https://Ops.example:443/flock/", "http://[::1]:8080", "plain.example"];
+    let nest = watched(Flock::builder("closed")).http_hosts(hosts).local().await.unwrap();
+    let post = |headers: &[_]| {
+        fetch(&url(&nest, "/api/rebalance"), &[&[BEARER, JSON], headers].concat(), "{}")
+    };
+    assert_eq!(post(&[("host", "ops.example")]).0, 200);
+    for origin in ["https://ops.example", "http://[::1]:8080"] {
+        assert_eq!(post(&[("origin", origin)]).0, 200, "{origin}");
+        let (status, text) = post(&[("origin", origin), ("sec-fetch-site", "same-site")]);
+        assert!(status == 403 && text.contains("`Sec-Fetch-Site` is same-site"), "{text}");
+    }
+    for origin in [
+        "http://ops.example",
+        "https://ops.example:8443",
+        "https://ops.example.other.example",
+        "http://plain.example",
+        "http://localhost",
+        "null",
+    ] {
+        let (status, text) = post(&[("origin", origin)]);
+        assert!(status == 403 && text.contains(&format!("`Origin` is {origin}")), "{text}");
+        assert_eq!(fetch(&url(&nest, "/api/nests"), &[BEARER, ("origin", origin)], "").0, 403);
+    }
+    for host in ["https", "other.example"] {
+        let (status, text) = post(&[("host", host)]);
+        assert!(status == 421 && text.contains(&format!("`Host` is {host}")), "{text}");
+    }
+    assert_eq!(fetch(&url(&nest, "/main.js"), &[], "").0, 401);
+    assert_eq!(fetch(&url(&nest, "/main.js"), &[BEARER, ("host", "other.example")], "").0, 421);
+}
+
+#[actix_web::test]
+async fn a_scope_at_the_root_leaves_other_paths_to_the_app() {
+    let nest = lone("mounted").http_token(TOKEN).local().await.unwrap();
+    for prefix in ["", "/admin"] {
+        let routes = web::scope(prefix).service(nest.http_scope("/"));
+        let routes = routes.route("/{rest:.+}", web::to(HttpResponse::ImATeapot));
+        let app = test::init_service(App::new().service(routes)).await;
+        let status = async |request: test::TestRequest, path: &str| {
+            let request = request.uri(&format!("{prefix}{path}"));
+            let request = request.insert_header(("host", "localhost")).to_request();
+            test::call_service(&app, request).await.status().as_u16()
+        };
+        let get = || test::TestRequest::get().insert_header(BEARER);
+        for path in ["/", "/ready", "/main.js", "/api/nests", "/api/bird%73?limit=1"] {
+            assert_eq!(status(get(), path).await, 200, "{path}");
+        }
+        for path in ["/users", "/users/", "/users/ready", "/ready/now", "/api/users", "/mainXjs"] {
+            assert_eq!(status(get(), path).await, 418, "{path}");
+        }
+        let post = || test::TestRequest::post().set_json(json!({}));
+        assert_eq!(status(post(), "/api/rebalance").await, 401);
+        assert_eq!(status(post().insert_header(BEARER), "/api/rebalance").await, 200);
+    }
 }
 
 #[actix_web::test]

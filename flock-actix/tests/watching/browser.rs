@@ -8,6 +8,10 @@ use serde_json::{Value, json};
 use crate::client::{JSON, Server, fetch, poll};
 use crate::fixtures::scratch;
 
+/// A host name under which the browser reaches 127.0.0.1. Unlike that address, the name counts as
+/// insecure, so requests to it have no header `Sec-Fetch-Site`.
+pub(crate) const SITE: &str = "flock.test";
+
 pub(crate) struct Browser {
     session: String,
     screenshots: PathBuf,
@@ -15,11 +19,15 @@ pub(crate) struct Browser {
 }
 
 impl Browser {
-    pub(crate) fn start() -> Self {
+    /// Each test needs its own `name`, because browsers can't share a profile.
+    pub(crate) fn start(name: &str) -> Self {
         let mut command = Command::new("chromedriver");
         command.arg("--port=0");
         let driver = Server::start(command, "successfully on port ");
-        let profile = format!("--user-data-dir={}", scratch("chromium").display());
+        let profile = format!("--user-data-dir={}", scratch(&format!("chromium-{name}")).display());
+        let names = format!(
+            "--host-resolver-rules=MAP {SITE} 127.0.0.1, MAP * ~NOTFOUND, EXCLUDE 127.0.0.1"
+        );
         let mut args = vec![
             &profile,
             "--headless",
@@ -31,7 +39,7 @@ impl Browser {
             "--disable-sync",
             "--hide-scrollbars",
             "--no-proxy-server",
-            "--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1",
+            &names,
         ];
         // Chromium's sandbox doesn't work for root.
         if Command::new("id").arg("-u").output().unwrap().stdout == b"0\n" {
@@ -39,7 +47,7 @@ impl Browser {
         }
         let mut browser = Self {
             session: driver.url.clone(),
-            screenshots: scratch("screenshots"),
+            screenshots: scratch(&format!("screenshots/{name}")),
             _driver: driver,
         };
         let wanted = json!({ "goog:chromeOptions": { "args": args }, "goog:loggingPrefs": { "browser": "SEVERE" } });
@@ -56,6 +64,12 @@ impl Browser {
         let (status, text) = fetch(&format!("{}/{path}", self.session), &[JSON], &body.to_string());
         assert_eq!(status, 200, "{path} {body}: {text}");
         serde_json::from_str::<Value>(&text).unwrap()["value"].take()
+    }
+
+    /// The question of the open dialog.
+    pub(crate) fn question(&self) -> String {
+        let (_, text) = fetch(&format!("{}/alert/text", self.session), &[], "");
+        serde_json::from_str::<Value>(&text).unwrap()["value"].as_str().unwrap().to_owned()
     }
 
     pub(crate) fn evaluate(&self, expression: &str) -> Value {

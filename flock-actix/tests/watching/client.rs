@@ -58,10 +58,14 @@ pub(crate) fn poll<T: std::fmt::Debug>(
     }
 }
 
-/// Whether a program is installed. Panics instead of returning false if `FLOCK_TESTS_REQUIRE` names
-/// the program.
 pub(crate) fn is_installed(program: &str) -> bool {
-    let found = Command::new(program).arg("--version").output().is_ok_and(|it| it.status.success());
+    is_available(program, Command::new(program).arg("--version"))
+}
+
+/// Whether the command `trial` succeeds. Panics instead of returning false if `FLOCK_TESTS_REQUIRE`
+/// names the program.
+pub(crate) fn is_available(program: &str, trial: &mut Command) -> bool {
+    let found = trial.output().is_ok_and(|it| it.status.success());
     if !found {
         let required = std::env::var("FLOCK_TESTS_REQUIRE").unwrap_or_default();
         assert!(!required.contains(program), "{program} is required, but isn't installed");
@@ -79,6 +83,11 @@ pub(crate) struct Server {
 }
 
 impl Server {
+    /// Starts a server whose port is already open.
+    pub(crate) fn at(mut command: Command, url: String) -> Self {
+        Self { process: command.process_group(0).spawn().unwrap(), url }
+    }
+
     /// Starts the server, and waits until it prints its port after the text `before_port`.
     pub(crate) fn start(mut command: Command, before_port: &str) -> Self {
         let (output, to) = std::io::pipe().unwrap();

@@ -1,6 +1,9 @@
 //! Metrics, health, traces, the JSON API and the live page.
 
+mod alerts;
 mod api;
+mod birds;
+mod board;
 mod browser;
 mod client;
 #[path = "../common/mod.rs"]
@@ -9,3 +12,5 @@ mod fixtures;
 mod health;
 mod metrics;
 mod page;
+mod problems;
+mod proxy;

@@ -8,14 +8,15 @@ use std::time::Duration;
 
 use flock_actix::Flock;
 use flock_actix::prometheus_client::{encoding::text::encode, registry::Registry};
-use flock_actix::testing::MemoryStore;
-use serde_json::{Value, json};
+use flock_actix::testing::{MemoryStore, TestFlock};
 
-use crate::client::{Server, fetch, is_installed, poll, url};
-use crate::common::{Add, Boom, PATIENCE, counter, lone, seed};
+use crate::birds::Room;
+use crate::client::{fetch, is_available, poll, url};
+use crate::common::{Add, Boom, counter, lone, seed};
 use crate::fixtures::{Troubled, docs, flock_with, ground, scratch, watched};
 
 /// Sums the samples that match `query`: a metric name, followed by the required label values.
+/// Without such samples the result is NaN, so that a missing series doesn't pass for 0.
 #[track_caller]
 pub(crate) fn value(nest: &Flock, query: &str) -> f64 {
     let (text, mut words) = (fetch(&url(nest, "/metrics"), &[], "").1, query.split(' '));
@@ -24,7 +25,8 @@ pub(crate) fn value(nest: &Flock, query: &str) -> f64 {
         line.split([' ', '{']).next() == name
             && words.clone().all(|label| line.contains(&format!("\"{label}\"")))
     });
-    lines.map(|line| line.rsplit(' ').next().unwrap().parse::<f64>().unwrap()).sum()
+    let samples = lines.map(|line| line.rsplit(' ').next().unwrap().parse::<f64>().unwrap());
+    samples.reduce(|a, b| a + b).unwrap_or(f64::NAN)
 }
 
 #[tokio::test]
@@ -135,7 +137,8 @@ async fn the_documentation_the_board_and_the_alerts_name_the_exported_metrics() 
     assert_eq!(documented.collect::<BTreeSet<_>>(), exported);
     for file in ["ops/alerts.yml", "ops/grafana.json"] {
         let content = fs::read_to_string(docs(file)).unwrap();
-        let words = content.split(|c: char| !c.is_alphanumeric() && c != '_');
+        // The names of recorded series have colons, and don't begin with `flock_`.
+        let words = content.split(|c: char| !c.is_alphanumeric() && !matches!(c, '_' | ':'));
         let used: Vec<_> = words.filter(|word| word.starts_with("flock_")).collect();
         assert!(used.len() > 10, "{file}");
         for name in used {
@@ -150,51 +153,51 @@ async fn the_documentation_the_board_and_the_alerts_name_the_exported_metrics() 
 }
 
 #[tokio::test]
-async fn prometheus_scrapes_three_nests_and_evaluates_the_alerts_and_the_board() {
-    if !is_installed("prometheus") {
+async fn each_outcome_of_calls_is_counted_from_0() {
+    let nest = watched(Flock::builder("test")).local().await.unwrap();
+    // Another test checks that this table lists the variants of `CallError`.
+    let errors = fs::read_to_string(docs("errors.md")).unwrap();
+    let table = errors.split("\n## ").find(|it| it.starts_with("CallError")).unwrap();
+    let variants = table.lines().filter_map(|row| row.strip_prefix("| `")?.split('`').next());
+    let variants: Vec<_> = variants.chain(["Ok", "Cancelled"]).collect();
+    assert!(variants.len() > 20, "{variants:?}");
+    for variant in variants {
+        let words = variant.chars().flat_map(|c| [c.is_uppercase().then_some('_'), Some(c)]);
+        let outcome = words.flatten().skip(1).collect::<String>().to_lowercase();
+        for route in ["local", "remote"] {
+            let query = format!("flock_calls_total {route} {outcome}");
+            assert_eq!(value(&nest, &query), 0.0, "{query}");
+        }
+    }
+}
+
+#[tokio::test]
+async fn a_strict_openmetrics_parser_reads_the_metrics() {
+    // The parser is in Debian's package python3-prometheus-client, which other Pythons don't see.
+    let python = |code: &str| {
+        let import = "from prometheus_client.openmetrics.parser import text_fd_to_metric_families";
+        let mut command = Command::new("/usr/bin/python3");
+        command.args(["-X", "utf8", "-c", &format!("{import}; import sys; {code}")]);
+        command
+    };
+    if !is_available("python3-prometheus-client", &mut python("")) {
         return;
     }
-    let (flock, folder) = (flock_with(3, 300).await, scratch("prometheus"));
-    let targets: Vec<_> = flock.nests().map(Flock::http_address).collect();
-    let config = json!({
-        "global": { "scrape_interval": "1s", "evaluation_interval": "1s" },
-        "rule_files": [docs("ops/alerts.yml")],
-        "scrape_configs": [{ "job_name": "flock", "static_configs": [{ "targets": targets }] }],
-    });
-    fs::write(folder.join("config.yml"), config.to_string()).unwrap();
-    let mut command = Command::new("prometheus");
-    command.current_dir(folder).args([
-        "--config.file=config.yml",
-        "--storage.tsdb.path=data",
-        "--web.listen-address=127.0.0.1:0",
-    ]);
-    let server = Server::start(command, "\"Listening on\" address=127.0.0.1:");
-    let get = |path: &str| -> Value {
-        serde_json::from_str(&fetch(&format!("{}/api/v1/{path}", server.url), &[], "").1)
-            .unwrap_or_default()
-    };
-    let query = |text: &str| {
-        let escaped: String = text.bytes().map(|byte| format!("%{byte:02x}")).collect();
-        get(&format!("query?query={escaped}"))["data"]["result"].clone()
-    };
-    poll(|| query("sum(flock_birds{state='running'})"), |it| it[0]["value"][1] == "300");
-    poll(|| query("count(up == 1)"), |it| it[0]["value"][1] == "3");
-    counter(flock.nest(0), "user-0001").send(Add(1)).deadline(PATIENCE).await.unwrap();
-    ground(flock.nest(0), "user-0001").await;
-    poll(|| query("ALERTS{alertname='FlockBirdsGrounded'}"), |it| it[0].is_object());
-    for rule in get("rules")["data"]["groups"][0]["rules"].as_array().unwrap() {
-        assert_eq!(rule["health"], "ok", "{rule}");
-    }
-    let board: Value =
-        serde_json::from_slice(&fs::read(docs("ops/grafana.json")).unwrap()).unwrap();
-    for target in
-        board["panels"].as_array().unwrap().iter().flat_map(|it| it["targets"].as_array().unwrap())
-    {
-        let text = target["expr"]
-            .as_str()
-            .unwrap()
-            .replace("$job", "flock")
-            .replace("$__rate_interval", "1m");
-        poll(|| (&text, query(&text)), |(_, result)| result[0].is_object());
+    let flock = TestFlock::with(1, |nest| watched(nest).species::<Room>()).await;
+    let nest = flock.nest(0);
+    let peer = Flock::builder("test").name(r#"a "né\st"}"#).weight(0).seeds([seed(nest)]);
+    let _peer = peer.join().await.unwrap();
+    nest.by_id::<Room>(1).unwrap().send(Add(1)).await.unwrap();
+    let running = poll(|| fetch(&url(nest, "/metrics"), &[], "").1, |it| it.contains("peer="));
+    nest.leave().await.unwrap();
+    for text in [running, nest.metrics().await] {
+        let file = scratch("openmetrics").join("metrics.txt");
+        fs::write(&file, &text).unwrap();
+        let count = "print(sum(len(it.samples) for it in text_fd_to_metric_families(sys.stdin)))";
+        let output = python(count).stdin(fs::File::open(file).unwrap()).output().unwrap();
+        let samples = text.lines().filter(|line| !line.starts_with('#')).count();
+        let [printed, error] =
+            [&output.stdout, &output.stderr].map(|it| str::from_utf8(it).unwrap());
+        assert_eq!(printed.trim(), samples.to_string(), "{error}");
     }
 }

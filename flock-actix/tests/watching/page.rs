@@ -6,6 +6,7 @@ use flock_actix::Flock;
 use flock_actix::testing::TestFlock;
 use serde_json::json;
 
+use crate::birds::{Plan, Room};
 use crate::browser::Browser;
 use crate::client::{TOKEN, is_installed, poll, url};
 use crate::common::{Add, Counter, Ponder, counter, owner, seed};
@@ -19,7 +20,7 @@ async fn an_operator_follows_the_flock_in_a_browser() {
     if !is_installed("chromedriver") {
         return;
     }
-    let (browser, mut flock) = (Browser::start(), flock_with(3, 1000).await);
+    let (browser, mut flock) = (Browser::start("operator"), flock_with(3, 1000).await);
     flock.nests().for_each(call_steadily);
     browser.emulate(DESKTOP, "light");
     visit(&browser, flock.nest(0));
@@ -51,7 +52,7 @@ async fn the_page_shows_sleeping_birds_and_birds_without_an_eligible_nest() {
         return;
     }
     let sleepy = |nest| watched(nest).idle_after::<Counter>(Duration::from_millis(50));
-    let (browser, flock) = (Browser::start(), TestFlock::with(1, sleepy).await);
+    let (browser, flock) = (Browser::start("sleepers"), TestFlock::with(1, sleepy).await);
     let nest = flock.nest(0);
     let gpu = sleepy(Flock::builder("test")).label("gpu").seeds([seed(nest)]).join().await.unwrap();
     poll(|| gpu.health(), |it| it.ready);
@@ -74,6 +75,27 @@ async fn the_page_shows_sleeping_birds_and_birds_without_an_eligible_nest() {
     assert!(metrics.contains(r#"state="asleep"} 1"#), "{metrics}");
 }
 
+#[tokio::test]
+async fn stop_names_the_reminders_that_it_deletes() {
+    if !is_installed("chromedriver") {
+        return;
+    }
+    let flock = TestFlock::with(1, |nest| watched(nest).species::<Room>()).await;
+    let (browser, nest) = (Browser::start("reminders"), flock.nest(0));
+    nest.by_id::<Room>(1).unwrap().send(Plan(HOSTILE.into())).await.unwrap();
+    browser.emulate(DESKTOP, "light");
+    visit(&browser, nest);
+    browser.evaluate("location.hash = 'bird?name=room-1'");
+    browser.wait_for("#bird-view", HOSTILE);
+    browser.click("[aria-label^=Stop]");
+    let question = browser.question();
+    assert!(question.contains(&format!("reminders are deleted: {HOSTILE}")), "{question}");
+    assert!(question.contains("stays in the store"), "{question}");
+    browser.post("alert/accept", &json!({}));
+    browser.wait_for("#notice", &format!("done; deleted reminders: {HOSTILE}"));
+    browser.screenshot("stopped");
+}
+
 fn visit(browser: &Browser, nest: &Flock) {
     let address = url(nest, "/").replace("//", &format!("//operator:{TOKEN}@"));
     browser.post("url", &json!({ "url": address }));
@@ -94,10 +116,8 @@ fn call_steadily(nest: &Flock) {
 
 async fn shows_the_shares(browser: &Browser, flock: &TestFlock) {
     for (row, nest) in (1..).zip(flock.nest(0).nests().await) {
-        browser.wait_for(
-            &format!("#nests tr:nth-child({row}) [data-label=Birds]"),
-            &nest.birds.to_string(),
-        );
+        let cell = || browser.text(&format!("#nests tr:nth-child({row}) [data-label=Birds]"));
+        poll(cell, |text| text.lines().next() == Some(&nest.birds.to_string()));
         let dots = format!(
             "document.querySelector('#ring g:nth-child({row}) .dots')?.getAttribute('d').split('M').length - 1"
         );
@@ -129,11 +149,13 @@ async fn shows_a_death_and_a_join(browser: &Browser, flock: &mut TestFlock) {
     assert_eq!(browser.evaluate(colour), "rgb(179, 38, 30)");
     browser.wait_for("#latest", "nest-2 is down");
     browser.wait_for("#nests .down", "stale");
+    browser.wait_for("#banners", "nest-2: this nest is down");
     browser.screenshot("killed");
     let back = flock.start_nest("nest-2").await;
     call_steadily(flock.nest(back));
     flock.agree().await;
     shows_the_shares(browser, flock).await;
+    poll(|| browser.text("#banners"), String::is_empty);
     // Lets the charts fill for the screenshots.
     poll(|| browser.evaluate("performance.now()").as_f64(), |ms| *ms > Some(15_000.0));
     for (name, size, scheme) in
@@ -173,6 +195,7 @@ async fn shows_names_as_text(browser: &Browser, nest: &Flock) {
     browser.click("#found td a");
     browser.wait_for("#bird-view h2", HOSTILE);
     browser.wait_for("#bird-view", "somebody to revive it");
+    browser.wait_for("#banners", "grounded birds: 1");
     browser.screenshot("bird");
     act("Revive");
     browser.wait_for("#notice", &format!("Revive {HOSTILE}: done"));

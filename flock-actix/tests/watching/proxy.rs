@@ -1,0 +1,151 @@
+//! The live page in a browser, behind nginx.
+
+use std::fs;
+use std::net::TcpListener;
+use std::os::fd::OwnedFd;
+use std::process::Command;
+
+use actix_web::{App, HttpServer};
+use flock_actix::Flock;
+use serde_json::json;
+
+use crate::browser::{Browser, SITE};
+use crate::client::{BEARER, Server, TOKEN, fetch, is_available, is_installed, url};
+use crate::common::{Counter, lone};
+use crate::fixtures::{scratch, watched};
+
+/// Debian installs nginx in a folder that only root has in its path.
+fn nginx() -> Command {
+    let mut command = Command::new("nginx");
+    command.env("PATH", format!("{}:/usr/sbin", std::env::var("PATH").unwrap_or_default()));
+    command
+}
+
+fn has_programs() -> bool {
+    is_available("nginx", nginx().arg("-v")) && is_installed("chromedriver")
+}
+
+/// A port for nginx, which can't report a port that it has picked itself.
+struct Port(TcpListener);
+
+impl Port {
+    fn new() -> Self {
+        Self(TcpListener::bind("127.0.0.1:0").unwrap())
+    }
+
+    /// The origin under which the browser sees nginx.
+    fn origin(&self) -> String {
+        format!("http://{SITE}:{}", self.0.local_addr().unwrap().port())
+    }
+
+    fn serve(self, name: &str, locations: &str) -> Server {
+        let (folder, address) = (scratch(&format!("nginx-{name}")), self.0.local_addr().unwrap());
+        let temporary = ["client_body", "proxy", "fastcgi", "uwsgi", "scgi"]
+            .map(|kind| format!("{kind}_temp_path {kind};"))
+            .concat();
+        let config = format!(
+            "daemon off; pid nginx.pid; events {{}}
+             http {{ access_log off; proxy_max_temp_file_size 0; {temporary}
+                server {{ listen {address}; {locations} }} }}"
+        );
+        fs::write(folder.join("nginx.conf"), config).unwrap();
+        self.0.set_nonblocking(true).unwrap();
+        let mut command = nginx();
+        command.args(["-e", "error.log", "-c", "nginx.conf", "-p"]).arg(folder);
+        // The variable lists the file descriptors of sockets that nginx takes over.
+        command.env("NGINX", "0;").stdin(OwnedFd::from(self.0));
+        Server::at(command, format!("http://{address}"))
+    }
+}
+
+fn visit(browser: &Browser, origin: &str, path: &str) {
+    let origin = origin.replace("//", &format!("//operator:{TOKEN}@"));
+    browser.post("url", &json!({ "url": format!("{origin}{path}") }));
+}
+
+/// Starts a bird, presses its button Stop on the page at `path`, and waits for `notice`.
+async fn stop(browser: &Browser, nest: &Flock, (origin, path): (&str, &str), notice: &str) {
+    let name = format!("at{}", path.replace('/', "-"));
+    nest.start::<Counter>(&name, 0).await.unwrap();
+    visit(browser, origin, &format!("{path}#bird?name={name}"));
+    browser.click(&format!("[aria-label='Stop {name}']"));
+    browser.post("alert/accept", &json!({}));
+    browser.wait_for("#notice", notice);
+    assert_eq!(nest.alive(&name).await.unwrap(), notice != ": done", "{path}");
+}
+
+#[tokio::test]
+async fn behind_a_bare_proxy_the_page_loads_and_a_refused_action_names_the_remedy() {
+    if !has_programs() {
+        return;
+    }
+    let (nest, port) = (watched(Flock::builder("test")).local().await.unwrap(), Port::new());
+    let (browser, origin) = (Browser::start("bare"), port.origin());
+    let _nginx = port.serve("bare", &format!("location / {{ proxy_pass {}; }}", url(&nest, "")));
+    visit(&browser, &origin, "/");
+    browser.wait_for("#totals", "1 of 1");
+    stop(&browser, &nest, (&origin, "/"), "proxy_set_header Host $http_host").await;
+    browser.wait_for("#notice", &format!("header `Origin` is {origin}"));
+    browser.screenshot("refused");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn under_a_prefix_the_page_works_with_and_without_slashes() {
+    if !has_programs() {
+        return;
+    }
+    let (browser, port) = (Browser::start("prefix"), Port::new());
+    let origin = port.origin();
+    let nest = watched(Flock::builder("test")).http_hosts([&origin]).local().await.unwrap();
+    let served = nest.clone();
+    let app = HttpServer::new(move || App::new().service(served.http_scope("/flock")));
+    let app = app.workers(1).disable_signals().bind("127.0.0.1:0").unwrap();
+    let (own, mounted) = (url(&nest, ""), format!("http://{}", app.addrs()[0]));
+    tokio::spawn(app.run());
+    let locations = format!(
+        "location /closed/ {{ proxy_pass {own}/; }}
+         location /open {{ proxy_pass {own}/; }}
+         location /flock {{ proxy_pass {mounted}; }}
+         location /renamed {{ proxy_pass {mounted}/flock; }}
+         location /doubled {{ proxy_pass {mounted}/flock/; }}
+         location /kept {{ proxy_pass {own}; }}"
+    );
+    let nginx = port.serve("prefix", &locations);
+    for prefix in ["/closed", "/open", "/flock", "/renamed", "/doubled"] {
+        // The slash comes first, because nginx's redirect drops the token from the address.
+        for path in [&format!("{prefix}/"), prefix] {
+            println!("opening {path}");
+            stop(&browser, &nest, (&origin, path), ": done").await;
+        }
+    }
+    browser.click("nav [href='#events']");
+    browser.wait_for("#event-list", "asked to stop at-doubled: done");
+    let (status, text) = fetch(&format!("{}/kept/", nginx.url), &[BEARER], "");
+    assert!(status == 404 && text.contains("/kept/") && text.contains("proxy_pass"), "{text}");
+}
+
+#[tokio::test]
+async fn a_proxy_that_passes_the_host_on_needs_only_its_name() {
+    if !has_programs() {
+        return;
+    }
+    let nest = watched(Flock::builder("test")).http_hosts([SITE]).local().await.unwrap();
+    let (browser, port) = (Browser::start("host"), Port::new());
+    let (origin, own) = (port.origin(), url(&nest, ""));
+    let location = format!("location / {{ proxy_pass {own}; proxy_set_header Host $http_host; }}");
+    let _nginx = port.serve("host", &location);
+    stop(&browser, &nest, (&origin, "/"), ": done").await;
+}
+
+#[tokio::test]
+async fn without_a_token_the_page_behind_a_proxy_only_asks_for_one() {
+    if !has_programs() {
+        return;
+    }
+    let (nest, port) = (lone("test").http("127.0.0.1:0").local().await.unwrap(), Port::new());
+    let (browser, origin) = (Browser::start("open"), port.origin());
+    let _nginx = port.serve("open", &format!("location / {{ proxy_pass {}; }}", url(&nest, "")));
+    visit(&browser, &origin, "/");
+    browser.wait_for("#banners", "set a token");
+    assert_eq!(browser.text("#totals"), "Loading…");
+}
