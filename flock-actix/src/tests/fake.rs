@@ -153,7 +153,6 @@ fn plane(me: NestId, nests: &[NestId], net: &Arc<MemNet>, settings: Settings) ->
         name: NEVER_BEGINS,
         fenced: false,
         args_of_name: None,
-        idle_after: None,
         reminder: None,
         message_of_type: |_| None,
         rules: Default::default(),
