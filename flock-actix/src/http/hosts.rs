@@ -103,7 +103,8 @@ fn authority(request: &HttpRequest) -> Option<Authority> {
 
 /// Returns the host name of an entry. For a URL, also returns its origin as browsers write it.
 fn parse(entry: &str) -> Option<(String, Option<String>)> {
-    let uri: Uri = entry.trim().trim_end_matches('/').to_ascii_lowercase().parse().ok()?;
+    let entry = entry.trim().to_ascii_lowercase();
+    let uri: Uri = entry.strip_suffix('/').unwrap_or(&entry).parse().ok()?;
     let name = uri.host().filter(|name| !name.is_empty() && !name.contains('*'))?;
     let origin = match (uri.scheme_str(), uri.port_u16()) {
         (None, _) => None,
