@@ -1,16 +1,22 @@
-//! The state of one bird name on this nest, and the bird's inbox (mailbox). The limits of the inbox
-//! give callers backpressure: if it is full, calls fail with `Overloaded` or wait.
+//! The state of one bird name on this nest.
+//!
+//! - `inbox`: the messages that wait for the bird.
+//! - `commands`: the commands that wait for its instance.
+
+mod commands;
+mod inbox;
 
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
-use std::task::{Context, Poll, Waker};
+use std::task::Waker;
 
-use bytes::Bytes;
-use flock_proto::{BirdName, CallId, EndWhy, Fence, NestId, Time};
+use flock_proto::{BirdName, EndWhy, Fence, NestId, Time};
 use tokio::sync::Notify;
 
 use crate::delivery::DataPlane;
+pub(crate) use crate::delivery::bird_entry::commands::{Command, Commands};
+pub(crate) use crate::delivery::bird_entry::inbox::{Inbox, InboxLimits};
 use crate::delivery::checkpoint_requests::CheckpointRequests;
 use crate::delivery::effects::HatchOrder;
 use crate::delivery::envelope::Envelope;
@@ -406,196 +412,5 @@ impl Entry {
 
     pub(crate) fn phase(&self) -> Phase {
         lock(&self.state).phase.clone()
-    }
-}
-
-#[derive(Clone, Debug)]
-pub(crate) enum Command {
-    /// End the instance, because the bird no longer runs on this nest.
-    End(EndWhy),
-    /// End the instance, because the bird is moving to another nest.
-    Depart,
-    /// End the instance, because the bird is idle.
-    Idle,
-    /// Merge this state, which comes from another instance of the bird.
-    Merge(Bytes),
-}
-
-/// The instance's side of its command queue. Once this is dropped, further commands are refused.
-pub(crate) struct Commands {
-    pub(crate) entry: Arc<Entry>,
-    /// The instance's fencing token. The entry also uses the address of this `Arc` to tell
-    /// instances apart.
-    pub(crate) fence: Arc<AtomicU64>,
-}
-
-impl Commands {
-    pub(crate) fn new(entry: Arc<Entry>, fence: Arc<AtomicU64>) -> Self {
-        // Set `news`, so that the first `poll` checks the queue and registers the waker.
-        entry.news.store(true, Ordering::Release);
-        Self { entry, fence }
-    }
-
-    /// The instance's current fencing token. The nest's core may change it while the instance runs.
-    pub(crate) fn fence(&self) -> Fence {
-        Fence(self.fence.load(Ordering::Acquire))
-    }
-
-    fn is_for(&self, instance: &InstanceHandle) -> bool {
-        Arc::ptr_eq(&instance.fence, &self.fence)
-    }
-
-    /// Polls for the next command. Returns `None` once the queue is closed. If the queue is empty,
-    /// the task is woken when a command arrives.
-    // If there are no commands, this may return `Pending` without registering the waker. That is
-    // safe: only the bird's own task polls, so the waker from an earlier poll is still valid.
-    pub(crate) fn poll(&mut self, cx: &Context<'_>) -> Poll<Option<Command>> {
-        if !self.entry.news.load(Ordering::Acquire) {
-            return Poll::Pending;
-        }
-        let mut state = lock(&self.entry.state);
-        if !state.instance.as_ref().is_some_and(|instance| self.is_for(instance)) {
-            return Poll::Ready(None);
-        }
-        if let Some(command) = state.rare.as_mut().and_then(|rare| rare.commands.pop_front()) {
-            return Poll::Ready(Some(command));
-        }
-        // Commands are added under the same lock, so this can't miss one.
-        self.entry.news.store(false, Ordering::Relaxed);
-        state.wake_next(cx.waker());
-        Poll::Pending
-    }
-
-    /// Drains the command queue. If it held an `End` command, returns that command's reason.
-    pub(crate) fn pending_end(&self) -> Option<EndWhy> {
-        let mut state = lock(&self.entry.state);
-        // If a newer instance has taken over the entry, leave the commands for that instance.
-        let is_current = state.instance.as_ref().is_none_or(|instance| self.is_for(instance));
-        if is_current { state.pending_end() } else { None }
-    }
-}
-
-impl Drop for Commands {
-    fn drop(&mut self) {
-        let mut state = lock(&self.entry.state);
-        if state.instance.as_ref().is_some_and(|instance| self.is_for(instance)) {
-            state.deaf = true;
-            self.entry.asleep.store(false, Ordering::Relaxed);
-            let commands = state.rare.as_mut().map(|rare| std::mem::take(&mut rare.commands));
-            let waker = state.waker.take();
-            drop(state);
-            drop((commands, waker));
-        }
-    }
-}
-
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct InboxLimits {
-    /// The maximum number of queued calls and casts.
-    pub(crate) messages: usize,
-    /// The maximum total size of messages from other nests, in bytes. An empty inbox accepts one
-    /// message of any size.
-    pub(crate) bytes: usize,
-}
-
-/// Messages in order of arrival. Usually at most one message is waiting, so the first one is stored
-/// inline. This avoids an allocation, and saves cache misses for birds that are rarely called.
-#[derive(Default)]
-pub(crate) struct Inbox {
-    first: Option<Envelope>,
-    /// The messages after the first one. Always empty while `first` is `None`.
-    rest: Option<Box<Rest>>,
-}
-
-#[derive(Default)]
-struct Rest {
-    envelopes: VecDeque<Envelope>,
-    /// The sum of [`Envelope::bytes`] of all `envelopes`.
-    bytes: usize,
-}
-
-impl Rest {
-    fn pop(&mut self) -> Option<Envelope> {
-        let envelope = self.envelopes.pop_front();
-        // `self.bytes` is usually 0, because short messages aren't counted. In that case, don't
-        // call `Envelope::bytes`, which costs a memory access.
-        if self.bytes > 0 {
-            self.bytes -= envelope.as_ref().map_or(0, Envelope::bytes);
-        }
-        envelope
-    }
-}
-
-impl Inbox {
-    pub(crate) const fn first(&self) -> Option<&Envelope> {
-        self.first.as_ref()
-    }
-
-    pub(crate) fn len(&self) -> usize {
-        usize::from(self.first.is_some())
-            + self.rest.as_ref().map_or(0, |rest| rest.envelopes.len())
-    }
-
-    #[inline]
-    pub(crate) const fn is_empty(&self) -> bool {
-        self.first.is_none()
-    }
-
-    #[inline]
-    pub(crate) fn has_room(&self, envelope: &Envelope, limits: InboxLimits) -> bool {
-        let bytes = envelope.bytes();
-        self.len() < limits.messages
-            && (bytes == 0 || self.is_empty() || self.bytes().saturating_add(bytes) <= limits.bytes)
-    }
-
-    fn bytes(&self) -> usize {
-        self.first.as_ref().map_or(0, Envelope::bytes)
-            + self.rest.as_ref().map_or(0, |rest| rest.bytes)
-    }
-
-    #[inline(always)]
-    pub(crate) fn push(&mut self, envelope: Envelope) {
-        match &self.first {
-            None => self.first = Some(envelope),
-            Some(_) => {
-                let rest = self.rest.get_or_insert_default();
-                rest.bytes += envelope.bytes();
-                rest.envelopes.push_back(envelope);
-            }
-        }
-    }
-
-    #[inline(always)]
-    pub(crate) fn pop(&mut self) -> Option<Envelope> {
-        match &mut self.rest {
-            None => self.first.take(),
-            Some(rest) => std::mem::replace(&mut self.first, rest.pop()),
-        }
-    }
-
-    /// Removes and returns the call with this id, if it is in this inbox.
-    pub(crate) fn take_call(&mut self, origin: NestId, id: CallId) -> Option<Envelope> {
-        let is_it = |envelope: &Envelope| {
-            let info = envelope.info();
-            info.is_call && (info.origin, info.id) == (origin, id)
-        };
-        self.take_if(is_it).pop()
-    }
-
-    /// Removes all messages.
-    pub(crate) fn take(&mut self) -> Vec<Envelope> {
-        let rest = self.rest.take().map_or_else(VecDeque::new, |rest| rest.envelopes);
-        self.first.take().into_iter().chain(rest).collect()
-    }
-
-    /// Removes and returns the messages for which `goes` returns `true`. Usually there are none.
-    pub(crate) fn take_if(&mut self, goes: impl Fn(&Envelope) -> bool) -> Vec<Envelope> {
-        let mut all = self.first.iter().chain(self.rest.iter().flat_map(|rest| &rest.envelopes));
-        if !all.any(&goes) {
-            return Vec::new();
-        }
-        let (gone, stay): (Vec<_>, Vec<_>) = self.take().into_iter().partition(goes);
-        stay.into_iter().for_each(|envelope| self.push(envelope));
-        gone
     }
 }

@@ -1,5 +1,9 @@
 //! The task that supervises one bird on this nest. It hatches the bird and restarts it after
 //! crashes, until the bird ends, moves away or exceeds its restart limit.
+//!
+//! - `ends`: what happens when an instance ends.
+
+mod ends;
 
 use std::future::{Future, poll_fn};
 use std::pin::Pin;
@@ -8,26 +12,23 @@ use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use bytes::Bytes;
-use flock_proto::{BirdName, EndWhy, Event, Input, SpeciesId, Why};
-use tokio::time::{sleep, timeout};
+use flock_proto::{BirdName, EndWhy, Input, SpeciesId, Why};
+use tokio::time::timeout;
 
 use crate::bird::Bird;
 use crate::delivery::DataPlane;
-use crate::delivery::bird_entry::{Command, Commands, Entry, Phase};
+use crate::delivery::bird_entry::{Command, Commands, Entry};
 use crate::delivery::checkpoint_requests::CheckpointRequests;
 use crate::delivery::effects::{InstanceEnd, InstanceOrder};
-use crate::delivery::species::{Permit, Restart, Species};
+use crate::delivery::species::{Permit, Species};
 use crate::supervision::checkpointer::Checkpointer;
 use crate::supervision::failures::Failures;
 use crate::supervision::hatch::Hatch;
 use crate::supervision::hatch_reports;
-use crate::supervision::instance::{Fault, Instance};
+use crate::supervision::instance::Instance;
 use crate::supervision::restart_limit::CrashLog;
 use crate::supervision::stored_bird::{Loaded, StoredBird};
 use crate::supervision::watchdog::RunningBird;
-
-/// The error message of a failed hatch is truncated to this many bytes.
-const MAX_REASON: usize = 1000;
 
 /// Starts a task on the current thread that runs all instances of a bird of species `B`.
 pub(super) fn run<B: Bird>(order: InstanceOrder) {
@@ -430,159 +431,5 @@ impl Restarter {
         if let Some(rare) = &mut self.rare {
             instance.merge(std::mem::take(&mut rare.merges));
         }
-    }
-
-    /// Handles the end of an instance, or a failed hatch. If the bird won't hatch again on this
-    /// nest, reports that to the nest's core and returns `true`.
-    async fn has_ended<B: Bird>(&mut self, end: InstanceEnd) -> bool {
-        let end = if B::DURABLE { self.finish_commits::<B>(end).await } else { end };
-        let retried = match end {
-            InstanceEnd::Outdated => Ok(()),
-            InstanceEnd::Crashed(reason) | InstanceEnd::NotHatched(reason)
-                if self.is_first_hatch() =>
-            {
-                Err(InstanceEnd::NotHatched(reason))
-            }
-            InstanceEnd::Crashed(reason) => self.after_crash(reason).await,
-            InstanceEnd::NotHatched(reason) => self.after_failed_hatch::<B>(reason).await,
-            end => Err(end),
-        };
-        let end = match retried {
-            Ok(()) => {
-                self.attempt += 1;
-                if B::DURABLE {
-                    self.stored_mut().into_iter().for_each(StoredBird::forget_instance);
-                }
-                return false;
-            }
-            // If the nest's core has queued an `End` command, end the bird even if it was about to
-            // move to another nest.
-            Err(InstanceEnd::Stopped(_, state) | InstanceEnd::Departed(state))
-                if let Some(why) = self.commands.pending_end() =>
-            {
-                InstanceEnd::Stopped(why, state)
-            }
-            Err(end) => end,
-        };
-        if let Some(stored) = self.stored::<B>() {
-            stored.stop_if_ended(&end).await;
-        }
-        if let Some(checkpoints) = &self.checkpoints {
-            checkpoints.close();
-        }
-        // The nest's core must learn that the bird hatched before it learns of the bird's end.
-        hatch_reports::flush();
-        let now = self.plane().now();
-        let log = self.rare.as_ref().and_then(|rare| rare.crashes.as_ref());
-        let crashes = log.map(|log| log.ages(now)).unwrap_or_default();
-        self.plane().instance_ended(self.entry(), self.commands.fence(), end, crashes);
-        true
-    }
-
-    /// Waits for the last commit of a durable bird's instance, so that the next instance finds it.
-    /// Returns how the instance ended, which the nest's core may change meanwhile.
-    async fn finish_commits<B: Bird>(&mut self, mut end: InstanceEnd) -> InstanceEnd {
-        let Some(last_commit) = self.stored::<B>().map(StoredBird::last_commit) else { return end };
-        if matches!(end, InstanceEnd::Crashed(_) | InstanceEnd::Outdated | InstanceEnd::Itself) {
-            self.entry().with(|state| state.enter(Phase::Hatching));
-            end = self.unless_ended(last_commit).await.err().unwrap_or(end);
-        }
-        let Some(stored) = self.stored_mut() else { return end };
-        stored.drain().await;
-        stored.report_halt();
-        match end {
-            // The bird has stopped itself on old state. The store has refused that, like any change.
-            InstanceEnd::Itself if stored.has_lost_changes() => InstanceEnd::Outdated,
-            end => end,
-        }
-    }
-
-    /// Counts a crash and waits for the backoff. Returns an error if the bird must not hatch again:
-    /// it has exceeded its restart limit, or the nest's core ended it during the wait.
-    async fn after_crash(&mut self, reason: String) -> Result<(), InstanceEnd> {
-        self.entry().with(|state| state.enter(Phase::Hatching));
-        match self.record_crash(reason.clone()) {
-            Some(backoff) => {
-                self.entry().count_restart(Restart::Panic, &reason);
-                self.unless_ended(sleep(backoff)).await
-            }
-            None => Err(InstanceEnd::Crashed(reason)),
-        }
-    }
-
-    /// Returns how long to wait until the next hatch, or `None` if the bird has exceeded its restart
-    /// limit.
-    fn record_crash(&mut self, reason: String) -> Option<Duration> {
-        let (now, first) = (self.plane().now(), self.plane().settings.backoff);
-        self.plane().nest.event(Event::Crashed { bird: self.name().clone(), reason });
-        self.crashes().record(now, first)
-    }
-
-    /// Waits for the next attempt after a failed hatch. If the nest's core ends the bird during
-    /// this time, returns how it ended.
-    ///
-    /// A failed hatch doesn't count as a crash, so that a temporary database outage can't exhaust
-    /// the restart limit. The hatch is retried for as long as the core wants the bird here.
-    async fn after_failed_hatch<B: Bird>(&mut self, mut reason: String) -> Result<(), InstanceEnd> {
-        reason.truncate(reason.floor_char_boundary(MAX_REASON));
-        let (plane, bird) = (self.plane().clone(), self.name().clone());
-        let failures = self
-            .rare()
-            .failures
-            .get_or_insert_with(|| Failures::new(plane.clone(), B::SPECIES, bird, reason.clone()));
-        failures.count = failures.count.saturating_add(1);
-        let count = failures.count;
-        self.entry().count_restart(Restart::HatchFailed, &reason);
-        plane.cannot_hatch(self.entry(), Arc::new(reason));
-        let backoff = self.crashes().backoff(count, plane.settings.backoff);
-        self.unless_ended(sleep(backoff)).await
-    }
-
-    /// Ends an instance at the request of the nest's core. Returns how it ended, including a
-    /// snapshot of the bird's state if one was taken.
-    async fn wind_down<B: Bird>(
-        &mut self,
-        mut instance: Instance<B>,
-        end: InstanceEnd,
-    ) -> InstanceEnd {
-        self.entry().with(|state| state.enter(Phase::Ending));
-        let is_final = matches!(
-            end,
-            InstanceEnd::Stopped(EndWhy::Stopped | EndWhy::LeftBehind, _) | InstanceEnd::Idle
-        );
-        let running = RunningBird::of::<B>(self.entry());
-        let (ended, state) = instance.wind_down(running, self.plane(), !is_final).await;
-        let is_stored = self.loaded::<B>().is_some_and(Loaded::may_have_row);
-        match ended {
-            // The bird was about to move, but stopped itself first. So there is nothing left to
-            // move.
-            // The stop of a stored bird counts only once it is committed, so its next nest decides.
-            Some(Ok(())) if matches!(end, InstanceEnd::Departed(_)) && !is_stored => {
-                return InstanceEnd::Itself;
-            }
-            Some(Err(Fault::Panic(reason))) => _ = self.record_crash(reason),
-            Some(Ok(()) | Err(Fault::Outdated)) | None => {}
-        }
-        let state = state.and_then(|state| self.check_size(state));
-        match end {
-            InstanceEnd::Stopped(why, _) => InstanceEnd::Stopped(why, state),
-            InstanceEnd::Idle => InstanceEnd::Idle,
-            _ => InstanceEnd::Departed(state),
-        }
-    }
-
-    /// Returns the snapshot, if it was taken and isn't larger than the limit. Otherwise reports
-    /// that the bird's state is lost.
-    fn check_size(&self, state: Result<Bytes, String>) -> Option<Bytes> {
-        let most = self.plane().settings.snapshot_bytes;
-        let why = match state {
-            Ok(state) if state.len() <= most => return Some(state),
-            Ok(state) => {
-                format!("its snapshot has {} bytes, more than the limit of {most}", state.len())
-            }
-            Err(why) => why,
-        };
-        self.plane().nest.event(Event::StateLost { bird: self.name().clone(), why });
-        None
     }
 }

@@ -1,0 +1,91 @@
+//! The commands that the nest gives to an instance of a bird.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::task::{Context, Poll};
+
+use bytes::Bytes;
+use flock_proto::{EndWhy, Fence};
+
+use crate::delivery::bird_entry::{Entry, InstanceHandle};
+use crate::runtime::lock;
+
+#[derive(Clone, Debug)]
+pub(crate) enum Command {
+    /// End the instance, because the bird no longer runs on this nest.
+    End(EndWhy),
+    /// End the instance, because the bird is moving to another nest.
+    Depart,
+    /// End the instance, because the bird is idle.
+    Idle,
+    /// Merge this state, which comes from another instance of the bird.
+    Merge(Bytes),
+}
+
+/// The instance's side of its command queue. Once this is dropped, further commands are refused.
+pub(crate) struct Commands {
+    pub(crate) entry: Arc<Entry>,
+    /// The instance's fencing token. The entry also uses the address of this `Arc` to tell
+    /// instances apart.
+    pub(crate) fence: Arc<AtomicU64>,
+}
+
+impl Commands {
+    pub(crate) fn new(entry: Arc<Entry>, fence: Arc<AtomicU64>) -> Self {
+        // Set `news`, so that the first `poll` checks the queue and registers the waker.
+        entry.news.store(true, Ordering::Release);
+        Self { entry, fence }
+    }
+
+    /// The instance's current fencing token. The nest's core may change it while the instance runs.
+    pub(crate) fn fence(&self) -> Fence {
+        Fence(self.fence.load(Ordering::Acquire))
+    }
+
+    fn is_for(&self, instance: &InstanceHandle) -> bool {
+        Arc::ptr_eq(&instance.fence, &self.fence)
+    }
+
+    /// Polls for the next command. Returns `None` once the queue is closed. If the queue is empty,
+    /// the task is woken when a command arrives.
+    // If there are no commands, this may return `Pending` without registering the waker. That is
+    // safe: only the bird's own task polls, so the waker from an earlier poll is still valid.
+    pub(crate) fn poll(&mut self, cx: &Context<'_>) -> Poll<Option<Command>> {
+        if !self.entry.news.load(Ordering::Acquire) {
+            return Poll::Pending;
+        }
+        let mut state = lock(&self.entry.state);
+        if !state.instance.as_ref().is_some_and(|instance| self.is_for(instance)) {
+            return Poll::Ready(None);
+        }
+        if let Some(command) = state.rare.as_mut().and_then(|rare| rare.commands.pop_front()) {
+            return Poll::Ready(Some(command));
+        }
+        // Commands are added under the same lock, so this can't miss one.
+        self.entry.news.store(false, Ordering::Relaxed);
+        state.wake_next(cx.waker());
+        Poll::Pending
+    }
+
+    /// Drains the command queue. If it held an `End` command, returns that command's reason.
+    pub(crate) fn pending_end(&self) -> Option<EndWhy> {
+        let mut state = lock(&self.entry.state);
+        // If a newer instance has taken over the entry, leave the commands for that instance.
+        let is_current = state.instance.as_ref().is_none_or(|instance| self.is_for(instance));
+        if is_current { state.pending_end() } else { None }
+    }
+}
+
+impl Drop for Commands {
+    fn drop(&mut self) {
+        let mut state = lock(&self.entry.state);
+        if state.instance.as_ref().is_some_and(|instance| self.is_for(instance)) {
+            state.deaf = true;
+            self.entry.asleep.store(false, Ordering::Relaxed);
+            let commands = state.rare.as_mut().map(|rare| std::mem::take(&mut rare.commands));
+            let waker = state.waker.take();
+            drop(state);
+            drop((commands, waker));
+        }
+    }
+}
