@@ -4,6 +4,7 @@
 use std::rc::Rc;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use std::time::Duration;
 
 use bytes::Bytes;
 use flock_proto::{EndWhy, Event, Origin, SpeciesId, Why};
@@ -18,12 +19,15 @@ use crate::delivery::stored_names::WAKE;
 use crate::durable::gate::Gate;
 use crate::durable::record::{Birth, Record, State};
 use crate::durable::reminders::{ReminderList, StoredReminder};
-use crate::durable::storage::{READ_AGAIN_AFTER, Storage};
+use crate::durable::storage::Storage;
 use crate::durable::trust::Epoch;
 use crate::durable::turns::{Halt, Turns};
 use crate::error::CallError;
 use crate::runtime::panics::caught;
 use crate::store::{Row, Status, StoreError, StoreErrorKind};
+
+/// The pause before a failed attempt to mark a row as stopped is repeated.
+const MARK_AGAIN_AFTER: Duration = Duration::from_millis(100);
 
 /// A durable bird on this nest, through all its instances.
 pub(super) struct StoredBird {
@@ -320,7 +324,7 @@ impl StoredBird {
                 && error.kind() != StoreErrorKind::Corrupt
                 && !plane.is_closed()
             {
-                sleep(READ_AGAIN_AFTER).await;
+                sleep(MARK_AGAIN_AFTER).await;
             }
         };
         tokio::select! {
