@@ -20,6 +20,7 @@
 //! When something goes wrong:
 //!
 //! - `deadlines`: enforces deadlines, retries messages and expires entries.
+//! - `ageing`: the entries without an instance, which `deadlines` checks.
 //! - `relay`: forwards calls between other nests, and tracks them.
 //!
 //! Birds:
@@ -38,6 +39,7 @@
 //! - `failed_hatches`: reports the failed hatches that aren't retried.
 //! - `missing_labels`: finds the labels that birds need and no nest has.
 
+mod ageing;
 pub(crate) mod bird_entry;
 pub(crate) mod bird_table;
 pub(crate) mod checkpoint_requests;
@@ -73,6 +75,7 @@ use flock_proto::{BirdName, Features, Hlc, NestId, NestName, ReplyHead, SpeciesI
 use tokio::sync::watch;
 
 use crate::codec::Format;
+use crate::delivery::ageing::Ageing;
 use crate::delivery::bird_entry::{Entry, InboxLimits, Phase};
 use crate::delivery::bird_table::BirdTable;
 use crate::delivery::effects::StartInstances;
@@ -174,9 +177,7 @@ pub(crate) struct DataPlane {
     parked: Mutex<VecDeque<Parked>>,
     /// The total size of queued messages from other nests. Only large messages are counted.
     waiting_bytes: WaitingBytes,
-    /// The entries of the bird table that have no running instance. A periodic check fails their
-    /// overdue calls, retries unanswered lookups, and removes expired entries.
-    ageing: Mutex<Vec<Arc<Entry>>>,
+    ageing: Ageing,
     /// Approximate number of bird lookups that wait for the nest's core.
     waiting: AtomicUsize,
     /// Former ids of this nest. Calls made under these ids still get their answers.
@@ -235,7 +236,7 @@ impl DataPlane {
             pending: PendingCalls::new(),
             parked: Mutex::default(),
             waiting_bytes: WaitingBytes::default(),
-            ageing: Mutex::default(),
+            ageing: Ageing::new(),
             waiting: AtomicUsize::new(0),
             former: Mutex::default(),
             forwarded: Mutex::default(),

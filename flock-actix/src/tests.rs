@@ -6,6 +6,7 @@
 //! - `lives`: birds that crash, restart or end.
 //! - `batches`: birds that start together.
 //! - `commands`: orders to end an instance or to merge a state into it.
+//! - `dropping`: a nest that is dropped without leaving.
 //! - `retries`: hatches that fail for a while.
 //! - `moves`: birds that leave the nest, their fencing tokens, and routes.
 //! - `calls`: calls within one nest.
@@ -19,6 +20,7 @@ mod batches;
 mod birds;
 mod calls;
 mod commands;
+mod dropping;
 pub(crate) mod fake;
 mod lives;
 mod moves;

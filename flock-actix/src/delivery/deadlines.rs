@@ -38,8 +38,6 @@ impl DataPlane {
                 let due = ticks.tick().await;
                 let Some(plane) = weak.upgrade() else { return };
                 if plane.is_closed() {
-                    // Break the reference cycle: these entries hold an `Arc` of the data plane.
-                    lock(&plane.ageing).clear();
                     return;
                 }
                 plane.stats.add_lag("data", due.elapsed());
@@ -80,17 +78,17 @@ impl DataPlane {
 
     /// Schedules periodic checks of this entry, until it has a running instance or is removed.
     pub(super) fn watch_age(&self, entry: &Arc<Entry>) {
-        lock(&self.ageing).push(entry.clone());
+        self.ageing.add([entry.clone()]);
     }
 
     fn age(self: &Arc<Self>, now: Time) {
-        let mut entries = std::mem::take(&mut *lock(&self.ageing));
+        let mut entries = self.ageing.take();
         let mut seen = HashSet::new();
         // An entry may be in the list twice.
         entries.retain(|entry| seen.insert(Arc::as_ptr(entry)) && self.ages_on(entry, now));
         let waits = |entry: &&Arc<Entry>| matches!(entry.phase(), Phase::Waiting(_));
         self.waiting.store(entries.iter().filter(waits).count(), Ordering::Relaxed);
-        lock(&self.ageing).append(&mut entries);
+        self.ageing.add(entries);
     }
 
     /// Checks an entry without a running instance. Returns `false` if the entry needs no further

@@ -272,8 +272,7 @@ impl DataPlane {
         // Remove stale `Moved` entries, so that the new view routes their calls. Such an entry
         // exists when this nest owns a name but the bird runs on another nest. It is stale if the
         // name may have a new owner, or if that other nest is no longer a member.
-        let ageing = lock(&self.ageing).clone();
-        for entry in ageing {
+        for entry in self.ageing.entries() {
             let Phase::Moved(moved) = entry.phase() else { continue };
             let owned = [&before, &view]
                 .iter()
@@ -306,8 +305,7 @@ impl DataPlane {
         }
         let parked = std::mem::take(&mut *lock(&self.parked));
         waiting.extend(parked.into_iter().map(|parked| parked.envelope));
-        // Break the reference cycle: these entries hold an `Arc` of the data plane.
-        lock(&self.ageing).clear();
+        self.ageing.close();
         // Fail the calls first. Their messages are then dropped on another thread, because dropping
         // a message runs user code.
         self.pending.fail_all(&CallError::Leaving);

@@ -16,6 +16,7 @@ use serde::de::DeserializeOwned;
 
 use crate::codec::{self, Format};
 use crate::delivery::bird_entry::{Entry, Phase};
+use crate::delivery::effects::fail_all;
 use crate::delivery::envelope::{CallInfo, Envelope};
 use crate::delivery::pending_calls::Completion;
 use crate::delivery::{DataPlane, MAX_WAITING};
@@ -317,7 +318,10 @@ impl DataPlane {
         let (entry, is_new) = self.table.find_or_insert(self, &name, Phase::Waiting(self.now()));
         let info = *envelope.info();
         let pushed = entry.push(envelope);
-        if is_new {
+        if self.is_closed() {
+            // `close` may have emptied the table already. The entry would then keep this nest alive.
+            fail_all(self.table.enter(&entry, Phase::Gone, |_| true), &CallError::Leaving);
+        } else if is_new {
             self.waiting.fetch_add(1, Ordering::Relaxed);
             self.watch_age(&entry);
             self.want(&entry, &info);
@@ -418,6 +422,12 @@ impl DataPlane {
             return Ok(());
         }
         let mut parked = lock(&self.parked);
+        if self.is_closed() {
+            // Nothing would take the message out again, and it may hold this nest alive.
+            drop(parked);
+            envelope.fail(CallError::Leaving);
+            return Ok(());
+        }
         if parked.len() >= MAX_PARKED {
             return Err(NoRoom { envelope, full: Full::Queues });
         }

@@ -1,0 +1,37 @@
+//! A nest that is dropped without leaving its flock must free everything.
+
+use std::sync::Arc;
+
+use crate::Flock;
+use crate::tests::birds::*;
+use crate::tests::fake::*;
+
+#[actix::test]
+async fn a_nest_that_is_dropped_with_living_birds_frees_its_memory() {
+    for nest in 0..10 {
+        let flock = Flock::builder("dropped").species::<Probe>().local().await.expect("up");
+        for bird in 0..20 {
+            let bird = flock.start::<Probe>(&format!("dropped-{nest}-{bird}"), Plan::default());
+            assert_eq!(bird.await.expect("it starts").send(Add(1)).await, Ok(1));
+        }
+        let plane = Arc::downgrade(flock.plane());
+        drop(flock);
+        until("nothing holds the data plane", || plane.strong_count() == 0).await;
+    }
+}
+
+#[actix::test]
+async fn a_bird_that_ends_long_after_its_nest_has_closed_is_freed() {
+    let nest = alone();
+    let bird = nest.start::<Probe>("outlives", Plan::default()).await;
+    let call = bird.send(ActLater("outlives".into())).at_once();
+    until("the call is being handled", || diary("outlives").len() == 2).await;
+    let name = name("outlives");
+    let entry = nest.plane.table.find(name.as_str(), name.hash64()).expect("an entry");
+    let entry = Arc::downgrade(&{ entry });
+    nest.plane.close();
+    drop((bird, call));
+    // The open call delays the bird's end until the drain timeout.
+    nest.ended("outlives").await;
+    until("nothing holds the entry", || entry.strong_count() == 0).await;
+}
