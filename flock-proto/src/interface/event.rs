@@ -159,6 +159,28 @@ pub enum Event {
         /// The error that the bird's code returned.
         why: String,
     },
+    /// A bird ended on this nest, although its hook for saving its state failed or couldn't run.
+    EndedUnsaved {
+        /// The bird whose instance has ended.
+        bird: BirdName,
+        /// The error that the bird's code returned, or why that code didn't run.
+        why: String,
+    },
+    /// A bird should move, but has calls in progress that take long. It goes on answering other
+    /// calls until they have finished or had their time.
+    MoveWaits {
+        /// The bird that should move.
+        bird: BirdName,
+        /// The calls in progress, as a text such as `2 × Poll`.
+        calls: String,
+    },
+    /// A bird ended on this nest with calls in progress, which hadn't finished in time.
+    CallsInterrupted {
+        /// The bird whose instance has ended.
+        bird: BirdName,
+        /// The interrupted calls, as a text such as `2 × Poll`.
+        calls: String,
+    },
     /// A reminder of this bird is due, but this build has no handler for it. The reminder is kept.
     ReminderNotHeard(BirdName),
     /// An operation of the store has failed. Calls to durable birds wait or fail until
@@ -170,7 +192,8 @@ pub enum Event {
     /// The store works again after [`StoreFails`](Self::StoreFails).
     StoreWorks,
     /// Another instance of a durable bird has written its row. The instance on this nest drops what
-    /// it hadn't committed, and the bird hatches again from the store.
+    /// it hadn't committed, and the bird hatches again from the store. Also reported if a bird of a
+    /// species that `rehatches` does so, because another instance may have run.
     Superseded(BirdName),
     /// A durable bird that is asleep should run, but didn't wake. This nest tries again.
     NotWoken {
@@ -357,6 +380,19 @@ impl Event {
             Self::NotSaved { bird, why } => {
                 write!(f, "{bird} stays awake because it couldn't save its state: {why}")
             }
+            Self::EndedUnsaved { bird, why } => {
+                write!(f, "{bird} ended here without saving its state in `before_end`: {why}")
+            }
+            Self::MoveWaits { bird, calls } => write!(
+                f,
+                "the move of {bird} waits for calls in progress ({calls}); answer long polls in \
+                 `Bird::will_end`"
+            ),
+            Self::CallsInterrupted { bird, calls } => write!(
+                f,
+                "{bird} ended here and interrupted calls that took too long ({calls}); answer \
+                 them in `Bird::will_end`, or raise `drain_timeout`"
+            ),
             Self::ReminderNotHeard(b) => {
                 write!(
                     f,
@@ -369,7 +405,7 @@ impl Event {
             Self::StoreWorks => write!(f, "the store works again"),
             Self::Superseded(b) => write!(
                 f,
-                "another instance of {b} has changed its row; it hatches again from the store"
+                "another instance of {b} may have changed its stored state; it hatches again"
             ),
             Self::NotWoken { bird, why } => {
                 write!(f, "{bird} didn't wake from the store, and this nest tries again: {why}")

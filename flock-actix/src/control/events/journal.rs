@@ -155,6 +155,9 @@ impl Entry {
             | Event::Merged(bird)
             | Event::UnknownSpecies(bird)
             | Event::NotSaved { bird, .. }
+            | Event::EndedUnsaved { bird, .. }
+            | Event::MoveWaits { bird, .. }
+            | Event::CallsInterrupted { bird, .. }
             | Event::ReminderNotHeard(bird)
             | Event::ReminderFailed { bird, .. }
             | Event::Superseded(bird)

@@ -108,6 +108,9 @@ const fn occurs_in_masses(event: &Event) -> bool {
             | Event::Merged(_)
             | Event::UnknownSpecies(_)
             | Event::NotSaved { .. }
+            | Event::EndedUnsaved { .. }
+            | Event::MoveWaits { .. }
+            | Event::CallsInterrupted { .. }
             | Event::ReminderNotHeard(_)
             | Event::ReminderFailed { .. }
             | Event::StoreFails { .. }
@@ -148,6 +151,8 @@ pub(super) const fn level(event: &Event) -> Level {
         | Event::Conflict { .. }
         | Event::UnknownSpecies(_)
         | Event::NotSaved { .. }
+        | Event::EndedUnsaved { .. }
+        | Event::CallsInterrupted { .. }
         | Event::ReminderNotHeard(_)
         | Event::ReminderFailed { .. }
         | Event::StoreFails { .. }
