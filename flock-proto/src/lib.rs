@@ -77,7 +77,7 @@ pub use crate::nest::connections::hints::MAX_HINTS;
 pub use crate::nest::demand::reminders::MAX_REMINDERS;
 pub use crate::nest::{
     BirdInfo, BirdSummary, Counters, Forecast, LostNest, Move, MoveReason, Moves, Nest, Plan,
-    Share, WhatIf, WhatIfError,
+    Share, Suspension, WhatIf, WhatIfError,
 };
 pub use crate::placement::profile::{Needs, Profile, with_labels};
 pub use crate::placement::ring::{Arc, MAX_WEIGHT, POINTS_PER_WEIGHT, Ring, Rule};

@@ -45,6 +45,7 @@ use crate::nest::ownership::Ownership;
 pub use crate::nest::ownership::move_log::{Move, MoveReason};
 pub use crate::nest::ownership::move_plan::{Forecast, Moves, Plan, Share, WhatIf, WhatIfError};
 use crate::nest::ownership::rebalance::Balance;
+pub use crate::nest::ownership::suspension::Suspension;
 use crate::nest::requests::Requests;
 use crate::nest::round::Timers;
 use crate::nest::snapshots::Snapshots;
@@ -150,6 +151,7 @@ impl Nest {
             Input::Departed { name, fence, crashes, snapshot } => {
                 self.on_departed(name, fence, crashes, snapshot);
             }
+            Input::Lingers { name } => self.on_lingers(&name),
             Input::Checkpoint { name, fence, number, snapshot } => {
                 self.on_checkpoint_taken(name, fence, number, snapshot);
             }

@@ -28,3 +28,4 @@ mod simulator;
 mod standby;
 mod stories;
 mod streaming;
+mod suspensions;

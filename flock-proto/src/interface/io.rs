@@ -262,6 +262,11 @@ pub enum Input {
         /// when they move.
         snapshot: Option<Bytes>,
     },
+    /// A bird that was told to depart has calls in progress that take long.
+    Lingers {
+        /// The bird's name.
+        name: BirdName,
+    },
     /// The current state of a running bird. Another nest stores this state, and the bird continues
     /// from it if this nest dies.
     Checkpoint {
@@ -322,6 +327,7 @@ impl Input {
                 | Self::Ended { .. }
                 | Self::Grounded { .. }
                 | Self::Departed { .. }
+                | Self::Lingers { .. }
                 | Self::Checkpoint { .. }
         )
     }
@@ -646,11 +652,27 @@ pub enum Effect {
     },
     /// Stop a bird so that it can move, and keep its inbox. Then report [`Input::Departed`]. If the
     /// bird ends by itself or is grounded first, report [`Input::Ended`] or [`Input::Grounded`]
-    /// instead.
+    /// instead. [`Nest::suspension_of`](crate::Nest::suspension_of) says why the bird departs.
     Depart {
         /// The bird's name.
         name: BirdName,
         /// The instance's fencing token.
+        fence: Fence,
+    },
+    /// A bird that was told to depart must take no further calls, because
+    /// [`Nest::suspension_of`](crate::Nest::suspension_of) has changed.
+    Hurry {
+        /// The bird's name.
+        name: BirdName,
+        /// The instance's fencing token.
+        fence: Fence,
+    },
+    /// Another instance has ended that may have run at the same time as this one. Unlike with
+    /// [`Effect::SetFence`], its fencing token wasn't greater.
+    Rivalled {
+        /// The bird's name.
+        name: BirdName,
+        /// The fencing token of the instance that continues.
         fence: Fence,
     },
     /// Raise a running instance's fencing token above the token of a duplicate instance.

@@ -6,6 +6,7 @@
 //! - `registry_changes.rs`: reactions to changes of a bird's registry record.
 //! - `redirects.rs`: where calls for a name go.
 //! - `hand_over.rs`: moving a bird to the nest that owns its name.
+//! - `suspension.rs`: why an instance departs, and whether it may take its time.
 //! - `in_transit.rs`: the state and other data of a bird while it moves.
 //! - `rebalance.rs`: when a new nest begins to take over birds, and the rate limit of moves.
 //! - `move_log.rs`: the reasons and durations of moves.
@@ -25,6 +26,7 @@ pub(crate) mod owners;
 pub(crate) mod rebalance;
 pub(crate) mod redirects;
 pub(crate) mod registry_changes;
+pub(crate) mod suspension;
 
 use crate::collections::name_map::NameMap;
 use crate::collections::name_sets::NameSet;
@@ -78,6 +80,8 @@ pub(crate) struct Ownership {
     /// joins. Set when a local bird wins a name conflict, because the loser may have had a greater
     /// token that this nest doesn't know yet.
     contested_until: Time,
+    /// Until this time, local birds may have a second instance from the last partition.
+    duplicates_until: Time,
 }
 
 impl Ownership {

@@ -138,7 +138,8 @@ impl World {
                 self.hosts[host].body.enter(view);
             }
             Effect::Tell(event) => self.on_event(host, &event),
-            Effect::Posted { .. } => {}
+            // Simulated birds neither answer while they depart, nor rehatch.
+            Effect::Posted { .. } | Effect::Hurry { .. } | Effect::Rivalled { .. } => {}
             Effect::Remind(fired) => self.begin_reminder(host, fired),
             Effect::WallClock { ahead, system } => self.hosts[host].wall = (ahead, system),
         }

@@ -36,6 +36,10 @@ pub(crate) struct Direct {
     pub(crate) restored: BTreeMap<BirdName, Bytes>,
     /// Birds that were told to stop so that they can move to another nest.
     pub(crate) departing: Vec<(usize, BirdName, Fence)>,
+    /// Departing birds that were told to take no further calls.
+    pub(crate) hurried: Vec<(usize, BirdName)>,
+    /// Birds that were told of a rival's end, without getting a new fencing token.
+    pub(crate) rivalled: Vec<(usize, BirdName)>,
     /// The states of duplicate instances, which the surviving birds were told to merge.
     pub(crate) merged: Vec<(usize, BirdName, Bytes)>,
     /// The fields `ahead` and `system` of each nest's last `Effect::WallClock`.
@@ -83,6 +87,8 @@ impl Direct {
             why: BTreeMap::new(),
             restored: BTreeMap::new(),
             departing: Vec::new(),
+            hurried: Vec::new(),
+            rivalled: Vec::new(),
             merged: Vec::new(),
             clocks: BTreeMap::new(),
             skews: Vec::new(),
@@ -321,6 +327,8 @@ impl Direct {
                     self.ending.push((at, name, fence));
                 }
                 Effect::Depart { name, fence } => self.departing.push((at, name, fence)),
+                Effect::Hurry { name, .. } => self.hurried.push((at, name)),
+                Effect::Rivalled { name, .. } => self.rivalled.push((at, name)),
                 Effect::Merge { name, state, .. } => self.merged.push((at, name, state)),
                 Effect::Answer { req, answer } => drop(self.answers.insert((at, req), answer)),
                 Effect::WallClock { ahead, system } => {

@@ -62,7 +62,7 @@ impl Nest {
         if self.agreement.listed.get(&name).and_then(|by| by.get(&from)).is_some_and(is_that) {
             self.unlist(&name, from);
         }
-        self.ensure_fence_above(&name, fence);
+        self.on_ended_elsewhere(&name, from, fence);
         if let Some(left) = left
             // If nests have different species or labels, keep the state even if this nest doesn't
             // own the name. This nest may become the owner when a delayed registry record arrives.
@@ -93,7 +93,7 @@ impl Nest {
                 self.agreement.listed.remove(name);
             }
             if let Some(listed) = listed {
-                self.ensure_fence_above(name, listed.fence);
+                self.on_ended_elsewhere(name, from, listed.fence);
             }
         }
         self.dirty.insert(name.clone());

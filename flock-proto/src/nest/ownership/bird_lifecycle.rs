@@ -11,6 +11,7 @@ use crate::collections::nest_map::NestMap;
 use crate::nest::Nest;
 use crate::nest::demand::first_call::origin;
 use crate::nest::ownership::in_transit::Snap;
+use crate::nest::ownership::suspension::Suspension;
 use crate::nest::snapshots::lineage::Lineage;
 use crate::placement::profile::without_labels;
 use crate::registry::{Grounding, Record};
@@ -99,7 +100,7 @@ pub(crate) enum Phase {
     /// The instance was told to end.
     Ending,
     /// The bird was told to stop here and keep its state, so that it can continue on another nest.
-    Departing,
+    Departing(Suspension),
 }
 
 impl Nest {
@@ -112,6 +113,9 @@ impl Nest {
             None => self.consider_absent(name, hash),
             Some((Phase::Ending, _)) => {}
             Some((phase, birth)) => {
+                if phase == Phase::Departing(Suspension::Move) {
+                    self.review_move(name);
+                }
                 // The common case needs no conflict check: the name's only registry record belongs
                 // to this instance, and doesn't have `grounded` set.
                 let sound = self.registry.is_sound(hash, name, birth);
@@ -125,7 +129,7 @@ impl Nest {
                     // running.
                     self.rewrite(name, None);
                 }
-                if phase != Phase::Departing {
+                if !matches!(phase, Phase::Departing(_)) {
                     self.consider_living(name, hash, birth, sound);
                 }
             }
@@ -421,15 +425,5 @@ impl Nest {
             return Some(self.me.name.clone());
         }
         self.roster.card(id).map(|card| card.name.clone())
-    }
-
-    /// Tells the driver to stop an instance and return its state. The state stays on this nest
-    /// until the bird resumes here or another nest accepts it.
-    pub(crate) fn suspend(&mut self, name: &BirdName) {
-        if let Some(bird) = self.ownership.birds.get_mut(name) {
-            bird.phase = Phase::Departing;
-            let fence = bird.fence;
-            self.out.push(Effect::Depart { name: name.clone(), fence });
-        }
     }
 }

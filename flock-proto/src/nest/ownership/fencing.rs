@@ -75,6 +75,7 @@ impl Nest {
     pub(crate) fn on_reunion(&mut self, merged: bool) {
         if merged {
             self.on_partition_ended();
+            self.ownership.duplicates_until = self.now + self.config.aftermath;
         }
         // Raise all local fencing tokens in two cases:
         //
@@ -132,10 +133,20 @@ impl Nest {
         self.ownership.fences.retain(|_, fence| fence.0 > passed);
     }
 
+    /// Handles the end of an instance with this fencing token on nest `from`.
+    pub(crate) fn on_ended_elsewhere(&mut self, name: &BirdName, from: NestId, fence: Fence) {
+        let bird = self.ownership.bird(name).filter(|bird| bird.is_alive() && bird.fence >= fence);
+        // An instance that was handed over had ended before the one here began.
+        if let Some(bird) = bird.filter(|_| !self.was_accepted(name, from, fence)) {
+            self.out.push(Effect::Rivalled { name: name.clone(), fence: bird.fence });
+        }
+        self.ensure_fence_above(name, fence);
+    }
+
     /// Raises the local instance's fencing token if it is below `fence`, the token of an ended
     /// instance of the same name. If no instance runs here, ensures that the next instance gets a
     /// token above `fence`.
-    pub(crate) fn ensure_fence_above(&mut self, name: &BirdName, fence: Fence) {
+    fn ensure_fence_above(&mut self, name: &BirdName, fence: Fence) {
         match self.ownership.bird(name).filter(|bird| bird.is_alive()) {
             Some(bird) if bird.fence >= fence => {}
             Some(_) => self.raise_fence(name, fence),

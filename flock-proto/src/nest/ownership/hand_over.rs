@@ -45,11 +45,15 @@ impl Nest {
     /// Frees a bird's slot in the limit on concurrent moves, after its move has finished or was
     /// cancelled.
     pub(crate) fn release_window(&mut self, name: &BirdName) {
+        self.free_slot(name);
+        self.ownership.moving.remove(name);
+    }
+
+    pub(super) fn free_slot(&mut self, name: &BirdName) {
         for (_, names) in &mut self.ownership.in_flight {
             names.remove(name);
         }
         self.ownership.in_flight.retain(|_, names| !names.is_empty());
-        self.ownership.moving.remove(name);
     }
 
     pub(crate) fn on_departed(

@@ -1,0 +1,86 @@
+//! Why an instance was told to depart. In an ordinary move it may go on answering for a while, because
+//! the new owner waits for it. In all other cases it must stop taking calls at once.
+
+use crate::nest::Nest;
+use crate::nest::ownership::bird_lifecycle::Phase;
+use crate::{BirdName, Effect, NestState};
+
+/// The reason for an [`Effect::Depart`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[non_exhaustive]
+pub enum Suspension {
+    /// The bird moves to another nest, which doesn't run it until this instance has ended.
+    Move,
+    /// The bird moves just after a partition, so its new nest may be running it already.
+    Heal,
+    /// This nest has lost its quorum. Other nests will take the bird over without asking.
+    NoQuorum,
+    /// This nest leaves, and no other nest can take the bird.
+    LastNest,
+    /// The bird was stopped while it was moving.
+    Stopped,
+    /// Another bird won the name while this one was moving.
+    LostConflict,
+}
+
+impl Nest {
+    /// Why this bird was told to depart. `None` unless it has an instance here that is departing.
+    pub fn suspension_of(&self, name: &BirdName) -> Option<Suspension> {
+        match self.ownership.bird(name)?.phase {
+            Phase::Departing(why) => Some(why),
+            _ => None,
+        }
+    }
+
+    /// Tells the driver to stop an instance and return its state. The state stays on this nest
+    /// until the bird resumes here or another nest accepts it.
+    pub(crate) fn suspend(&mut self, name: &BirdName) {
+        if let Some(fence) = self.set_suspension(name, self.reason_to_suspend(name)) {
+            self.out.push(Effect::Depart { name: name.clone(), fence });
+        }
+    }
+
+    /// Tells a bird in an ordinary move if that move has stopped being ordinary.
+    pub(super) fn review_move(&mut self, name: &BirdName) {
+        let why = self.reason_to_suspend(name);
+        if why != Suspension::Move
+            && let Some(fence) = self.set_suspension(name, why)
+        {
+            self.out.push(Effect::Hurry { name: name.clone(), fence });
+        }
+    }
+
+    /// Lets the next bird of a leaving nest begin to move. If birds with long calls kept their slots,
+    /// they would wait for these calls in batches, and the last would be left behind.
+    pub(crate) fn on_lingers(&mut self, name: &BirdName) {
+        if self.state == NestState::Leaving {
+            self.free_slot(name);
+        }
+    }
+
+    fn set_suspension(&mut self, name: &BirdName, why: Suspension) -> Option<crate::Fence> {
+        let bird = self.ownership.bird_mut(name)?;
+        bird.phase = Phase::Departing(why);
+        Some(bird.fence)
+    }
+
+    fn reason_to_suspend(&self, name: &BirdName) -> Suspension {
+        let bird = self.ownership.bird(name);
+        let removed = bird.filter(|bird| !self.registry.is_alive(name, bird.birth));
+        match removed {
+            _ if self.is_stopped() => Suspension::NoQuorum,
+            Some(bird) if bird.ends_here => Suspension::Stopped,
+            Some(_) if self.registry.winner_birth(name).is_some() => Suspension::LostConflict,
+            Some(_) => Suspension::Stopped,
+            None if self.registry.is_stopping(name.hash64(), name) => Suspension::Stopped,
+            None if self.leaves_nobody() && !self.expects_host() => Suspension::LastNest,
+            None if self.now < self.ownership.duplicates_until => Suspension::Heal,
+            None => Suspension::Move,
+        }
+    }
+
+    /// Whether a nest is about to enter the hash ring. A leaving nest waits for it.
+    fn expects_host(&self) -> bool {
+        self.view.members().iter().any(|member| member.state == NestState::Joining)
+    }
+}
