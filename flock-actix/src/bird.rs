@@ -41,6 +41,7 @@ pub use crate::bird::migrate::{Migrate, MigrateProbe, Migration, NotMigrating, S
 pub use crate::bird::on_demand::{Demand, DemandProbe, NotOnDemand, OnDemand};
 pub use crate::bird::stored::{OldState, Stored};
 pub use crate::bird::wire_name::{all_distinct, last_segment};
+use crate::delivery::ending::Ending;
 
 /// An actor with a name. It runs on the nest that owns the name, and is restarted after a crash.
 ///
@@ -190,11 +191,43 @@ pub trait Bird: Actor<Context = Context<Self>> + SpeciesInfo {
     /// - A panic counts as a crash of the bird.
     fn hatch(args: Self::Args, bird: &Hatching) -> impl Future<Output = anyhow::Result<Self>>;
 
-    /// Saves the state of a bird that is about to end because it is
-    /// [idle](crate::Builder::idle_after). The bird handles no message until the future resolves.
+    /// Tells the bird that Flock has begun to end this instance, for example for a move. The instance
+    /// ends once its calls in progress have finished, so answer long polls here. Their callers' next
+    /// calls then reach the next instance.
     ///
-    /// This method isn't called when the bird moves or is stopped. To keep the state across moves,
-    /// implement [`Migrate`].
+    /// It is called once, and not for an idle bird, which has no calls in progress.
+    fn will_end(&mut self, why: Ending, ctx: &mut Context<Self>) {
+        let _ = (why, ctx);
+    }
+
+    /// Saves the bird's state before Flock ends this instance, for whatever [reason](Ending).
+    ///
+    /// It is called after the calls in progress have finished, and before a [`Migrate`] snapshot is
+    /// taken. The next instance hatches, and [`Flock::stop`](crate::Flock::stop) and
+    /// [`Flock::leave`](crate::Flock::leave) return, only after the future has resolved. A nest lets
+    /// 32 idle birds of a species save at a time, and 256 others.
+    ///
+    /// It isn't called after a panic, if the nest is killed or dropped, or if the bird calls
+    /// `ctx.stop()`: actix gives nobody access to an actor that has stopped itself. Save before you
+    /// call `ctx.stop()`, or let the bird stop itself with `Flock::stop`.
+    ///
+    /// Other birds may be ending at the same time, so don't wait for their answers here.
+    ///
+    /// # Errors
+    /// If saving fails or takes longer than [`drain_timeout`](crate::Builder::drain_timeout), an idle
+    /// bird keeps running, as with [`before_idle_end`](Self::before_idle_end). Any other bird ends
+    /// nevertheless, and the nest reports [`Event::EndedUnsaved`](crate::Event::EndedUnsaved).
+    fn before_end(&mut self, why: Ending) -> actix::ResponseFuture<anyhow::Result<()>> {
+        let _ = why;
+        Box::pin(std::future::ready(Ok(())))
+    }
+
+    /// Saves the state of a bird that is about to end because it is
+    /// [idle](crate::Builder::idle_after). It isn't called when the bird moves or is stopped, so most
+    /// birds want [`before_end`](Self::before_end), which an idle bird runs after this method.
+    ///
+    /// Messages wait while the bird saves, but only for the first 500 ms. If one waits then, the bird
+    /// stays awake and handles it, while the future runs to its end.
     ///
     /// # Errors
     /// If saving fails or takes longer than [`drain_timeout`](crate::Builder::drain_timeout), the
@@ -292,6 +325,11 @@ pub enum Never {}
 /// that nest's clock was running ahead. The cost: after a nest dies, the restart of these birds is
 /// delayed by [`clock_skew`](crate::Builder::clock_skew).
 ///
+/// `bird!(Room as "room", rehatches { Join });` is for birds that load their state from your own
+/// database. Such a bird ends and hatches again whenever another instance of it may have run: after a
+/// partition, or after its process was frozen. It can't be `durable`, which includes this, and it
+/// can't be `migrates`, which merges the states of two instances instead.
+///
 /// Never change a wire name while nests of different builds share a flock: the builds would not
 /// recognize each other's messages. Without `as "…"` the wire name is the last segment of the
 /// type's path. Within a species, each message needs a unique wire name with a unique hash. So the
@@ -357,6 +395,9 @@ macro_rules! bird {
     };
     (@habit durable) => {
         const DURABLE: bool = true;
+    };
+    (@habit rehatches) => {
+        const REHATCHES: bool = true;
     };
     (@habit fenced) => {
         const FENCED: bool = true;
@@ -424,6 +465,13 @@ macro_rules! bird {
             !<$b as $crate::__private::SpeciesInfo>::DURABLE
                 || <$b as $crate::__private::SpeciesInfo>::MIGRATION.is_none(),
             "a durable bird gets its state from the store; remove `migrates`"
+        );
+        const _: () = assert!(
+            !<$b as $crate::__private::SpeciesInfo>::REHATCHES
+                || (!<$b as $crate::__private::SpeciesInfo>::DURABLE
+                    && <$b as $crate::__private::SpeciesInfo>::MIGRATION.is_none()),
+            "`rehatches` is for birds that load their state in `hatch`; it doesn't go with `durable` \
+             or `migrates`"
         );
     };
 }

@@ -15,6 +15,7 @@
 //! - `envelope`: a message on its way, for example in an inbox.
 //! - `decode`: decodes messages and answers, and binds the `BirdRef`s in them to this nest.
 //! - `unanswered_calls`: the calls that one instance of a bird is still handling.
+//! - `open_calls`: counts those calls, for an instance that ends.
 //! - `reply`: sends answers to their callers. `gated_answers`: those of durable birds wait first.
 //!
 //! When something goes wrong:
@@ -31,6 +32,8 @@
 //! - `reminders`: delivers reminders. `due`: the message of a reminder with a value.
 //! - `reminders_in_progress`: whether a crash has interrupted the handler of a reminder.
 //! - `species`: the species that this nest can run, and the limit on their hatches.
+//! - `ending`: why an instance ends. `save_limit`: how many birds may save their state at once.
+//! - `pulse`: notices that this process was frozen.
 //! - `checkpoint_requests`: a bird's pending checkpoint requests.
 //!
 //! For operators:
@@ -47,17 +50,21 @@ mod deadlines;
 pub(crate) mod decode;
 pub(crate) mod due;
 pub(crate) mod effects;
+pub(crate) mod ending;
 pub(crate) mod envelope;
 pub(crate) mod failed_hatches;
 pub(crate) mod first_calls;
 pub(crate) mod gated_answers;
 pub(crate) mod missing_labels;
+pub(crate) mod open_calls;
 pub(crate) mod pending_calls;
+pub(crate) mod pulse;
 pub(crate) mod receive;
 mod relay;
 pub(crate) mod reminders;
 pub(crate) mod reminders_in_progress;
 pub(crate) mod reply;
+pub(crate) mod save_limit;
 pub(crate) mod send;
 pub(crate) mod species;
 pub(crate) mod stats;
@@ -81,6 +88,7 @@ use crate::delivery::bird_table::BirdTable;
 use crate::delivery::effects::StartInstances;
 use crate::delivery::envelope::{Envelope, WaitingBytes};
 use crate::delivery::pending_calls::PendingCalls;
+use crate::delivery::pulse::Pulse;
 use crate::delivery::relay::Forwarded;
 use crate::delivery::send::Parked;
 use crate::delivery::species::{Species, SpeciesTable};
@@ -108,6 +116,8 @@ pub(crate) struct Settings {
     pub(crate) hatch_timeout: Duration,
     /// How long an ending instance waits for its calls in progress.
     pub(crate) drain_timeout: Duration,
+    /// How long this nest may take to hand over its birds when it leaves.
+    pub(crate) leave_timeout: Duration,
     /// Maximum size of a bird's state that is sent to another nest, in bytes.
     pub(crate) snapshot_bytes: usize,
     /// How long this nest keeps forwarding a bird's calls after the bird has moved away.
@@ -133,6 +143,7 @@ impl Default for Settings {
             backoff: Duration::from_millis(50),
             hatch_timeout: Duration::from_secs(30),
             drain_timeout: Duration::from_secs(5),
+            leave_timeout: Duration::from_secs(30),
             snapshot_bytes: 1 << 20,
             forward_for: Duration::from_secs(30),
             call_deadline: Duration::from_secs(5),
@@ -166,6 +177,7 @@ pub(crate) struct DataPlane {
     /// The highest timestamp seen in incoming data frames since the last report to the nest's core.
     heard: AtomicU64,
     wall: Clock,
+    pub(crate) pulse: Pulse,
     pub(crate) table: BirdTable,
     /// Set after construction, because creating the links requires the data plane.
     pub(crate) links: OnceLock<Arc<dyn Links>>,
@@ -229,6 +241,7 @@ impl DataPlane {
             hlc: AtomicU64::new(0),
             heard: AtomicU64::new(0),
             wall,
+            pulse: Pulse::default(),
             table: BirdTable::new(),
             links: OnceLock::new(),
             workers: OnceLock::new(),

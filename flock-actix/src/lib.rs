@@ -168,6 +168,7 @@ pub use crate::calls::router::{Call, Cast, Router};
 pub use crate::control::events::Events;
 pub use crate::control::leave::Departure;
 pub use crate::delivery::due::{Due, Retry};
+pub use crate::delivery::ending::Ending;
 pub use crate::delivery::reminders::Reminder;
 pub use crate::durable::reminders::Schedule;
 pub use crate::error::{CallError, CheckpointError, RequestError, StartError};

@@ -13,7 +13,10 @@
 //! - `restart_limit`: limits restarts, and computes the delay before each.
 //! - `hatch_reports`: reports hatches to the nest's core, in groups.
 //! - `checkpointer`: takes the bird's checkpoints.
-//! - `idle_timer`: ends idle instances.
+//! - `idle_timer`: notices idle instances. `idle_save`: lets them save their state, and ends them.
+//! - `drain`: lets an ending instance finish its calls.
+//! - `last_turn`: runs the hooks of an ending instance, and takes its snapshot.
+//! - `saving`: runs the future of a hook that saves.
 //! - `watchdog`: warns if code blocks a worker thread.
 //!
 //! For durable birds:
@@ -27,12 +30,16 @@ mod alarm;
 pub(crate) mod bird_supervisor;
 mod bird_task;
 mod checkpointer;
+mod drain;
 mod failures;
 mod hatch;
 mod hatch_reports;
+mod idle_save;
 mod idle_timer;
 mod instance;
+mod last_turn;
 mod pump;
 mod restart_limit;
+mod saving;
 mod stored_bird;
 pub(crate) mod watchdog;

@@ -8,6 +8,7 @@
 //! - `commands`: orders to end an instance or to merge a state into it.
 //! - `dropping`: a nest that is dropped without leaving.
 //! - `retries`: hatches that fail for a while.
+//! - `rehatching`: birds that hatch again after another instance may have run.
 //! - `moves`: birds that leave the nest, their fencing tokens, and routes.
 //! - `calls`: calls within one nest.
 //! - `same_thread`: calls within one thread.
@@ -26,6 +27,7 @@ mod lives;
 mod moves;
 mod own_task;
 mod polling;
+mod rehatching;
 mod remote;
 mod responses;
 mod retries;

@@ -328,12 +328,14 @@ impl Builder {
     /// [leaves](crate::Flock::leave). Default: 30 s.
     pub const fn leave_timeout(mut self, wait: Duration) -> Self {
         self.config.leave_for = wait;
+        self.settings.leave_timeout = wait;
         self
     }
 
     /// Sets how long a bird has to finish its in-flight calls before it stops or moves. Calls that
-    /// take longer fail with [`CallError::Interrupted`](crate::CallError::Interrupted). Default:
-    /// 5 s.
+    /// take longer fail with [`CallError::Interrupted`](crate::CallError::Interrupted). A bird
+    /// that moves goes on answering other calls meanwhile. [`Bird::before_end`] then gets the same
+    /// time. Default: 5 s.
     pub const fn drain_timeout(mut self, wait: Duration) -> Self {
         // Cap the timeout, so that adding it to the current time can't overflow.
         self.settings.drain_timeout =

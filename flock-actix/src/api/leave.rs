@@ -31,8 +31,8 @@ impl Flock {
     ///
     /// The last nest of a flock has nowhere to send its birds, and neither does a
     /// [local](crate::Builder::local) nest. Their birds get the
-    /// [drain timeout](crate::Builder::drain_timeout) to finish the calls in progress, and then
-    /// end. Other calls fail with [`Leaving`](crate::CallError::Leaving).
+    /// [drain timeout](crate::Builder::drain_timeout) to finish the calls in progress. They then
+    /// [save their state](crate::Bird::before_end) and end. Other calls fail with [`Leaving`](crate::CallError::Leaving).
     ///
     /// A bird that can't be handed over within [30 s](crate::Builder::leave_timeout) ends here, and
     /// hatches on another nest as if this nest had died. [`Departure::left_behind`] lists these

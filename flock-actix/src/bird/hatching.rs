@@ -29,8 +29,8 @@ pub enum HatchWhy {
     /// The bird was [asleep](crate::Builder::idle_after) (passivated). A call or a reminder woke
     /// it. A [durable](crate::Stored) bird also wakes after all nests were down.
     Wake,
-    /// Another instance of this durable bird has changed its state, so the previous instance on this
-    /// nest was out of date.
+    /// The previous instance on this nest was out of date. Another instance has changed the state of
+    /// this durable bird, or may have run while the species [`rehatches`](crate::bird!).
     Superseded,
 }
 
@@ -127,7 +127,8 @@ impl Hatching {
     ///
     /// The token can change while the bird runs, so read it before each write. It doesn't change
     /// when the bird crashes and restarts on the same nest. [`Fence`] describes the limits of this
-    /// protection.
+    /// protection. If the species [`rehatches`](crate::bird!), each instance keeps the token with
+    /// which it hatched.
     pub fn fence(&self) -> FenceHandle {
         self.fence.clone()
     }

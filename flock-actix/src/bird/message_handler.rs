@@ -48,6 +48,8 @@ pub trait SpeciesInfo: Actor<Context = Context<Self>> {
     /// True if each new fencing token of a bird must be greater than all earlier ones, even after a
     /// crash of its nest.
     const FENCED: bool = false;
+    /// True if a bird hatches again whenever another instance of it may have run.
+    const REHATCHES: bool = false;
     /// True if a store keeps the birds of this species.
     const DURABLE: bool = false;
     /// Set if the species implements [`OnDemand`](crate::OnDemand).
@@ -228,13 +230,13 @@ fn handle<B: Hears<M>, M: Wire>(
                 (in_flight, Some((turns, since))) if B::DURABLE => {
                     gated_answers::follow(
                         (in_flight, turns),
-                        since,
+                        (B::ID, since),
                         (from, answer_to),
                         saw_undone,
                         span,
                     );
                 }
-                (in_flight, _) => in_flight.follow(from, answer_to, (span, reminder)),
+                (in_flight, _) => in_flight.follow(B::ID, from, answer_to, (span, reminder)),
             }
         }
     }

@@ -95,7 +95,7 @@ impl<B> BirdRef<B> {
     where
         B: Hears<Chirp>,
     {
-        let (bird, guard) = (self.clone(), Arc::new(()));
+        let (bird, guard) = (self.clone(), Arc::default());
         let is_held = Arc::downgrade(&guard);
         if let Some(plane) = self.to.home() {
             plane.spawn(async move {

@@ -9,7 +9,11 @@ use std::time::Duration;
 
 use actix::fut;
 use actix::prelude::*;
-use flock_proto::{BirdName, Cause, Effect, Event, Exclusion, Input, Nest, NestState, Time, View};
+use flock_proto::wire::ReminderEntry;
+use flock_proto::{
+    BirdName, Cause, Effect, Event, Exclusion, Fence, Firing, Input, Nest, NestState, Suspension,
+    Time, View,
+};
 use tokio::sync::oneshot;
 
 use crate::control::core_handle::{Core, CoreMessage};
@@ -247,8 +251,10 @@ impl NestActor {
                     let span = spans::hand_over(&self.plane.name, &name, begun.reason.as_str());
                     self.moves.insert(name.clone(), span);
                 }
-                self.plane.send_command(&name, fence, Command::Depart);
+                self.depart(&name, fence);
             }
+            Effect::Hurry { name, fence } => self.depart(&name, fence),
+            Effect::Rivalled { name, fence } => self.plane.rivalled(&name, fence),
             Effect::Merge { name, fence, state } => {
                 self.plane.send_command(&name, fence, Command::Merge(state));
             }
@@ -264,10 +270,27 @@ impl NestActor {
                 // out, and the page marks the queried nest as stale.
                 let _ = self.core.posts.get().map(|posts| posts.try_send((from, body)));
             }
-            Effect::Remind(fired) => self.plane.remind(fired),
+            Effect::Remind(fired) => self.remind(fired),
             Effect::Publish(view) => self.publish(view),
             Effect::WallClock { ahead, system } => self.links.set_clock(ahead, system),
             other => tracing::error!(?other, "this driver doesn't know how to carry out an effect"),
+        }
+    }
+
+    fn depart(&self, name: &BirdName, fence: Fence) {
+        // Without a reason, the core has ended the bird since, and that effect follows.
+        let why = self.nest.suspension_of(name).unwrap_or(Suspension::LastNest);
+        self.plane.send_command(name, fence, Command::Depart(why));
+    }
+
+    fn remind(&self, fired: Box<ReminderEntry>) {
+        match self.plane.begin_firing(&fired) {
+            // The instance is ending, so the call might follow the bird to a nest that fires the
+            // reminder itself. Only a reminder that was replaced has no other chance.
+            None if self.nest.reminders_of(&fired.bird).contains(&fired) => {
+                self.plane.nest.tell(Input::Reminded { fired, outcome: Firing::Undelivered });
+            }
+            firing => self.plane.remind(fired, firing),
         }
     }
 
@@ -357,6 +380,7 @@ impl NestActor {
     // Avoids actix's `run_interval`, which fires all missed ticks at once when a suspended process
     // resumes.
     fn every_second(&mut self, ctx: &mut Context<Self>) {
+        self.plane.pulse.beat(self.plane.now());
         self.check_system_clock(ctx);
         self.core.events.log_counts(self.plane.now());
         self.log_lost();
@@ -395,6 +419,7 @@ impl Actor for NestActor {
     type Context = Context<Self>;
 
     fn started(&mut self, ctx: &mut Context<Self>) {
+        self.plane.pulse.beat(self.plane.now());
         ctx.run_later(Duration::from_secs(1), Self::every_second);
         self.carry_out_all(ctx);
     }

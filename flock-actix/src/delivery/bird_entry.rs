@@ -2,24 +2,27 @@
 //!
 //! - `inbox`: the messages that wait for the bird.
 //! - `commands`: the commands that wait for its instance.
+//! - `firings`: the reminders that its instance must handle before it moves.
 
 mod commands;
+mod firings;
 mod inbox;
 
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
-use std::task::Waker;
+use std::task::{Context, Poll, Waker};
 
-use flock_proto::{BirdName, EndWhy, Fence, NestId, Time};
+use flock_proto::{BirdName, EndWhy, Fence, MessageId, NestId, Time};
 use tokio::sync::Notify;
 
 use crate::delivery::DataPlane;
 pub(crate) use crate::delivery::bird_entry::commands::{Command, Commands};
-pub(crate) use crate::delivery::bird_entry::inbox::{Inbox, InboxLimits};
+pub(crate) use crate::delivery::bird_entry::firings::Firing;
+pub(crate) use crate::delivery::bird_entry::inbox::{Inbox, InboxLimits, Verdict};
 use crate::delivery::checkpoint_requests::CheckpointRequests;
 use crate::delivery::effects::HatchOrder;
-use crate::delivery::envelope::Envelope;
+use crate::delivery::envelope::{CallInfo, Envelope};
 use crate::delivery::species::Restart;
 use crate::delivery::species::Species;
 use crate::runtime::lock;
@@ -113,8 +116,9 @@ struct Rare {
     /// How many times the bird was restarted on this nest, and the reason for the last restart.
     restarts: (u32, String),
     /// Each guard from `Awake::keep` holds a clone. The idle timeout can't end the bird while a
-    /// guard exists.
-    awake: Arc<()>,
+    /// guard exists. `Awake::touch` sets the flag, and the idle timer clears it.
+    awake: Arc<AtomicBool>,
+    firings: Vec<MessageId>,
     look_up: LookUp,
     withdrawals: u32,
 }
@@ -170,7 +174,7 @@ impl State {
         let commands = std::mem::take(&mut self.rare.as_mut()?.commands);
         commands.into_iter().find_map(|command| match command {
             Command::End(why) => Some(why),
-            Command::Idle | Command::Depart | Command::Merge(_) => None,
+            Command::Idle | Command::Depart(_) | Command::Rehatch | Command::Merge(_) => None,
         })
     }
 
@@ -219,7 +223,11 @@ impl State {
     }
 
     fn is_kept_awake(&self) -> bool {
-        self.rare.as_ref().is_some_and(|rare| Arc::strong_count(&rare.awake) > 1)
+        self.rare.as_ref().is_some_and(|rare| {
+            Arc::strong_count(&rare.awake) > 1
+                || rare.awake.load(Ordering::Relaxed)
+                || !rare.firings.is_empty()
+        })
     }
 
     fn has_news(&self) -> bool {
@@ -306,27 +314,33 @@ impl Entry {
     }
 
     /// Returns a weak handle. Upgrading it gives a guard that suspends the bird's idle timeout.
-    pub(crate) fn awake(&self) -> std::sync::Weak<()> {
+    pub(crate) fn awake(&self) -> std::sync::Weak<AtomicBool> {
         Arc::downgrade(&lock(&self.state).rare().awake)
     }
 
-    /// Whether the bird is running, its inbox is empty, and no guard from `Awake::keep` exists.
+    /// Whether the bird has called `Awake::touch` since the last call of this function.
+    pub(crate) fn take_touch(&self) -> bool {
+        lock(&self.state).rare.as_ref().is_some_and(|it| it.awake.swap(false, Ordering::Relaxed))
+    }
+
+    /// Whether the bird is running, its inbox is empty, and neither its `Awake` handle nor a fired
+    /// reminder keeps it awake.
     pub(crate) fn may_sleep(&self) -> bool {
         let state = lock(&self.state);
         state.phase == Phase::Running && state.inbox.is_empty() && !state.is_kept_awake()
     }
 
-    /// Keeps an idle instance from ending if a guard from `Awake::keep` was taken while the bird
-    /// was saving its state. Returns whether the instance keeps running.
+    /// Keeps an idle instance from ending if it has used its `Awake` handle just after saving its
+    /// state, for example for a message to its `Addr`. Returns whether the instance keeps running.
     pub(crate) fn cancel_idle_end(&self) -> bool {
         self.with(|state| state.is_kept_awake() && !state.has_news() && state.enter(Phase::Running))
     }
 
     /// Tells a running instance to end because of its idle timeout, without handling further
-    /// messages. Does nothing if another command is queued.
+    /// messages. Does nothing if another command is queued, or if the bird is kept awake.
     pub(crate) fn end_idle(&self) {
         self.with(|state| {
-            if state.phase == Phase::Running && !state.has_news() {
+            if state.phase == Phase::Running && !state.has_news() && !state.is_kept_awake() {
                 state.phase = Phase::Ending;
                 state.rare().commands.push_back(Command::Idle);
             }
@@ -395,6 +409,37 @@ impl Entry {
             state.wake_next(waker);
         }
         (envelope, others)
+    }
+
+    /// Takes the first message that an ending instance still admits. `admits` also learns whether
+    /// the message is a fired reminder. It must not run user code.
+    pub(crate) fn pop_admitted(
+        &self,
+        admits: impl Fn(&CallInfo, bool) -> Verdict,
+    ) -> Option<Envelope> {
+        let mut state = lock(&self.state);
+        let at = state.inbox.position(|info| {
+            admits(info, info.origin == self.home.me() && state.firings().contains(&info.message))
+        })?;
+        let envelope = match at {
+            0 => state.inbox.pop(),
+            at => state.withdraw(|inbox| inbox.take_at(at)),
+        };
+        state.handled = state.handled.wrapping_add(1);
+        state.has_taken = true;
+        state.notify_of_room();
+        envelope
+    }
+
+    /// Ready when the inbox holds a message.
+    pub(crate) fn poll_message(&self, cx: &Context<'_>) -> Poll<()> {
+        let mut state = lock(&self.state);
+        if !state.inbox.is_empty() {
+            return Poll::Ready(());
+        }
+        self.asleep.store(true, Ordering::Relaxed);
+        state.wake_next(cx.waker());
+        Poll::Pending
     }
 
     /// Puts a message that [`Self::pop`] has just returned back at the head of the inbox. Returns

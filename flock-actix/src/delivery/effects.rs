@@ -7,8 +7,8 @@ use std::time::Duration;
 use actix::Message;
 use bytes::Bytes;
 use flock_proto::{
-    BirdName, EndWhy, Fence, Hlc, Input, NestId, NestName, Origin, Route, SpeciesId, Unheld, View,
-    Why,
+    BirdName, EndWhy, Fence, Hlc, Input, NestId, NestName, Origin, Route, SpeciesId, Suspension,
+    Unheld, View, Why,
 };
 
 use crate::delivery::bird_entry::{Command, Commands, Entry, InstanceHandle, Phase};
@@ -64,7 +64,7 @@ pub(crate) enum InstanceEnd {
     /// over.
     Stopped(EndWhy, Option<Bytes>),
     /// The bird moves to another nest, and takes its state along.
-    Departed(Option<Bytes>),
+    Departed(Suspension, Option<Bytes>),
     /// The bird's code panicked. Contains the text of the panic.
     Crashed(String),
     NotHatched(String),
@@ -72,7 +72,7 @@ pub(crate) enum InstanceEnd {
     NoSuchThing(String),
     /// The bird had no messages and no work for a while.
     Idle,
-    /// The instance of a durable bird no longer matches its row, so the bird must hatch again. This
+    /// The instance may no longer match the bird's stored state, so the bird must hatch again. This
     /// isn't a crash.
     Outdated,
     /// The store keeps another bird under this name, of this species.
@@ -218,6 +218,15 @@ impl DataPlane {
     pub(crate) fn set_fence(&self, name: &BirdName, old: Fence, new: Fence) {
         if let Some(instance) = self.instance(name, old) {
             instance.fence.store(new.0, Ordering::Release);
+            self.rivalled(name, new);
+        }
+    }
+
+    /// Applies `Effect::Rivalled`: the bird hatches again if its species wants that.
+    pub(crate) fn rivalled(&self, name: &BirdName, fence: Fence) {
+        let entry = self.table.find(name.as_str(), name.hash64());
+        if let Some(entry) = entry.filter(|it| it.species().is_some_and(|it| it.rehatches)) {
+            entry.with(|state| state.send_command(fence, Command::Rehatch));
         }
     }
 
@@ -355,7 +364,7 @@ impl DataPlane {
             InstanceEnd::NoSuchThing(reason) | InstanceEnd::NotHatched(reason) => {
                 (Phase::Gone, Input::HatchFailed { name, fence, reason }, no_such_bird)
             }
-            InstanceEnd::Departed(snapshot) => {
+            InstanceEnd::Departed(_, snapshot) => {
                 (Phase::Departed, Input::Departed { name, fence, crashes, snapshot }, None)
             }
             InstanceEnd::Crashed(reason) => {

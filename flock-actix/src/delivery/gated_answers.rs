@@ -10,6 +10,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::task::{Context, Poll, Wake, Waker};
 
 use actix::ResponseFuture;
+use flock_proto::MessageId;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use tokio::sync::{Notify, oneshot};
@@ -62,7 +63,7 @@ fn pass<R: Serialize + DeserializeOwned + Send + 'static>(
 /// The answer waits for the newest version at that time.
 pub(crate) fn follow<R: Serialize + DeserializeOwned + Send + 'static>(
     (in_flight, turns): (&Rc<InFlight>, &Rc<Turns>),
-    since: u64,
+    (message, since): (MessageId, u64),
     (mut answer, answer_to): (oneshot::Receiver<R>, AnswerTo<R>),
     saw_undone: Option<Rc<Cell<bool>>>,
     span: Option<tracing::Span>,
@@ -78,7 +79,7 @@ pub(crate) fn follow<R: Serialize + DeserializeOwned + Send + 'static>(
     if let Poll::Ready(sent) = Pin::new(&mut unconstrained).poll(&mut Context::from_waker(&waker)) {
         return pass(turns, since, answer_to, sent.map_err(|_| CallError::Interrupted));
     }
-    let (flight, turns) = (in_flight.begin(), turns.clone());
+    let (flight, turns) = (in_flight.begin_call(message), turns.clone());
     actix_rt::spawn(async move {
         let _span = span;
         let sent = async {

@@ -11,9 +11,9 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use crate::codec;
-use crate::delivery::DataPlane;
 use crate::delivery::due::{EncodedDue, Retry};
 use crate::delivery::envelope::CallInfo;
+use crate::delivery::{DataPlane, bird_entry};
 use crate::durable::reminders::StoredReminder;
 use crate::error::CallError;
 
@@ -50,8 +50,12 @@ impl Reminder {
 }
 
 impl DataPlane {
-    /// Applies `Effect::Remind`.
-    pub(crate) fn remind(self: &Arc<Self>, fired: Box<ReminderEntry>) {
+    /// Applies `Effect::Remind`. `firing` keeps the bird on this nest until the outcome is reported.
+    pub(crate) fn remind(
+        self: &Arc<Self>,
+        fired: Box<ReminderEntry>,
+        firing: Option<bird_entry::Firing>,
+    ) {
         let plane = self.clone();
         self.spawn(async move {
             let failed = |why: &str| {
@@ -76,6 +80,7 @@ impl DataPlane {
                 Err(_) => Firing::Undelivered,
             };
             plane.nest.tell(Input::Reminded { fired, outcome });
+            drop(firing);
         });
     }
 

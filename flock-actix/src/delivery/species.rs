@@ -10,6 +10,7 @@ use flock_proto::{MessageId, SpeciesId, Time};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 use crate::delivery::effects::InstanceOrder;
+use crate::delivery::save_limit::SaveLimit;
 use crate::runtime::lock;
 
 /// A gap of more than this starts a new `Outage`. The gap is the time since a bird was last added
@@ -28,6 +29,8 @@ pub(crate) struct Species {
     /// The wire name of the species.
     pub(crate) name: &'static str,
     pub(crate) fenced: bool,
+    /// Whether a bird hatches again whenever another instance of it may have run.
+    pub(crate) rehatches: bool,
     pub(crate) args_of_name: Option<ArgsOfName>,
     /// The message id of `Reminder`, if the species handles reminders.
     pub(crate) reminder: Option<MessageId>,
@@ -42,6 +45,7 @@ pub(crate) struct Species {
     /// restarts it after crashes until the bird ends.
     pub(crate) run: fn(InstanceOrder),
     pub(crate) hatch_limit: HatchLimit,
+    pub(crate) save_limit: SaveLimit,
     pub(crate) outage: Outage,
     /// How many times birds of this species were restarted on this nest, indexed by [`Restart`].
     pub(crate) restarts: [AtomicU64; 4],

@@ -6,10 +6,15 @@ use std::rc::Rc;
 use std::task::Waker;
 
 use bytes::Bytes;
+use flock_proto::MessageId;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use tokio::sync::{Notify, oneshot};
 
+use crate::delivery::bird_entry::{Entry, Verdict};
+use crate::delivery::envelope::CallInfo;
+use crate::delivery::open_calls::{GroupId, NO_MESSAGE, OpenCalls};
+use crate::delivery::pulse::Thaw;
 use crate::delivery::reminders_in_progress::RemindersInProgress;
 use crate::delivery::reply::AnswerTo;
 use crate::durable::turns::Turns;
@@ -23,29 +28,38 @@ pub(crate) type LazyInFlight = OnceCell<Rc<InFlight>>;
 /// thread only.
 #[derive(Default)]
 pub(crate) struct InFlight {
-    count: Cell<u32>,
+    pub(crate) open: OpenCalls,
     /// Whether the instance ended without a crash.
     gentle: Cell<bool>,
     cut: Cell<bool>,
     /// Whether the bird's state may have changed since the last checkpoint. Set when the bird
     /// handles a message or completes an asynchronous answer.
     pub(crate) touched: Cell<bool>,
-    /// Whether a snapshot of the bird's state is to be taken.
-    pub(crate) wanted: Cell<bool>,
-    /// Notified when an asynchronous answer or the requested snapshot is ready. An instance waits
-    /// for this notification while it shuts down.
-    news: Notify,
+    /// Which messages the instance still takes while it ends.
+    pub(crate) admits: Cell<Admits>,
+    /// When the instance began to hatch. Set only if its species rehatches.
+    pub(crate) thaw: Cell<Thaw>,
     cut_short: Notify,
     /// The task to wake when an asynchronous answer is ready.
     pub(crate) on_answer: Cell<Option<Waker>>,
     /// Snapshots from duplicate instances of this bird, for example from the other side of a
     /// network partition. They are merged before the next message is handled.
     pub(crate) merges: RefCell<Vec<Bytes>>,
-    /// The snapshot that was requested through `wanted`, or why it couldn't be taken.
-    pub(crate) taken: Cell<Option<Result<Bytes, String>>>,
     pub(crate) reminders: RemindersInProgress,
     /// Set if the bird is durable.
     pub(crate) turns: Option<Rc<Turns>>,
+}
+
+/// Which messages an instance takes from its inbox while it ends.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) enum Admits {
+    #[default]
+    Nothing,
+    /// Only the reminders that were fired at this instance.
+    Reminders,
+    /// All but the messages of which a call is still open from an earlier round.
+    QuickMessages,
+    Everything,
 }
 
 impl InFlight {
@@ -53,57 +67,61 @@ impl InFlight {
         Rc::new(Self { turns: Some(turns), ..Self::default() })
     }
 
-    /// Stores the snapshot of the bird's state, or why it couldn't be taken.
-    pub(crate) fn take(&self, state: Result<Bytes, String>) {
-        self.wanted.set(false);
-        self.taken.set(Some(state));
-        self.news.notify_one();
-    }
-
     /// Spawns a task that awaits `answer` and passes it to `answer_to`. `guards`, such as the
     /// handler's span, are dropped then.
     pub(crate) fn follow<R: Serialize + DeserializeOwned + 'static>(
         self: &Rc<Self>,
+        message: MessageId,
         answer: oneshot::Receiver<R>,
         answer_to: AnswerTo<R>,
         guards: impl Sized + 'static,
     ) {
-        let flight = self.begin();
+        let flight = self.begin_call(message);
         actix_rt::spawn(async move {
             let _guards = guards;
             answer_to.finish(flight.answer(async { answer.await.ok() }).await);
         });
     }
 
-    /// Counts one call as in progress until the returned guard is dropped.
+    /// Counts a call with this message as in progress until the returned guard is dropped.
+    pub(crate) fn begin_call(self: &Rc<Self>, message: MessageId) -> Flight {
+        Flight(self.clone(), self.open.begin(message))
+    }
+
+    /// Like [`Self::begin_call`], for work that isn't a call.
     pub(crate) fn begin(self: &Rc<Self>) -> Flight {
-        self.count.set(self.count.get() + 1);
-        Flight(self.clone())
+        self.begin_call(NO_MESSAGE)
     }
 
     /// How many calls are in progress. A reminder counts as one.
     pub(crate) fn calls(&self) -> u32 {
-        self.count.get()
+        self.open.count()
     }
 
     /// Whether a call is in progress, or something still has to be merged or committed.
     pub(crate) fn has_work(&self) -> bool {
-        self.count.get() > 0
+        self.calls() > 0
             || !self.merges.borrow().is_empty()
             || self.turns.as_ref().is_some_and(|turns| !turns.is_committed())
     }
 
-    /// Resolves when no call is in progress.
-    pub(crate) async fn idle(&self) {
-        while self.count.get() > 0 {
-            self.news.notified().await;
-        }
+    /// Whether the process was frozen since the instance began to hatch.
+    pub(crate) fn was_frozen(&self, entry: &Entry) -> bool {
+        entry.home.pulse.thaw(entry.home.now()) != self.thaw.get()
     }
 
-    /// Resolves when the snapshot has been taken.
-    pub(crate) async fn was_taken(&self) {
-        while self.wanted.get() {
-            self.news.notified().await;
+    /// Whether an ending instance takes this message. `is_firing` says if it is a fired reminder.
+    pub(crate) fn verdict(&self, info: &CallInfo, is_firing: bool) -> Verdict {
+        match self.admits.get() {
+            Admits::Nothing => Verdict::Stop,
+            _ if is_firing => Verdict::Take,
+            Admits::Reminders => Verdict::Skip,
+            // The sender of a cast can't wait for it, and relies on its order.
+            Admits::QuickMessages if self.open.is_slow(info.message) => match info.is_call {
+                true => Verdict::Skip,
+                false => Verdict::Stop,
+            },
+            Admits::QuickMessages | Admits::Everything => Verdict::Take,
         }
     }
 
@@ -122,7 +140,7 @@ impl InFlight {
 }
 
 /// A guard that counts one call as in progress.
-pub(crate) struct Flight(Rc<InFlight>);
+pub(crate) struct Flight(Rc<InFlight>, GroupId);
 
 impl Flight {
     /// Waits for the call's answer, unless the instance cuts its calls short. `sent` resolves to
@@ -131,7 +149,7 @@ impl Flight {
         &self,
         sent: impl Future<Output = Option<R>>,
     ) -> Result<R, CallError> {
-        let Self(in_flight) = self;
+        let Self(in_flight, _) = self;
         let cut = async {
             if !in_flight.cut.get() {
                 in_flight.cut_short.notified().await;
@@ -150,10 +168,9 @@ impl Flight {
 
 impl Drop for Flight {
     fn drop(&mut self) {
-        let Self(in_flight) = self;
-        in_flight.count.set(in_flight.count.get() - 1);
+        let Self(in_flight, group) = self;
+        in_flight.open.finish(*group);
         in_flight.touched.set(true);
-        in_flight.news.notify_one();
         if let Some(pump) = in_flight.on_answer.take() {
             pump.wake();
         }

@@ -17,6 +17,7 @@ use crate::bird::{Bird, MessageHandler};
 use crate::delivery::DataPlane;
 use crate::delivery::effects::{InstanceEnd, InstanceOrder, StartInstances};
 use crate::delivery::reminders::Reminder;
+use crate::delivery::save_limit::SaveLimit;
 use crate::delivery::species::{HatchLimit, Outage, Species};
 use crate::runtime::heap;
 use crate::runtime::panics::caught;
@@ -50,6 +51,7 @@ pub(crate) fn species<B: Bird>() -> Species {
     Species {
         name: B::SPECIES,
         fenced: B::FENCED,
+        rehatches: B::REHATCHES,
         rules: flock_proto::SpeciesRules {
             labels: B::NEST_LABELS,
             on_demand: B::DEMAND.is_some(),
@@ -64,6 +66,7 @@ pub(crate) fn species<B: Bird>() -> Species {
         message_of_type: message_of_type::<B>,
         run: bird_task::run::<B>,
         hatch_limit: HatchLimit::default(),
+        save_limit: SaveLimit::default(),
         outage: Outage::default(),
         restarts: Default::default(),
     }

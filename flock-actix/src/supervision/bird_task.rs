@@ -20,6 +20,7 @@ use crate::delivery::DataPlane;
 use crate::delivery::bird_entry::{Command, Commands, Entry};
 use crate::delivery::checkpoint_requests::CheckpointRequests;
 use crate::delivery::effects::{InstanceEnd, InstanceOrder};
+use crate::delivery::pulse::Thaw;
 use crate::delivery::species::{Permit, Species};
 use crate::supervision::checkpointer::Checkpointer;
 use crate::supervision::failures::Failures;
@@ -97,9 +98,10 @@ impl<B: Bird> Running<B> {
     async fn end(self, end: InstanceEnd) -> Option<Self> {
         let Self { mut restarter, instance } = self;
         let end = match end {
-            InstanceEnd::Stopped(..) | InstanceEnd::Departed(_) | InstanceEnd::Idle => {
+            InstanceEnd::Stopped(..) | InstanceEnd::Departed(..) | InstanceEnd::Idle => {
                 restarter.wind_down(instance, end).await
             }
+            InstanceEnd::Outdated if B::REHATCHES => restarter.wind_down(instance, end).await,
             end => {
                 if matches!(end, InstanceEnd::Crashed(_)) && instance.was_reminded() {
                     restarter.crashes().excuse_next();
@@ -137,6 +139,10 @@ pub(super) struct Rare {
     merges: Vec<Bytes>,
     /// Set if the bird is durable.
     stored: Option<Box<StoredBird>>,
+    /// For a species that rehatches: whether the next instance replaces a superseded one.
+    pub(super) is_superseded: bool,
+    /// For a species that rehatches: when the last hatch began.
+    pub(super) thaw: Thaw,
 }
 
 impl Restarter {
@@ -158,7 +164,7 @@ impl Restarter {
         restarter
     }
 
-    fn rare(&mut self) -> &mut Rare {
+    pub(super) fn rare(&mut self) -> &mut Rare {
         self.rare.get_or_insert_default()
     }
 
@@ -350,7 +356,10 @@ impl Restarter {
         let mut instance =
             Instance::new(bird, self.entry().clone(), checkpointer, self.loaded::<B>());
         if let Some(rare) = &mut self.rare {
-            rare.failures = None;
+            (rare.failures, rare.is_superseded) = (None, false);
+            if B::REHATCHES {
+                instance.in_flight().thaw.set(rare.thaw);
+            }
         }
         self.merge_into(&instance);
         // The bird handles no message yet, because its phase isn't `Running`.
@@ -397,6 +406,9 @@ impl Restarter {
         if end.is_ready() {
             return end;
         }
+        if B::REHATCHES && instance.in_flight().was_frozen(self.entry()) {
+            return Poll::Ready(InstanceEnd::Outdated);
+        }
         instance.poll(RunningBird::of::<B>(self.entry()), cx).map(|ended| match ended {
             Ok(()) => InstanceEnd::Itself,
             Err(fault) => fault.into(),
@@ -417,7 +429,8 @@ impl Restarter {
                 Some(Command::End(why)) => InstanceEnd::Stopped(why, None),
                 Some(Command::Idle) if self.entry().cancel_idle_end() => continue,
                 Some(Command::Idle) => InstanceEnd::Idle,
-                Some(Command::Depart) => InstanceEnd::Departed(None),
+                Some(Command::Depart(why)) => InstanceEnd::Departed(why, None),
+                Some(Command::Rehatch) => InstanceEnd::Outdated,
                 // The command queue is closed, because the nest is shutting down.
                 None => InstanceEnd::Stopped(EndWhy::Stopped, None),
             });

@@ -3,6 +3,8 @@
 use std::future::{Future, ready};
 use std::pin::Pin;
 use std::rc::Rc;
+use std::sync::Arc;
+use std::sync::atomic::AtomicU64;
 use std::task::{Context, Poll};
 
 use bytes::Bytes;
@@ -38,13 +40,21 @@ impl<B: Bird> Hatch<B> {
     pub(super) fn new(bird: &mut Restarter) -> Self {
         let snapshot = bird.rare.as_mut().and_then(|rare| rare.snapshot.take());
         let (is_first, running) = (bird.is_first_hatch(), RunningBird::of::<B>(bird.entry()));
-        let why = if bird.attempt > 1 { HatchWhy::Crash } else { bird.why.into() };
+        let mut why = if bird.attempt > 1 { HatchWhy::Crash } else { bird.why.into() };
+        let mut fence = bird.commands.fence.clone();
+        if B::REHATCHES {
+            bird.rare().thaw = bird.plane().pulse.thaw(bird.plane().now());
+            why = if bird.rare().is_superseded { HatchWhy::Superseded } else { why };
+            // A raised token belongs to the next instance. With it, this one could overwrite the
+            // changes of its rival.
+            fence = Arc::new(AtomicU64::new(bird.commands.fence().0));
+        }
         let (stored, loaded) = (bird.stored::<B>(), bird.loaded::<B>());
         let hatching = Hatching {
             entry: bird.entry().clone(),
             why: stored.map_or(why, |stored| stored.why(why)),
             attempt: bird.attempt,
-            fence: FenceHandle(bird.commands.fence.clone()),
+            fence: FenceHandle(fence),
             checkpoints: bird.checkpoints.clone(),
             gate: loaded.map(|loaded| loaded.turns.gate().clone()),
         };

@@ -1,18 +1,23 @@
-//! Ends an instance that has had no messages and no work for a while.
+//! Notices that an instance has had no messages and no work for a while, and queues it for its turn to
+//! save. The bird goes on running in that queue, and leaves it when it has something to do.
 
 use std::pin::Pin;
 use std::rc::Rc;
 use std::sync::Arc;
-use std::task::Context as TaskContext;
+use std::task::{Context as TaskContext, Poll};
 use std::time::Duration;
 
-use actix::{AsyncContext, Context, fut};
-use flock_proto::Event;
-use tokio::time::{Sleep, sleep, timeout};
+use actix::Context;
+use flock_proto::SpeciesId;
+use tokio::sync::oneshot;
+use tokio::time::{Sleep, sleep};
 
 use crate::bird::Bird;
 use crate::delivery::bird_entry::Entry;
+use crate::delivery::ending::Ending;
+use crate::delivery::save_limit::SaveTurn;
 use crate::delivery::unanswered_calls::LazyInFlight;
+use crate::supervision::idle_save::IdleSave;
 
 /// The idle timeout is divided into this many timer ticks. Counting ticks avoids reading the clock
 /// for each message. In return, an idle bird may be stopped up to one tick late.
@@ -24,80 +29,88 @@ pub(super) struct IdleTimer {
     sleep: Option<Pin<Box<Sleep>>>,
     /// The ticks since the bird was last busy.
     pub(super) quiet_ticks: u32,
+    /// Set while the bird waits for its turn to save.
+    turn: Option<Pin<Box<dyn Future<Output = SaveTurn>>>>,
+    /// Dropping this cancels the last save, which must not outlive the instance.
+    _save: Option<oneshot::Sender<()>>,
 }
 
 impl IdleTimer {
     pub(super) fn new(idle_after: Duration) -> Box<Self> {
         let tick = (idle_after / TICKS).max(Duration::from_millis(1));
-        Box::new(Self { tick, sleep: None, quiet_ticks: 0 })
+        Box::new(Self { tick, sleep: None, quiet_ticks: 0, turn: None, _save: None })
     }
 
-    /// Returns true if the bird has become idle. Must always be called from the same task.
+    /// Returns true if the bird has begun to save. Must always be called from the same task.
     #[inline]
-    pub(super) fn poll(
+    pub(super) fn poll<B: Bird>(
         &mut self,
-        entry: &Entry,
+        actor: (&mut B, &mut Context<B>),
+        entry: &Arc<Entry>,
         in_flight: &LazyInFlight,
         task: &mut TaskContext<'_>,
     ) -> bool {
-        self.sleep.as_ref().is_none_or(|sleep| sleep.is_elapsed())
-            && self.tick(entry, in_flight, task)
+        if self.sleep.as_ref().is_none_or(|sleep| sleep.is_elapsed()) {
+            self.tick(const { SpeciesId::of(B::SPECIES) }, entry, in_flight, task);
+        }
+        self.turn.is_some() && self.poll_turn(actor, entry, in_flight, task)
     }
 
     fn tick(
         &mut self,
+        species: SpeciesId,
         entry: &Entry,
         in_flight: &LazyInFlight,
         task: &mut TaskContext<'_>,
-    ) -> bool {
-        self.quiet_ticks += u32::from(self.sleep.is_some());
+    ) {
+        if entry.take_touch() {
+            self.quiet_ticks = 0;
+        }
+        self.quiet_ticks = self.quiet_ticks.saturating_add(self.sleep.is_some().into());
         // `unconstrained` makes the poll register the timer even if the task has used up its tokio
         // coop budget.
         let mut next = tokio::task::unconstrained(self.sleep.insert(Box::pin(sleep(self.tick))));
         if Pin::new(&mut next).poll(task).is_ready() {
             task.waker().wake_by_ref();
         }
+        if self.is_idle(entry, in_flight)
+            && self.turn.is_none()
+            && let Some(species) = entry.home.species(species)
+        {
+            self.turn = Some(Box::pin(species.save_limit.turn(Ending::Idle)));
+        }
+    }
+
+    #[cold]
+    fn poll_turn<B: Bird>(
+        &mut self,
+        actor: (&mut B, &mut Context<B>),
+        entry: &Arc<Entry>,
+        in_flight: &LazyInFlight,
+        task: &mut TaskContext<'_>,
+    ) -> bool {
+        let Some(mut queued) = self.turn.take().filter(|_| self.is_idle(entry, in_flight)) else {
+            return false;
+        };
+        let Poll::Ready(turn) = queued.as_mut().poll(task) else {
+            self.turn = Some(queued);
+            return false;
+        };
+        self.quiet_ticks = 0;
+        let in_flight = in_flight.get_or_init(Rc::default).clone();
+        self._save = Some(IdleSave::begin(actor, entry.clone(), in_flight, turn));
+        true
+    }
+
+    /// Whether the idle time has passed. It begins anew if the bird is busy now.
+    fn is_idle(&mut self, entry: &Entry, in_flight: &LazyInFlight) -> bool {
         // Treat the bird as busy while `has_profiles` is false, which means that some nest may run
         // version 0.1.0. Calls can't start birds in such a flock, so an idle bird must keep
         // running.
-        let is_busy =
-            !entry.may_sleep() || has_work(in_flight) || !entry.home.view().has_profiles();
-        let is_idle = !is_busy && self.quiet_ticks > TICKS;
-        if is_busy || is_idle {
+        let has_work = in_flight.get().is_some_and(|it| it.has_work());
+        if !entry.may_sleep() || has_work || !entry.home.view().has_profiles() {
             self.quiet_ticks = 0;
         }
-        is_idle
+        self.quiet_ticks > TICKS
     }
-}
-
-fn has_work(in_flight: &LazyInFlight) -> bool {
-    in_flight.get().is_some_and(|it| it.has_work())
-}
-
-/// Lets an idle bird save its state, and then ends the instance. New messages stay queued in the
-/// meantime.
-pub(super) fn end_idle<B: Bird>(
-    bird: &mut B,
-    ctx: &mut Context<B>,
-    entry: Arc<Entry>,
-    in_flight: Rc<LazyInFlight>,
-) {
-    let (save, limit) = (bird.before_idle_end(), entry.home.settings.drain_timeout);
-    // Count `save` as a call in progress, so that the bird isn't moved or stopped until it has
-    // saved its state.
-    let saving = in_flight.get_or_init(Rc::default).begin();
-    ctx.wait(fut::wrap_future(async move {
-        let saved = timeout(limit, save).await;
-        drop(saving);
-        match saved.unwrap_or_else(|_| Err(anyhow::anyhow!("it took longer than {limit:?}"))) {
-            // A snapshot from a duplicate instance arrived while the bird was saving its state.
-            // Keep running, because that snapshot still has to be merged and saved.
-            Ok(()) if has_work(&in_flight) => {}
-            Ok(()) => entry.end_idle(),
-            Err(error) => entry
-                .home
-                .nest
-                .event(Event::NotSaved { bird: entry.name.clone(), why: format!("{error:#}") }),
-        }
-    }));
 }

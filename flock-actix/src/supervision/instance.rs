@@ -11,12 +11,10 @@ use std::sync::Arc;
 use std::task::{Context as TaskContext, Poll};
 
 use actix::dev::ContextFut;
-use actix::{ActorContext, ActorState, AsyncContext, Context};
+use actix::{ActorContext, ActorFuture, ActorState, AsyncContext, Context};
 use bytes::Bytes;
-use tokio::time::Instant;
 
 use crate::bird::Bird;
-use crate::delivery::DataPlane;
 use crate::delivery::bird_entry::Entry;
 use crate::delivery::effects::InstanceEnd;
 use crate::delivery::unanswered_calls::{InFlight, LazyInFlight};
@@ -28,7 +26,7 @@ use crate::supervision::stored_bird::Loaded;
 use crate::supervision::watchdog::RunningBird;
 
 /// How an instance ended: `Ok` if the actor stopped itself.
-type Ended = Result<(), Fault>;
+pub(super) type Ended = Result<(), Fault>;
 
 /// Why an instance ended although its actor didn't stop.
 pub(super) enum Fault {
@@ -192,86 +190,33 @@ impl<B: Bird> Instance<B> {
         })
     }
 
-    async fn run(&mut self, running: RunningBird) -> Ended {
-        poll_fn(|cx| self.poll(running, cx)).await
+    /// Polls the instance until it ends.
+    pub(super) async fn run(&mut self, entry: &Entry) -> Ended {
+        poll_fn(|cx| self.poll(RunningBird::of::<B>(entry), cx)).await
     }
 
-    /// Polls the instance once. If it has ended, returns how.
-    pub(super) async fn poll_once(&mut self, running: RunningBird) -> Option<Ended> {
-        poll_fn(|cx| {
-            Poll::Ready(match self.poll(running, cx) {
-                Poll::Ready(ended) => Some(ended),
-                Poll::Pending => None,
-            })
-        })
-        .await
+    pub(super) fn in_flight(&self) -> &Rc<InFlight> {
+        self.in_flight.get_or_init(Rc::default)
     }
 
-    /// Stops the instance, even if the actor's `stopping()` refuses. Calls in progress get a
-    /// limited time to finish, and are then interrupted. If the instance stops itself or panics in
-    /// the meantime, returns how it ended.
-    ///
-    /// Set `continues` if another instance will take over. A snapshot is then taken before the
-    /// actor stops, provided that the species supports migration.
-    ///
-    /// The entry's phase must be `Ending`, so that the bird handles no further message.
-    pub(super) async fn wind_down(
-        &mut self,
-        running: RunningBird,
-        plane: &DataPlane,
-        continues: bool,
-    ) -> (Option<Ended>, Option<Result<Bytes, String>>) {
-        let in_flight = self.in_flight.get_or_init(Rc::default).clone();
-        let patience = plane.settings.drain_timeout;
-        let deadline = Instant::now() + patience;
-        let mut ended = tokio::select! {
-            biased;
-            ended = self.run(running) => Some(ended),
-            () = in_flight.idle() => None,
-            () = plane.out_of_time(deadline) => None,
-        };
-        in_flight.cut();
-        let mut state = None;
-        if continues && B::MIGRATION.is_some() {
-            if ended.is_none() {
-                ended = self.take_snapshot(running, plane, deadline).await;
-            }
-            let late = || Err(format!("its snapshot could not be taken within {patience:?}"));
-            state = Some(in_flight.taken.take().unwrap_or_else(late));
+    /// Makes the actor run this future and nothing else, as soon as no `AtomicResponse` is pending. The
+    /// caller must poll the instance afterwards.
+    pub(super) fn run_alone(&mut self, future: impl ActorFuture<B, Output = ()> + 'static) {
+        if let Some(context) = &mut self.context {
+            context.ctx().wait(future);
         }
-        if ended.is_none() {
-            self.turns().inspect(|turns| turns.outlive_instance());
-            if let Some(context) = &mut self.context {
-                context.ctx().stop();
-            }
-            ended = self.poll_once(running).await.filter(Result::is_err);
+    }
+
+    /// Stops the actor, even if its `stopping()` refuses. Returns the fault if it panics there.
+    pub(super) async fn stop(&mut self, entry: &Entry) -> Option<Fault> {
+        let running = RunningBird::of::<B>(entry);
+        self.turns().inspect(|turns| turns.outlive_instance());
+        if let Some(context) = &mut self.context {
+            context.ctx().stop();
         }
+        let polled = poll_fn(|cx| Poll::Ready(self.poll(running, cx))).await;
         running.run(|| self.drop_context());
-        (ended, state)
-    }
-
-    /// Requests a snapshot of the bird's state, and waits until it is taken. A running
-    /// `AtomicResponse` may delay the snapshot. If the instance ends first, returns how it ended.
-    async fn take_snapshot(
-        &mut self,
-        running: RunningBird,
-        plane: &DataPlane,
-        deadline: Instant,
-    ) -> Option<Ended> {
-        let in_flight = self.in_flight.get_or_init(Rc::default).clone();
-        in_flight.wanted.set(true);
-        // Poll once even if the deadline has passed. One poll is usually enough to take the
-        // snapshot.
-        let ended = self.poll_once(running).await;
-        if ended.is_some() || !in_flight.wanted.get() {
-            return ended;
-        }
-        tokio::select! {
-            biased;
-            ended = self.run(running) => Some(ended),
-            () = in_flight.was_taken() => None,
-            () = plane.out_of_time(deadline) => None,
-        }
+        if let Poll::Ready(ended) = polled { ended.err() } else { None }
     }
 
     fn drop_context(&mut self) {

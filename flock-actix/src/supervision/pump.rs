@@ -16,14 +16,14 @@ use flock_proto::{Event, SpeciesId, Time};
 use crate::bird::{Bird, message_handler};
 use crate::delivery::bird_entry::{Entry, Phase};
 use crate::delivery::envelope::Envelope;
-use crate::delivery::unanswered_calls::LazyInFlight;
+use crate::delivery::unanswered_calls::{Admits, InFlight, LazyInFlight};
 use crate::durable::turns::Turns;
 use crate::error::CallError;
 use crate::spans;
 use crate::supervision::admission::Admission;
 use crate::supervision::alarm::{self, Alarm};
 use crate::supervision::checkpointer::Checkpointer;
-use crate::supervision::idle_timer::{IdleTimer, end_idle};
+use crate::supervision::idle_timer::IdleTimer;
 use crate::supervision::stored_bird::Loaded;
 
 /// How many messages the bird handles per poll before yielding to its other futures and to other
@@ -58,8 +58,11 @@ impl<B: Bird> ActorFuture<B> for Pump {
         task: &mut TaskContext<'_>,
     ) -> Poll<()> {
         let this = self.get_mut();
-        if !ctx.waiting() {
-            this.merge_and_snapshot(bird);
+        if B::MIGRATION.is_some()
+            && !ctx.waiting()
+            && let Some(in_flight) = this.in_flight.get()
+        {
+            merge_states(bird, &this.entry, in_flight);
         }
         if B::DURABLE {
             this.handle_durably(bird, ctx, task);
@@ -68,10 +71,9 @@ impl<B: Bird> ActorFuture<B> for Pump {
         }
         if let Some(idle) = &mut this.idle
             && !ctx.waiting()
-            && idle.poll(&this.entry, &this.in_flight, task)
+            && idle.poll((bird, ctx), &this.entry, &this.in_flight, task)
         {
             this.may_have_waited = true;
-            end_idle(bird, ctx, this.entry.clone(), this.in_flight.clone());
         }
         if let Some(checkpointer) = &mut this.checkpointer {
             // Poll the checkpointer even if a handler has just called `ctx.wait`. That handler may
@@ -170,7 +172,7 @@ impl Pump {
                 return;
             }
             let (envelope, more) = self.entry.pop(task.waker());
-            let Some(envelope) = envelope else {
+            let Some(envelope) = envelope.or_else(|| more.then(|| self.pop_while_ending())?) else {
                 // No message was returned. If `more` is set nevertheless, the inbox has messages
                 // but the bird's phase isn't `Running`. These messages may wait a long time, so the
                 // next poll must check their deadlines.
@@ -185,6 +187,9 @@ impl Pump {
             } else {
                 envelope
             };
+            if B::REHATCHES && self.in_flight.get().is_some_and(|it| it.was_frozen(&self.entry)) {
+                return self.leave_to_next_instance(envelope, task);
+            }
             may_have_waited |= more;
             if let Some(idle) = &mut self.idle {
                 idle.quiet_ticks = 0;
@@ -213,6 +218,23 @@ impl Pump {
         task.waker().wake_by_ref();
     }
 
+    /// The next message for an instance that is ending, but still takes some messages.
+    #[cold]
+    fn pop_while_ending(&self) -> Option<Envelope> {
+        let in_flight = self.in_flight.get().filter(|it| it.admits.get() != Admits::Nothing)?;
+        self.entry.pop_admitted(|info, is_firing| in_flight.verdict(info, is_firing))
+    }
+
+    /// Puts a message back because the process was frozen in the middle of this poll. The bird's task
+    /// notices the freeze at the next one.
+    #[cold]
+    fn leave_to_next_instance(&self, envelope: Envelope, task: &TaskContext<'_>) {
+        self.entry.put_back(envelope).into_iter().for_each(|it| it.fail(CallError::Leaving));
+        if self.entry.phase() == Phase::Running {
+            task.waker().wake_by_ref();
+        }
+    }
+
     #[cold]
     fn run_in_span<B: Bird>(&self, envelope: Envelope, bird: &mut B, ctx: &mut Context<B>) {
         let handler = B::HANDLERS.iter().find(|it| it.id() == envelope.info().message);
@@ -221,25 +243,14 @@ impl Pump {
         let span = spans::handler(envelope.parent(), nest, name, B::SPECIES, message);
         span.in_scope(|| message_handler::run(envelope, bird, ctx, &self.in_flight));
     }
+}
 
-    /// Merges states of other instances into the bird, and takes a snapshot of the bird's state if
-    /// one was requested.
-    fn merge_and_snapshot<B: Bird>(&self, bird: &mut B) {
-        let Some(migration) = &B::MIGRATION else { return };
-        let Some(in_flight) = self.in_flight.get() else { return };
-        let (plane, name) = (&self.entry.home, &self.entry.name);
-        for state in in_flight.merges.take() {
-            if let Err(why) = (migration.merge)(plane, bird, state) {
-                plane.nest.event(Event::StateLost { bird: name.clone(), why });
-            }
-        }
-        if in_flight.wanted.get() {
-            in_flight.take((migration.take)(plane.format(), bird).map(|state| {
-                if let Some(why) = state.flaw {
-                    tracing::warn!(bird = %name, "the state of this bird may not be restored as it was: {why}");
-                }
-                state.bytes
-            }));
+/// Merges the states of other instances into the bird.
+pub(super) fn merge_states<B: Bird>(bird: &mut B, entry: &Entry, in_flight: &InFlight) {
+    let Some(migration) = &B::MIGRATION else { return };
+    for state in in_flight.merges.take() {
+        if let Err(why) = (migration.merge)(&entry.home, bird, state) {
+            entry.home.nest.event(Event::StateLost { bird: entry.name.clone(), why });
         }
     }
 }

@@ -13,6 +13,7 @@ use crate::bird::{Bird, Hatching};
 use crate::calls::bird_ref::BirdRef;
 use crate::delivery::species::SpeciesTable;
 use crate::supervision::bird_supervisor::species as species_of;
+use crate::tests::rehatching::Cache;
 use crate::tests::within::Runner;
 use crate::{FenceHandle, Gone, HatchWhy, bird};
 
@@ -22,6 +23,7 @@ pub(super) fn add_all(species: &mut SpeciesTable) {
         species_of::<Shy>(),
         species_of::<Prompt>(),
         species_of::<Runner>(),
+        species_of::<Cache>(),
     ];
     species.extend(all.map(|species| (SpeciesId::of(species.name), species)));
 }

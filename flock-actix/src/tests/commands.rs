@@ -5,7 +5,7 @@ use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 
 use bytes::Bytes;
-use flock_proto::{EndWhy, Fence};
+use flock_proto::{EndWhy, Fence, Suspension};
 
 use crate::delivery::bird_entry::{Command, Commands, Entry, InstanceHandle, Phase};
 use crate::tests::fake::{alone, name};
@@ -32,9 +32,9 @@ fn send(entry: &Entry, command: Command) -> bool {
 #[actix::test]
 async fn commands_arrive_in_order_until_the_instance_is_removed() {
     let (entry, mut commands) = instance();
-    assert!(send(&entry, Command::Depart));
+    assert!(send(&entry, Command::Depart(Suspension::Heal)));
     assert!(send(&entry, Command::End(EndWhy::Stopped)));
-    assert!(matches!(commands.next().await, Some(Command::Depart)));
+    assert!(matches!(commands.next().await, Some(Command::Depart(Suspension::Heal))));
     assert!(matches!(commands.next().await, Some(Command::End(EndWhy::Stopped))));
     entry.with(|state| state.let_go());
     assert!(commands.next().await.is_none());
@@ -46,11 +46,14 @@ async fn a_command_and_the_removal_of_the_instance_wake_the_task() {
     let waits = actix_rt::spawn(async move { (commands.next().await, commands.next().await) });
     // Yield, so that the task is already waiting when the command is sent.
     tokio::task::yield_now().await;
-    assert!(send(&entry, Command::Depart));
+    assert!(send(&entry, Command::Depart(Suspension::Heal)));
     tokio::task::yield_now().await;
     entry.with(|state| state.let_go());
     let commands = tokio::time::timeout(Duration::from_secs(5), waits).await;
-    assert!(matches!(commands, Ok(Ok((Some(Command::Depart), None)))), "{commands:?}");
+    assert!(
+        matches!(commands, Ok(Ok((Some(Command::Depart(Suspension::Heal)), None)))),
+        "{commands:?}"
+    );
 }
 
 #[actix::test]
@@ -60,9 +63,9 @@ async fn a_task_that_was_woken_for_another_reason_still_gets_commands() {
     tokio::task::yield_now().await;
     entry.with(|state| state.phase = Phase::Running);
     tokio::task::yield_now().await;
-    assert!(send(&entry, Command::Depart));
+    assert!(send(&entry, Command::Depart(Suspension::Heal)));
     let commands = tokio::time::timeout(Duration::from_secs(5), waits).await;
-    assert!(matches!(commands, Ok(Ok(Some(Command::Depart)))), "{commands:?}");
+    assert!(matches!(commands, Ok(Ok(Some(Command::Depart(Suspension::Heal))))), "{commands:?}");
 }
 
 #[actix::test]
@@ -73,18 +76,21 @@ async fn an_unhandled_end_is_returned_and_later_commands_are_refused() {
     send(&entry, Command::End(EndWhy::Duplicate));
     assert_eq!(commands.pending_end(), Some(EndWhy::Duplicate));
     drop(commands);
-    assert!(!send(&entry, Command::Depart));
+    assert!(!send(&entry, Command::Depart(Suspension::Heal)));
 }
 
 #[actix::test]
 async fn an_instance_gets_no_command_for_another_one() {
     let (entry, commands) = instance();
-    assert!(!entry.with(|state| state.send_command(Fence(8), Command::Depart)));
+    assert!(!entry.with(|state| state.send_command(Fence(8), Command::Depart(Suspension::Heal))));
     let other = Arc::new(AtomicU64::new(FENCE.0));
     entry.with(|state| state.let_go());
     entry.with(|state| state.begin(InstanceHandle { fence: other, checkpoints: None }));
     assert!(send(&entry, Command::End(EndWhy::Stopped)));
     assert_eq!(commands.pending_end(), None);
     drop(commands);
-    assert!(send(&entry, Command::Depart), "the later instance still accepts commands");
+    assert!(
+        send(&entry, Command::Depart(Suspension::Heal)),
+        "the later instance still accepts commands"
+    );
 }

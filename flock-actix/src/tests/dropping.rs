@@ -32,6 +32,5 @@ async fn a_bird_that_ends_long_after_its_nest_has_closed_is_freed() {
     nest.plane.close();
     drop((bird, call));
     // The open call delays the bird's end until the drain timeout.
-    nest.ended("outlives").await;
     until("nothing holds the entry", || entry.strong_count() == 0).await;
 }

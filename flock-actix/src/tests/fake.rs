@@ -152,6 +152,7 @@ fn plane(me: NestId, nests: &[NestId], net: &Arc<MemNet>, settings: Settings) ->
         restarts: Default::default(),
         name: NEVER_BEGINS,
         fenced: false,
+        rehatches: false,
         args_of_name: None,
         reminder: None,
         message_of_type: |_| None,
@@ -160,6 +161,7 @@ fn plane(me: NestId, nests: &[NestId], net: &Arc<MemNet>, settings: Settings) ->
         message: |_| None,
         run: |_| panic!("no instance can start"),
         hatch_limit: HatchLimit::default(),
+        save_limit: Default::default(),
         outage: Outage::default(),
     };
     species.insert(SpeciesId::of(NEVER_BEGINS), never_begins);

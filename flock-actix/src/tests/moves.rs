@@ -1,6 +1,6 @@
 //! Birds that leave a nest, their fencing tokens, and what happens to calls during a move.
 
-use flock_proto::{EndWhy, Fence, Input, NestId, Route, Why};
+use flock_proto::{EndWhy, Fence, Input, NestId, Route, Suspension, Why};
 
 use crate::delivery::bird_entry::Command;
 use crate::error::CallError;
@@ -24,7 +24,7 @@ async fn a_departing_bird_finishes_answers_and_keeps_unhandled_calls() {
     let slow = leaver.send(ActLater("leaver-slow".into())).at_once();
     let stuck = leaver.send(Later("leaver-stuck".into())).at_once();
     until("both calls are being handled", || diary(bird.as_str()).len() == 4).await;
-    nests[0].plane.send_command(&bird, Fence(1), Command::Depart);
+    nests[0].plane.send_command(&bird, Fence(1), Command::Depart(Suspension::Heal));
     let queued: Vec<_> = (0..3).map(|n| leaver.send(Add(n)).at_once()).collect();
     gate("leaver-slow").notify_one();
     assert_eq!(slow.await, Ok(1));
@@ -49,7 +49,7 @@ async fn a_departing_bird_finishes_answers_and_keeps_unhandled_calls() {
 async fn a_departed_bird_may_hatch_again_on_its_old_inbox() {
     let nest = alone();
     let bird = nest.start::<Probe>("returner", Plan::default()).await;
-    nest.plane.send_command(&name("returner"), Fence(1), Command::Depart);
+    nest.plane.send_command(&name("returner"), Fence(1), Command::Depart(Suspension::Heal));
     departed(&nest, "returner").await;
     let waiting = bird.send(Add(2)).at_once();
     let mut order = nest.order::<Probe>("returner", &Plan::default(), 5);
@@ -62,7 +62,7 @@ async fn a_departed_bird_may_hatch_again_on_its_old_inbox() {
 async fn an_end_after_a_departure_fails_the_waiting_calls() {
     let nest = alone();
     let bird = nest.start::<Probe>("ended-away", Plan::default()).await;
-    nest.plane.send_command(&name("ended-away"), Fence(1), Command::Depart);
+    nest.plane.send_command(&name("ended-away"), Fence(1), Command::Depart(Suspension::Heal));
     departed(&nest, "ended-away").await;
     let waiting = bird.send(Add(2)).at_once();
     nest.plane.end(&name("ended-away"), Fence(1), EndWhy::Stopped);
@@ -110,12 +110,12 @@ async fn a_bird_can_depart_during_its_backoff_and_its_hatch() {
     });
     let bird = nest.start::<Probe>("backing-off", Plan::default()).await;
     assert_eq!(bird.send(Boom::Handler).await, Err(CallError::Crashed));
-    nest.plane.send_command(&name("backing-off"), Fence(1), Command::Depart);
+    nest.plane.send_command(&name("backing-off"), Fence(1), Command::Depart(Suspension::Heal));
     assert_eq!(departed(&nest, "backing-off").await, 1);
 
     nest.plane.hatch(nest.order::<Probe>("hatching", &plan(Fault::HatchForEver, 9), 1));
     until("the bird is hatching", || diary("hatching").len() == 1).await;
-    nest.plane.send_command(&name("hatching"), Fence(1), Command::Depart);
+    nest.plane.send_command(&name("hatching"), Fence(1), Command::Depart(Suspension::Heal));
     assert_eq!(departed(&nest, "hatching").await, 0);
 }
 
@@ -125,7 +125,7 @@ async fn a_crash_during_a_departure_is_reported_with_the_departure() {
     let bird = nest.start::<Probe>("crash-away", Plan::default()).await;
     let slow = bird.send(Later("crash-away".into())).at_once();
     until("the call is being handled", || diary("crash-away").len() == 2).await;
-    nest.plane.send_command(&name("crash-away"), Fence(1), Command::Depart);
+    nest.plane.send_command(&name("crash-away"), Fence(1), Command::Depart(Suspension::Heal));
     assert_eq!(
         slow.await,
         Err(CallError::Interrupted),
@@ -134,7 +134,7 @@ async fn a_crash_during_a_departure_is_reported_with_the_departure() {
     assert_eq!(departed(&nest, "crash-away").await, 0);
     let faulty = nest.start::<Probe>("crash-stopping", plan(Fault::StoppingPanic, 9)).await;
     assert_eq!(faulty.send(Add(1)).await, Ok(1));
-    nest.plane.send_command(&name("crash-stopping"), Fence(1), Command::Depart);
+    nest.plane.send_command(&name("crash-stopping"), Fence(1), Command::Depart(Suspension::Heal));
     assert_eq!(departed(&nest, "crash-stopping").await, 1);
 }
 

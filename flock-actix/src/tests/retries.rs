@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use flock_proto::{Event, Input, Why};
+use flock_proto::{Event, Input, Suspension, Why};
 
 use crate::calls::bird_ref::BirdRef;
 use crate::delivery::Settings;
@@ -98,7 +98,7 @@ async fn a_bird_that_cannot_hatch_can_be_stopped_and_can_move() {
     }
     nest.plane.end(&names[0], flock_proto::Fence(1), flock_proto::EndWhy::Stopped);
     nest.ended("away-stopped").await;
-    nest.plane.send_command(&names[1], flock_proto::Fence(1), Command::Depart);
+    nest.plane.send_command(&names[1], flock_proto::Fence(1), Command::Depart(Suspension::Heal));
     nest.wait_for_input(|input| matches!(input, Input::Departed { .. }).then_some(())).await;
 }
 

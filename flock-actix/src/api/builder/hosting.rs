@@ -31,8 +31,12 @@ impl Builder {
     /// `Duration::MAX` means never.
     ///
     /// The next call or [reminder](crate::Reminders) hatches the bird again. Its state is lost,
-    /// unless it is durable or [`Bird::before_idle_end`] saves it. Timers and spawned futures don't keep a bird
-    /// awake, but [`Awake`](crate::Awake) does.
+    /// unless it is durable or [`Bird::before_end`] saves it.
+    ///
+    /// **Only calls, casts and reminders count as messages.** Messages to the actor's `Addr`, the
+    /// items of its streams, timers and spawned futures don't keep a bird awake. Call
+    /// [`Awake::touch`](crate::Awake::touch) in their handlers, or hold a guard from
+    /// [`Awake::keep`](crate::Awake::keep).
     ///
     /// An idle timeout also changes how these birds recover when their nest dies. A bird with a
     /// checkpoint restarts right away. A bird without one hatches only when it is next needed.

@@ -5,21 +5,36 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::task::{Context, Poll};
 
 use bytes::Bytes;
-use flock_proto::{EndWhy, Fence};
+use flock_proto::{EndWhy, Fence, Suspension};
 
 use crate::delivery::bird_entry::{Entry, InstanceHandle};
+use crate::delivery::ending::Ending;
 use crate::runtime::lock;
 
 #[derive(Clone, Debug)]
 pub(crate) enum Command {
     /// End the instance, because the bird no longer runs on this nest.
     End(EndWhy),
-    /// End the instance, because the bird is moving to another nest.
-    Depart,
+    /// End the instance, because the bird is moving to another nest. A second one means that the
+    /// reason has changed.
+    Depart(Suspension),
+    /// End the instance and hatch the bird again, because another instance may have run.
+    Rehatch,
     /// End the instance, because the bird is idle.
     Idle,
     /// Merge this state, which comes from another instance of the bird.
     Merge(Bytes),
+}
+
+impl Command {
+    const fn ending(&self) -> Option<Ending> {
+        match self {
+            Self::End(why) => Some(Ending::of_end(*why)),
+            Self::Depart(why) => Some(Ending::of_suspension(*why)),
+            Self::Rehatch => Some(Ending::Superseded),
+            Self::Idle | Self::Merge(_) => None,
+        }
+    }
 }
 
 /// The instance's side of its command queue. Once this is dropped, further commands are refused.
@@ -63,6 +78,21 @@ impl Commands {
         }
         // Commands are added under the same lock, so this can't miss one.
         self.entry.news.store(false, Ordering::Relaxed);
+        state.wake_next(cx.waker());
+        Poll::Pending
+    }
+
+    /// For an instance that is already ending: ready when another reason to end has arrived. The
+    /// commands stay queued.
+    pub(crate) fn poll_next_ending(&self, cx: &Context<'_>) -> Poll<Ending> {
+        let mut state = lock(&self.entry.state);
+        let endings =
+            || state.rare.iter().flat_map(|rare| &rare.commands).filter_map(Command::ending);
+        // Whatever else happens to a superseded instance, its state stays out of date.
+        let ending = endings().find(|it| *it == Ending::Superseded).or_else(|| endings().last());
+        if let Some(ending) = ending {
+            return Poll::Ready(ending);
+        }
         state.wake_next(cx.waker());
         Poll::Pending
     }

@@ -5,7 +5,7 @@ use std::collections::VecDeque;
 
 use flock_proto::{CallId, NestId};
 
-use crate::delivery::envelope::Envelope;
+use crate::delivery::envelope::{CallInfo, Envelope};
 
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct InboxLimits {
@@ -14,6 +14,16 @@ pub(crate) struct InboxLimits {
     /// The maximum total size of messages from other nests, in bytes. An empty inbox accepts one
     /// message of any size.
     pub(crate) bytes: usize,
+}
+
+/// What a search does with a message in the inbox.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Verdict {
+    Take,
+    /// The message stays, and later ones may overtake it.
+    Skip,
+    /// The message stays, and so do all later ones.
+    Stop,
 }
 
 /// Messages in order of arrival. Usually at most one message is waiting, so the first one is stored
@@ -91,6 +101,23 @@ impl Inbox {
         }
     }
 
+    /// The position of the first message to take.
+    pub(super) fn position(&self, judge: impl Fn(&CallInfo) -> Verdict) -> Option<usize> {
+        let mut verdicts = self.iter().map(|envelope| judge(envelope.info())).enumerate();
+        let (at, verdict) = verdicts.find(|(_, verdict)| *verdict != Verdict::Skip)?;
+        (verdict == Verdict::Take).then_some(at)
+    }
+
+    pub(super) fn take_at(&mut self, at: usize) -> Option<Envelope> {
+        let Some(at) = at.checked_sub(1) else { return self.pop() };
+        let rest = self.rest.as_mut()?;
+        rest.envelopes.remove(at).inspect(|envelope| rest.bytes -= envelope.bytes())
+    }
+
+    fn iter(&self) -> impl Iterator<Item = &Envelope> {
+        self.first.iter().chain(self.rest.iter().flat_map(|rest| &rest.envelopes))
+    }
+
     /// Removes and returns the call with this id, if it is in this inbox.
     pub(crate) fn take_call(&mut self, origin: NestId, id: CallId) -> Option<Envelope> {
         let is_it = |envelope: &Envelope| {
@@ -108,8 +135,7 @@ impl Inbox {
 
     /// Removes and returns the messages for which `goes` returns `true`. Usually there are none.
     pub(crate) fn take_if(&mut self, goes: impl Fn(&Envelope) -> bool) -> Vec<Envelope> {
-        let mut all = self.first.iter().chain(self.rest.iter().flat_map(|rest| &rest.envelopes));
-        if !all.any(&goes) {
+        if !self.iter().any(&goes) {
             return Vec::new();
         }
         let (gone, stay): (Vec<_>, Vec<_>) = self.take().into_iter().partition(goes);

@@ -1,7 +1,9 @@
 //! What a bird's task does when an instance ends: it winds the instance down, and decides whether
 //! the bird hatches again on this nest.
 
+use std::future::poll_fn;
 use std::sync::Arc;
+use std::task::Poll;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -11,13 +13,15 @@ use tokio::time::sleep;
 use crate::bird::Bird;
 use crate::delivery::bird_entry::Phase;
 use crate::delivery::effects::InstanceEnd;
+use crate::delivery::ending::Ending;
 use crate::delivery::species::Restart;
 use crate::supervision::bird_task::Restarter;
+use crate::supervision::drain::Drain;
 use crate::supervision::failures::Failures;
 use crate::supervision::hatch_reports;
-use crate::supervision::instance::{Fault, Instance};
+use crate::supervision::instance::{Ended, Fault, Instance};
+use crate::supervision::last_turn::LastTurn;
 use crate::supervision::stored_bird::{Loaded, StoredBird};
-use crate::supervision::watchdog::RunningBird;
 
 /// The error message of a failed hatch is truncated to this many bytes.
 const MAX_REASON: usize = 1000;
@@ -28,7 +32,6 @@ impl Restarter {
     pub(super) async fn has_ended<B: Bird>(&mut self, end: InstanceEnd) -> bool {
         let end = if B::DURABLE { self.finish_commits::<B>(end).await } else { end };
         let retried = match end {
-            InstanceEnd::Outdated => Ok(()),
             InstanceEnd::Crashed(reason) | InstanceEnd::NotHatched(reason)
                 if self.is_first_hatch() =>
             {
@@ -39,7 +42,10 @@ impl Restarter {
             end => Err(end),
         };
         let end = match retried {
-            Ok(()) => {
+            Ok(()) | Err(InstanceEnd::Outdated) => {
+                if B::REHATCHES && retried.is_err() {
+                    self.note_superseded();
+                }
                 self.attempt += 1;
                 if B::DURABLE {
                     self.stored_mut().into_iter().for_each(StoredBird::forget_instance);
@@ -48,7 +54,7 @@ impl Restarter {
             }
             // If the nest's core has queued an `End` command, end the bird even if it was about to
             // move to another nest.
-            Err(InstanceEnd::Stopped(_, state) | InstanceEnd::Departed(state))
+            Err(InstanceEnd::Stopped(_, state) | InstanceEnd::Departed(_, state))
                 if let Some(why) = self.commands.pending_end() =>
             {
                 InstanceEnd::Stopped(why, state)
@@ -68,6 +74,14 @@ impl Restarter {
         let crashes = log.map(|log| log.ages(now)).unwrap_or_default();
         self.plane().instance_ended(self.entry(), self.commands.fence(), end, crashes);
         true
+    }
+
+    /// Prepares the next hatch of a bird whose species rehatches.
+    fn note_superseded(&mut self) {
+        self.entry().with(|state| state.enter(Phase::Hatching));
+        if !std::mem::replace(&mut self.rare().is_superseded, true) {
+            self.plane().nest.event(Event::Superseded(self.name().clone()));
+        }
     }
 
     /// Waits for the last commit of a durable bird's instance, so that the next instance finds it.
@@ -129,36 +143,77 @@ impl Restarter {
         self.unless_ended(sleep(backoff)).await
     }
 
-    /// Ends an instance at the request of the nest's core. Returns how it ended, including a
-    /// snapshot of the bird's state if one was taken.
+    /// Ends an instance in order, unlike a crash. Returns how it ended, including a snapshot of the
+    /// bird's state if one was taken.
     pub(super) async fn wind_down<B: Bird>(
         &mut self,
         mut instance: Instance<B>,
         end: InstanceEnd,
     ) -> InstanceEnd {
         self.entry().with(|state| state.enter(Phase::Ending));
-        let is_final = matches!(
-            end,
-            InstanceEnd::Stopped(EndWhy::Stopped | EndWhy::LeftBehind, _) | InstanceEnd::Idle
-        );
-        let running = RunningBird::of::<B>(self.entry());
-        let (ended, state) = instance.wind_down(running, self.plane(), !is_final).await;
+        let (ended, state) = self.finish(&mut instance, &end).await;
         let is_stored = self.loaded::<B>().is_some_and(Loaded::may_have_row);
-        match ended {
+        let would_go_on = matches!(end, InstanceEnd::Departed(..) | InstanceEnd::Outdated);
+        let fault = match ended {
             // The bird was about to move, but stopped itself first. So there is nothing left to
             // move.
             // The stop of a stored bird counts only once it is committed, so its next nest decides.
-            Some(Ok(())) if matches!(end, InstanceEnd::Departed(_)) && !is_stored => {
-                return InstanceEnd::Itself;
-            }
-            Some(Err(Fault::Panic(reason))) => _ = self.record_crash(reason),
-            Some(Ok(()) | Err(Fault::Outdated)) | None => {}
+            Some(Ok(())) if would_go_on && !is_stored => return InstanceEnd::Itself,
+            Some(ended) => ended.err(),
+            None => instance.stop(self.entry()).await,
+        };
+        if let Some(Fault::Panic(reason)) = fault {
+            self.record_crash(reason);
         }
         let state = state.and_then(|state| self.check_size(state));
         match end {
             InstanceEnd::Stopped(why, _) => InstanceEnd::Stopped(why, state),
-            InstanceEnd::Idle => InstanceEnd::Idle,
-            _ => InstanceEnd::Departed(state),
+            InstanceEnd::Departed(why, _) => InstanceEnd::Departed(why, state),
+            end => end,
+        }
+    }
+
+    /// Lets the instance finish its calls and run its hooks. Returns how it has ended meanwhile, if it
+    /// has, and its snapshot if another instance needs one.
+    async fn finish<B: Bird>(
+        &self,
+        instance: &mut Instance<B>,
+        end: &InstanceEnd,
+    ) -> (Option<Ended>, Option<Result<Bytes, String>>) {
+        let (why, suspension) = match *end {
+            InstanceEnd::Stopped(why, _) => (Ending::of_end(why), None),
+            InstanceEnd::Departed(why, _) => (Ending::of_suspension(why), Some(why)),
+            InstanceEnd::Idle => (Ending::Idle, None),
+            _ => (Ending::Superseded, None),
+        };
+        // An idle bird has saved already. A nest that is dropped ends its birds as a kill would.
+        if why == Ending::Idle || self.plane().is_closed() {
+            return (Drain::new(instance, &self.commands, None).run().await.err(), None);
+        }
+        let continues =
+            !matches!(end, InstanceEnd::Stopped(EndWhy::Stopped | EndWhy::LeftBehind, _));
+        let why = self.latest_ending(instance, why).await;
+        let turn = LastTurn::announce(instance, self.entry().clone(), why);
+        let ended = match Drain::new(instance, &self.commands, suspension).run().await {
+            Ok(_) if self.plane().is_closed() => return (None, None),
+            Ok(deadline) => {
+                let why = self.latest_ending(instance, why).await;
+                turn.run(instance, (why, continues), deadline).await
+            }
+            Err(ended) => Some(ended),
+        };
+        let patience = self.plane().settings.drain_timeout;
+        let late = || Err(format!("its snapshot could not be taken within {patience:?}"));
+        (ended, (continues && B::MIGRATION.is_some()).then(|| turn.snapshot().unwrap_or_else(late)))
+    }
+
+    /// The reason to end, which may have changed since it was `why`.
+    async fn latest_ending<B: Bird>(&self, instance: &Instance<B>, why: Ending) -> Ending {
+        let was_frozen = B::REHATCHES && instance.in_flight().was_frozen(self.entry());
+        match poll_fn(|cx| Poll::Ready(self.commands.poll_next_ending(cx))).await {
+            _ if why == Ending::Superseded || was_frozen => Ending::Superseded,
+            Poll::Ready(next) => next,
+            Poll::Pending => why,
         }
     }
 

@@ -1,0 +1,193 @@
+//! Lets an ending instance finish its calls in progress. Each call gets at least the drain timeout.
+//!
+//! Usually the instance takes no further message, and waits. But one long poll would then hold up all
+//! other callers of a bird that moves. So if the calls don't finish within a short pause, a moving
+//! bird goes on answering. The calls that it begins meanwhile need their time, too, which makes up to
+//! three rounds. Each round waits for the calls of the round before:
+//!
+//! 1. The bird takes all messages.
+//! 2. It leaves those messages to the next instance that have proved slow. Otherwise new long polls
+//!    would keep it here for ever.
+//! 3. It takes no message.
+
+use std::future::poll_fn;
+use std::ops::Range;
+use std::pin::pin;
+use std::rc::Rc;
+use std::task::{Context, Poll};
+use std::time::Duration;
+
+use flock_proto::{Event, Input, SpeciesId, Suspension};
+use tokio::time::Instant;
+
+use crate::bird::Bird;
+use crate::delivery::bird_entry::{Commands, Entry};
+use crate::delivery::unanswered_calls::{Admits, InFlight};
+use crate::supervision::instance::{Ended, Instance};
+
+/// How long a moving bird takes no message before it goes on answering. Most calls finish by then, and
+/// the callers behind them notice little.
+const PAUSE: Duration = Duration::from_millis(250);
+
+/// How long a moving bird waits for the reports of its reminders after it has interrupted them.
+const REPORTS_WITHIN: Duration = Duration::from_secs(1);
+
+pub(super) struct Drain<'a, B: Bird> {
+    instance: &'a mut Instance<B>,
+    commands: &'a Commands,
+    in_flight: Rc<InFlight>,
+    /// The rounds whose calls are still waited for. The end is the current round.
+    awaited: Range<u8>,
+    /// Whether the bird goes to a nest that would fire its unreported reminders again.
+    moves: bool,
+    may_answer: bool,
+    /// When the current round ends at the latest.
+    deadline: Instant,
+    /// When the rounds end, even if calls haven't had their time.
+    limit: Instant,
+}
+
+/// Why a wait is over.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Waited {
+    Finished,
+    OutOfTime,
+    /// Another command has arrived, so the bird may answer no further call.
+    Hurried,
+}
+
+impl<'a, B: Bird> Drain<'a, B> {
+    /// `suspension` is set if the bird departs. The entry's phase must be `Ending`.
+    pub(super) fn new(
+        instance: &'a mut Instance<B>,
+        commands: &'a Commands,
+        suspension: Option<Suspension>,
+    ) -> Self {
+        let (settings, now) = (&commands.entry.home.settings, Instant::now());
+        let patience = settings.drain_timeout;
+        Self {
+            in_flight: instance.in_flight().clone(),
+            instance,
+            commands,
+            awaited: 0..0,
+            // A nest may still join and take the birds of the last one.
+            moves: matches!(
+                suspension,
+                Some(Suspension::Move | Suspension::Heal | Suspension::LastNest)
+            ),
+            may_answer: suspension == Some(Suspension::Move),
+            deadline: now,
+            // A leaving nest needs the rest of its time to save and send the bird's state.
+            limit: now + (settings.leave_timeout / 3 * 2).clamp(patience, patience * 3),
+        }
+    }
+
+    /// Waits for the calls in progress, and interrupts those that take too long. Returns the deadline
+    /// of the last round, or how the instance has ended meanwhile.
+    pub(super) async fn run(mut self) -> Result<Instant, Ended> {
+        let drained = self.run_rounds().await;
+        self.in_flight.admits.set(Admits::Nothing);
+        if drained.is_ok() && self.in_flight.calls() > 0 && !self.entry().home.is_closed() {
+            let (bird, calls) = (self.entry().name.clone(), self.describe_calls());
+            self.entry().home.nest.event(Event::CallsInterrupted { bird, calls });
+        }
+        self.in_flight.cut();
+        if self.moves {
+            let (entry, until) = (self.entry(), Instant::now() + REPORTS_WITHIN);
+            tokio::select! {
+                biased;
+                () = poll_fn(|cx| entry.poll_firings(cx)) => {}
+                () = entry.home.out_of_time(until) => {}
+            }
+        }
+        drained.map(|()| self.deadline)
+    }
+
+    async fn run_rounds(&mut self) -> Result<(), Ended> {
+        let mut waited = Waited::Finished;
+        for admits in [Admits::Everything, Admits::QuickMessages] {
+            if !self.may_answer || waited == Waited::Hurried {
+                break;
+            }
+            self.begin_round(waited);
+            let pause_ends = Instant::now() + PAUSE;
+            waited = self.wait(self.deadline.min(pause_ends)).await?;
+            match waited {
+                Waited::OutOfTime if (pause_ends..self.deadline).contains(&Instant::now()) => {
+                    waited = self.answer_meanwhile(admits).await?;
+                }
+                // No call has begun in this round, so none needs another.
+                Waited::Finished | Waited::OutOfTime => return Ok(()),
+                Waited::Hurried => {}
+            }
+        }
+        self.may_answer = false;
+        self.begin_round(waited);
+        self.wait(self.deadline).await.map(drop)
+    }
+
+    /// `last` says how the round before has ended.
+    fn begin_round(&mut self, last: Waited) {
+        let (round, now) = (self.in_flight.open.next_round(), Instant::now());
+        let oldest = if last == Waited::Hurried { self.awaited.start } else { round - 1 };
+        let patience = self.entry().home.settings.drain_timeout;
+        self.deadline = (now + patience).min(self.limit.max(now + PAUSE));
+        self.awaited = oldest..round;
+        let admits = if self.awaits_reminders() { Admits::Reminders } else { Admits::Nothing };
+        self.in_flight.admits.set(admits);
+    }
+
+    /// No reminder fires at an ending instance, so all belong to the calls from before the first round.
+    fn awaits_reminders(&self) -> bool {
+        self.moves && self.awaited.start == 0
+    }
+
+    async fn answer_meanwhile(&mut self, admits: Admits) -> Result<Waited, Ended> {
+        let entry = self.entry();
+        if admits == Admits::Everything && self.in_flight.calls() > 0 {
+            let calls = self.describe_calls();
+            entry.home.nest.event(Event::MoveWaits { bird: entry.name.clone(), calls });
+            entry.home.nest.tell(Input::Lingers { name: entry.name.clone() });
+        }
+        self.in_flight.admits.set(admits);
+        self.wait(self.deadline).await
+    }
+
+    /// Runs the instance until the awaited calls have finished.
+    async fn wait(&mut self, until: Instant) -> Result<Waited, Ended> {
+        let (commands, entry, awaits_reminders) =
+            (self.commands, self.entry(), self.awaits_reminders());
+        let (in_flight, awaited) = (&self.in_flight, &self.awaited);
+        let finished = |cx: &mut Context<'_>| {
+            if in_flight.open.any_from(awaited) {
+                in_flight.on_answer.set(Some(cx.waker().clone()));
+                return Poll::Pending;
+            }
+            if awaits_reminders { entry.poll_firings(cx) } else { Poll::Ready(()) }
+        };
+        let mut run = pin!(self.instance.run(entry));
+        let run = poll_fn(|cx| {
+            // Close the inbox first, or the messages that were held back would begin after all.
+            if finished(cx).is_ready() {
+                in_flight.admits.set(Admits::Nothing);
+            }
+            run.as_mut().poll(cx)
+        });
+        tokio::select! {
+            biased;
+            _ = poll_fn(|cx| commands.poll_next_ending(cx)), if self.may_answer => Ok(Waited::Hurried),
+            ended = run => Err(ended),
+            () = poll_fn(finished) => Ok(Waited::Finished),
+            () = entry.home.out_of_time(until) => Ok(Waited::OutOfTime),
+        }
+    }
+
+    fn describe_calls(&self) -> String {
+        let species = self.entry().home.species(const { SpeciesId::of(B::SPECIES) });
+        self.in_flight.open.describe(|message| (species?.message)(message))
+    }
+
+    fn entry(&self) -> &'a Entry {
+        &self.commands.entry
+    }
+}

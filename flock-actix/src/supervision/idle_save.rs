@@ -1,0 +1,102 @@
+//! Lets an idle bird save its state, and then ends its instance.
+
+use std::future::poll_fn;
+use std::rc::Rc;
+use std::sync::Arc;
+use std::time::Duration;
+
+use actix::{ActorFutureExt, AsyncContext, Context, ResponseFuture, fut};
+use flock_proto::Event;
+use tokio::sync::oneshot;
+use tokio::time::{Instant, sleep_until};
+
+use crate::bird::Bird;
+use crate::delivery::bird_entry::Entry;
+use crate::delivery::ending::Ending;
+use crate::delivery::save_limit::SaveTurn;
+use crate::delivery::unanswered_calls::{Flight, InFlight};
+use crate::supervision::saving::saved;
+
+/// How long messages wait for a save. A longer one may be waiting for one of these messages itself, as
+/// when the saves of two birds call each other.
+const MESSAGES_WAIT: Duration = Duration::from_millis(500);
+
+pub(super) struct IdleSave {
+    entry: Arc<Entry>,
+    in_flight: Rc<InFlight>,
+    begun: Instant,
+    /// Resolves when the instance is dropped.
+    instance: oneshot::Receiver<()>,
+    _turn: SaveTurn,
+    /// The save counts as a call in progress, so that neither a move nor another save overtakes it.
+    flight: Flight,
+}
+
+impl IdleSave {
+    /// Begins to save. The instance must keep the returned sender for as long as it lives.
+    pub(super) fn begin<B: Bird>(
+        (bird, ctx): (&mut B, &mut Context<B>),
+        entry: Arc<Entry>,
+        in_flight: Rc<InFlight>,
+        turn: SaveTurn,
+    ) -> oneshot::Sender<()> {
+        let (alive, instance) = oneshot::channel();
+        let (begun, flight) = (Instant::now(), in_flight.begin());
+        let this = Self { entry, in_flight, begun, instance, _turn: turn, flight };
+        let first = fut::wrap_future(this.run(bird.before_idle_end()));
+        ctx.wait(first.then(|this: Option<Self>, bird: &mut B, _| {
+            let second = this.map(|this| this.run(bird.before_end(Ending::Idle)));
+            fut::wrap_future(async {
+                if let Some(second) = second
+                    && let Some(this) = second.await
+                {
+                    this.end_instance();
+                }
+            })
+        }));
+        alive
+    }
+
+    /// Runs one hook's future. Returns `None` if the bird stays awake.
+    async fn run(mut self, save: ResponseFuture<anyhow::Result<()>>) -> Option<Self> {
+        let (begun, limit) = (self.begun, self.entry.home.settings.drain_timeout);
+        let mut save = Box::pin(saved(save, async move {
+            sleep_until(begun + limit).await;
+            limit
+        }));
+        let is_needed = async {
+            sleep_until(begun + MESSAGES_WAIT).await;
+            poll_fn(|cx| self.entry.poll_message(cx)).await;
+        };
+        tokio::select! {
+            biased;
+            saved = &mut save => return self.check(saved),
+            () = is_needed => {}
+        }
+        // The future isn't dropped, because it may hold changes that the actor no longer has. It
+        // leaves the actor's context, where an `AtomicResponse` could block it.
+        actix_rt::spawn(async move {
+            tokio::select! {
+                biased;
+                _ = &mut self.instance => {}
+                saved = save => drop(self.check(saved)),
+            }
+        });
+        None
+    }
+
+    fn check(self, saved: Result<(), String>) -> Option<Self> {
+        let Err(why) = saved else { return Some(self) };
+        self.entry.home.nest.event(Event::NotSaved { bird: self.entry.name.clone(), why });
+        None
+    }
+
+    fn end_instance(self) {
+        drop(self.flight);
+        // A snapshot from a duplicate instance may have arrived meanwhile. That still has to be merged
+        // and saved.
+        if self.in_flight.merges.borrow().is_empty() {
+            self.entry.end_idle();
+        }
+    }
+}

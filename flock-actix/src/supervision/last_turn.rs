@@ -1,0 +1,200 @@
+//! What an actor does when Flock ends it: `will_end` at first, and after its last call `before_end` and
+//! its snapshot.
+//!
+//! Only futures within the actor's context have access to the actor. These run under `ctx.wait`, and
+//! the last one never finishes. So no timer or stream changes the state after it was saved.
+
+use std::cell::Cell;
+use std::future::{pending, poll_fn};
+use std::marker::PhantomData;
+use std::rc::Rc;
+use std::sync::Arc;
+use std::task::Poll;
+use std::time::Duration;
+
+use actix::{ActorFutureExt, Context, fut};
+use bytes::Bytes;
+use flock_proto::{Event, SpeciesId};
+use tokio::time::{Instant, sleep, sleep_until};
+
+use crate::bird::Bird;
+use crate::delivery::bird_entry::Entry;
+use crate::delivery::ending::Ending;
+use crate::delivery::save_limit::SaveTurn;
+use crate::delivery::unanswered_calls::InFlight;
+use crate::supervision::instance::{Ended, Instance};
+use crate::supervision::pump::merge_states;
+use crate::supervision::saving::saved;
+
+/// How long a bird waits for its turn to save. The queue of a hanging database would take hours.
+const TURN_WITHIN: Duration = Duration::from_secs(30);
+
+/// How long a bird may still wait for its turn, and then save, once its nest has run out of time to
+/// leave. The nest waits for another second.
+const AFTER_CUT_SHORT: Duration = Duration::from_millis(400);
+
+/// How long saving may outlast the drain timeout on a nest without a quorum. The other side of the
+/// partition takes the bird over 3 s after that timeout.
+const AFTER_DRAIN: Duration = Duration::from_secs(1);
+
+pub(super) struct LastTurn<B> {
+    entry: Arc<Entry>,
+    in_flight: Rc<InFlight>,
+    /// The argument for `will_end`, until that has been called.
+    notice: Cell<Option<Ending>>,
+    stage: Cell<Stage>,
+    snapshot: Cell<Option<Result<Bytes, String>>>,
+    bird: PhantomData<fn() -> B>,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Stage {
+    Draining,
+    Saving,
+    Over,
+}
+
+impl<B: Bird> LastTurn<B> {
+    /// Makes the instance call `will_end` when it is next polled.
+    pub(super) fn announce(instance: &mut Instance<B>, entry: Arc<Entry>, why: Ending) -> Rc<Self> {
+        let turn = Rc::new(Self {
+            entry,
+            in_flight: instance.in_flight().clone(),
+            notice: Cell::new(Some(why)),
+            stage: Cell::new(Stage::Draining),
+            snapshot: Cell::new(None),
+            bird: PhantomData,
+        });
+        let this = turn.clone();
+        instance.run_alone(fut::ready(()).map(move |(), bird, ctx| this.give_notice(bird, ctx)));
+        turn
+    }
+
+    fn give_notice(&self, bird: &mut B, ctx: &mut Context<B>) {
+        if let Some(why) = self.notice.take() {
+            bird.will_end(why, ctx);
+        }
+    }
+
+    /// Runs `before_end`, and takes a snapshot if another instance `continues`. An actor that is busy
+    /// with an `AtomicResponse` has time until `deadline`. If the instance ends first, returns how.
+    pub(super) async fn run(
+        self: &Rc<Self>,
+        instance: &mut Instance<B>,
+        (why, continues): (Ending, bool),
+        deadline: Instant,
+    ) -> Option<Ended> {
+        let latest = (why == Ending::NoQuorum).then(|| deadline + AFTER_DRAIN);
+        self.schedule(instance, (why, continues), latest);
+        let reached = |stage| {
+            // The instance wakes this task, and is polled first.
+            poll_fn(
+                move |_| if self.stage.get() >= stage { Poll::Ready(()) } else { Poll::Pending },
+            )
+        };
+        tokio::select! {
+            biased;
+            ended = instance.run(&self.entry) => return Some(ended),
+            () = reached(Stage::Saving) => {}
+            () = self.entry.home.out_of_time(deadline) => {
+                self.report("it was still busy with an `AtomicResponse` or `ctx.wait`".into());
+                return None;
+            }
+        }
+        if self.stage.get() == Stage::Over {
+            return None;
+        }
+        tokio::select! {
+            biased;
+            ended = instance.run(&self.entry) => Some(ended),
+            () = reached(Stage::Over) => None,
+        }
+    }
+
+    fn schedule(
+        self: &Rc<Self>,
+        instance: &mut Instance<B>,
+        (why, continues): (Ending, bool),
+        latest: Option<Instant>,
+    ) {
+        let this = self.clone();
+        let turn = fut::ready(()).then(move |(), bird: &mut B, ctx| {
+            this.stage.set(Stage::Saving);
+            // If the actor was busy all the time, it hasn't seen to these yet.
+            this.give_notice(bird, ctx);
+            merge_states(bird, &this.entry, &this.in_flight);
+            fut::wrap_future(async move { (this.wait_for_turn(why, latest).await, this) })
+        });
+        let save = turn.then(move |(turn, this), bird: &mut B, _| {
+            let save = turn.map(|turn| (turn, bird.before_end(why)));
+            fut::wrap_future(async move {
+                let patience = this.entry.home.settings.drain_timeout;
+                let outcome = match save {
+                    Ok((_turn, save)) => saved(save, this.time_is_up(patience, latest)).await,
+                    Err(why) => Err(why),
+                };
+                outcome.unwrap_or_else(|why| this.report(why));
+                this
+            })
+        });
+        instance.run_alone(save.then(move |this, bird: &mut B, _| {
+            if continues {
+                this.take_snapshot(bird);
+            }
+            this.stage.set(Stage::Over);
+            fut::wrap_future(pending())
+        }));
+    }
+
+    async fn wait_for_turn(
+        &self,
+        why: Ending,
+        latest: Option<Instant>,
+    ) -> Result<SaveTurn, String> {
+        let species = self.entry.home.species(const { SpeciesId::of(B::SPECIES) });
+        let species = species.ok_or("this nest doesn't know its species")?;
+        tokio::select! {
+            biased;
+            turn = species.save_limit.turn(why) => Ok(turn),
+            _ = self.time_is_up(TURN_WITHIN, latest) => {
+                Err("the saves of other birds took too long".into())
+            }
+        }
+    }
+
+    /// Resolves after `patience`, or sooner if this nest can't wait that long. Returns the time taken.
+    async fn time_is_up(&self, patience: Duration, latest: Option<Instant>) -> Duration {
+        let begun = Instant::now();
+        let deadline = latest.unwrap_or(begun + patience).min(begun + patience);
+        let cut_short = async {
+            self.entry.home.cut_short().await;
+            sleep(AFTER_CUT_SHORT).await;
+        };
+        tokio::select! {
+            biased;
+            () = sleep_until(deadline) => deadline.saturating_duration_since(begun),
+            () = cut_short => begun.elapsed(),
+        }
+    }
+
+    fn report(&self, why: String) {
+        self.entry.home.nest.event(Event::EndedUnsaved { bird: self.entry.name.clone(), why });
+    }
+
+    fn take_snapshot(&self, bird: &mut B) {
+        let Some(migration) = &B::MIGRATION else { return };
+        let state = (migration.take)(self.entry.home.format(), bird).map(|state| {
+            if let Some(why) = state.flaw {
+                let bird = &self.entry.name;
+                tracing::warn!(%bird, "the state of this bird may not be restored as it was: {why}");
+            }
+            state.bytes
+        });
+        self.snapshot.set(Some(state));
+    }
+
+    /// The snapshot, or why it couldn't be taken. `None` if the actor didn't get that far.
+    pub(super) fn snapshot(&self) -> Option<Result<Bytes, String>> {
+        self.snapshot.take()
+    }
+}

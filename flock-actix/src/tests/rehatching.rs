@@ -1,0 +1,77 @@
+//! Birds that hatch again whenever another instance may have run.
+
+use std::time::Duration;
+
+use actix::prelude::*;
+use flock_proto::{Fence, Time};
+use serde::{Deserialize, Serialize};
+
+use crate::tests::birds::gate;
+use crate::tests::fake::*;
+use crate::{Bird, Hatching, bird};
+
+/// Knows why it hatched, and with which fencing token.
+pub(super) struct Cache(String);
+
+#[derive(Message, Serialize, Deserialize)]
+#[rtype(result = "String")]
+struct Origin;
+
+bird!(Cache as "cache", rehatches { Origin });
+
+impl Actor for Cache {
+    type Context = Context<Self>;
+}
+
+impl Bird for Cache {
+    /// Whether the first attempt waits at the gate of the bird's name, which never opens.
+    type Args = bool;
+
+    async fn hatch(waits: bool, bird: &Hatching) -> anyhow::Result<Self> {
+        let origin = format!("{:?} {} {}", bird.why(), bird.attempt(), bird.fence().now().0);
+        if waits && bird.attempt() == 1 {
+            gate("cache loads").notify_one();
+            gate(bird.name().as_str()).notified().await;
+        }
+        Ok(Self(origin))
+    }
+}
+
+impl Handler<Origin> for Cache {
+    type Result = String;
+
+    fn handle(&mut self, _: Origin, _: &mut Context<Self>) -> String {
+        self.0.clone()
+    }
+}
+
+#[actix::test]
+async fn after_a_freeze_the_first_call_is_answered_by_a_new_instance_before_the_core_knows() {
+    let nest = alone();
+    let cache = nest.start::<Cache>("frozen", false).await;
+    assert_eq!(cache.send(Origin).await.as_deref(), Ok("Start 1 1"));
+    let freeze = Duration::from_secs(11).as_micros() as u64;
+    nest.plane.pulse.beat(Time::from_micros(nest.plane.now().as_micros() - freeze));
+    assert_eq!(cache.send(Origin).await.as_deref(), Ok("Superseded 2 1"));
+    nest.plane.pulse.beat(nest.plane.now());
+    assert_eq!(cache.send(Origin).await.as_deref(), Ok("Superseded 2 1"));
+    assert_eq!(nest.crashes("frozen"), 0);
+}
+
+#[actix::test]
+async fn the_end_of_a_rival_replaces_the_instance_even_without_a_new_token() {
+    let nest = alone();
+    let cache = nest.start::<Cache>("rivalled", false).await;
+    nest.plane.rivalled(&name("rivalled"), Fence(1));
+    nest.event(|event| matches!(event, flock_proto::Event::Superseded(_)).then_some(())).await;
+    assert_eq!(cache.send(Origin).await.as_deref(), Ok("Superseded 2 1"));
+}
+
+#[actix::test]
+async fn a_hatch_that_may_have_loaded_too_early_begins_anew() {
+    let nest = alone();
+    nest.plane.hatch(nest.order::<Cache>("loading", &true, 1));
+    gate("cache loads").notified().await;
+    nest.plane.set_fence(&name("loading"), Fence(1), Fence(5));
+    assert_eq!(nest.bird::<Cache>("loading").send(Origin).await.as_deref(), Ok("Superseded 2 5"));
+}
