@@ -54,4 +54,22 @@ async fn a_local_flock_opens_no_socket_and_runs_the_same_birds() {
     let flock = builder().form_after(std::time::Duration::ZERO).join().await.expect("a nest");
     assert_eq!(sockets().len(), 1, "a nest that can be joined listens");
     drop(flock);
+    dropped_nests_close_their_files().await;
+}
+
+/// Part of the test above, because it needs the process to itself, too.
+async fn dropped_nests_close_their_files() {
+    let open_files = || fs::read_dir("/proc/self/fd").expect("this is Linux").count();
+    let before = open_files();
+    for _ in 0..20 {
+        let nest = lone("dropped").join().await.expect("a nest");
+        start_all(&nest, &names("robin", 20)).await;
+    }
+    let closed = async {
+        while open_files() > before {
+            tokio::time::sleep(std::time::Duration::from_millis(10)).await;
+        }
+    };
+    let are_closed = tokio::time::timeout(PATIENCE, closed).await.is_ok();
+    assert!(are_closed, "{} files are open, and {before} were before", open_files());
 }

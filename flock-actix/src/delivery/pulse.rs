@@ -24,7 +24,7 @@ impl Pulse {
     /// Call this every second, always from the same thread.
     pub(crate) fn beat(&self, now: Time) {
         let Thaw(freezes) = self.thaw(now);
-        self.0.store((now.as_micros() / 1000) << 16 | u64::from(freezes), Ordering::Release);
+        self.0.store(((now.as_micros() / 1000) << 16) | u64::from(freezes), Ordering::Release);
     }
 
     /// The span that `now` belongs to. It changes with each freeze, even before the next beat.

@@ -2,14 +2,39 @@
 
 use std::sync::Arc;
 
-use crate::Flock;
+use actix::{Actor, Context};
+
+use crate::testing::MemoryStore;
 use crate::tests::birds::*;
 use crate::tests::fake::*;
+use crate::{Bird, Flock, Hatching, Stored, bird};
+
+/// A durable bird that holds a handle to its flock.
+struct Keeper {
+    _state: Stored<u64>,
+    _flock: Flock,
+}
+
+bird!(Keeper as "keeper", durable {});
+
+impl Actor for Keeper {
+    type Context = Context<Self>;
+}
+
+impl Bird for Keeper {
+    type Args = ();
+
+    async fn hatch((): (), bird: &Hatching) -> anyhow::Result<Self> {
+        Ok(Self { _state: bird.state()?, _flock: bird.flock() })
+    }
+}
 
 #[actix::test]
 async fn a_nest_that_is_dropped_with_living_birds_frees_its_memory() {
     for nest in 0..10 {
-        let flock = Flock::builder("dropped").species::<Probe>().local().await.expect("up");
+        let flock = Flock::builder("dropped").species::<Probe>().species::<Keeper>();
+        let flock = flock.store(MemoryStore::new()).local().await.expect("up");
+        flock.start::<Keeper>("keeper", ()).await.expect("it starts");
         for bird in 0..20 {
             let bird = flock.start::<Probe>(&format!("dropped-{nest}-{bird}"), Plan::default());
             assert_eq!(bird.await.expect("it starts").send(Add(1)).await, Ok(1));
