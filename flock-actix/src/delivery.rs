@@ -11,7 +11,7 @@
 //! - `send`: finds the inbox or the link for a message.
 //! - `receive`: handles the frames that arrive over links.
 //! - `bird_table`: the bird names that this nest knows.
-//! - `bird_entry`: the state and inbox for one name.
+//! - `bird_entry`: the state for one name. `inbox`: the messages that wait for its bird.
 //! - `envelope`: a message on its way, for example in an inbox.
 //! - `decode`: decodes messages and answers, and binds the `BirdRef`s in them to this nest.
 //! - `unanswered_calls`: the calls that one instance of a bird is still handling.
@@ -27,9 +27,11 @@
 //! Birds:
 //!
 //! - `effects`: starts and ends birds as the core decides, and tells the core when one has ended.
+//! - `commands`: the commands that wait for an instance.
 //! - `first_calls`: which calls start a bird on demand.
 //! - `stored_names`: finds and wakes the birds that sleep in the store.
 //! - `reminders`: delivers reminders. `due`: the message of a reminder with a value.
+//! - `firings`: the reminders that an instance must handle before it moves.
 //! - `reminders_in_progress`: whether a crash has interrupted the handler of a reminder.
 //! - `species`: the species that this nest can run, and the limit on their hatches.
 //! - `ending`: why an instance ends. `save_limit`: how many birds may save their state at once.
@@ -46,6 +48,7 @@ mod ageing;
 pub(crate) mod bird_entry;
 pub(crate) mod bird_table;
 pub(crate) mod checkpoint_requests;
+pub(crate) mod commands;
 mod deadlines;
 pub(crate) mod decode;
 pub(crate) mod due;
@@ -53,8 +56,10 @@ pub(crate) mod effects;
 pub(crate) mod ending;
 pub(crate) mod envelope;
 pub(crate) mod failed_hatches;
+pub(crate) mod firings;
 pub(crate) mod first_calls;
 pub(crate) mod gated_answers;
+pub(crate) mod inbox;
 pub(crate) mod missing_labels;
 pub(crate) mod open_calls;
 pub(crate) mod pending_calls;
@@ -83,10 +88,11 @@ use tokio::sync::watch;
 
 use crate::codec::Format;
 use crate::delivery::ageing::Ageing;
-use crate::delivery::bird_entry::{Entry, InboxLimits, Phase};
+use crate::delivery::bird_entry::{Entry, Phase};
 use crate::delivery::bird_table::BirdTable;
 use crate::delivery::effects::StartInstances;
 use crate::delivery::envelope::{Envelope, WaitingBytes};
+use crate::delivery::inbox::InboxLimits;
 use crate::delivery::pending_calls::PendingCalls;
 use crate::delivery::pulse::Pulse;
 use crate::delivery::relay::Forwarded;

@@ -6,6 +6,7 @@
 //! - `bird_supervisor`: starts birds, one supervisor per thread.
 //! - `bird_task`: the task that runs all instances of one bird, and restarts the bird after a
 //!   crash.
+//! - `instance_ends`: winds an instance down, and decides whether the bird hatches again.
 //! - `hatch`: creates the actor from its arguments or from a snapshot of its state.
 //! - `instance`: runs the actor, and catches its panics.
 //! - `pump`: passes messages from the inbox to the actor.
@@ -37,6 +38,7 @@ mod hatch_reports;
 mod idle_save;
 mod idle_timer;
 mod instance;
+mod instance_ends;
 mod last_turn;
 mod pump;
 mod restart_limit;

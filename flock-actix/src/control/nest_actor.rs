@@ -20,7 +20,7 @@ use crate::control::core_handle::{Core, CoreMessage};
 use crate::control::pending_requests::PendingRequests;
 use crate::control::status;
 use crate::delivery::DataPlane;
-use crate::delivery::bird_entry::Command;
+use crate::delivery::commands::Command;
 use crate::delivery::effects::{HatchOrder, InstanceOrder};
 use crate::durable::trust::Contact;
 use crate::error::StartError;

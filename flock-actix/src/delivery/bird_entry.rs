@@ -1,12 +1,4 @@
-//! The state of one bird name on this nest.
-//!
-//! - `inbox`: the messages that wait for the bird.
-//! - `commands`: the commands that wait for its instance.
-//! - `firings`: the reminders that its instance must handle before it moves.
-
-mod commands;
-mod firings;
-mod inbox;
+//! The state of one bird name on this nest: its phase, its instance, its inbox and its commands.
 
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -17,12 +9,11 @@ use flock_proto::{BirdName, EndWhy, Fence, MessageId, NestId, Time};
 use tokio::sync::Notify;
 
 use crate::delivery::DataPlane;
-pub(crate) use crate::delivery::bird_entry::commands::{Command, Commands};
-pub(crate) use crate::delivery::bird_entry::firings::Firing;
-pub(crate) use crate::delivery::bird_entry::inbox::{Inbox, InboxLimits, Verdict};
 use crate::delivery::checkpoint_requests::CheckpointRequests;
+use crate::delivery::commands::Command;
 use crate::delivery::effects::HatchOrder;
 use crate::delivery::envelope::{CallInfo, Envelope};
+use crate::delivery::inbox::{Inbox, Verdict};
 use crate::delivery::species::Restart;
 use crate::delivery::species::Species;
 use crate::runtime::lock;
@@ -72,22 +63,22 @@ pub(crate) struct Entry {
     /// Set when the instance's task needs to look at `state`, either to fetch commands or to
     /// register its waker. While this is false, the task polls for commands without taking the
     /// lock.
-    news: AtomicBool,
+    pub(super) news: AtomicBool,
     /// Set once the entry has been removed from the table.
     gone: AtomicBool,
     /// Set while the instance is waiting for a message after finding the inbox empty. Only written
     /// while `state` is locked.
-    asleep: AtomicBool,
+    pub(super) asleep: AtomicBool,
     pub(crate) home: Arc<DataPlane>,
     pub(crate) hash: u64,
     pub(crate) name: BirdName,
-    state: Mutex<State>,
+    pub(super) state: Mutex<State>,
 }
 
 #[derive(Default)]
 pub(crate) struct State {
     /// Set when the instance's task has ended. Further commands are then refused.
-    deaf: bool,
+    pub(super) deaf: bool,
     /// Whether the instance has taken a message from the inbox.
     pub(crate) has_taken: bool,
     /// The instance's species, as its position in `DataPlane::all_species`. An id would make the entry
@@ -97,17 +88,17 @@ pub(crate) struct State {
     /// measures the message rate.
     pub(crate) handled: u32,
     pub(crate) phase: Phase,
-    waker: Option<Waker>,
+    pub(super) waker: Option<Waker>,
     pub(crate) inbox: Inbox,
     pub(crate) instance: Option<InstanceHandle>,
-    rare: Option<Box<Rare>>,
+    pub(super) rare: Option<Box<Rare>>,
 }
 
 /// State that most birds never have, allocated when it is first needed.
 #[derive(Default)]
-struct Rare {
+pub(super) struct Rare {
     /// Commands that the instance hasn't handled yet.
-    commands: VecDeque<Command>,
+    pub(super) commands: VecDeque<Command>,
     /// A pending request to hatch the bird again once the current instance has ended.
     next: Option<HatchOrder>,
     /// Senders wait on this while the inbox is full. It is notified when the inbox has room again
@@ -118,7 +109,7 @@ struct Rare {
     /// Each guard from `Awake::keep` holds a clone. The idle timeout can't end the bird while a
     /// guard exists. `Awake::touch` sets the flag, and the idle timer clears it.
     awake: Arc<AtomicBool>,
-    firings: Vec<MessageId>,
+    pub(super) firings: Vec<MessageId>,
     look_up: LookUp,
     withdrawals: u32,
 }
@@ -170,7 +161,7 @@ impl State {
         self.pending_end()
     }
 
-    fn pending_end(&mut self) -> Option<EndWhy> {
+    pub(super) fn pending_end(&mut self) -> Option<EndWhy> {
         let commands = std::mem::take(&mut self.rare.as_mut()?.commands);
         commands.into_iter().find_map(|command| match command {
             Command::End(why) => Some(why),
@@ -218,7 +209,7 @@ impl State {
         self.rare.as_ref().is_some_and(|rare| rare.look_up == LookUp::FoundNothing)
     }
 
-    fn rare(&mut self) -> &mut Rare {
+    pub(super) fn rare(&mut self) -> &mut Rare {
         self.rare.get_or_insert_default()
     }
 
@@ -243,7 +234,7 @@ impl State {
     /// Registers the task to wake when a message or command arrives. Clones the waker only if the
     /// task isn't registered already.
     #[inline]
-    fn wake_next(&mut self, waker: &Waker) {
+    pub(super) fn wake_next(&mut self, waker: &Waker) {
         if !self.waker.as_ref().is_some_and(|old| old.will_wake(waker)) {
             self.waker = Some(waker.clone());
         }

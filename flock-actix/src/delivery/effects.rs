@@ -11,8 +11,9 @@ use flock_proto::{
     Unheld, View, Why,
 };
 
-use crate::delivery::bird_entry::{Command, Commands, Entry, InstanceHandle, Phase};
+use crate::delivery::bird_entry::{Entry, InstanceHandle, Phase};
 use crate::delivery::checkpoint_requests::CheckpointRequests;
+use crate::delivery::commands::{Command, Commands};
 use crate::delivery::envelope::Envelope;
 use crate::delivery::first_calls::NEVER_STARTS;
 use crate::delivery::species::Restart;

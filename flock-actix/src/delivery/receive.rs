@@ -9,8 +9,9 @@ use flock_proto::{
 };
 
 use crate::delivery::DataPlane;
-use crate::delivery::bird_entry::{Inbox, Phase};
+use crate::delivery::bird_entry::Phase;
 use crate::delivery::envelope::{CallInfo, EncodedCall, Envelope, Payload};
+use crate::delivery::inbox::Inbox;
 use crate::delivery::relay::REPORT_WITHIN;
 use crate::delivery::reply::ReplyTo;
 use crate::error::CallError;

@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 use crate::codec;
 use crate::delivery::due::{EncodedDue, Retry};
 use crate::delivery::envelope::CallInfo;
-use crate::delivery::{DataPlane, bird_entry};
+use crate::delivery::{DataPlane, firings};
 use crate::durable::reminders::StoredReminder;
 use crate::error::CallError;
 
@@ -54,7 +54,7 @@ impl DataPlane {
     pub(crate) fn remind(
         self: &Arc<Self>,
         fired: Box<ReminderEntry>,
-        firing: Option<bird_entry::Firing>,
+        firing: Option<firings::Firing>,
     ) {
         let plane = self.clone();
         self.spawn(async move {

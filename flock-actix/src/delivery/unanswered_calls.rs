@@ -11,8 +11,9 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use tokio::sync::{Notify, oneshot};
 
-use crate::delivery::bird_entry::{Entry, Verdict};
+use crate::delivery::bird_entry::Entry;
 use crate::delivery::envelope::CallInfo;
+use crate::delivery::inbox::Verdict;
 use crate::delivery::open_calls::{GroupId, NO_MESSAGE, OpenCalls};
 use crate::delivery::pulse::Thaw;
 use crate::delivery::reminders_in_progress::RemindersInProgress;

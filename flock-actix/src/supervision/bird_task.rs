@@ -1,9 +1,7 @@
 //! The task that supervises one bird on this nest. It hatches the bird and restarts it after
 //! crashes, until the bird ends, moves away or exceeds its restart limit.
 //!
-//! - `ends`: what happens when an instance ends.
-
-mod ends;
+//! What happens when an instance ends is in `instance_ends`.
 
 use std::future::{Future, poll_fn};
 use std::pin::Pin;
@@ -17,8 +15,9 @@ use tokio::time::timeout;
 
 use crate::bird::Bird;
 use crate::delivery::DataPlane;
-use crate::delivery::bird_entry::{Command, Commands, Entry};
+use crate::delivery::bird_entry::Entry;
 use crate::delivery::checkpoint_requests::CheckpointRequests;
+use crate::delivery::commands::{Command, Commands};
 use crate::delivery::effects::{InstanceEnd, InstanceOrder};
 use crate::delivery::pulse::Thaw;
 use crate::delivery::species::{Permit, Species};
@@ -129,9 +128,9 @@ pub(super) struct Restarter {
 /// Rarely needed fields of a `Restarter`. They are allocated only for birds that use them.
 #[derive(Default)]
 pub(super) struct Rare {
-    crashes: Option<CrashLog>,
+    pub(super) crashes: Option<CrashLog>,
     /// The bird's failed hatches since it last ran.
-    failures: Option<Failures>,
+    pub(super) failures: Option<Failures>,
     /// The state to restore the first instance from.
     pub(super) snapshot: Option<Bytes>,
     /// Snapshots from duplicate instances of the bird, for example from the other side of a network
@@ -172,7 +171,7 @@ impl Restarter {
         if B::DURABLE { self.rare.as_ref()?.stored.as_deref() } else { None }
     }
 
-    fn stored_mut(&mut self) -> Option<&mut StoredBird> {
+    pub(super) fn stored_mut(&mut self) -> Option<&mut StoredBird> {
         self.rare.as_mut()?.stored.as_deref_mut()
     }
 
@@ -186,7 +185,7 @@ impl Restarter {
         CrashLog::new(limit, window, plane.now(), ages, self.entry().hash)
     }
 
-    fn crashes(&mut self) -> &mut CrashLog {
+    pub(super) fn crashes(&mut self) -> &mut CrashLog {
         let log = self.crash_log(&[]);
         self.rare().crashes.get_or_insert(log)
     }
@@ -326,7 +325,10 @@ impl Restarter {
 
     /// Runs `work` to completion, unless the nest's core ends the bird first. In that case, cancels
     /// `work` and returns the `InstanceEnd` as the error.
-    async fn unless_ended<T>(&mut self, work: impl Future<Output = T>) -> Result<T, InstanceEnd> {
+    pub(super) async fn unless_ended<T>(
+        &mut self,
+        work: impl Future<Output = T>,
+    ) -> Result<T, InstanceEnd> {
         tokio::select! {
             biased;
             end = poll_fn(|cx| self.poll_commands(cx)) => Err(end),

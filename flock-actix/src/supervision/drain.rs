@@ -21,7 +21,8 @@ use flock_proto::{Event, Input, SpeciesId, Suspension};
 use tokio::time::Instant;
 
 use crate::bird::Bird;
-use crate::delivery::bird_entry::{Commands, Entry};
+use crate::delivery::bird_entry::Entry;
+use crate::delivery::commands::Commands;
 use crate::delivery::unanswered_calls::{Admits, InFlight};
 use crate::supervision::instance::{Ended, Instance};
 

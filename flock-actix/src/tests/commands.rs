@@ -7,7 +7,8 @@ use std::time::Duration;
 use bytes::Bytes;
 use flock_proto::{EndWhy, Fence, Suspension};
 
-use crate::delivery::bird_entry::{Command, Commands, Entry, InstanceHandle, Phase};
+use crate::delivery::bird_entry::{Entry, InstanceHandle, Phase};
+use crate::delivery::commands::{Command, Commands};
 use crate::tests::fake::{alone, name};
 
 const FENCE: Fence = Fence(7);

@@ -2,7 +2,7 @@
 
 use flock_proto::{EndWhy, Fence, Input, NestId, Route, Suspension, Why};
 
-use crate::delivery::bird_entry::Command;
+use crate::delivery::commands::Command;
 use crate::error::CallError;
 use crate::tests::birds::*;
 use crate::tests::fake::*;

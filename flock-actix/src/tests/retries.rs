@@ -6,7 +6,7 @@ use flock_proto::{Event, Input, Suspension, Why};
 
 use crate::calls::bird_ref::BirdRef;
 use crate::delivery::Settings;
-use crate::delivery::bird_entry::Command;
+use crate::delivery::commands::Command;
 use crate::error::CallError;
 use crate::tests::birds::*;
 use crate::tests::fake::*;
