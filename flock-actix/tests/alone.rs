@@ -61,9 +61,11 @@ async fn a_local_flock_opens_no_socket_and_runs_the_same_birds() {
 async fn dropped_nests_close_their_files() {
     let open_files = || fs::read_dir("/proc/self/fd").expect("this is Linux").count();
     let before = open_files();
-    for _ in 0..20 {
+    for _ in 0..10 {
         let nest = lone("dropped").join().await.expect("a nest");
-        start_all(&nest, &names("robin", 20)).await;
+        // So many that some are still ending when the nest has closed.
+        let robins = names("robin", 2000).into_iter().map(|name| (name, 0));
+        nest.start_many::<Counter>(robins).await.into_result().expect("all start");
     }
     let closed = async {
         while open_files() > before {
