@@ -119,9 +119,38 @@ const BENCHES: &[Bench] = &[
 /// The subcommand that makes `bench` run as a nest. Benches use it to spawn their nests.
 pub const AS_NEST: &str = "nest-under-test";
 
+/// Runs the bench that the program's arguments name, or a child process of a bench.
+pub fn main() -> ExitCode {
+    // Lossy conversion is fine. A non-UTF-8 argument is rejected anyway, so the converted text only
+    // appears in the error message.
+    let words: Vec<_> =
+        std::env::args_os().skip(1).map(|w| w.to_string_lossy().into_owned()).collect();
+    // Benches need a nest program to spawn, but `cargo run --bin bench` builds only this binary.
+    // This binary therefore doubles as the nest program.
+    if words.first().is_some_and(|word| word == AS_NEST) {
+        return match flock_tests::nest_program::run() {
+            Ok(()) => ExitCode::SUCCESS,
+            Err(e) => {
+                eprintln!("nest-under-test: {e:#}");
+                ExitCode::FAILURE
+            }
+        };
+    }
+    if let Some(played) = words.first().and_then(|word| play(word)) {
+        return match played {
+            Ok(()) => ExitCode::SUCCESS,
+            Err(e) => {
+                eprintln!("{}: {e:#}", words.concat());
+                ExitCode::FAILURE
+            }
+        };
+    }
+    run(words)
+}
+
 /// Runs this program as a bench's child process, such as a nest or an echo server. `word` is the
 /// program's first argument, and selects the kind of child. Returns `None` if `word` is unknown.
-pub fn play(word: &str) -> Option<anyhow::Result<()>> {
+fn play(word: &str) -> Option<anyhow::Result<()>> {
     let roles =
         [calls::play, soak::play, demand::nest::play, durable::nest::play, durable::faults::play];
     roles.into_iter().find_map(|play| play(word))
@@ -167,7 +196,7 @@ fn median(times: impl Iterator<Item = Duration>) -> Duration {
 
 /// Runs the bench named on the command line. Exits with 0 if all figures meet their targets, 1 on a
 /// missed target or an error, and 2 on wrong usage.
-pub fn run(words: Vec<String>) -> ExitCode {
+fn run(words: Vec<String>) -> ExitCode {
     let mut words = words.into_iter();
     let name = match words.next().as_deref() {
         None | Some("--help" | "-h" | "help") => {
