@@ -102,6 +102,11 @@ impl Agreement {
         self.gained.is_empty() && self.newcomers.is_empty()
     }
 
+    /// Whether another member may still take itself for the ring owner of this hash.
+    pub(crate) fn is_new_on_ring(&self, hash: u64) -> bool {
+        self.gained.is_new_on_ring(hash)
+    }
+
     /// Whether some newly owned hash ranges must still be scanned for birds to hatch.
     pub(crate) fn has_unchecked(&self) -> bool {
         !self.unchecked.is_empty()

@@ -51,6 +51,11 @@ impl Gained {
             || self.since.iter().any(|view| owner_in(view, registry, name, hash) != Some(view.me()))
     }
 
+    /// Whether a view that some member may still have assigns this hash to another ring owner.
+    pub(super) fn is_new_on_ring(&self, hash: u64) -> bool {
+        self.all || self.since.iter().any(|view| view.owner(hash) != Some(view.me()))
+    }
+
     /// The hash ranges to scan for newly owned names. `records` is the size of the registry.
     pub(super) fn arcs(&self, view: &View, records: usize) -> Vec<ring::Arc> {
         match self.since.as_slice() {

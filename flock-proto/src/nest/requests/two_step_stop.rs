@@ -71,6 +71,7 @@ impl Nest {
     pub(super) fn begin_stop(&mut self, name: &BirdName, key: Key) -> bool {
         let Some(record) = self.registry.winner(name) else { return false };
         let is_simple = self.view.owner(name.hash64()) == Some(self.id)
+            && !self.agreement.is_new_on_ring(name.hash64())
             && self.agreement.listed(name).next().is_none()
             && self.ownership.snap(name).is_none()
             && !self.is_on_demand(&record);
