@@ -99,7 +99,7 @@ impl Comparison {
         // Don't use `Vector::covers`. It returns `true` for every operation of a pruned nest, even
         // one that the peer never received. This nest would conclude that the peer had removed the
         // record, and might delete the only copy.
-        self.vector.seq(dot.origin) >= dot.seq || self.dead.contains(&dot)
+        self.vector.has_seen(dot) || self.dead.contains(&dot)
     }
 
     fn is_open(&self, hash: u64) -> bool {

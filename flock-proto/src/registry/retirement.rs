@@ -8,12 +8,13 @@
 //!
 //! The *horizon* in a version vector is the latest retired incarnation. If a peer's horizon is
 //! higher, a nest retires the same incarnations as the peer. If the nest still has records written
-//! by these incarnations, it first replaces them by copies: *adopting another nest's horizon never
-//! removes a record*.
+//! by these incarnations, it first replaces them by copies. It drops such a record only if the
+//! peer has certainly seen it, because the record was then removed or replaced.
 
 use std::collections::BTreeMap;
 
 use crate::bugs::{Bug, planted};
+use crate::registry::changes::{RecordEvent, Touched};
 use crate::registry::codec::{Entry, Op, Removal};
 use crate::registry::delta::Logged;
 use crate::registry::{Change, Registry};
@@ -67,6 +68,21 @@ impl Registry {
         let anew = record.anew || record.dot == record.birth;
         let entry = Entry { dot: self.next_dot(), anew, ..record.entry() };
         self.issue(name.hash64(), vec![dot], Op::Add(entry))
+    }
+
+    /// Drops a dead nest's record that a peer has seen and no longer holds. This needs no operation,
+    /// because the one that removed the record is already part of the version vector.
+    pub(crate) fn drop_removed(&mut self, name: &BirdName, dot: Dot) -> Option<Change> {
+        let mut touched = Touched::default();
+        self.kill(name.hash64(), dot, RecordEvent::Missing, &mut touched);
+        self.finish(touched).next()
+    }
+
+    /// Remembers the last operations of nests that were just retired: see [`Vector::has_seen`].
+    ///
+    /// [`Vector::has_seen`]: crate::Vector::has_seen
+    pub(crate) fn note_finals(&mut self, finals: &[Dot]) {
+        self.vector.note_finals(finals);
     }
 
     /// Called when the records in `covers` are removed. Queues any copies of them for

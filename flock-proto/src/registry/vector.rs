@@ -17,18 +17,32 @@ use crate::{Dot, NestId};
 /// the number of live nests.
 ///
 /// Source: Parker et al., "Detection of Mutual Inconsistency in Distributed Systems", 1983.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, Eq, Serialize, Deserialize)]
 pub struct Vector {
     #[serde(with = "as_map")]
     seqs: NestMap<u64>,
     #[serde(default)]
     horizon: NestId,
+    /// The last operations of the incarnations that were most recently retired after an orderly
+    /// end. They tell a peer that lags behind which of its records are gone rather than unknown.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    finals: Vec<Dot>,
+}
+
+/// How many entries [`Vector::finals`] keeps.
+const FINALS: usize = 16;
+
+// Replicas with the same operations may remember different finals.
+impl PartialEq for Vector {
+    fn eq(&self, other: &Self) -> bool {
+        (&self.seqs, self.horizon) == (&other.seqs, other.horizon)
+    }
 }
 
 impl Vector {
     /// Creates an empty vector.
     pub const fn new() -> Self {
-        Self { seqs: NestMap::new_vec(), horizon: NestId(0) }
+        Self { seqs: NestMap::new_vec(), horizon: NestId(0), finals: Vec::new() }
     }
 
     /// Returns the sequence number up to which the operations of nest `origin` are known, or 0 if
@@ -49,6 +63,28 @@ impl Vector {
             Some(seq) => seq >= dot.seq,
             None => dot.seq == 0 || dot.origin <= self.horizon,
         }
+    }
+
+    /// Whether this operation was certainly received. [`covers`](Self::covers) is also true for
+    /// operations of a retired nest that never arrived.
+    pub(crate) fn has_seen(&self, dot: Dot) -> bool {
+        self.seq(dot.origin) >= dot.seq
+            || self.finals.iter().any(|last| last.origin == dot.origin && last.seq >= dot.seq)
+    }
+
+    /// The last operations of some retired nests: see [`has_seen`](Self::has_seen).
+    pub(crate) fn finals(&self) -> &[Dot] {
+        &self.finals
+    }
+
+    /// Remembers the last operations of retired nests, and forgets the oldest beyond the limit.
+    pub(super) fn note_finals(&mut self, finals: &[Dot]) {
+        for &last in finals.iter().rev().take(FINALS).rev() {
+            if !self.has_seen(last) {
+                self.finals.push(last);
+            }
+        }
+        self.finals.drain(..self.finals.len().saturating_sub(FINALS));
     }
 
     /// Whether this vector covers every operation that `other` covers.
@@ -113,7 +149,7 @@ impl Vector {
 impl FromIterator<Dot> for Vector {
     fn from_iter<I: IntoIterator<Item = Dot>>(dots: I) -> Self {
         let seqs = dots.into_iter().filter(|dot| dot.seq > 0).map(|dot| (dot.origin, dot.seq));
-        Self { seqs: sorted(seqs.collect()), horizon: NestId(0) }
+        Self { seqs: sorted(seqs.collect()), horizon: NestId(0), finals: Vec::new() }
     }
 }
 

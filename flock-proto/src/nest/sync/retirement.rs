@@ -99,16 +99,22 @@ impl Nest {
         if retired.iter().any(|&id| self.view.member(id).is_some()) {
             return false;
         }
-        let horizon = theirs.horizon();
+        let theirs = theirs.clone();
         if !planted(Bug::UnwrittenHorizon) {
             let (orphans, _) = self.registry.written_by(|id| retired.contains(&id), 0, usize::MAX);
             for (name, dot) in orphans {
-                let change = self.registry.rewrite(&name, dot);
-                self.on_own_change(change);
+                if theirs.has_seen(dot) {
+                    // The peer has no record of a pruned nest, so a copy would revive the bird.
+                    let change = self.registry.drop_removed(&name, dot);
+                    self.on_changes(change);
+                } else {
+                    let change = self.registry.rewrite(&name, dot);
+                    self.on_own_change(change);
+                }
             }
         }
         self.registry.remove_anew(&retired);
-        self.retire(horizon, &retired);
+        self.retire(theirs.horizon(), &retired, theirs.finals());
         self.sync.retirement.ahead = None;
         true
     }
@@ -124,10 +130,11 @@ impl Nest {
         self.sync.known.get(&id).filter(|_| is_here)
     }
 
-    fn retire(&mut self, horizon: NestId, gone: &[NestId]) {
+    fn retire(&mut self, horizon: NestId, gone: &[NestId], finals: &[Dot]) {
         if !self.registry.retire(horizon, gone) {
             return;
         }
+        self.registry.note_finals(finals);
         self.counters.retired += gone.len() as u64;
         self.forget_lost_cards();
         let retirement = &mut self.sync.retirement;
@@ -187,7 +194,12 @@ impl Nest {
         };
         let retired: Vec<NestId> = due.into_iter().filter(ready).collect();
         if let Some(&last) = retired.iter().max() {
-            self.retire(last, &retired);
+            // A nest that is merely unreachable may still run birds that have ended here, and must
+            // keep their records when it returns.
+            let is_whole = !self.may_any_come_back();
+            let is_final = |dot: &Dot| is_whole && retired.contains(&dot.origin);
+            let finals: Vec<Dot> = vector.iter().filter(is_final).collect();
+            self.retire(last, &retired, &finals);
         }
     }
 
