@@ -86,9 +86,9 @@ pub struct Record {
     pub token: u64,
     /// Set if the bird crashed too often. A grounded bird is not hatched.
     pub grounded: Option<Grounding>,
-    /// Whether this record is a copy of a dead nest's record. Live nests make such copies so that
-    /// the dead nest can be dropped from the version vectors. A concurrent removal of the original
-    /// also removes the copy.
+    /// Whether this record is a copy of the bird's original record. Nests make such copies to settle
+    /// a conflict, and to drop a dead nest from the version vectors. A concurrent removal of the
+    /// original also removes the copy.
     pub anew: bool,
 }
 
@@ -109,6 +109,12 @@ impl Record {
     /// What a nest needs to run the bird.
     pub fn needs(&self) -> Needs<'_> {
         Needs::new(self.species, &self.args)
+    }
+
+    /// False for a record that has restored or revived its bird. Such a record and its copies must
+    /// survive an earlier removal of the original.
+    fn is_original_or_copy(&self) -> bool {
+        self.anew || self.dot == self.birth
     }
 
     /// Whether a stop is in progress. The owning nest removes the record once the bird has ended.
@@ -397,9 +403,9 @@ impl Registry {
         grounded: Option<Grounding>,
     ) -> Option<Change> {
         let winner = self.winner(name)?;
-        // Overwriting a copy of a dead nest's record keeps the `anew` flag, so that removing the
-        // original still removes the new record. A change of `grounded` clears the flag.
-        let anew = winner.anew && winner.grounded == grounded;
+        // Unless `grounded` changes, the new record is a mere copy. A nest that removes the original
+        // at the same time must remove the copy too.
+        let anew = winner.is_original_or_copy() && winner.grounded == grounded;
         let mut record = Record { dot: self.next_dot(), hlc, grounded, anew, ..winner };
         if planted(Bug::NewBirth) {
             record.birth = record.dot;

@@ -62,11 +62,8 @@ impl Registry {
     /// timestamp, so lookups still choose the same winner.
     pub fn rewrite(&mut self, name: &BirdName, dot: Dot) -> Option<Change> {
         let record = self.siblings(name).into_iter().find(|record| record.dot == dot)?;
-        // With `anew` set, removing the bird's original record also removes this copy. So set it
-        // only when copying the original, or a copy of the original. In particular, a record that
-        // `re_add` restored must survive the earlier removal, and so must its copies.
-        let anew = record.anew || record.dot == record.birth;
-        let entry = Entry { dot: self.next_dot(), anew, ..record.entry() };
+        let entry =
+            Entry { dot: self.next_dot(), anew: record.is_original_or_copy(), ..record.entry() };
         self.issue(name.hash64(), vec![dot], Op::Add(entry))
     }
 

@@ -146,3 +146,26 @@ fn a_copy_of_a_restored_record_survives_the_earlier_removal() {
     sync(&five, &mut four);
     assert_eq!(meet(&mut [three, four, five]), [true; 3]);
 }
+
+#[test]
+fn a_removal_also_removes_a_record_that_settles_a_conflict_concurrently() {
+    let [mut one, mut two] = [1, 2].map(registry);
+    let _changes = [start(&mut one, "robin", 5), start(&mut two, "robin", 6)];
+    sync(&one, &mut two);
+    sync(&two, &mut one);
+    assert!(one.overwrite(&name("robin"), Hlc(7), None).is_some());
+    assert!(two.remove(&name("robin"), Cause::Stopped).is_some());
+    assert_eq!(meet(&mut [one, two]), [false, false]);
+}
+
+#[test]
+fn a_comparison_removes_a_record_whose_writer_the_peer_has_retired_after_seeing_it() {
+    for (finals, stays) in [(vec![Dot { origin: NestId(2), seq: 1 }], false), (vec![], true)] {
+        let [mut one, mut three, _] = after_a_death();
+        assert!(one.remove(&name("robin"), Cause::Stopped).is_some());
+        assert!(one.retire(NestId(2), &[NestId(2)]));
+        one.note_finals(&finals);
+        copy(&one, &mut three);
+        assert_eq!(three.winner(&name("robin")).is_some(), stays);
+    }
+}
