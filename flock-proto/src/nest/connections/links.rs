@@ -259,17 +259,12 @@ impl Nest {
             let is_alive = self.swim.alive().contains(&card.id);
             if is_alive { &mut wanted } else { &mut missing }.push(card.address.clone());
         }
-        let is_linked = |seed: &String| {
-            let found = self.connections.found_at.get(seed);
-            let mut peers = links.values().map(|link| &link.peer);
-            peers.any(|peer| peer.address == *seed || Some(&peer.name) == found)
-        };
-        let seeds = self.me.seeds.iter().filter(|seed| !is_linked(seed));
+        let seeds = self.me.seeds.iter().filter(|seed| !self.is_seed_linked(seed));
         let seeds: Vec<Arc<str>> = seeds.map(|seed| seed.as_str().into()).collect();
         if !planted(Bug::LostNests) {
-            if self.state == NestState::Joining && links.is_empty() {
-                // A joining nest without any link dials all seeds. If it dialled only a random one,
-                // it could miss an existing flock and form a second one.
+            if self.state == NestState::Joining {
+                // A joining nest dials all seeds. If it dialled only a random one, it could miss an
+                // existing flock and form a second one.
                 wanted.extend(seeds.iter().cloned());
             }
             missing.extend(seeds);

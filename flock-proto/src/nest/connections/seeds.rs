@@ -84,6 +84,13 @@ impl Nest {
         }
     }
 
+    /// Whether this nest has a link to the nest that the seed leads to.
+    pub(super) fn is_seed_linked(&self, seed: &str) -> bool {
+        let found = self.connections.found_at.get(seed);
+        let mut peers = self.connections.links.values().map(|link| &link.peer);
+        peers.any(|peer| peer.address == seed || Some(&peer.name) == found)
+    }
+
     fn is_linked_at(&self, address: &str) -> bool {
         self.connections.links.values().any(|link| link.peer.address == address)
     }
@@ -160,14 +167,14 @@ impl Nest {
         others.collect()
     }
 
-    /// Whether every seed has given a definite result: a nest answered, the port is closed, or the
-    /// address leads back to this nest.
+    /// Whether every seed has given a definite result: its nest is linked, the port is closed, or
+    /// the address leads back to this nest.
     pub(crate) fn have_seeds_answered(&self) -> bool {
         let refused =
             |failure: &Failure| matches!(failure.how, DialFailure::Closed | DialFailure::Myself);
         self.me.seeds.iter().all(|seed| {
             *seed == self.me.address
-                || self.connections.found_at.contains_key(seed)
+                || self.is_seed_linked(seed)
                 || self.connections.failed.get(seed).is_some_and(refused)
         })
     }
