@@ -299,12 +299,16 @@ impl Nest {
     fn repeat_over_relays(&mut self) {
         let view = self.view.clone();
         for id in without(view.others(), self.connections.linked()).collect::<Vec<_>>() {
-            self.send_features(id);
-            if view.member(id).is_some_and(|m| m.state != NestState::Joining) {
-                self.send_seal(id);
-            }
-            self.resend_departs(id);
+            self.repeat_over_relay(id);
         }
+    }
+
+    fn repeat_over_relay(&mut self, to: NestId) {
+        self.send_features(to);
+        if self.view.member(to).is_some_and(|m| m.state != NestState::Joining) {
+            self.send_seal(to);
+        }
+        self.resend_departs(to);
     }
 
     /// Sends heartbeats over idle links, and closes links that have been silent for too long.
@@ -316,6 +320,8 @@ impl Nest {
             let why = "no frame has arrived for too long".to_owned();
             self.out.push(Effect::HangUp { peer, why });
             self.on_link_closed(peer);
+            // The link has swallowed frames for seconds, and requests are waiting for them.
+            self.repeat_over_relay(peer);
         }
         let idle = self.connections.links.iter().filter(|(_, link)| link.last_sent + every <= now);
         let idle: Vec<NestId> = idle.map(|(id, _)| *id).collect();
