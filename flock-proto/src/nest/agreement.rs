@@ -128,9 +128,9 @@ impl Agreement {
         self.strangers.insert(id);
     }
 
-    /// Drops the partly received list of birds from nest `id`.
-    pub(crate) fn forget_parts(&mut self, id: NestId) {
-        self.parts.remove(&id);
+    /// Drops the partly received lists of birds from nests that can't complete them.
+    pub(crate) fn keep_parts_of(&mut self, is_here: impl Fn(NestId) -> bool) {
+        self.parts.retain(|id, _| is_here(*id));
     }
 
     /// Forgets everything that a nest has sent, because the nest is gone.

@@ -137,9 +137,6 @@ impl Nest {
     pub(crate) fn on_link_closed(&mut self, id: NestId) {
         let Some(link) = self.connections.links.remove(&id) else { return };
         self.membership.note_change();
-        if self.view.member(id).is_none() {
-            self.agreement.forget_parts(id);
-        }
         self.forget_features(id);
         if self.swim.alive().contains(&id) && !planted(Bug::NoProbes) {
             let (since, next) = (self.now, self.now + self.config.probe_every);
@@ -283,6 +280,8 @@ impl Nest {
         self.note_unlinked();
         self.notify_suspects(|_| true);
         self.forget_late_requests();
+        self.agreement
+            .keep_parts_of(|id| self.connections.is_linked(id) || self.view.member(id).is_some());
         self.ask_missing_seals();
         self.repeat_over_relays();
         self.judge_peers_without_profile();
