@@ -126,7 +126,6 @@ async fn one_trace_covers_a_call_over_two_nests_and_only_expected_warnings_are_l
     assert_eq!(old.counters().await.unknown_frames, 0);
     let log = log();
     assert!(log.contains("old runs an older version"), "{log}");
-    // The nest `old` has only just joined, so it may report the departure of nest-1 as a failure.
-    let expected = ["the program's own warning", "old runs an older version", "nest-1 is down"];
+    let expected = ["the program's own warning", "old runs an older version"];
     assert!(log.lines().all(|line| expected.iter().any(|it| line.contains(it))), "{log}");
 }

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use flock_proto::{Event, Input};
 
+use crate::common::{flock, names};
 use crate::direct::Direct;
 
 #[test]
@@ -27,4 +28,16 @@ fn a_nest_has_left_even_if_gossip_overtakes_its_goodbye() {
         "{:?}",
         flock.gone
     );
+}
+
+#[test]
+fn a_nest_has_left_even_for_a_peer_that_has_no_link_to_it() {
+    for seed in 1..=20 {
+        let mut world = flock(seed, 4, &names(10));
+        world.cut_pair(0, 3);
+        world.run(Duration::from_secs(6));
+        world.leave(3);
+        world.run(Duration::from_secs(10));
+        assert!(world.nest(3).is_none() && !world.events.contains_key("down"), "seed {seed}");
+    }
 }

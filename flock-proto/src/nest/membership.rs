@@ -59,7 +59,7 @@ pub(crate) struct Membership {
     admitted: BTreeSet<NestId>,
     leave: Option<Box<Leave>>,
     /// Former members for which neither `NestLeft` nor `NestDown` has been reported yet.
-    unreported: Vec<crate::Member>,
+    unreported: Vec<(crate::Member, Time)>,
 }
 
 impl Membership {

@@ -2,12 +2,16 @@
 //! the ring has changed.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use crate::bugs::{Bug, planted};
 use crate::nest::Nest;
 use crate::placement::view::fingerprint;
 use crate::wire::Card;
 use crate::{Effect, Event, Member, NestId, NestState, Time, Via, View};
+
+/// How long the card that says that a nest has left may take by gossip.
+const LAST_CARD_WITHIN: Duration = Duration::from_secs(2);
 
 /// Whether a member has stopped waiting for a rebalancing: it was waiting in `before`, and has its
 /// configured weight in `now`.
@@ -178,7 +182,7 @@ impl Nest {
         for gone in before.members().iter().filter(|m| view.member(m.id).is_none()) {
             // Don't report this nest's own previous incarnation as gone.
             if gone.name != self.me.name {
-                self.membership.unreported.push(gone.clone());
+                self.membership.unreported.push((gone.clone(), self.now));
             }
         }
         self.report_gone();
@@ -187,17 +191,18 @@ impl Nest {
     /// Emits `NestLeft` or `NestDown` for each former member.
     ///
     /// Gossip may declare a leaving nest dead before its `Goodbye` message arrives. To avoid a
-    /// false `NestDown`, the event waits while the link to that nest is open.
+    /// false `NestDown`, the event waits while the link to that nest is open. Without a link, it waits
+    /// a moment for the gossip to bring the nest's last card.
     pub(crate) fn report_gone(&mut self) {
-        for gone in std::mem::take(&mut self.membership.unreported) {
+        for (gone, since) in std::mem::take(&mut self.membership.unreported) {
             let is_back = self.view.member(gone.id).is_some();
             if self.roster.card(gone.id).is_some_and(|card| card.left) {
                 self.report(Event::NestLeft(gone.name));
             } else if gone.state == NestState::Leaving
-                && self.connections.is_linked(gone.id)
+                && (self.connections.is_linked(gone.id) || self.now < since + LAST_CARD_WITHIN)
                 && !is_back
             {
-                self.membership.unreported.push(gone);
+                self.membership.unreported.push((gone, since));
             } else {
                 self.report(Event::NestDown(gone.name));
             }
