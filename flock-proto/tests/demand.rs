@@ -209,7 +209,8 @@ fn a_first_hatch_that_fails_frees_the_name() {
 
 #[test]
 fn a_state_that_meets_an_idle_end_is_merged_by_the_next_instance() {
-    tell(&[Bug::LateMerges], |it| {
+    // Only about one run in twelve delivers the state at the right moment.
+    tell_often(80, &[Bug::LateMerges], |it| {
         let owner = it.call(0)?;
         it.world.run(SECOND);
         it.isolate(owner);

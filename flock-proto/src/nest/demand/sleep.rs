@@ -99,8 +99,14 @@ impl Nest {
             if self.may_remove_sleepers() && !self.keeps_off_plain_hosts(record) {
                 self.demand.asleep.remove(name);
                 self.push_reminders();
-                let change = self.registry.remove_birth(name, record.birth, Cause::Idle);
-                self.on_own_change(change);
+                // After a partition the bird may have a record from each side.
+                let mut records = self.registry.siblings(name);
+                records.retain(|it| (it.token, it.species) == (record.token, record.species));
+                records.sort_by_key(|it| it.birth == record.birth);
+                for Record { birth, .. } in records {
+                    let change = self.registry.remove_birth(name, birth, Cause::Idle);
+                    self.on_own_change(change);
+                }
                 return None;
             }
             self.demand.removals_wait = true;
