@@ -187,3 +187,53 @@ fn the_first_hatch_of_a_bird_may_be_on_the_nest_it_moved_to() {
         "the names are free again"
     );
 }
+
+#[test]
+fn a_start_whose_bird_is_stopped_and_started_anew_hears_of_the_stop() {
+    for (by, or_get) in [(0, false), (2, false), (0, true), (2, true)] {
+        let mut flock = Direct::of(3);
+        let birds = flock.names_of(1, "bird", 5);
+        let first = start(&mut flock, by, &birds, or_get);
+        stop(&mut flock, 1, &birds);
+        let second = start(&mut flock, 1, &birds, false);
+        flock.end();
+        flock.bring();
+        flock.hatch();
+        flock.pass(Duration::from_millis(600));
+        assert!(answers(&flock, &second).into_iter().all(is_fresh));
+        assert!(
+            answers(&flock, &first).into_iter().all(has_failed),
+            "{:?}",
+            answers(&flock, &first)
+        );
+    }
+}
+
+#[test]
+fn a_start_succeeds_if_its_bird_has_hatched_and_is_stopped_during_a_move() {
+    // The stop meets the bird on its old nest, on its way, or while it hatches on the new nest.
+    for step in 0..3 {
+        let mut flock = Direct::of(3);
+        let birds = flock.names_of(1, "bird", 20);
+        let starts = start(&mut flock, 0, &birds, false);
+        let hatched = std::mem::take(&mut flock.hatching);
+        flock.weigh(1, 0);
+        for (at, name, fence) in hatched {
+            flock.feed(at, Input::Hatched { name, fence });
+        }
+        if step == 2 {
+            flock.depart();
+            flock.bring();
+        }
+        let stops = stop(&mut flock, 2, &birds);
+        if step == 0 {
+            flock.ending.append(&mut flock.departing);
+        }
+        flock.depart();
+        flock.end();
+        flock.pass(Duration::from_millis(600));
+        assert!(answers(&flock, &stops).iter().all(|answer| *answer == Some(&Answer::Stopped)));
+        let told = answers(&flock, &starts);
+        assert!(told.iter().all(|it| is_fresh(*it)), "{step}: {told:?}");
+    }
+}

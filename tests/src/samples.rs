@@ -165,6 +165,7 @@ pub fn control_frames() -> Vec<Frame> {
             fence: Fence(9),
             after: 7,
             left: Some(snapshot()),
+            hatched: false,
         }),
         Frame::Checkpoint(Checkpoint { life: life(), number: 4, snapshot: snapshot() }),
         Frame::Checkpointed(Checkpointed { name: bird(), number: 4, refused: true }),

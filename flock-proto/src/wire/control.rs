@@ -535,6 +535,9 @@ pub struct Ended {
     /// this state.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub left: Option<Snapshot>,
+    /// Whether the bird is known to have hatched, so that its start has succeeded.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub hatched: bool,
 }
 
 /// The body of [`Frame::Checkpoint`], which stores a bird's state on another nest.

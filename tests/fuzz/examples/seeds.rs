@@ -184,6 +184,7 @@ fn frames() -> Vec<Frame> {
             fence: Fence(7),
             after: 2,
             left: Some(snapshot()),
+            hatched: true,
         }),
         Frame::Checkpoint(Checkpoint { life: life(), number: 4, snapshot: snapshot() }),
         Frame::Checkpointed(Checkpointed { name: bird(), number: 4, refused: true }),

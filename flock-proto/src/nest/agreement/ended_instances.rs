@@ -10,7 +10,7 @@ impl Nest {
     /// Tells the name's owner that a local instance has ended. The owner may be waiting for this
     /// before it hatches the bird. `left` holds the snapshots that the instance left behind, which
     /// another instance must merge.
-    pub(crate) fn report_ended(&mut self, life: Life, left: Vec<Snapshot>) {
+    pub(crate) fn report_ended(&mut self, life: Life, left: Vec<Snapshot>, hatched: bool) {
         let Life { name, birth, fence } = life;
         let owner = self.owner_of(&name).filter(|&owner| owner != self.id);
         // Notify former owners too, because they may still be waiting for this instance to end.
@@ -25,7 +25,7 @@ impl Nest {
         self.flush();
         self.push_reminders();
         let after = self.registry.last_dot().seq;
-        let ended = Ended { name, birth, fence, after, left: None };
+        let ended = Ended { name, birth, fence, after, left: None, hatched };
         waiting.extend(owner.filter(|_| left.is_empty()));
         for state in left {
             self.send_to_all(owner, &Frame::Ended(Ended { left: Some(state), ..ended.clone() }));
@@ -55,7 +55,13 @@ impl Nest {
     }
 
     fn handle_end(&mut self, from: NestId, ended: Ended) {
-        let Ended { name, birth, fence, left, .. } = ended;
+        let Ended { name, birth, fence, left, hatched, .. } = ended;
+        if hatched
+            && self.registry.winner(&name).is_none_or(|it| it.birth != birth || it.is_stopping())
+        {
+            // The bird won't hatch here, but a start request may be waiting for that.
+            self.finish_starts(&name, birth);
+        }
         // Remove the ended instance from the list of running birds. If the list already shows a
         // later instance, leave that entry alone.
         let is_that = |listed: &Listed| listed.birth == birth && listed.fence <= fence;

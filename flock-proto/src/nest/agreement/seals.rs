@@ -295,7 +295,14 @@ impl Nest {
             let listed = self.agreement.listed.get_or_insert_with(&entry.name, NestMap::new);
             listed.insert(from, entry);
         }
-        let ended = |Listed { name, birth, fence }| Ended { name, birth, fence, after, left: None };
+        let ended = |Listed { name, birth, fence }| Ended {
+            name,
+            birth,
+            fence,
+            after,
+            left: None,
+            hatched: false,
+        };
         self.agreement.early_ends.extend(over.into_iter().map(|entry| (from, ended(entry))));
         self.finish_early_ends();
     }

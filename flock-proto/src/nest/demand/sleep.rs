@@ -43,7 +43,7 @@ impl Nest {
         if self.now < self.demand.healed_at {
             // Remember this instance, because another instance of the bird may be running on the
             // other side of a partition.
-            self.note_idled(bird.life(&name));
+            self.note_lost_fence(bird.life(&name));
         }
         if !bird.lineage.past().is_empty() {
             let (past, until) = self.demand.merged.get_or_insert_with(&name, Default::default);
@@ -56,7 +56,7 @@ impl Nest {
         let sleeper =
             Sleeper { record: bird.record(&name), until: Time::NEVER, orphan_until: None };
         self.demand.asleep.insert(name.clone(), sleeper);
-        self.forget_instance(bird.life(&name), Vec::new());
+        self.forget_instance(bird.life(&name), Vec::new(), true);
     }
 
     /// Whether the bird had already merged this snapshot before it went to sleep. Peers may resend

@@ -197,7 +197,12 @@ impl Nest {
         self.ownership.unplaced.remove(name);
         let winner = match winner {
             Some(winner) if winner.grounded.is_none() => winner,
-            Some(winner) if winner.is_stopping() => return self.finish_stop(&winner),
+            Some(winner) if winner.is_stopping() => {
+                if snap.is_some_and(|snap| !snap.unhatched) {
+                    self.finish_starts(name, winner.birth);
+                }
+                return self.finish_stop(&winner);
+            }
             _ => return,
         };
         let birth = winner.birth;
@@ -337,7 +342,7 @@ impl Nest {
     pub(crate) fn on_hatch_failed(&mut self, name: BirdName, fence: Fence, reason: String) {
         let Some(bird) = self.take_bird(&name, fence) else { return };
         self.drop_unhatched(&name, bird.birth, &reason);
-        self.forget_instance(bird.life(&name), Vec::new());
+        self.forget_failed(bird.life(&name));
     }
 
     /// Removes the record of a bird whose name belongs to a sleeping bird in the store. To the start
@@ -348,17 +353,25 @@ impl Nest {
         let op = change.is_some().then(|| self.registry.last_dot());
         self.refuse_starts(&name, bird.birth, op, species);
         self.on_own_change(change);
-        self.forget_instance(bird.life(&name), Vec::new());
+        self.forget_failed(bird.life(&name));
     }
 
     /// Cleans up after an ended instance, and reports the end to the owner of the name. If the
     /// instance lost a name conflict, `left` holds its snapshots for the winner to merge.
-    pub(crate) fn forget_instance(&mut self, life: Life, left: Vec<Snapshot>) {
+    pub(crate) fn forget_instance(&mut self, life: Life, left: Vec<Snapshot>, has_hatched: bool) {
         // If the bird was moving, free its slot in the limit on concurrent moves.
         self.release_window(&life.name);
         self.stop_keeping(&life.name);
         self.dirty.insert(life.name.clone());
-        self.report_ended(life, left);
+        self.report_ended(life, left, has_hatched);
+    }
+
+    /// Cleans up after an instance that failed. It may have used its fencing token before that.
+    fn forget_failed(&mut self, life: Life) {
+        if self.may_have_rival(&life.name) {
+            self.note_lost_fence(life.clone());
+        }
+        self.forget_instance(life, Vec::new(), false);
     }
 
     /// Frees the name of a bird that was started but never hatched, and fails the start requests
@@ -379,10 +392,11 @@ impl Nest {
     /// removes the bird's registry record.
     pub(crate) fn on_ended(&mut self, name: BirdName, fence: Fence, state: Option<Bytes>) {
         let Some(mut bird) = self.take_bird(&name, fence) else { return };
-        if bird.born {
+        let has_hatched = !bird.is_unhatched();
+        if has_hatched {
             // A start request may still wait for this bird to hatch. Answer it: the bird hatched,
             // although it has already ended.
-            self.finish_starts(&name, bird.birth, Some(bird.token));
+            self.finish_starts(&name, bird.birth);
         }
         if bird.phase != Phase::Ending && self.registry.is_alive(&name, bird.birth) {
             if self.is_winner(&name, bird.birth) {
@@ -397,7 +411,7 @@ impl Nest {
         }
         let left = self.left_by(&name, &mut bird, state);
         self.note_lost(bird.life(&name), left.clone());
-        self.forget_instance(bird.life(&name), left);
+        self.forget_instance(bird.life(&name), left, has_hatched);
     }
 
     pub(crate) fn on_grounded(
@@ -417,7 +431,7 @@ impl Nest {
         {
             self.rewrite(&name, Some(Grounding { reason, crashes }));
         }
-        self.forget_instance(bird.life(&name), Vec::new());
+        self.forget_failed(bird.life(&name));
     }
 
     pub(crate) fn nest_name(&self, id: NestId) -> Option<NestName> {

@@ -38,19 +38,21 @@ impl Nest {
     /// nest. The name's owner must learn the ended instance's fencing token, so that the surviving
     /// bird gets a greater one.
     pub(crate) fn note_lost(&mut self, life: Life, left: Vec<Snapshot>) {
-        // Even if the local registry has no bird of this name, a nest outside the view may be
-        // running one.
-        if self.registry.winner_birth(&life.name).is_some()
-            || self.ownership.lost.contains_key(&life.name)
-            || self.may_any_come_back()
-        {
+        if self.may_have_rival(&life.name) {
             self.remember_lost(life, left);
         }
     }
 
-    /// Like `note_lost`, for an instance that ended because it was idle. If an earlier instance
-    /// left snapshots behind, they are kept, because another nest may still have to merge them.
-    pub(crate) fn note_idled(&mut self, life: Life) {
+    /// Even if the local registry has no bird of this name, a nest outside the view may run one.
+    pub(crate) fn may_have_rival(&self, name: &BirdName) -> bool {
+        self.registry.winner_birth(name).is_some()
+            || self.ownership.lost.contains_key(name)
+            || self.may_any_come_back()
+    }
+
+    /// Like `note_lost`, for an instance that left no state. If an earlier instance left snapshots
+    /// behind, they are kept, because another nest may still have to merge them.
+    pub(crate) fn note_lost_fence(&mut self, life: Life) {
         let earlier = self.ownership.lost.remove(&life.name);
         self.remember_lost(life, earlier.map(|it| it.left).unwrap_or_default());
     }
@@ -118,7 +120,7 @@ impl Nest {
             if self.owns_name(name) && self.registry.winner_birth(name).is_some() {
                 left.iter().for_each(|state| self.merge(name, state.clone()));
             }
-            self.report_ended(life, left);
+            self.report_ended(life, left, false);
         }
     }
 

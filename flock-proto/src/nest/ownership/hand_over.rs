@@ -163,7 +163,7 @@ impl Nest {
         self.stop_keeping(name);
         // Report that the instance has ended, because the name's current owner may still be waiting
         // for that.
-        self.report_ended(snap.life(name), left);
+        self.report_ended(snap.life(name), left, !snap.unhatched);
         self.dirty.insert(name.clone());
     }
 

@@ -44,6 +44,7 @@ impl Nest {
                 bird.ends_here = true;
             }
             self.ownership.snaps.note_end(&name, birth);
+            self.note_start_stopped(&name, birth);
         }
         self.forget_stopped(&name);
         if !self.view.is_uniform() && !planted(Bug::StaleRoutes) {
@@ -64,7 +65,7 @@ impl Nest {
                     self.fail_start(&name, birth, None, "its first hatch failed on another nest");
                 }
                 if cause == Some(Cause::Ended) && !own {
-                    self.finish_starts(&name, birth, None);
+                    self.finish_starts(&name, birth);
                 }
                 // The cause is unknown if the removal was found by comparing registries. Report it
                 // as a stop.

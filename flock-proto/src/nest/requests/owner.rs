@@ -48,10 +48,22 @@ pub(crate) struct Served {
     /// True for a start request that another nest has already executed, with the requester's
     /// permission, and then forwarded here. This nest only hatches the bird and answers.
     pub(super) delegated: bool,
+    /// For a start request that waits for a hatch: how the request is related to that bird.
+    pub(super) kin: Kin,
     /// Filters out stale permissions. This nest numbers its `Claims` messages, and each reply
     /// repeats the number. A reply numbered below `first_claim` belongs to an earlier copy of this
     /// request.
     pub(super) first_claim: u64,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Kin {
+    /// Another request has started the bird.
+    Finder,
+    /// This request has started the bird.
+    Starter,
+    /// This request has started the bird, and somebody has stopped it since.
+    Bereaved,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -112,9 +124,10 @@ impl Nest {
     /// without delay, which rules out an earlier copy on another nest.
     pub(crate) fn on_request(&mut self, origin: NestId, hops: u8, first: bool, request: Request) {
         let (name, key) = (request.name.clone(), (origin, request.id));
-        if self.requests.served(&name, key).is_some() {
-            // This is a retry. Ask the requesting nest again for permission to execute it, because
-            // the `Claims` message or its reply may have been lost.
+        if let Some(served) = self.requests.served_mut(&name, key) {
+            // This is a retry, and another nest may have executed one. Ask the requesting nest again
+            // for permission, because the `Claims` message or its reply may have been lost.
+            served.request.again |= request.again;
             self.claim_later(&name, key);
             return self.dirty.insert(name);
         }
@@ -168,6 +181,7 @@ impl Nest {
             needs_claim: true,
             stage: Stage::New,
             delegated: false,
+            kin: Kin::Starter,
             first_claim: self.requests.claims_sent + 1,
         };
         Some(all.entry(key).or_insert(Box::new(served)))
@@ -219,8 +233,7 @@ impl Nest {
                 }
             }
             Stage::Hatching(op, birth) if runs(birth) || planted(Bug::EarlyStarted) => {
-                let token = bird().map(|bird| bird.token);
-                self.finish_start(name, key, op, token);
+                self.finish_start(name, key, op);
             }
             Stage::Reviving(op, birth) if runs(birth) => {
                 self.answer(name, key, Outcome::Revived, Some(op));
@@ -369,10 +382,13 @@ impl Nest {
 
     /// Executes a start request: starts the bird, or answers that the name is taken.
     fn decide_start(&mut self, name: &BirdName, key: Key) {
-        let Some(Served { request, .. }) = self.requests.served(name, key) else { return };
-        let Wish::Start { species, ref args, or_get } = request.wish else { return };
-        let (token, args) = (request.token, args.clone());
-        if let Some(record) = self.registry.winner(name) {
+        let Some(served) = self.requests.served_mut(name, key) else { return };
+        let Wish::Start { species, ref args, or_get } = served.request.wish else { return };
+        let (token, args) = (served.request.token, args.clone());
+        let winner = self.registry.winner(name);
+        let is_finder = winner.as_ref().is_some_and(|record| record.token != token);
+        served.kin = if is_finder { Kin::Finder } else { Kin::Starter };
+        if let Some(record) = winner {
             let found = or_get && record.species == species;
             // If the idempotency tokens are equal, an earlier copy of this request started the
             // bird.
@@ -420,14 +436,14 @@ impl Nest {
         {
             // No remaining nest can run the bird. The start still succeeds: the bird is in the
             // registry, and hatches once a suitable nest joins.
-            let token = self.registry.winner(name).map(|record| record.token);
-            return self.finish_start(name, key, birth, token);
+            return self.finish_start(name, key, birth);
         }
         let hatches = self.ownership.bird(name).is_some_and(|bird| bird.birth == birth);
         if hatches || self.registry.is_alive(name, birth) || !self.may_decide(name, hash) {
             return;
         }
-        if self.registry.winner_birth(name).is_some() {
+        let is_bereaved = self.requests.served(name, key).is_some_and(|it| it.kin == Kin::Bereaved);
+        if self.registry.winner_birth(name).is_some() && !is_bereaved {
             // Another bird has got the name in the meantime. With `or_get`, the user may accept
             // that bird.
             return self.decide_start(name, key);
@@ -436,19 +452,30 @@ impl Nest {
         self.answer(name, key, outcome, None);
     }
 
-    /// Answers one start request, because the bird has hatched. `token` is the idempotency token of
-    /// the request that really started the bird, or `None` if that isn't known.
-    fn finish_start(&mut self, name: &BirdName, key: Key, op: Dot, token: Option<u64>) {
-        let Some(Served { request, .. }) = self.requests.served(name, key) else { return };
-        let fresh = token.is_none_or(|token| token == request.token);
+    /// Notes that this bird was stopped. The request that started it has had an effect, so it must
+    /// not be told that the name is taken, even if another bird gets the name first.
+    pub(crate) fn note_start_stopped(&mut self, name: &BirdName, birth: Dot) {
+        for (key, _) in self.open_starts(name, birth).collect::<Vec<_>>() {
+            if let Some(served) = self.requests.served_mut(name, key)
+                && served.kin == Kin::Starter
+            {
+                served.kin = Kin::Bereaved;
+            }
+        }
+    }
+
+    /// Answers one start request, because the bird has hatched.
+    fn finish_start(&mut self, name: &BirdName, key: Key, op: Dot) {
+        let Some(served) = self.requests.served(name, key) else { return };
+        let fresh = served.kin != Kin::Finder;
         self.answer(name, key, Outcome::Started { fresh }, Some(op));
     }
 
     /// Reports success to all start requests that wait for this bird. The bird has hatched, but may
     /// already have ended.
-    pub(crate) fn finish_starts(&mut self, name: &BirdName, birth: Dot, token: Option<u64>) {
+    pub(crate) fn finish_starts(&mut self, name: &BirdName, birth: Dot) {
         for (key, op) in self.open_starts(name, birth).collect::<Vec<_>>() {
-            self.finish_start(name, key, op, token);
+            self.finish_start(name, key, op);
         }
     }
 
