@@ -40,7 +40,7 @@ impl Nest {
             self.add_leftover(&name, state);
         }
         self.repeat_forgets(&name);
-        if self.now < self.demand.healed_at {
+        if self.now < self.demand.healed_at || self.is_cut() {
             // Remember this instance, because another instance of the bird may be running on the
             // other side of a partition.
             self.note_lost_fence(bird.life(&name));
