@@ -52,11 +52,21 @@ fn with_joins_leaves_and_broken_links_no_bird_has_two_instances() {
     tell_all(
         "with_joins",
         Kind::Smooth,
-        &["crashes", "partitions", "heals", "conflicts", "renewals", "sleeps"],
+        &["crashes", "partitions", "heals", "conflicts", "renewals", "sleeps", "idled", "reminded"],
     );
 }
 
 #[test]
 fn through_crashes_and_partitions_each_bird_ends_up_with_one_instance() {
-    tell_all("through_crashes", Kind::Rough, &["renewals"]);
+    tell_all("through_crashes", Kind::Rough, &["renewals", "idled", "reminded"]);
+}
+
+#[test]
+fn birds_on_demand_go_idle_and_no_reminder_is_lost() {
+    tell_all("birds_on_demand", Kind::Demand, &["renewals"]);
+}
+
+#[test]
+fn nests_of_older_releases_break_no_invariant() {
+    tell_all("older_releases", Kind::Releases, &["renewals"]);
 }

@@ -7,6 +7,7 @@
 //! - `check/views.rs`: views and the ring, and who may take over a bird.
 //! - `check/quorum.rs`: flocks in which only a majority continues after a partition.
 //! - `check/shares.rs`: when new nests take over their share of the birds.
+//! - `check/reminders.rs`: reminders fire.
 //! - `check/requests.rs`: the answers that users receive.
 //! - `check/states.rs`: the state that birds keep when they move.
 //! - `check/rest.rs`: what must hold after all faults have ended.
@@ -16,6 +17,7 @@
 mod calls;
 mod lives;
 mod quorum;
+mod reminders;
 mod requests;
 mod rest;
 mod shares;
@@ -60,6 +62,8 @@ pub(super) struct Checks {
     died: Time,
     /// When the last of the suspended machines resumes.
     pub(super) wakes: Time,
+    /// When each machine that was suspended resumes.
+    pub(super) resumed: BTreeMap<usize, Time>,
     /// The end of each host's last freeze.
     thawed: BTreeMap<usize, Time>,
     /// When two hosts last lost their connection while other hosts could still reach both.
@@ -87,6 +91,7 @@ pub(super) struct Checks {
     /// For each bird, the calls that it has handled. Used to detect lost state, because a simulated
     /// bird's state is the set of these calls.
     pub(super) remembered: Remembered,
+    pub(super) reminders: reminders::Expected,
     births: BTreeMap<Dot, BirdName>,
     births_of: BTreeMap<BirdName, BTreeSet<Dot>>,
     /// Birds that were ended because their nest left without handing them over.
@@ -142,6 +147,7 @@ impl Default for Checks {
             disturbed: START,
             died: Time::default(),
             wakes: START,
+            resumed: BTreeMap::new(),
             thawed: BTreeMap::new(),
             muted: Time::default(),
             hatches_slowly: BTreeMap::new(),
@@ -154,6 +160,7 @@ impl Default for Checks {
             crashes: BTreeMap::new(),
             minorities_at: START,
             remembered: Remembered::default(),
+            reminders: reminders::Expected::default(),
             births: BTreeMap::new(),
             births_of: BTreeMap::new(),
             left_behind: BTreeSet::new(),

@@ -65,6 +65,26 @@ impl World {
         }
     }
 
+    /// Begins an idle shutdown of each instance of a bird. Birds stay awake beside version 0.1.0.
+    pub(super) fn idle_anywhere(&mut self, name: &BirdName) {
+        for host in self.checks.hosts_of(name) {
+            if !self.is_frozen(host) && self.nest(host).is_some_and(|it| it.view().has_profiles()) {
+                self.idle(host, name);
+            }
+        }
+    }
+
+    /// Makes each instance of a bird set a new reminder, which must fire: see `check/reminders.rs`.
+    pub(super) fn remind_anywhere(&mut self, name: &BirdName, after: Duration) {
+        for host in self.checks.hosts_of(name) {
+            if !self.is_frozen(host) {
+                let key = self.checks.reminders.next_key();
+                let req = self.remind(host, name, &key, after, Duration::ZERO);
+                self.checks.reminders.expect(req, name.clone(), key);
+            }
+        }
+    }
+
     pub(super) fn on_idled(&mut self, host: usize, name: BirdName, fence: Fence) {
         let entry = self.hosts[host].body.table.get_mut(&name);
         let Some(entry) = entry.filter(|it| it.state.lives() && it.first_fence == fence) else {
@@ -75,6 +95,7 @@ impl World {
         self.drop_life(host, &name);
         birth.into_iter().for_each(|birth| self.checks.remembered.give_up(birth));
         self.checks.on_idle_end(&name);
+        *self.events.entry("idled").or_default() += 1;
         if called {
             let kept =
                 super::host::Entry { queue, state: State::Kept, ..super::host::Entry::waiting() };

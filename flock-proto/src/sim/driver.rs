@@ -113,7 +113,7 @@ impl World {
                 }
             }
             Effect::SetFence { name, old, new } => {
-                self.checks.on_merged_fence(&name, old, new);
+                self.checks.on_merged_fence(&name, old, new, host);
                 if let Some(entry) = self.hosts[host].body.table.get_mut(&name) {
                     entry.fence = new;
                 }
@@ -168,6 +168,13 @@ impl World {
     }
 
     fn on_event(&mut self, host: usize, event: &Event) {
+        match event {
+            Event::Ended(name, cause) if *cause != crate::Cause::Idle => {
+                self.checks.reminders.on_end(name)
+            }
+            Event::RemindersLost { .. } => self.checks.reminders.on_loss(),
+            _ => {}
+        }
         let kind = match event {
             Event::Conflict { .. } => "conflict",
             Event::Moved { .. } => "moved",

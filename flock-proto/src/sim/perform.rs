@@ -52,11 +52,15 @@ pub struct Deeds {
     pub checkpoints: u64,
     /// Birds that were restored from a checkpoint.
     pub restored: u64,
+    /// Birds that shut down as idle.
+    pub idled: u64,
+    /// Reminders that were handled.
+    pub reminded: u64,
 }
 
 impl Deeds {
     /// Returns all counts with their names.
-    pub const fn all(&self) -> [(&'static str, u64); 19] {
+    pub const fn all(&self) -> [(&'static str, u64); 21] {
         [
             ("starts", self.starts),
             ("stops", self.stops),
@@ -77,6 +81,8 @@ impl Deeds {
             ("weighings", self.weighings),
             ("checkpoints", self.checkpoints),
             ("restored", self.restored),
+            ("idled", self.idled),
+            ("reminded", self.reminded),
         ]
     }
 
@@ -101,6 +107,8 @@ impl Deeds {
         self.weighings += other.weighings;
         self.checkpoints += other.checkpoints;
         self.restored += other.restored;
+        self.idled += other.idled;
+        self.reminded += other.reminded;
     }
 }
 
@@ -204,6 +212,7 @@ impl<'a> ScriptRunner<'a> {
         world.set_passive_by_halves(script.passive == 2);
         world.set_standby(script.standby);
         world.variety.random = script.mixed;
+        (world.variety.on_demand, world.variety.releases) = (script.demand, script.releases);
         let at_first = |line: &crate::sim::script::Line| match line.deed {
             Deed::Boot { .. } => 1,
             Deed::BootMany { count } => count as usize,
@@ -290,6 +299,10 @@ impl<'a> ScriptRunner<'a> {
                 if let Some(&host) = running.get(host as usize % running.len().max(1)) {
                     self.world.end_some_bird(host);
                 }
+            }
+            Deed::Idle { name } => self.world.idle_anywhere(&Self::name(name)),
+            Deed::Remind { name, ms } => {
+                self.world.remind_anywhere(&Self::name(name), Duration::from_millis(ms.into()));
             }
             Deed::Rest {} => self.rest(),
             other => self.change(other),
@@ -576,6 +589,7 @@ impl<'a> ScriptRunner<'a> {
         let nests = self.world.running().len();
         self.world.come_to_rest(Duration::from_secs(6));
         self.leaving.clear();
+        self.world.check_reminders();
         self.world.call_everyone();
         self.nest_seconds += nests as f64 * (self.world.elapsed() - begun).as_secs_f64();
     }
@@ -587,6 +601,8 @@ impl<'a> ScriptRunner<'a> {
         self.deeds.renewals = count("renewed");
         self.deeds.checkpoints = count("checkpointed");
         self.deeds.restored = count("restored");
+        self.deeds.idled = count("idled");
+        self.deeds.reminded = self.world.reminded.len() as u64;
         for answer in self.world.answers.values() {
             match answer {
                 Answer::Started { .. } => self.deeds.starts += 1,

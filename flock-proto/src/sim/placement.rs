@@ -36,6 +36,8 @@ pub(super) struct Variety {
     pub(super) random: bool,
     /// Whether birds start on their first call and may shut down when idle.
     pub(super) on_demand: bool,
+    /// Whether each booting nest imitates a random release.
+    pub(super) releases: bool,
     pub(super) builds: BTreeMap<usize, Build>,
 }
 
@@ -55,8 +57,8 @@ impl World {
         std::time::Duration::from_secs(if self.variety.random { 10 } else { 5 })
     }
 
-    /// Exempts the birds that no nest can run from the check for lost state. Applies only after a
-    /// fault.
+    /// Exempts the birds that sleep or that no nest can run from the check for lost state. Applies
+    /// only after a fault, which their next hatch may still show.
     pub(super) fn excuse_unplaced(&mut self) {
         let nest = self
             .running()
@@ -64,7 +66,7 @@ impl World {
             .and_then(|&host| self.nest(host))
             .filter(|_| self.checks.is_rough());
         for bird in nest.map(|it| it.page(None, usize::MAX)).unwrap_or_default() {
-            if bird.unplaced {
+            if bird.unplaced || (self.variety.on_demand && self.checks.lives_of(&bird.name) == 0) {
                 self.checks.on_left_behind(bird.name);
             }
         }
@@ -78,6 +80,10 @@ impl World {
                 host,
                 Build { lacks_species, gpu, zone: Some(host as u8 % 3), ..Build::default() },
             );
+        }
+        if self.variety.releases {
+            let (old, lacks_values) = (self.whims.one_in(6), self.whims.one_in(2));
+            self.set_build(host, Build { old, lacks_values, ..Build::default() });
         }
         let build = self.build(host);
         let (spread, on_demand) = (build.zone.is_some(), self.variety.on_demand);

@@ -21,6 +21,11 @@ pub enum Kind {
     /// A nest is frozen for so long that the other nests declare it dead. When it resumes, users on
     /// both sides start the same birds before the views have merged.
     Thawing,
+    /// Like `Smooth` for odd seeds and `Rough` for even ones. Calls start birds, which become idle
+    /// and set reminders.
+    Demand,
+    /// Like `Demand`, but nests of older releases come and go.
+    Releases,
     /// Only user requests, and links that stall or break. For measurements.
     Steady,
 }
@@ -43,7 +48,14 @@ pub struct Story {
 /// Generates the script of a scenario. It runs for at least the requested simulated time, and
 /// longer if the flock converges slowly.
 pub fn plan(story: Story) -> Script {
+    let (demand, releases) =
+        (matches!(story.kind, Kind::Demand | Kind::Releases), story.kind == Kind::Releases);
+    let faults = if story.seed.is_multiple_of(2) { Kind::Rough } else { Kind::Smooth };
+    let story = if demand { Story { kind: faults, ..story } } else { story };
     let mut planner = Planner::new(story);
+    (planner.script.demand, planner.script.releases) = (demand, releases);
+    // Version 0.1.0 needs every species on every nest, and has no labels.
+    planner.script.mixed &= !releases;
     planner.gather();
     // Each iteration adds at least 10 s of simulated time.
     for _ in 0..=story.seconds / 10 {
@@ -112,6 +124,8 @@ impl Planner {
             majority: story.kind == Kind::Rough && story.seed % 5 == 2,
             standby,
             mixed: !steady && story.seed % 11 >= 7,
+            demand: false,
+            releases: false,
             names: story.names,
             smooth: !matches!(story.kind, Kind::Rough | Kind::Thawing),
             lines: Vec::new(),
@@ -227,7 +241,17 @@ impl Planner {
         }
     }
 
+    /// In scenarios with birds on demand, often makes a bird idle or lets it set a reminder.
+    fn rest_or_remind(&mut self) {
+        while self.script.demand && self.rng.one_in(2) {
+            let (name, ms, pause) = (self.name(), self.below(3_000), self.below(30));
+            let is_idle = self.rng.below(3) > 0;
+            self.then(if is_idle { Deed::Idle { name } } else { Deed::Remind { name, ms } }, pause);
+        }
+    }
+
     fn random_step(&mut self) {
+        self.rest_or_remind();
         self.balance();
         self.deafen_some_link();
         let pause = self.pause();
@@ -282,7 +306,7 @@ impl Planner {
                 self.then(Deed::BootMany { count }, pause);
             }
             (Kind::Rough, _) => self.severe_fault(host, other, pause),
-            (Kind::Smooth | Kind::Restless | Kind::Thawing, _) => {
+            _ => {
                 let ms = self.below(1_000);
                 self.then(Deed::Freeze { host, ms }, pause);
             }

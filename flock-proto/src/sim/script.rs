@@ -89,6 +89,10 @@ deeds! {
     End = "end" (host),
     /// A random bird on the host ends by itself, even if its nest is leaving.
     EndAny = "end-any" (host),
+    /// A bird shuts down as idle, wherever it runs.
+    Idle = "idle" (name),
+    /// A bird sets a reminder that is due after `ms` milliseconds, wherever it runs.
+    Remind = "remind" (name, ms),
     /// The nest on the host leaves the flock gracefully.
     Leave = "leave" (host),
     /// The nest's process on the host is killed.
@@ -180,6 +184,10 @@ pub struct Script {
     pub standby: u64,
     /// Whether nests differ in species, labels and zones, and some birds require a label.
     pub mixed: bool,
+    /// Whether birds start on their first call, and may be idle and set reminders.
+    pub demand: bool,
+    /// Whether each nest imitates version 0.1.0, version 0.1.1 or the current one, by chance.
+    pub releases: bool,
     /// The number of bird names.
     pub names: u32,
     /// Whether crashes and partitions are excluded. Two instances of a bird must then never
@@ -209,7 +217,7 @@ impl fmt::Display for Script {
 
 impl Script {
     /// Returns the optional settings. The text format omits settings with value 0.
-    fn later(&self) -> [(&'static str, u64); 7] {
+    fn later(&self) -> [(&'static str, u64); 9] {
         let (passive, pace) = (self.passive.into(), self.pace.into());
         let (slow, cool) = (self.slow_hatches, self.cool_ms);
         let majority = self.majority.into();
@@ -221,6 +229,8 @@ impl Script {
             ("majority", majority),
             ("standby", self.standby),
             ("mixed", self.mixed.into()),
+            ("demand", self.demand.into()),
+            ("releases", self.releases.into()),
         ]
     }
 }
@@ -272,6 +282,8 @@ fn head(text: &str) -> Result<Script, String> {
         majority: false,
         standby: 0,
         mixed: false,
+        demand: false,
+        releases: false,
         lines: Vec::new(),
     };
     while let Some(word) = words.next() {
@@ -281,6 +293,8 @@ fn head(text: &str) -> Result<Script, String> {
             "passive" => script.passive = value,
             "cool" => script.cool_ms = value.into(),
             "mixed" => script.mixed = value > 0,
+            "demand" => script.demand = value > 0,
+            "releases" => script.releases = value > 0,
             "pace" => script.pace = value,
             "majority" => script.majority = value > 0,
             "standby" => script.standby = value.into(),
@@ -305,6 +319,8 @@ mod tests {
         let line = |deed| Line { deed, then: Duration::from_micros(1500) };
         let script = Script {
             mixed: false,
+            demand: true,
+            releases: true,
             seed: 7,
             log_len: 64,
             retire_ms: 0,

@@ -65,9 +65,11 @@ impl Plot {
             "rough" => Some(Kind::Rough),
             "restless" => Some(Kind::Restless),
             "thawing" => Some(Kind::Thawing),
+            "demand" => Some(Kind::Demand),
+            "releases" => Some(Kind::Releases),
             "steady" => Some(Kind::Steady),
             other => {
-                let kinds = "mixed, smooth, rough, restless, thawing or steady";
+                let kinds = "mixed, smooth, rough, restless, thawing, demand, releases or steady";
                 return Err(Misuse(format!("--kind {other}: {kinds}")));
             }
         };
@@ -91,7 +93,10 @@ impl Plot {
     /// Whether these scenarios are expected to produce events of the kind `deed`, such as
     /// "crashes". The bench fails if an expected kind never occurs.
     fn tells_of(&self, deed: &str) -> bool {
+        let is_of_demand = ["idled", "reminded"].contains(&deed);
         match self.kind {
+            Some(Kind::Demand | Kind::Releases) => true,
+            _ if is_of_demand => false,
             None | Some(Kind::Rough) => true,
             Some(Kind::Smooth | Kind::Restless) => {
                 !["crashes", "partitions", "heals", "conflicts", "renewals", "restored", "sleeps"]
@@ -205,6 +210,8 @@ const fn name_of(kind: Kind) -> &'static str {
         Kind::Rough => "rough",
         Kind::Restless => "restless",
         Kind::Thawing => "thawing",
+        Kind::Demand => "demand",
+        Kind::Releases => "releases",
         Kind::Steady => "steady",
     }
 }

@@ -82,6 +82,10 @@ impl Checks {
         let lives = &self.lives;
         self.crashes.retain(|name, _| lives.contains_key(name));
         self.on_silence(host);
+        // Two nests hold a new reminder, so it must outlive a single death in a whole flock.
+        if self.rough {
+            self.reminders.on_loss();
+        }
         self.died = self.now;
         self.on_fault();
     }
@@ -126,12 +130,18 @@ impl Checks {
 
     /// Checks invariant I11 after a merge of two instances: the remaining instance has a higher
     /// fencing token than both had before.
-    pub(in crate::sim) fn on_merged_fence(&mut self, name: &BirdName, old: Fence, new: Fence) {
+    pub(in crate::sim) fn on_merged_fence(
+        &mut self,
+        name: &BirdName,
+        old: Fence,
+        new: Fence,
+        host: usize,
+    ) {
         if new <= old {
             self.fail("I11", format!("{name} continues with fence {new:?} after {old:?}"));
         }
-        if let Some((_, last, _)) = self.fences.get_mut(name) {
-            *last = new.max(*last);
+        if let Some((_, last, giver)) = self.fences.get_mut(name).filter(|it| it.1 < new) {
+            (*last, *giver) = (new, host);
         }
     }
 
@@ -273,6 +283,9 @@ impl Checks {
     /// Records that an idle bird shut down. Its next instance has no state and no crash history.
     pub(in crate::sim) fn on_idle_end(&mut self, name: &BirdName) {
         self.crashes.remove(name);
+        // No nest hands the fencing token of a sleeping bird over. To `last_fence` it is therefore
+        // like that of an earlier bird.
+        self.fences.entry(name.clone()).and_modify(|(birth, ..)| birth.seq = 0);
         self.left_behind.insert(name.clone());
     }
 

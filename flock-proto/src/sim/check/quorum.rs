@@ -39,14 +39,17 @@ impl World {
     }
 
     /// Checks invariant I19: with `Policy::Majority`, a bird never gets a second instance.
-    /// Instances on recently frozen nests don't count.
+    /// Instances on recently frozen nests don't count. Nor do hatches on a machine that has just
+    /// resumed: its clocks stood still, so its nest can't know that it was away.
     pub(in crate::sim) fn check_majority(
         &mut self,
         (name, birth): (&BirdName, Dot),
         host: usize,
         why: Why,
     ) {
-        if !self.wants_majority() || self.checks.skewed {
+        let has_just_woken =
+            self.checks.resumed.get(&host).is_some_and(|at| self.now < *at + AWAKE);
+        if !self.wants_majority() || self.checks.skewed || has_just_woken {
             return;
         }
         let others: Vec<usize> = self.checks.hosts_of(name);

@@ -99,7 +99,14 @@ impl World {
     /// Checks invariant L2: all registries are equal.
     fn same_registry(&self) -> Check {
         let digests: BTreeSet<_> = self.nests().map(Nest::registry_digest).collect();
-        if self.nests().map(Nest::reminder_count).collect::<BTreeSet<_>>().len() > 1 {
+        let with_reminders = self.running().into_iter().filter(|host| !self.build(*host).old);
+        if with_reminders
+            .filter_map(|host| self.nest(host))
+            .map(Nest::reminder_count)
+            .collect::<BTreeSet<_>>()
+            .len()
+            > 1
+        {
             return Err(("L2", "reminders differ".into()));
         }
         if digests.len() > 1 {
@@ -296,6 +303,12 @@ impl World {
             }
         }
         self.run(Duration::from_secs(1));
+        if self.variety.on_demand {
+            // A bird that sleeps must hatch first, which may take two seconds.
+            self.run_until(Duration::from_secs(2), |it| {
+                open.iter().all(|call| it.ended.contains_key(&call.0))
+            });
+        }
         for (number, info, host) in open {
             let end = self.ended.get(&number).copied();
             let good = match end {
