@@ -34,6 +34,8 @@ impl Nest {
     }
 
     pub(crate) fn on_listed_ended(&mut self, from: NestId, ended: Ended) {
+        // The fence can't wait with the rest of the message, which a later `Seal` may discard.
+        self.on_ended_elsewhere(&ended.name, from, ended.fence);
         let after = Dot { origin: from, seq: ended.after };
         self.agreement.early_ends.push((from, ended));
         self.finish_early_ends();
@@ -68,11 +70,11 @@ impl Nest {
         if self.agreement.listed.get(&name).and_then(|by| by.get(&from)).is_some_and(is_that) {
             self.unlist(&name, from);
         }
-        self.on_ended_elsewhere(&name, from, fence);
+        // If nests have different species or labels, keep the state even if this nest doesn't own
+        // the name. This nest may become the owner when a delayed registry record arrives.
         if let Some(left) = left
-            // If nests have different species or labels, keep the state even if this nest doesn't
-            // own the name. This nest may become the owner when a delayed registry record arrives.
-&& (self.owns_name(&name) || !self.view.is_uniform()) && self.registry.winner_birth(&name).is_some()
+            && (self.owns_name(&name) || !self.view.is_uniform())
+            && self.registry.winner_birth(&name).is_some()
         {
             self.merge(&name, left);
             self.dirty.insert(name);
