@@ -75,6 +75,8 @@ impl Nest {
             // Include any checkpoint stored here, because it may be newer than the state that
             // another nest has offered.
             let mut snap = self.with_copy(record, Why::Move, snap);
+            // The start of such a bird succeeds without a hatch, so a failed hatch must not undo it.
+            snap.unhatched = false;
             // Issue a new fencing token. With the old token, the next owner could mistake the
             // hand-over for a duplicate.
             snap.fence = self.next_fence(name, snap.fence);
