@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use flock_proto::{BirdName, Input, Policy, Suspension};
+use flock_proto::{BirdName, Fence, Input, Policy, Suspension};
 
 use crate::direct::Direct;
 
@@ -73,4 +73,30 @@ fn the_birds_of_a_nest_that_leaves_while_its_successor_joins_are_told_of_a_move(
     flock.feed(0, Input::Leave { req });
     assert!(flock.nest(0).leaves_nobody(), "the successor isn't on the ring yet");
     assert_eq!(flock.nest(0).suspension_of(&name), Some(Suspension::Move));
+}
+
+#[test]
+fn an_instance_that_ended_before_this_one_began_is_no_rival_however_often_it_is_reported() {
+    // The bird crashes too often on nest 0, and is revived before or after it goes to nest 1.
+    for revives_first in [false, true] {
+        let (mut flock, name) = one_bird(Policy::Available);
+        let revive = |flock: &mut Direct| {
+            let (req, deadline) = (flock.req(), flock.now + Duration::from_secs(5));
+            flock.feed(0, Input::Revive { req, name: name.clone(), deadline });
+            flock.pass(Duration::from_secs(1));
+            flock.hatch();
+        };
+        let (fence, reason) = (Fence(u64::MAX), "on purpose".into());
+        flock.feed(0, Input::Grounded { name: name.clone(), fence, reason, crashes: 6 });
+        if revives_first {
+            revive(&mut flock);
+        }
+        flock.weigh(0, 0);
+        flock.depart();
+        revive(&mut flock);
+
+        flock.break_link(0, 1);
+        flock.pass(Duration::from_secs(3));
+        assert_eq!(flock.rivalled, [], "{revives_first}");
+    }
 }

@@ -48,6 +48,7 @@ pub(crate) struct Ownership {
     offers: NameMap<NestMap<Snap>>,
     /// Instances that this nest took over from other nests, each with the time of the hand-over.
     accepted: NameMap<Vec<(LifeId, Time)>>,
+    heard_ends: fencing::HeardEnds,
     /// Names that this nest owns, but whose birds it may not hatch or stop yet. They are checked
     /// again later.
     on_hold: NameSet,

@@ -12,8 +12,9 @@
 use std::time::Duration;
 
 use crate::bugs::{Bug, planted};
+use crate::collections::name_map::NameMap;
 use crate::nest::Nest;
-use crate::wire::{Life, Snapshot};
+use crate::wire::{Life, LifeId, Snapshot};
 use crate::{BirdName, Dot, Effect, Fence, NestId, Time};
 
 /// An instance that ended on this nest, while another instance of the same name may still run on
@@ -23,6 +24,27 @@ pub(crate) struct Lost {
     life: Life,
     left: Vec<Snapshot>,
     until: Time,
+}
+
+/// The instances on other nests whose ends were reported recently. Such reports are repeated.
+#[derive(Debug, Default)]
+pub(crate) struct HeardEnds(NameMap<Vec<(LifeId, Time)>>);
+
+impl HeardEnds {
+    /// Returns whether this end is new.
+    fn insert(&mut self, name: &BirdName, life: LifeId, now: Time) -> bool {
+        let heard = self.0.get_or_insert_with(name, Vec::new);
+        let is_new = heard.iter().all(|(other, _)| *other != life);
+        heard.extend(is_new.then_some((life, now)));
+        is_new
+    }
+
+    fn forget_older_than(&mut self, age: Duration, now: Time) {
+        self.0.retain(|_, heard| {
+            heard.retain(|(_, at)| now < *at + age);
+            !heard.is_empty()
+        });
+    }
 }
 
 impl Nest {
@@ -60,6 +82,13 @@ impl Nest {
     fn remember_lost(&mut self, life: Life, left: Vec<Snapshot>) {
         let until = self.now + self.config.aftermath;
         self.ownership.lost.insert(life.name.clone(), Lost { life, left, until });
+    }
+
+    /// Stops reporting an earlier instance, because a later one has taken a greater token along.
+    pub(crate) fn forget_lost_fence(&mut self, name: &BirdName) {
+        if self.ownership.lost.get(name).is_some_and(|lost| lost.left.is_empty()) {
+            self.ownership.lost.remove(name);
+        }
     }
 
     /// Remembers the fencing token of a local instance whose record another nest has removed. That
@@ -131,18 +160,21 @@ impl Nest {
             taken.retain(|&(_, at)| now < at + Duration::from_secs(60));
             !taken.is_empty()
         });
+        self.ownership.heard_ends.forget_older_than(self.config.aftermath * 2, now);
         self.forget_leftovers();
         self.ownership.fences.retain(|_, fence| fence.0 > passed);
     }
 
     /// Handles the end of an instance with this fencing token on nest `from`.
     pub(crate) fn on_ended_elsewhere(&mut self, name: &BirdName, from: NestId, fence: Fence) {
-        let bird = self.ownership.bird(name).filter(|bird| bird.is_alive() && bird.fence >= fence);
-        // An instance that was handed over had ended before the one here began.
-        if let Some(bird) = bird.filter(|_| !self.was_accepted(name, from, fence)) {
+        // An instance that was handed over had ended before the one here began. So had one whose
+        // end is reported again.
+        let is_news = !self.was_accepted(name, from, fence)
+            && self.ownership.heard_ends.insert(name, LifeId(from, fence), self.now);
+        self.ensure_fence_above(name, fence);
+        if let Some(bird) = self.ownership.bird(name).filter(|bird| is_news && bird.is_alive()) {
             self.out.push(Effect::Rivalled { name: name.clone(), fence: bird.fence });
         }
-        self.ensure_fence_above(name, fence);
     }
 
     /// Raises the local instance's fencing token if it is below `fence`, the token of an ended

@@ -183,6 +183,7 @@ impl Nest {
             self.report(Event::Moved { bird: life.name.clone(), to });
         }
         self.log_move_done(&life.name);
+        self.forget_lost_fence(&life.name);
         self.drop_snap(&life.name, Route::To(from), Vec::new());
     }
 
