@@ -14,7 +14,7 @@ pub struct Hosting {
     /// This nest's labels. A bird runs only on nests that have all the labels required by its
     /// species and by its start request.
     pub labels: BTreeSet<String>,
-    /// The nest's failure domain, such as a rack or a data centre.
+    /// The nest's failure domain, such as a rack or an availability zone.
     pub zone: Option<String>,
     /// A species without an entry has the default rules.
     pub species: LiteMap<SpeciesId, SpeciesRules>,

@@ -667,8 +667,8 @@ pub enum Effect {
         /// The instance's fencing token.
         fence: Fence,
     },
-    /// Another instance has ended that may have run at the same time as this one. Unlike with
-    /// [`Effect::SetFence`], its fencing token wasn't greater.
+    /// Another instance has ended that may have run at the same time as this one. If its fencing
+    /// token was greater, [`Effect::SetFence`] comes first.
     Rivalled {
         /// The bird's name.
         name: BirdName,

@@ -19,7 +19,7 @@ pub struct Profile {
     pub durable: BTreeSet<SpeciesId>,
     /// The nest's labels.
     pub labels: BTreeSet<String>,
-    /// The nest's failure domain, such as a rack or a data centre.
+    /// The nest's failure domain, such as a rack or an availability zone.
     pub zone: Option<String>,
     /// Whether the nest blocks the flock's switch to [`Rule::Balanced`](crate::Rule::Balanced). The
     /// switch moves birds, so the nest delays it like any other rebalance.

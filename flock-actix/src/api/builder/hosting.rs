@@ -17,7 +17,7 @@ impl Builder {
         self
     }
 
-    /// Sets this nest's failure domain, such as its rack or data centre: see
+    /// Sets this nest's failure domain, such as its rack or availability zone: see
     /// [`Standby::spread`](crate::Standby::spread).
     pub fn zone(mut self, zone: impl Into<String>) -> Self {
         self.hosting.zone = Some(zone.into());
