@@ -14,6 +14,7 @@ async fn the_birds_of_a_killed_nest_are_not_reported_as_idle_and_hatch_as_lost()
     for id in 0..30 {
         chirp(flock.nest(0), id).await;
     }
+    flock.eventually(PATIENCE, || async { flock.nest(0).count().await == 30 }).await;
     let (mut events, nest) = (flock.nest(0).events(), flock.nest(0).clone());
     office.with(|it| it.hatches.clear());
     flock.kill(1).await;

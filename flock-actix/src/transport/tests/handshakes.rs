@@ -241,8 +241,10 @@ async fn a_dial_reports_a_closed_port_and_an_invalid_address_differently() {
     until(|| a.inputs(|i| matches!(i, Input::DialFailed { how: DialFailure::Closed, .. })) == 1)
         .await;
     a.links.dial("not an address".into());
-    until(|| a.inputs(|i| matches!(i, Input::DialFailed { how: DialFailure::Other, .. })) == 1)
-        .await;
+    until(|| {
+        a.inputs(|i| matches!(i, Input::DialFailed { how: DialFailure::Unresolved, .. })) == 1
+    })
+    .await;
 }
 
 #[tokio::test]
