@@ -138,6 +138,8 @@ pub(crate) struct Settings {
     /// couldn't be sent to another nest.
     #[cfg(feature = "testing")]
     pub(crate) encodes_all: bool,
+    /// How long `join` waits for the other members after this nest is up. One may be frozen.
+    pub(crate) settle_timeout: Duration,
 }
 
 impl Default for Settings {
@@ -157,6 +159,7 @@ impl Default for Settings {
             data: Vec::new(),
             #[cfg(feature = "testing")]
             encodes_all: false,
+            settle_timeout: Duration::from_secs(1),
         }
     }
 }

@@ -179,6 +179,8 @@ impl TestFlock {
         let wait = if seeds.is_empty() { Duration::from_millis(20) } else { PATIENCE };
         let mut builder = Flock::builder(&self.flock).name(name).seeds(seeds).form_after(wait);
         builder.settings.encodes_all = true;
+        // The nests of a test then enter the ring in one change, which is faster.
+        builder.settings.settle_timeout = Duration::ZERO;
         let builder = (self.describe)(builder).default_store(self.store.clone());
         match tokio::time::timeout(PATIENCE, builder.join()).await {
             Ok(Ok(nest)) => self.nests.push(Some(nest)),

@@ -204,6 +204,17 @@ async fn a_nest_waits_for_the_name_of_its_seed_and_says_so_instead_of_founding_a
 }
 
 #[tokio::test]
+async fn once_join_returns_the_other_nests_give_the_new_one_its_share() {
+    let first = lone("shop").name("first").join().await.expect("up");
+    let second = Flock::builder("shop").name("second").species::<Counter>().seeds([seed(&first)]);
+    let second = second.form_after(PATIENCE).join().await.expect("up");
+    for name in (0..50).map(|n| format!("robin-{n}")) {
+        let [there, here] = [&first, &second].map(|it| it.nest_for::<Counter>(&name, &[]).ok());
+        assert_eq!(there, here, "{name}");
+    }
+}
+
+#[tokio::test]
 async fn form_after_also_limits_the_wait_for_the_name_of_a_seed() {
     let nest = Flock::builder("shop").seeds([EVERYWHERE]).form_after(Duration::ZERO);
     let nest = nest.resolver(|_: &str| Err(io::Error::other("no such name")));

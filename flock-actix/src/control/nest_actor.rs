@@ -57,6 +57,7 @@ pub(crate) struct NestActor {
     effects: Vec<Effect>,
     watchers: BTreeMap<BirdName, Vec<oneshot::Sender<Cause>>>,
     joining: Option<oneshot::Sender<Result<(), StartError>>>,
+    up_since: Option<Time>,
     timer: Option<(Time, SpawnHandle)>,
     /// Whether anybody receives events, as last reported to the core.
     audience: bool,
@@ -89,6 +90,7 @@ impl NestActor {
             effects: Vec::new(),
             watchers: BTreeMap::new(),
             joining: Some(joining),
+            up_since: None,
             timer: None,
             audience: true,
             lost: ([0; 2], Time::default()),
@@ -182,6 +184,7 @@ impl NestActor {
             }
         }
         self.effects = effects;
+        self.check_joined();
         self.plane.start_instances(self.starting.drain(..));
         self.requests.send_answers();
         // Report the events as one batch: joining a flock with a million birds produces a million
@@ -311,6 +314,15 @@ impl NestActor {
         self.update_status();
         if up {
             self.plane.check_spelling_of_labels();
+            self.up_since.get_or_insert(self.plane.now());
+        }
+    }
+
+    /// Lets `Builder::join` return once the other members have this nest on their rings. Before that
+    /// they would start birds of its share, and move them a moment later.
+    fn check_joined(&mut self) {
+        let Some(since) = self.up_since.filter(|_| self.joining.is_some()) else { return };
+        if self.has_settled || self.plane.now() >= since + self.plane.settings.settle_timeout {
             self.end_joining(Ok(()));
         }
     }
