@@ -68,6 +68,7 @@ impl Rule {
             Self::GainInMixed => States("mixed-leave-3"),
             Self::GainAfterMixed => States("unplaced-restart"),
             Self::KeepListings | Self::RunnersMark => States("mixed-join-stop"),
+            Self::NewRingOwnersMark => States("runner-rule-restart"),
             Self::TellFormerOwners => States("mixed-join-3"),
             Self::ResealNewOwners => Ways("conflict-ends-3", 2, 4_000_000),
             Self::ResealFormerOwners => States("mixed-conflict-ends"),

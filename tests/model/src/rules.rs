@@ -280,6 +280,9 @@ rules! {
     // it once the instance has ended.
     /// A bird is stopped in two steps if its owner isn't the name's first nest on the hash ring.
     RunnersMark,
+    /// A bird is stopped in two steps while another member may still take itself for the name's
+    /// first nest on the hash ring.
+    NewRingOwnersMark,
     /// A bird is stopped in two steps if it is moving.
     MarkMovingBirds,
     /// A record that is marked as stopping loses every conflict with an unmarked record.

@@ -35,9 +35,11 @@ impl Step<'_> {
     fn needs_mark(&self, me: Id, name: Name) -> bool {
         let here = self.here(me, name);
         let passes_name = self.nest(me).view.ring_owner(name) != Some(me);
+        let is_new = self.nest(me).since.iter().any(|view| view.ring_owner(name) != Some(me));
         let moves = here.listed.iter().any(Option::is_some) || here.snap.is_some();
         self.config.profiles
             && ((passes_name && self.follows(Rule::RunnersMark))
+                || (is_new && self.follows(Rule::NewRingOwnersMark))
                 || (moves && self.follows(Rule::MarkMovingBirds)))
     }
 

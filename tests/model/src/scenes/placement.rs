@@ -36,6 +36,7 @@ pub(super) fn small() -> Vec<Config> {
         called("rules-start", 2, 0b11, 0).start(0, 0).rule_changes(3),
         bird("rule-restart", 2, 0b11, 0b11).rule_changes(1).stop(0, 0).start(0, 1).ends(1),
         bird("mixed-rule", 2, 0b11, 0b11).rule_changes(2).stop(0, 0).start(0, 1).on(0b1),
+        bird("runner-rule-restart", 2, 0b11, 0b10).rule_changes(1).stop(0, 1).start(0, 0).on(0b1),
         called("delegate-crash-3", 3, 0b111, 0).start(0, 2).on(0b110).crashes(1),
         bird("restart-3", 3, 0b111, 0b10).stop(0, 2).start(0, 1).on(0b100).stop(0, 0).ends(1),
         bird("mixed-join-3", 3, 0b101, 0b110).joins(1).told(1).ends(1),
