@@ -300,6 +300,26 @@ fn the_rate_limit_delays_neither_a_leave_nor_a_heal() {
 }
 
 #[test]
+fn the_rate_limit_holds_again_for_the_first_join_after_a_heal() {
+    let birds = names(60);
+    for seed in 1..=SEEDS {
+        let config = Config { moves_per_second: Some(1), ..Config::default() };
+        let mut world = flock_on(paced(seed, config), 2, &birds);
+        world.cut(&[0], &[1]);
+        world.run(Duration::from_secs(12));
+        world.heal();
+        world.run(Duration::from_secs(12));
+        assert_eq!(homes(&mut world, seed).len(), 60, "seed {seed}");
+        let before = moved(&world);
+        world.add_host();
+        world.run(Duration::from_secs(3));
+        // Each of the two old nests may send one bird at once, and one more in each second.
+        let moved = moved(&world) - before;
+        assert!((1..=8).contains(&moved), "seed {seed}: {moved} birds moved in 3 s");
+    }
+}
+
+#[test]
 fn a_nest_of_weight_0_stays_in_the_flock_without_birds() {
     let birds = names(40);
     for seed in 1..=SEEDS {

@@ -147,6 +147,12 @@ impl Ownership {
         self.away.get(&owner).into_iter().flat_map(NameSet::iter)
     }
 
+    /// Whether a bird that must move to another nest is still here.
+    pub(crate) fn has_birds_to_move(&self) -> bool {
+        let is_here = |name| self.birds.contains_key(name) || self.snaps.contains_key(name);
+        self.away.values().flat_map(NameSet::iter).any(is_here)
+    }
+
     /// Removes `name` from the `away` set of each nest other than `owner`. Returns the nests whose
     /// sets contained the name.
     pub(crate) fn unlist_except(&mut self, name: &BirdName, owner: Option<NestId>) -> Vec<NestId> {

@@ -72,6 +72,8 @@ impl Nest {
     /// invalidates the received `Seal` messages, and sends new ones.
     pub(crate) fn enter_ring(&mut self, before: &Arc<View>, view: &View) {
         self.agreement.gained.add(before, view);
+        // The moves that this ring causes don't belong to an earlier heal whose moves are done.
+        self.note_away();
         let is_new = |id: &NestId| {
             before.member(*id).is_none_or(|member| member.state == NestState::Joining)
                 || self.agreement.newcomers.contains(id)

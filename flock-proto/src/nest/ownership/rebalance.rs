@@ -230,7 +230,7 @@ impl Nest {
     /// Restores the rate limit on moves once all local birds that had to move are gone. The limit
     /// is lifted when a partition heals.
     pub(crate) fn note_away(&mut self) {
-        self.balance.reunited &= !self.ownership.away.is_empty();
+        self.balance.reunited &= self.ownership.has_birds_to_move();
     }
 
     pub(super) fn move_reason(&self) -> MoveReason {
