@@ -126,6 +126,7 @@ async fn one_trace_covers_a_call_over_two_nests_and_only_expected_warnings_are_l
     assert_eq!(old.counters().await.unknown_frames, 0);
     let log = log();
     assert!(log.contains("old runs an older version"), "{log}");
-    let expected = ["the program's own warning", "old runs an older version"];
+    // The move of `near` has interrupted its endless cast.
+    let expected = ["the program's own warning", "old runs an older version", "(1 × Ponder)"];
     assert!(log.lines().all(|line| expected.iter().any(|it| line.contains(it))), "{log}");
 }

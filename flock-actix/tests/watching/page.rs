@@ -206,12 +206,12 @@ async fn pauses_and_filters_events(browser: &Browser, nest: &Flock) {
     browser.click("nav [href='#events']");
     browser.wait_for("#event-list", &format!("operator at 127.0.0.1 asked to revive {HOSTILE}"));
     browser.screenshot("events");
-    browser.press("\t\tended\t\t\n");
+    browser.press("\t\tended:\t\t\n");
     browser.wait_for("#pause", "Resume");
     nest.stop(HOSTILE).await.unwrap();
-    let received = "document.querySelector('#latest').textContent.includes('ended')";
+    let received = "document.querySelector('#latest').textContent.includes('ended:')";
     poll(|| browser.evaluate(received), |received| *received == true);
     assert_eq!(browser.text("#event-list"), "No events.");
     browser.press("\n");
-    browser.wait_for("#event-list", &format!("{HOSTILE} ended"));
+    browser.wait_for("#event-list", &format!("{HOSTILE} ended:"));
 }
