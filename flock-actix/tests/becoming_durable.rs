@@ -141,13 +141,14 @@ async fn a_plain_host_joins_during_the_deploy_and_is_refused_after_it() {
 
 #[tokio::test]
 async fn a_nest_of_the_first_release_joins_only_without_a_weight() {
-    let new = up(durable("new", None, &MemoryStore::new())).await;
+    // The bird must stay awake, because nothing wakes it while a nest of the first release is up.
+    let new = durable("new", None, &MemoryStore::new()).idle_after::<Durable>(PATIENCE);
+    let new = up(new).await;
     let first = |name| plain(name, Some(&new)).as_first_release();
     let text = refusal(first("host")).await;
     assert!(text.contains("give it weight 0"), "{text}");
     new.start::<Durable>("room-1", 1).await.expect("it starts");
     let caller = up(first("caller").weight(0)).await;
-    new.start_or_get::<Durable>("room-1", 1).await.expect("it runs");
     assert_eq!(is_durable(&caller, 1).await, Ok(true));
 }
 
