@@ -65,8 +65,6 @@ bugs! {
     UntoldFormerOwners "untold-former-owners" "L4",
     /// Bug: a bird's state is dropped if no nest can run the bird.
     DroppedUnplaced "dropped-unplaced" "I15",
-    /// Bug: calls follow a cached route after the bird's record has changed.
-    StaleRoutes "stale-routes" "L4",
     /// Bug: removals of birds by other nests are ignored.
     DroppedRemove "dropped-remove" "I6",
     /// Bug: a nest silently ignores a second record for a name that it already has. The nests'
@@ -246,6 +244,8 @@ bugs! {
     ForgottenHatches "forgotten-hatches" "an unavailable database costs no bird",
     /// Bug: a joining nest forms its own flock if a leaving nest still has the same name.
     ImpatientSuccessors "impatient-successors" "a nest joins once the previous nest of its name has left",
+    /// Bug: calls follow a cached route after the bird's record has changed.
+    StaleRoutes "stale-routes" "a call to a stopped bird fails with `NoSuchBird`",
     /// Bug: nests confirm each other's views even if they use different placement rules.
     UnsealedRule "unsealed-rule" "the ring becomes balanced at a rebalance",
     /// Bug: with `Rebalancing::Passive`, the hash ring switches from `Rule::Plain` to

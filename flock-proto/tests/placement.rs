@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use flock_proto::sim::{Build, World};
+use flock_proto::sim::{Build, CallEnd, World};
 use flock_proto::{Bug, Config, NestId, NestName, Rebalancing, Ring, Rule, hash64, plant};
 
 use crate::common::{flock_on, names};
@@ -151,6 +151,25 @@ fn a_nest_that_comes_back_in_an_old_version_restores_the_plain_ring() {
     assert!(follows(&world, Rule::Balanced));
     redeploy(&mut world, 1, Build { old: true, ..Build::default() });
     assert!(follows(&world, Rule::Plain));
+}
+
+#[test]
+fn a_call_to_a_stopped_bird_with_a_label_follows_no_cached_route() {
+    let all_calls_find_no_bird = |bug| {
+        plant(bug);
+        let (mut world, birds) = (World::new(3), names(30));
+        world.set_build(2, Build { gpu: true, ..Build::default() });
+        world.require_gpu();
+        let mut world = flock_on(world, 3, &birds);
+        rest(&mut world);
+        world.stop_many(0, &birds);
+        world.run(2 * SECOND);
+        let calls: Vec<_> = birds.iter().map(|name| world.call(0, name)).collect();
+        world.run(2 * SECOND);
+        calls.iter().all(|call| world.ended.get(call) == Some(&CallEnd::NoSuchBird))
+    };
+    assert!(!all_calls_find_no_bird(Some(Bug::StaleRoutes)));
+    assert!(all_calls_find_no_bird(None));
 }
 
 #[test]

@@ -34,6 +34,8 @@ pub(super) struct Variety {
     /// Whether each booting nest gets a random `Build`, and a third of the birds require the label
     /// `gpu`.
     pub(super) random: bool,
+    /// Whether all new birds require the label `gpu`.
+    all_need_gpu: bool,
     /// Whether birds start on their first call and may shut down when idle.
     pub(super) on_demand: bool,
     /// Whether each booting nest imitates a random release.
@@ -45,6 +47,11 @@ impl World {
     /// Sets the build that a host runs from its next boot on.
     pub fn set_build(&mut self, host: usize, build: Build) {
         self.variety.builds.insert(host, build);
+    }
+
+    /// Makes all birds that start from now on require the label `gpu`.
+    pub const fn require_gpu(&mut self) {
+        self.variety.all_need_gpu = true;
     }
 
     pub(super) fn build(&self, host: usize) -> Build {
@@ -104,7 +111,7 @@ impl World {
     /// Returns the arguments for a new bird. A bird that requires the label `gpu` also gets "gpu"
     /// as its arguments, so that `check_eligible` can recognise it.
     pub(super) fn args(&mut self, name: &BirdName) -> Bytes {
-        if self.variety.random && self.whims.one_in(3) {
+        if self.variety.all_need_gpu || (self.variety.random && self.whims.one_in(3)) {
             return with_labels(GPU.into(), &[GPU.into()]);
         }
         Bytes::copy_from_slice(name.as_str().as_bytes())
