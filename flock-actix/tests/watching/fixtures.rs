@@ -6,6 +6,7 @@ use std::sync::Mutex;
 use actix::prelude::*;
 use flock_actix::testing::TestFlock;
 use flock_actix::{Bird, Builder, Flock, Hatching, bird};
+use flock_browser::Browser;
 
 use crate::client::{TOKEN, poll};
 use crate::common::{Boom, Counter, PATIENCE, Ponder};
@@ -46,6 +47,11 @@ pub(crate) fn scratch(name: &str) -> PathBuf {
     let _ = std::fs::remove_dir_all(&folder);
     std::fs::create_dir_all(&folder).unwrap();
     folder
+}
+
+/// Each test needs its own `name`.
+pub(crate) fn start_browser(name: &str) -> Browser {
+    Browser::start(env!("CARGO_TARGET_TMPDIR"), name)
 }
 
 /// While a test holds this lock, a `Troubled` bird that handles `Ponder` blocks its thread.

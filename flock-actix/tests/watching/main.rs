@@ -4,7 +4,6 @@ mod alerts;
 mod api;
 mod birds;
 mod board;
-mod browser;
 mod client;
 #[path = "../common/mod.rs"]
 mod common;

@@ -4,13 +4,13 @@ use std::time::{Duration, Instant};
 
 use flock_actix::Flock;
 use flock_actix::testing::TestFlock;
+use flock_browser::Browser;
 use serde_json::json;
 
 use crate::birds::{Plan, Room};
-use crate::browser::Browser;
 use crate::client::{TOKEN, is_installed, poll, url};
 use crate::common::{Add, Counter, Ponder, counter, owner, seed};
-use crate::fixtures::{Troubled, flock_with, ground, watched};
+use crate::fixtures::{Troubled, flock_with, ground, start_browser, watched};
 
 const DESKTOP: (u32, u32) = (1280, 920);
 const HOSTILE: &str = "<img src=x onerror=alert(1)>";
@@ -20,7 +20,7 @@ async fn an_operator_follows_the_flock_in_a_browser() {
     if !is_installed("chromedriver") {
         return;
     }
-    let (browser, mut flock) = (Browser::start("operator"), flock_with(3, 1000).await);
+    let (browser, mut flock) = (start_browser("operator"), flock_with(3, 1000).await);
     flock.nests().for_each(call_steadily);
     browser.emulate(DESKTOP, "light");
     visit(&browser, flock.nest(0));
@@ -52,7 +52,7 @@ async fn the_page_shows_sleeping_birds_and_birds_without_an_eligible_nest() {
         return;
     }
     let sleepy = |nest| watched(nest).idle_after::<Counter>(Duration::from_millis(50));
-    let (browser, flock) = (Browser::start("sleepers"), TestFlock::with(1, sleepy).await);
+    let (browser, flock) = (start_browser("sleepers"), TestFlock::with(1, sleepy).await);
     let nest = flock.nest(0);
     let gpu = sleepy(Flock::builder("test")).label("gpu").seeds([seed(nest)]).join().await.unwrap();
     poll(|| gpu.health(), |it| it.ready);
@@ -81,7 +81,7 @@ async fn stop_names_the_reminders_that_it_deletes() {
         return;
     }
     let flock = TestFlock::with(1, |nest| watched(nest).species::<Room>()).await;
-    let (browser, nest) = (Browser::start("reminders"), flock.nest(0));
+    let (browser, nest) = (start_browser("reminders"), flock.nest(0));
     nest.by_id::<Room>(1).unwrap().send(Plan(HOSTILE.into())).await.unwrap();
     browser.emulate(DESKTOP, "light");
     visit(&browser, nest);

@@ -7,12 +7,12 @@ use std::process::Command;
 
 use actix_web::{App, HttpServer};
 use flock_actix::Flock;
+use flock_browser::{Browser, SITE};
 use serde_json::json;
 
-use crate::browser::{Browser, SITE};
 use crate::client::{BEARER, Server, TOKEN, fetch, is_available, is_installed, url};
 use crate::common::{Counter, lone};
-use crate::fixtures::{scratch, watched};
+use crate::fixtures::{scratch, start_browser, watched};
 
 /// Debian installs nginx in a folder that only root has in its path.
 fn nginx() -> Command {
@@ -80,7 +80,7 @@ async fn behind_a_bare_proxy_the_page_loads_and_a_refused_action_names_the_remed
         return;
     }
     let (nest, port) = (watched(Flock::builder("test")).local().await.unwrap(), Port::new());
-    let (browser, origin) = (Browser::start("bare"), port.origin());
+    let (browser, origin) = (start_browser("bare"), port.origin());
     let _nginx = port.serve("bare", &format!("location / {{ proxy_pass {}; }}", url(&nest, "")));
     visit(&browser, &origin, "/");
     browser.wait_for("#totals", "1 of 1");
@@ -94,7 +94,7 @@ async fn under_a_prefix_the_page_works_with_and_without_slashes() {
     if !has_programs() {
         return;
     }
-    let (browser, port) = (Browser::start("prefix"), Port::new());
+    let (browser, port) = (start_browser("prefix"), Port::new());
     let origin = port.origin();
     let nest = watched(Flock::builder("test")).http_hosts([&origin]).local().await.unwrap();
     let served = nest.clone();
@@ -130,7 +130,7 @@ async fn a_proxy_that_passes_the_host_on_needs_only_its_name() {
         return;
     }
     let nest = watched(Flock::builder("test")).http_hosts([SITE]).local().await.unwrap();
-    let (browser, port) = (Browser::start("host"), Port::new());
+    let (browser, port) = (start_browser("host"), Port::new());
     let (origin, own) = (port.origin(), url(&nest, ""));
     let location = format!("location / {{ proxy_pass {own}; proxy_set_header Host $http_host; }}");
     let _nginx = port.serve("host", &location);
@@ -143,7 +143,7 @@ async fn without_a_token_the_page_behind_a_proxy_only_asks_for_one() {
         return;
     }
     let (nest, port) = (lone("test").http("127.0.0.1:0").local().await.unwrap(), Port::new());
-    let (browser, origin) = (Browser::start("open"), port.origin());
+    let (browser, origin) = (start_browser("open"), port.origin());
     let _nginx = port.serve("open", &format!("location / {{ proxy_pass {}; }}", url(&nest, "")));
     visit(&browser, &origin, "/");
     browser.wait_for("#banners", "set a token");

@@ -1,26 +1,30 @@
 //! Drives headless Chromium through WebDriver.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use serde_json::{Value, json};
 
-use crate::client::{JSON, Server, fetch, poll};
-use crate::fixtures::scratch;
+use crate::{JSON, Server, fetch, poll};
 
 /// A host name under which the browser reaches 127.0.0.1. Unlike that address, the name counts as
 /// insecure, so requests to it have no header `Sec-Fetch-Site`.
-pub(crate) const SITE: &str = "flock.test";
+pub const SITE: &str = "flock.test";
 
-pub(crate) struct Browser {
+/// A browser with one tab. Dropping this value kills the browser.
+#[derive(Debug)]
+pub struct Browser {
     session: String,
     screenshots: PathBuf,
     _driver: Server,
 }
 
 impl Browser {
-    /// Each test needs its own `name`, because browsers can't share a profile.
-    pub(crate) fn start(name: &str) -> Self {
+    /// Starts a browser that keeps its files in `folder`, and its screenshots in
+    /// `screenshots/NAME` there. Each browser needs its own `name`, because they can't share a
+    /// profile.
+    pub fn start(folder: &str, name: &str) -> Self {
+        let scratch = |name: &str| emptied(Path::new(folder).join(name));
         let mut command = Command::new("chromedriver");
         command.arg("--port=0");
         let driver = Server::start(command, "successfully on port ");
@@ -60,35 +64,38 @@ impl Browser {
     /// Sends a WebDriver command. Panics if the command fails, for example because a script has
     /// opened a dialog.
     #[track_caller]
-    pub(crate) fn post(&self, path: &str, body: &Value) -> Value {
+    pub fn post(&self, path: &str, body: &Value) -> Value {
         let (status, text) = fetch(&format!("{}/{path}", self.session), &[JSON], &body.to_string());
         assert_eq!(status, 200, "{path} {body}: {text}");
         serde_json::from_str::<Value>(&text).unwrap()["value"].take()
     }
 
     /// The question of the open dialog.
-    pub(crate) fn question(&self) -> String {
+    pub fn question(&self) -> String {
         let (_, text) = fetch(&format!("{}/alert/text", self.session), &[], "");
         serde_json::from_str::<Value>(&text).unwrap()["value"].as_str().unwrap().to_owned()
     }
 
-    pub(crate) fn evaluate(&self, expression: &str) -> Value {
+    /// The value of a JavaScript expression in the page.
+    pub fn evaluate(&self, expression: &str) -> Value {
         self.post("execute/sync", &json!({ "script": format!("return {expression}"), "args": [] }))
     }
 
     /// The text of the first matching element. Empty if the element isn't visible.
-    pub(crate) fn text(&self, selector: &str) -> String {
+    pub fn text(&self, selector: &str) -> String {
         let text = self.evaluate(&format!("(it => it?.checkVisibility() && (it.innerText ?? it.textContent))(document.querySelector({selector:?}))"));
         text.as_str().unwrap_or_default().to_owned()
     }
 
+    /// Waits until the first matching element contains `text`.
     #[track_caller]
-    pub(crate) fn wait_for(&self, selector: &str, text: &str) {
+    pub fn wait_for(&self, selector: &str, text: &str) {
         poll(|| self.text(selector), |seen| seen.contains(text));
     }
 
+    /// Waits until the first matching element shows a text, and clicks it.
     #[track_caller]
-    pub(crate) fn click(&self, selector: &str) {
+    pub fn click(&self, selector: &str) {
         poll(|| self.text(selector), |text| !text.is_empty());
         let found = self.post("element", &json!({ "using": "css selector", "value": selector }));
         let id = found.as_object().unwrap().values().next().unwrap().as_str().unwrap();
@@ -96,7 +103,7 @@ impl Browser {
     }
 
     /// Sends keystrokes. `\t` presses Tab, and `\n` presses Enter.
-    pub(crate) fn press(&self, keys: &str) {
+    pub fn press(&self, keys: &str) {
         let keys = keys.replace('\t', "\u{e004}").replace('\n', "\u{e007}");
         let strokes = keys
             .chars()
@@ -110,7 +117,8 @@ impl Browser {
         self.post("goog/cdp/execute", &json!({ "cmd": command, "params": parameters }))
     }
 
-    pub(crate) fn emulate(&self, (width, height): (u32, u32), scheme: &str) {
+    /// Sets the size of the window, and the colour scheme: `light` or `dark`.
+    pub fn emulate(&self, (width, height): (u32, u32), scheme: &str) {
         let screen =
             json!({ "width": width, "height": height, "deviceScaleFactor": 1, "mobile": false });
         self.devtools("Emulation.setDeviceMetricsOverride", &screen);
@@ -118,10 +126,10 @@ impl Browser {
         self.devtools("Emulation.setEmulatedMedia", &json!({ "features": features }));
     }
 
-    /// Saves a screenshot. Checks that the page fits the window, and that no bird name was rendered
+    /// Saves a screenshot. Checks that the page fits the window, and that no name or text was rendered
     /// as HTML (XSS).
     #[track_caller]
-    pub(crate) fn screenshot(&self, name: &str) {
+    pub fn screenshot(&self, name: &str) {
         poll(
             || self.evaluate("document.documentElement.scrollWidth - innerWidth"),
             |excess| *excess == 0,
@@ -131,4 +139,10 @@ impl Browser {
         let png = data_encoding::BASE64.decode(picture["data"].as_str().unwrap().as_bytes());
         std::fs::write(self.screenshots.join(format!("{name}.png")), png.unwrap()).unwrap();
     }
+}
+
+fn emptied(folder: PathBuf) -> PathBuf {
+    let _ = std::fs::remove_dir_all(&folder);
+    std::fs::create_dir_all(&folder).unwrap();
+    folder
 }

@@ -1,0 +1,33 @@
+//! Tools for the tests of web pages: the live page, and the page of the example `chat`. All
+//! functions panic if they fail.
+//!
+//! - `browser`: drives headless Chromium.
+//! - `http`: an HTTP client.
+//! - `program`: finds and runs external programs.
+
+mod browser;
+mod http;
+mod program;
+
+use std::time::{Duration, Instant};
+
+pub use browser::{Browser, SITE};
+pub use http::{JSON, fetch, open};
+pub use program::{Server, is_available, is_installed};
+
+/// Time limit for every wait.
+const PATIENCE: Duration = Duration::from_secs(30);
+
+/// Repeats `read` until its result is `wanted`.
+#[track_caller]
+pub fn poll<T: std::fmt::Debug>(mut read: impl FnMut() -> T, wanted: impl Fn(&T) -> bool) -> T {
+    let begun = Instant::now();
+    loop {
+        let seen = read();
+        if wanted(&seen) {
+            return seen;
+        }
+        assert!(begun.elapsed() < PATIENCE, "still {seen:#?}");
+        std::thread::sleep(Duration::from_millis(50));
+    }
+}

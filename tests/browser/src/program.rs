@@ -1,0 +1,64 @@
+//! External programs for tests.
+
+use std::io::{BufRead, BufReader, Read};
+use std::os::unix::process::CommandExt;
+use std::process::{Child, Command, Stdio};
+
+/// Like [`is_available`], for a program that knows `--version`.
+pub fn is_installed(program: &str) -> bool {
+    is_available(program, Command::new(program).arg("--version"))
+}
+
+/// Whether the command `trial` succeeds. Panics instead of returning false if `FLOCK_TESTS_REQUIRE`
+/// names the program.
+pub fn is_available(program: &str, trial: &mut Command) -> bool {
+    let found = trial.output().is_ok_and(|it| it.status.success());
+    if !found {
+        let required = std::env::var("FLOCK_TESTS_REQUIRE").unwrap_or_default();
+        assert!(!required.contains(program), "{program} is required, but isn't installed");
+        // Write to stderr directly, because the test harness hides the output of `eprintln!`.
+        let line = format!("SKIPPED a test: {program} isn't installed\n");
+        std::io::Write::write_all(&mut std::io::stderr(), line.as_bytes()).unwrap();
+    }
+    found
+}
+
+/// A server process. Dropping this value kills the process and its children.
+#[derive(Debug)]
+pub struct Server {
+    process: Child,
+    /// The URL of the server, without a path.
+    pub url: String,
+}
+
+impl Server {
+    /// Starts a server whose port is already open.
+    pub fn at(mut command: Command, url: String) -> Self {
+        Self { process: command.process_group(0).spawn().unwrap(), url }
+    }
+
+    /// Starts the server, and waits until it prints its port after the text `before_port`.
+    pub fn start(mut command: Command, before_port: &str) -> Self {
+        let (output, to) = std::io::pipe().unwrap();
+        command.stdin(Stdio::null()).stdout(to.try_clone().unwrap()).stderr(to).process_group(0);
+        let mut server = Self { process: command.spawn().unwrap(), url: String::new() };
+        drop(command);
+        let mut output = BufReader::new(output);
+        let mut lines =
+            output.by_ref().lines().map(Result::unwrap).inspect(|line| println!("{line}"));
+        let port = lines.find_map(|line| {
+            Some(line.split_once(before_port)?.1.trim_end_matches('.').to_owned())
+        });
+        server.url = format!("http://127.0.0.1:{}", port.expect("the server prints its port"));
+        std::thread::spawn(move || std::io::copy(&mut output, &mut std::io::sink()));
+        server
+    }
+}
+
+impl Drop for Server {
+    fn drop(&mut self) {
+        let _ =
+            Command::new("kill").args(["-KILL", "--", &format!("-{}", self.process.id())]).status();
+        let _ = self.process.wait();
+    }
+}
