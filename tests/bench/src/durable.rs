@@ -22,12 +22,11 @@ mod instructions;
 pub(super) mod nest;
 mod sleepers;
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use flock_faults::Store;
 
-use super::calls::meter::round;
+use super::figures::{Figures, median};
 use super::{Bench, Misuse, Options, Progress, Report};
 
 pub(super) const BENCH: Bench = Bench {
@@ -65,17 +64,6 @@ struct Run<'a> {
     sleepers: u64,
     progress: &'a Progress,
 }
-
-/// The figures so far, with their targets.
-#[derive(Default)]
-struct Figures {
-    /// Begins the text of each further figure.
-    heading: String,
-    rows: Vec<(String, f64, Option<Target>)>,
-}
-
-/// A target as text, and whether it was met.
-type Target = (String, bool);
 
 fn run(options: &Options, progress: &Progress) -> anyhow::Result<Report> {
     let only: Vec<_> = options.text("--only").split(',').collect();
@@ -134,43 +122,4 @@ impl Run<'_> {
         });
         rounds.collect()
     }
-}
-
-impl Figures {
-    fn show(&mut self, what: &str, figure: f64) {
-        self.add(what, figure, None);
-    }
-
-    fn at_least(&mut self, what: &str, figure: f64, least: f64) {
-        self.add(what, figure, Some((format!("≥ {least}"), figure >= least)));
-    }
-
-    fn at_most(&mut self, what: &str, figure: f64, most: f64) {
-        self.add(what, figure, Some((format!("≤ {most}"), figure <= most)));
-    }
-
-    fn add(&mut self, what: &str, figure: f64, target: Option<Target>) {
-        self.rows.push((format!("{}{what}", self.heading), figure, target));
-    }
-
-    fn into_report(self) -> Report {
-        let figures = self.rows.iter().map(|(what, figure, _)| (what, round(*figure)));
-        let mut report = Report::new(&figures.collect::<BTreeMap<_, _>>());
-        for (what, figure, target) in self.rows {
-            let found = match figure >= 1000.0 {
-                true => super::thousands(figure.round() as u64),
-                false => format!("{figure:.3}"),
-            };
-            match target {
-                Some((must, is_met)) => report.promise(what, found, must, is_met),
-                None => report.row(what, found),
-            }
-        }
-        report
-    }
-}
-
-/// The median of one figure over all rounds.
-fn median<T>(rounds: &[T], figure: impl Fn(&T) -> f64) -> f64 {
-    super::calls::meter::median(rounds.iter().map(figure))
 }

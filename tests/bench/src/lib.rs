@@ -5,6 +5,7 @@
 //!
 //! - `options`: parses the command line.
 //! - `report`: prints the table or the JSON, and checks whether the figures are as promised.
+//! - `figures`: makes a report from named numbers.
 //! - `progress`: shows what the bench is doing.
 //! - `talk`: exchanges lines of text with child processes.
 //!
@@ -45,6 +46,7 @@ mod demand;
 mod deploy;
 mod durable;
 mod examples;
+mod figures;
 mod idle;
 mod kill;
 mod local;
