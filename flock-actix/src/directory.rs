@@ -29,8 +29,9 @@ const RENEW_EVERY: Duration = Duration::from_secs(2);
 /// The pause after each reading of the table, so that handshakes can't flood the store.
 const MIN_PAUSE: Duration = Duration::from_millis(10);
 
-/// How often a nest removes old rows of nests and old deletion markers.
-const EXPIRE_EVERY: Duration = Duration::from_secs(60);
+/// How often a nest removes old rows of nests, deletion markers and receipts. A store works on that
+/// for up to 2 s at a time, which must keep up with the keyed calls.
+const EXPIRE_EVERY: Duration = Duration::from_secs(5);
 
 /// After this long, an operation counts as failed. A user's store may have no timeout of its own.
 const ANSWER_WITHIN: Duration = Duration::from_secs(5);

@@ -6,6 +6,7 @@
 // For contributors:
 //
 // - `rows`: what a store holds.
+// - `changes`: what a write changes beside the row.
 // - `error`: how an operation fails.
 // - `source`: turns a URL into a store.
 // - `memory`: the store of `TestFlock`.
@@ -14,6 +15,7 @@
 // - `sql`: what the SQL stores have in common.
 // - `conformance`: checks a store.
 
+mod changes;
 #[cfg(feature = "testing")]
 pub mod conformance;
 mod error;
@@ -32,8 +34,10 @@ use std::fmt::Debug;
 use std::pin::Pin;
 use std::time::Duration;
 
+pub use bytes::Bytes;
 use flock_proto::BirdName;
 
+pub use crate::store::changes::{Changes, Receipt};
 pub use crate::store::error::{StoreError, StoreErrorKind};
 pub use crate::store::rows::{
     DueQuery, ListedBird, ListedNest, NestRow, Row, SLOTS, Status, WakeUp, Write,
@@ -49,7 +53,8 @@ pub const MARKER_LIFE: Duration = Duration::from_secs(3600);
 /// The result of an operation of a [`Store`].
 pub type StoreFuture<'a, T> = Pin<Box<dyn Future<Output = Result<T, StoreError>> + Send + 'a>>;
 
-/// A database that holds one row for each durable bird, and one for each nest.
+/// A database that holds one row for each durable bird, and one for each nest. Beside a bird's row
+/// are its [entries and receipts](Changes).
 ///
 /// A store works on bytes and batches. Flock encodes states, groups commits and repeats failed
 /// operations. Several flocks may share a store, and none sees the rows of another.
@@ -71,6 +76,24 @@ pub trait Store: Debug + Send + Sync + 'static {
     /// name occurs twice in `writes`. When the future resolves, the accepted writes survive a power
     /// failure.
     fn commit<'a>(&'a self, flock: &'a str, writes: &'a [Write]) -> StoreFuture<'a, Vec<bool>>;
+
+    /// Returns up to `limit` entries of a bird whose keys come after `after`, in the order of the
+    /// keys' bytes.
+    fn entries<'a>(
+        &'a self,
+        flock: &'a str,
+        name: &'a BirdName,
+        after: &'a [u8],
+        limit: usize,
+    ) -> StoreFuture<'a, Vec<(Bytes, Bytes)>>;
+
+    /// Returns the value of the receipt for each name and key, in the order of `wanted`. It is `None`
+    /// if there is no such receipt, or if it has expired.
+    fn receipts<'a>(
+        &'a self,
+        flock: &'a str,
+        wanted: &'a [(BirdName, Bytes)],
+    ) -> StoreFuture<'a, Vec<Option<Bytes>>>;
 
     /// Returns the birds that must wake, ordered by time and then by name. The cost must not grow
     /// with the number of rows that aren't due.
@@ -95,8 +118,9 @@ pub trait Store: Debug + Send + Sync + 'static {
     /// Returns the rows of all nests, in any order.
     fn nests<'a>(&'a self, flock: &'a str) -> StoreFuture<'a, Vec<ListedNest>>;
 
-    /// Removes deletion markers and rows of nests that were last written more than `older_than`
-    /// ago, by the store's clock. A store may leave some for the next call. Flock passes at least
-    /// [`MARKER_LIFE`], but the conformance checks pass less.
+    /// Removes expired receipts. Also removes the rows of nests, and the deletion markers without a
+    /// `wake_at`, that were last written more than `older_than` ago, by the store's clock. A store
+    /// may leave some for the next call. Flock passes at least [`MARKER_LIFE`], but the conformance
+    /// checks pass less.
     fn expire<'a>(&'a self, flock: &'a str, older_than: Duration) -> StoreFuture<'a, ()>;
 }

@@ -15,8 +15,10 @@
 //
 // - `trial`: what a check has to work with.
 // - `commits`: which writes are accepted, also among rivals.
+// - `changes`: the entries and receipts beside a row.
 // - `queries`: due birds, lists, nests and expiry.
 
+mod changes;
 mod commits;
 mod queries;
 mod trial;
@@ -58,6 +60,11 @@ const CHECKS: &[(&str, Check)] = checks![
     commits::large_batches_and_records_are_stored,
     commits::of_rival_writers_exactly_one_wins,
     commits::a_dropped_commit_leaves_the_store_usable,
+    changes::only_an_accepted_write_applies_its_changes,
+    changes::entries_are_replaced_removed_and_cleared,
+    changes::entries_come_in_pages_in_the_order_of_their_bytes,
+    changes::receipts_outlive_their_row_until_they_expire,
+    changes::a_marker_with_a_wake_up_does_not_expire,
     queries::due_birds_are_selected_by_time_species_and_slot,
     queries::due_birds_come_in_pages,
     queries::birds_are_listed_in_pages,

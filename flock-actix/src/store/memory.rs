@@ -1,16 +1,18 @@
 //! A store in memory, which a test can make slow or unreliable.
 
 use std::collections::BTreeMap;
+use std::ops::Bound;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use bytes::Bytes;
 use flock_proto::BirdName;
 use tokio::time::Instant;
 
 use crate::runtime::lock;
 use crate::store::{
-    DueQuery, ListedBird, ListedNest, NestRow, Row, Status, Store, StoreError, StoreErrorKind,
-    StoreFuture, WakeUp, Write,
+    Changes, DueQuery, ListedBird, ListedNest, NestRow, Receipt, Row, Status, Store, StoreError,
+    StoreErrorKind, StoreFuture, WakeUp, Write,
 };
 
 /// A [`Store`] in memory, for tests. Its clones share their rows and their faults.
@@ -30,6 +32,8 @@ struct Memory {
 #[derive(Debug, Default)]
 struct Tables {
     birds: BTreeMap<BirdName, (Row, Instant)>,
+    entries: BTreeMap<BirdName, BTreeMap<Bytes, Bytes>>,
+    receipts: BTreeMap<(BirdName, Bytes), (Receipt, Instant)>,
     nests: BTreeMap<u64, (NestRow, Instant)>,
 }
 
@@ -57,6 +61,12 @@ impl MemoryStore {
     /// Returns how many commits the store has applied. One commit may write many rows.
     pub fn commits(&self) -> u64 {
         lock(&self.0).commits
+    }
+
+    /// Returns how many receipts the store holds, including expired ones that no nest has removed
+    /// yet. Each keyed call leaves one.
+    pub fn receipt_count(&self) -> usize {
+        lock(&self.0).flocks.values().map(|tables| tables.receipts.len()).sum()
     }
 
     fn run<'a, T>(
@@ -90,13 +100,30 @@ impl Tables {
         self.birds.values().map(|(row, _)| row)
     }
 
-    fn write(&mut self, Write { seen, row }: &Write) -> bool {
+    fn write(&mut self, Write { seen, row, changes }: &Write) -> bool {
         let stamp = self.birds.get(&row.name).map(|(row, _)| row.stamp);
         let is_accepted = stamp == *seen || stamp == Some(row.stamp);
         if is_accepted {
             self.birds.insert(row.name.clone(), (row.clone(), Instant::now()));
+            self.apply(&row.name, changes);
         }
         is_accepted
+    }
+
+    fn apply(&mut self, name: &BirdName, changes: &Changes) {
+        if changes.clears_entries {
+            self.entries.remove(name);
+        }
+        for (key, value) in &changes.entries {
+            let entries = self.entries.entry(name.clone()).or_default();
+            match value {
+                Some(value) => entries.insert(key.clone(), value.clone()),
+                None => entries.remove(key),
+            };
+        }
+        for (key, receipt) in &changes.receipts {
+            self.receipts.insert((name.clone(), key.clone()), (receipt.clone(), Instant::now()));
+        }
     }
 }
 
@@ -119,6 +146,32 @@ impl Store for MemoryStore {
             let Some(left) = memory.answers_to_lose.checked_sub(1) else { return Ok(accepted) };
             memory.answers_to_lose = left;
             Err(StoreError::new(StoreErrorKind::OutcomeUnknown, "the test store lost an answer"))
+        })
+    }
+
+    fn entries<'a>(
+        &'a self,
+        flock: &'a str,
+        name: &'a BirdName,
+        after: &'a [u8],
+        limit: usize,
+    ) -> StoreFuture<'a, Vec<(Bytes, Bytes)>> {
+        self.with_tables(flock, move |tables| {
+            let later = (Bound::Excluded(after), Bound::Unbounded);
+            let entries = tables.entries.get(name).into_iter();
+            let page = entries.flat_map(|it| it.range::<[u8], _>(later)).take(limit);
+            page.map(|(key, value)| (key.clone(), value.clone())).collect()
+        })
+    }
+
+    fn receipts<'a>(
+        &'a self,
+        flock: &'a str,
+        wanted: &'a [(BirdName, Bytes)],
+    ) -> StoreFuture<'a, Vec<Option<Bytes>>> {
+        self.with_tables(flock, move |tables| {
+            let find = |id| tables.receipts.get(id).filter(|(it, at)| at.elapsed() < it.life);
+            wanted.iter().map(|id| find(id).map(|(receipt, _)| receipt.value.clone())).collect()
         })
     }
 
@@ -171,7 +224,10 @@ impl Store for MemoryStore {
     fn expire<'a>(&'a self, flock: &'a str, older_than: Duration) -> StoreFuture<'a, ()> {
         self.with_tables(flock, move |tables| {
             let is_young = |at: &Instant| at.elapsed() <= older_than;
-            tables.birds.retain(|_, (row, at)| row.status != Status::Deleted || is_young(at));
+            tables.birds.retain(|_, (row, at)| {
+                row.status != Status::Deleted || row.wake_at.is_some() || is_young(at)
+            });
+            tables.receipts.retain(|_, (receipt, at)| at.elapsed() < receipt.life);
             tables.nests.retain(|_, (_, at)| is_young(at));
         })
     }

@@ -8,9 +8,11 @@
 //! - `connection`: finds a server that accepts writes.
 //! - `tls`, `channel_binding`: encrypt a connection, and check the server.
 //! - `schema`: creates the tables, and checks their format.
-//! - `queries`: calls the function of each operation, which is in `schema.sql`.
+//! - `queries`: calls the function of each operation, which is in `schema.sql` or `schema-2.sql`.
+//! - `changes`: the arguments for the entries and receipts of a commit.
 //! - `failure`: says what an error of PostgreSQL means.
 
+mod changes;
 mod channel_binding;
 mod connection;
 mod failure;
@@ -22,6 +24,7 @@ mod url;
 
 use std::time::Duration;
 
+use bytes::Bytes;
 use flock_proto::BirdName;
 
 use crate::store::postgres::pool::{Lane, Pool};
@@ -53,6 +56,26 @@ impl Store for PostgresStore {
 
     fn commit<'a>(&'a self, flock: &'a str, writes: &'a [Write]) -> StoreFuture<'a, Vec<bool>> {
         self.0.run(Lane::Write, move |db| async move { queries::commit(&db, flock, writes).await })
+    }
+
+    fn entries<'a>(
+        &'a self,
+        flock: &'a str,
+        name: &'a BirdName,
+        after: &'a [u8],
+        limit: usize,
+    ) -> StoreFuture<'a, Vec<(Bytes, Bytes)>> {
+        self.0.run(Lane::Read, move |db| async move {
+            queries::entries(&db, flock, name, after, limit).await
+        })
+    }
+
+    fn receipts<'a>(
+        &'a self,
+        flock: &'a str,
+        wanted: &'a [(BirdName, Bytes)],
+    ) -> StoreFuture<'a, Vec<Option<Bytes>>> {
+        self.0.run(Lane::Read, move |db| async move { queries::receipts(&db, flock, wanted).await })
     }
 
     fn due<'a>(&'a self, flock: &'a str, query: &'a DueQuery) -> StoreFuture<'a, Vec<WakeUp>> {
@@ -87,6 +110,6 @@ impl Store for PostgresStore {
     fn expire<'a>(&'a self, flock: &'a str, older_than: Duration) -> StoreFuture<'a, ()> {
         let expire =
             move |db: connection::Db| async move { queries::expire(&db, flock, older_than).await };
-        Box::pin(sql::remove_markers(move || self.0.run(Lane::Write, expire)))
+        Box::pin(sql::remove_expired(move || self.0.run(Lane::Write, expire)))
     }
 }

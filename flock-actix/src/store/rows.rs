@@ -6,6 +6,8 @@ use std::time::Duration;
 use bytes::Bytes;
 use flock_proto::BirdName;
 
+use crate::store::changes::Changes;
+
 /// The number of slots. The nests divide the slots among themselves, and each looks for the due
 /// reminders in its own.
 pub const SLOTS: u16 = 256;
@@ -22,9 +24,9 @@ pub struct Row {
     pub stamp: i64,
     /// Whether the bird exists.
     pub status: Status,
-    /// When the bird's next reminder is due, in microseconds since 1970.
+    /// When the bird's next reminder is due or its outbox needs attention, in microseconds since 1970.
     pub wake_at: Option<i64>,
-    /// The bird's arguments, reminders and state, which the store doesn't read.
+    /// The bird's arguments, reminders, outbox and state, which the store doesn't read.
     pub record: Bytes,
 }
 
@@ -60,7 +62,7 @@ pub enum Status {
     /// over its state.
     Stopped,
     /// The bird's state was erased. The row is a marker, which [`Store::expire`](super::Store::expire)
-    /// removes.
+    /// removes unless it has a `wake_at`.
     Deleted,
 }
 
@@ -78,12 +80,20 @@ pub struct Write {
     pub seen: Option<i64>,
     /// The new row.
     pub row: Row,
+    /// What else is written if the write is accepted.
+    pub changes: Changes,
 }
 
 impl Write {
-    /// Makes a write from its fields.
-    pub const fn new(seen: Option<i64>, row: Row) -> Self {
-        Self { seen, row }
+    /// Makes a write of a row alone.
+    pub fn new(seen: Option<i64>, row: Row) -> Self {
+        Self { seen, row, changes: Changes::default() }
+    }
+
+    /// Whether the row is a deletion marker that may expire.
+    #[cfg(any(feature = "postgres", feature = "sqlite-system"))]
+    pub(super) fn is_spent_marker(&self) -> bool {
+        self.row.status == Status::Deleted && self.row.wake_at.is_none()
     }
 }
 

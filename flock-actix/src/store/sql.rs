@@ -6,16 +6,18 @@ use flock_proto::BirdName;
 
 use crate::store::{DueQuery, Status, StoreError, StoreErrorKind};
 
-/// The version of the tables. A store with another version is refused.
+/// The oldest format that a build must know to use the tables. A store with another number is
+/// refused. Format 2 only adds tables, so it has left this at 1.
 pub(super) const FORMAT: i32 = 1;
 
 /// How long an operation may take, including every wait for a lock or a connection.
 pub(super) const OPERATION_LIMIT: Duration = Duration::from_secs(5);
 
-/// How many deletion markers one transaction removes. Commits wait for no more than that.
-pub(super) const MARKERS_AT_ONCE: u16 = 1000;
+/// How many deletion markers, and how many receipts, one transaction removes. Commits wait for no
+/// more than that.
+pub(super) const EXPIRED_AT_ONCE: u16 = 1000;
 
-/// After this time, `expire` leaves the remaining markers for its next call.
+/// After this time, `expire` leaves the remaining rows for its next call.
 const EXPIRY_LIMIT: Duration = Duration::from_secs(2);
 
 /// Refuses tables of another version.
@@ -31,14 +33,14 @@ pub(super) fn check_format(found: i32) -> Result<(), StoreError> {
     Err(StoreError::misconfigured(text))
 }
 
-/// Repeats `remove`, which returns how many markers it has removed, until none is left or the time
-/// is up.
-pub(super) async fn remove_markers<F>(remove: impl Fn() -> F) -> Result<(), StoreError>
+/// Repeats `remove`, which returns the most rows that it has removed from one table, until none is
+/// left or the time is up.
+pub(super) async fn remove_expired<F>(remove: impl Fn() -> F) -> Result<(), StoreError>
 where
     F: Future<Output = Result<usize, StoreError>>,
 {
     let begun = Instant::now();
-    while remove().await? == usize::from(MARKERS_AT_ONCE) && begun.elapsed() < EXPIRY_LIMIT {}
+    while remove().await? == usize::from(EXPIRED_AT_ONCE) && begun.elapsed() < EXPIRY_LIMIT {}
     Ok(())
 }
 

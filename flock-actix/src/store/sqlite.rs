@@ -3,9 +3,10 @@
 //! - `location`: the file's path, and the files beside it.
 //! - `worker`: a thread that runs jobs on one connection.
 //! - `database`: opens a connection, creates the tables, and runs transactions.
-//! - `queries`: the SQL of each operation.
+//! - `queries`: the SQL of each operation. `changes`: the SQL for entries and receipts.
 //! - `failure`: says what an error of SQLite means.
 
+mod changes;
 mod database;
 mod failure;
 mod location;
@@ -14,6 +15,7 @@ mod worker;
 
 use std::time::Duration;
 
+use bytes::Bytes;
 use flock_proto::BirdName;
 use rusqlite::Connection;
 
@@ -81,6 +83,30 @@ impl Store for SqliteStore {
         run(&self.writer, flock, move |db, flock| queries::commit(db, flock, &writes))
     }
 
+    fn entries<'a>(
+        &'a self,
+        flock: &'a str,
+        name: &'a BirdName,
+        after: &'a [u8],
+        limit: usize,
+    ) -> StoreFuture<'a, Vec<(Bytes, Bytes)>> {
+        let (name, after) = (name.clone(), after.to_vec());
+        run(&self.reader, flock, move |db, flock| {
+            changes::entries(db, (flock, name.as_str()), &after, limit)
+        })
+    }
+
+    fn receipts<'a>(
+        &'a self,
+        flock: &'a str,
+        wanted: &'a [(BirdName, Bytes)],
+    ) -> StoreFuture<'a, Vec<Option<Bytes>>> {
+        let wanted = wanted.to_vec();
+        run(&self.reader, flock, move |db, flock| {
+            changes::receipts(db, flock, &wanted, queries::now())
+        })
+    }
+
     fn due<'a>(&'a self, flock: &'a str, query: &'a DueQuery) -> StoreFuture<'a, Vec<WakeUp>> {
         let query = query.clone();
         run(&self.reader, flock, move |db, flock| queries::due(db, flock, &query))
@@ -112,7 +138,7 @@ impl Store for SqliteStore {
     }
 
     fn expire<'a>(&'a self, flock: &'a str, older_than: Duration) -> StoreFuture<'a, ()> {
-        Box::pin(sql::remove_markers(move || {
+        Box::pin(sql::remove_expired(move || {
             run(&self.writer, flock, move |db, flock| queries::expire(db, flock, older_than))
         }))
     }

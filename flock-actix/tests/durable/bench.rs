@@ -5,8 +5,8 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use flock_actix::store::{
-    DueQuery, ListedBird, ListedNest, NestRow, Row, Store, StoreError, StoreErrorKind, StoreFuture,
-    WakeUp, Write,
+    Bytes, DueQuery, ListedBird, ListedNest, NestRow, Row, Store, StoreError, StoreErrorKind,
+    StoreFuture, WakeUp, Write,
 };
 use flock_actix::testing::{MemoryStore, TestFlock};
 use flock_actix::{BirdName, BirdRef, Builder, CallError, Event, Events, Flock};
@@ -108,6 +108,24 @@ impl Store for Valve {
             self.wait_while(Commits::LandAndWait).await;
             accepted
         })
+    }
+
+    fn entries<'a>(
+        &'a self,
+        flock: &'a str,
+        name: &'a BirdName,
+        after: &'a [u8],
+        limit: usize,
+    ) -> StoreFuture<'a, Vec<(Bytes, Bytes)>> {
+        self.memory.entries(flock, name, after, limit)
+    }
+
+    fn receipts<'a>(
+        &'a self,
+        flock: &'a str,
+        wanted: &'a [(BirdName, Bytes)],
+    ) -> StoreFuture<'a, Vec<Option<Bytes>>> {
+        self.memory.receipts(flock, wanted)
     }
 
     fn due<'a>(&'a self, flock: &'a str, query: &'a DueQuery) -> StoreFuture<'a, Vec<WakeUp>> {

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use flock_actix::store::conformance::check;
 use flock_actix::store::{
-    DueQuery, ListedBird, ListedNest, NestRow, Row, Store, StoreFuture, WakeUp, Write,
+    Bytes, DueQuery, ListedBird, ListedNest, NestRow, Row, Store, StoreFuture, WakeUp, Write,
 };
 use flock_actix::testing::MemoryStore;
 use flock_proto::BirdName;
@@ -84,7 +84,7 @@ impl Store for Flawed {
     fn commit<'a>(&'a self, flock: &'a str, writes: &'a [Write]) -> StoreFuture<'a, Vec<bool>> {
         Box::pin(async move {
             let mut answers = Vec::new();
-            for Write { seen, row, .. } in writes {
+            for write @ Write { seen, row, .. } in writes {
                 let stamp = self.stamp(flock, row).await;
                 let is_accepted =
                     self.1 == Flaw::IgnoresStamps || stamp == *seen || stamp == Some(row.stamp);
@@ -92,7 +92,8 @@ impl Store for Flawed {
                     tokio::task::yield_now().await;
                 }
                 if is_accepted {
-                    let forced = Write::new(self.stamp(flock, row).await, row.clone());
+                    let mut forced = write.clone();
+                    forced.seen = self.stamp(flock, row).await;
                     self.0.commit(flock, &[forced]).await?;
                 }
                 answers.push(is_accepted);
@@ -118,6 +119,24 @@ impl Store for Flawed {
 
     fn load<'a>(&'a self, flock: &'a str, names: &'a [BirdName]) -> StoreFuture<'a, Vec<Row>> {
         self.0.load(flock, names)
+    }
+
+    fn entries<'a>(
+        &'a self,
+        flock: &'a str,
+        name: &'a BirdName,
+        after: &'a [u8],
+        limit: usize,
+    ) -> StoreFuture<'a, Vec<(Bytes, Bytes)>> {
+        self.0.entries(flock, name, after, limit)
+    }
+
+    fn receipts<'a>(
+        &'a self,
+        flock: &'a str,
+        wanted: &'a [(BirdName, Bytes)],
+    ) -> StoreFuture<'a, Vec<Option<Bytes>>> {
+        self.0.receipts(flock, wanted)
     }
 
     fn due<'a>(&'a self, flock: &'a str, query: &'a DueQuery) -> StoreFuture<'a, Vec<WakeUp>> {

@@ -37,9 +37,10 @@ async fn a_wrong_login_is_refused_with_the_cause() {
 
     // Tables that another user has made need only these grants.
     open(&server.url()).await;
-    server.query("GRANT SELECT ON flock_format, flock_birds, flock_nests TO ada").unwrap();
+    let tables = "flock_birds, flock_nests, flock_entries, flock_receipts";
+    server.query(&format!("GRANT SELECT ON flock_format, {tables} TO ada")).unwrap();
     assert_refused(&url(ada, "postgres"), "Grant that permission").await;
-    server.query("GRANT INSERT, UPDATE, DELETE ON flock_birds, flock_nests TO ada").unwrap();
+    server.query(&format!("GRANT INSERT, UPDATE, DELETE ON {tables} TO ada")).unwrap();
     assert_eq!(put(&open(&url(ada, "postgres")).await, "a", None, 1).await, Ok(true));
 }
 

@@ -151,7 +151,7 @@ async fn expire_all(trial: &Trial, markers: &[Row]) -> Verdict {
     }
 }
 
-async fn pause(begun: Instant, complaint: &str) -> Verdict {
+pub(super) async fn pause(begun: Instant, complaint: &str) -> Verdict {
     if begun.elapsed() > PATIENCE {
         return Err(Complaint(complaint.into()));
     }

@@ -1,14 +1,16 @@
-//! Calls the function of each operation, which is in `schema.sql`.
+//! Calls the function of each operation, which is in `schema.sql` or `schema-2.sql`.
 
 use std::time::Duration;
 
+use bytes::Bytes;
 use flock_proto::BirdName;
 use tokio_postgres::Client;
 use tokio_postgres::types::{ToSql, Type};
 
+use crate::store::postgres::changes::Columns;
 use crate::store::postgres::failure::Failure;
 use crate::store::sql::{
-    MARKERS_AT_ONCE, age, damaged, integer, page_start, parse_name, parse_status, status_text,
+    EXPIRED_AT_ONCE, age, damaged, integer, page_start, parse_name, parse_status, status_text,
 };
 use crate::store::{DueQuery, ListedBird, ListedNest, NestRow, Row, WakeUp, Write};
 
@@ -16,6 +18,13 @@ type Values<'a> = [(&'a (dyn ToSql + Sync), Type)];
 
 /// No row is older than this, and the time this long ago is still within `timestamptz`.
 const A_THOUSAND_YEARS: Duration = Duration::from_secs(1000 * 365 * 24 * 3600);
+
+/// Returns one row, so that the answer fits into the socket's buffer even if the nest freezes.
+const COMMIT: &str = "SELECT ARRAY(SELECT flock_commit($1, $2, $3, $4, $5, $6, $7, $8, $9))";
+
+const COMMIT_WITH_CHANGES: &str = "
+    SELECT flock_change($1, ARRAY(SELECT flock_commit($1, $2, $3, $4, $5, $6, $7, $8, $9)),
+        $10, $11, $12, $13, $14, $15, $16, $17, $18, $19, $20, $21, $22)";
 
 pub(super) async fn commit(
     db: &Client,
@@ -36,9 +45,11 @@ pub(super) async fn commit(
         (&column(&sorted, |it| it.row.wake_at), Type::INT8_ARRAY),
         (&column(&sorted, |it| &it.row.record[..]), Type::BYTEA_ARRAY),
     ];
-    // As one row, so that the answer fits into the socket's buffer even if the nest freezes.
-    let sql = "SELECT ARRAY(SELECT flock_commit($1, $2, $3, $4, $5, $6, $7, $8, $9))";
-    let places: Vec<i64> = db.query_typed_one(sql, values).await?.try_get(0)?;
+    let changes = Columns::of(sorted.iter().map(|(_, write)| *write));
+    let values: Vec<_> =
+        values.iter().cloned().chain(changes.iter().flat_map(Columns::values)).collect();
+    let sql = if changes.is_some() { COMMIT_WITH_CHANGES } else { COMMIT };
+    let places: Vec<i64> = db.query_typed_one(sql, &values).await?.try_get(0)?;
     let mut accepted = vec![false; writes.len()];
     for place in places {
         let write = usize::try_from(place).ok().and_then(|it| sorted.get(it.checked_sub(1)?));
@@ -64,6 +75,40 @@ pub(super) async fn load(
         let (name, status) = (parse_name(row.try_get(0)?)?, parse_status(row.try_get(3)?)?);
         let record: Vec<u8> = row.try_get(5)?;
         Ok(Row::new(name, row.try_get(1)?, row.try_get(2)?, status, row.try_get(4)?, record))
+    })
+    .await
+}
+
+pub(super) async fn entries(
+    db: &Client,
+    flock: &str,
+    name: &BirdName,
+    after: &[u8],
+    limit: usize,
+) -> Result<Vec<(Bytes, Bytes)>, Failure> {
+    let values: &Values<'_> = &[
+        (&flock, Type::TEXT),
+        (&name.as_str(), Type::TEXT),
+        (&after, Type::BYTEA),
+        (&integer(limit), Type::INT8),
+    ];
+    select(db, "SELECT * FROM flock_load_entries($1, $2, $3, $4)", values, |row| {
+        Ok((Bytes::copy_from_slice(row.try_get(0)?), Bytes::copy_from_slice(row.try_get(1)?)))
+    })
+    .await
+}
+
+pub(super) async fn receipts(
+    db: &Client,
+    flock: &str,
+    wanted: &[(BirdName, Bytes)],
+) -> Result<Vec<Option<Bytes>>, Failure> {
+    let (names, keys): (Vec<_>, Vec<_>) =
+        wanted.iter().map(|(name, key)| (name.as_str(), &key[..])).unzip();
+    let values: &Values<'_> =
+        &[(&flock, Type::TEXT), (&names, Type::TEXT_ARRAY), (&keys, Type::BYTEA_ARRAY)];
+    select(db, "SELECT * FROM flock_load_receipts($1, $2, $3)", values, |row| {
+        Ok(row.try_get::<_, Option<&[u8]>>(0)?.map(Bytes::copy_from_slice))
     })
     .await
 }
@@ -143,17 +188,18 @@ pub(super) async fn nests(db: &Client, flock: &str) -> Result<Vec<ListedNest>, F
     .await
 }
 
-/// Returns how many deletion markers it has removed.
+/// Returns how many deletion markers it has removed, or how many receipts if those were more.
 pub(super) async fn expire(
     db: &Client,
     flock: &str,
     older_than: Duration,
 ) -> Result<usize, Failure> {
-    let sql = "SELECT flock_expire($1, make_interval(secs => $2), $3)";
+    let sql = "SELECT greatest(flock_expire($1, make_interval(secs => $2), $3),
+                               flock_expire_receipts($1, $3))";
     let values: &Values<'_> = &[
         (&flock, Type::TEXT),
         (&older_than.min(A_THOUSAND_YEARS).as_secs_f64(), Type::FLOAT8),
-        (&i64::from(MARKERS_AT_ONCE), Type::INT8),
+        (&i64::from(EXPIRED_AT_ONCE), Type::INT8),
     ];
     let removed: i64 = db.query_typed_one(sql, values).await?.try_get(0)?;
     Ok(removed.try_into().unwrap_or(0))

@@ -19,6 +19,12 @@ const TRY_PERMISSIONS: &str = "
     UPDATE flock_birds SET stamp = 0 WHERE false;
     UPDATE flock_nests SET name = '' WHERE false;
     DELETE FROM flock_birds WHERE false;
+    INSERT INTO flock_entries SELECT * FROM flock_entries WHERE false;
+    INSERT INTO flock_receipts SELECT * FROM flock_receipts WHERE false;
+    UPDATE flock_entries SET value = '' WHERE false;
+    UPDATE flock_receipts SET value = '' WHERE false;
+    DELETE FROM flock_entries WHERE false;
+    DELETE FROM flock_receipts WHERE false;
     DELETE FROM flock_nests WHERE false;";
 
 /// Checks each new connection, because the address may lead to another server than before.
@@ -48,17 +54,30 @@ pub(super) async fn check_server(db: &Client) -> Result<(), Failure> {
 }
 
 pub(super) async fn open(db: &Client) -> Result<(), Failure> {
-    if !has_tables(db).await? {
-        // The statements of one message are one transaction, which needs nothing more from us.
-        let created = db.batch_execute(include_str!("schema.sql")).await.map_err(Failure::from);
-        // If it has failed, another nest may have been faster.
-        if let Err(failure) = created
-            && !has_tables(db).await?
-        {
-            return Err(failure);
-        }
-    }
+    create(db, include_str!("schema.sql"), || has_tables(db)).await?;
+    create(db, include_str!("schema-2.sql"), || has_entries(db)).await?;
     Ok(db.batch_execute(TRY_PERMISSIONS).await?)
+}
+
+/// Runs the SQL of one format, unless its tables exist.
+async fn create<F>(db: &Client, sql: &str, exists: impl Fn() -> F) -> Result<(), Failure>
+where
+    F: Future<Output = Result<bool, Failure>>,
+{
+    if exists().await? {
+        return Ok(());
+    }
+    // The statements of one message are one transaction, which needs nothing more from us.
+    match db.batch_execute(sql).await {
+        // If it has failed, another nest may have been faster.
+        Err(error) if !exists().await? => Err(error.into()),
+        _ => Ok(()),
+    }
+}
+
+async fn has_entries(db: &Client) -> Result<bool, Failure> {
+    let sql = "SELECT to_regclass('flock_entries') IS NOT NULL";
+    Ok(db.query_typed_one(sql, &[]).await?.try_get(0)?)
 }
 
 /// Fails if the tables have another format.

@@ -129,6 +129,7 @@ fn prepare_for_writes(db: &Connection, is_empty: bool) -> Result<(), Failure> {
             include_str!("schema.sql")
         ))?;
     }
+    db.execute_batch(concat!("BEGIN;", include_str!("schema-2.sql"), "COMMIT;"))?;
     // SQLite opens a read-only file without complaint. This finds that out, and missing tables.
     Ok(db.execute_batch("DELETE FROM flock_birds WHERE 0; DELETE FROM flock_nests WHERE 0")?)
 }

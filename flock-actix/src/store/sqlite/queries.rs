@@ -8,10 +8,11 @@ use flock_proto::BirdName;
 use rusqlite::{Connection, Params, params};
 
 use crate::store::sql::{
-    MARKERS_AT_ONCE, age, integer, page_start, parse_name, parse_status, status_text,
+    EXPIRED_AT_ONCE, age, integer, page_start, parse_name, parse_status, status_text,
 };
+use crate::store::sqlite::changes;
 use crate::store::sqlite::failure::Failure;
-use crate::store::{DueQuery, ListedBird, ListedNest, NestRow, Row, Status, WakeUp, Write};
+use crate::store::{DueQuery, ListedBird, ListedNest, NestRow, Row, WakeUp, Write};
 
 /// The usual write. SQLite rewrites the index entries of every column that an `UPDATE` sets, even
 /// to its old value, so this sets none that is indexed.
@@ -34,16 +35,21 @@ pub(super) fn commit(db: &Connection, flock: &str, writes: &[Write]) -> Result<V
     let mut update_row = db.prepare_cached(UPDATE_ROW)?;
     let mut insert = db.prepare_cached(INSERT)?;
     let now = now();
-    let write = |Write { seen, row }: &Write| {
+    let write = |write: &Write| {
+        let Write { seen, row, changes } = write;
         let Row { stamp, species, wake_at, .. } = row;
         let (name, status, record) = (row.name.as_str(), status_text(row.status), &row.record[..]);
-        let deleted_at = (row.status == Status::Deleted).then_some(now);
+        let deleted_at = write.is_spent_marker().then_some(now);
         let values = |third: Option<i64>| {
             (flock, name, third, stamp, species, status, wake_at, record, deleted_at)
         };
-        Ok((seen.is_none() && insert.execute(values(Some(row.slot().into())))? == 1)
+        let is_accepted = (seen.is_none() && insert.execute(values(Some(row.slot().into())))? == 1)
             || update_record.execute(values(*seen))? == 1
-            || update_row.execute(values(*seen))? == 1)
+            || update_row.execute(values(*seen))? == 1;
+        if is_accepted {
+            changes::apply(db, (flock, name), changes, now)?;
+        }
+        Ok(is_accepted)
     };
     writes.iter().map(write).collect()
 }
@@ -120,7 +126,7 @@ pub(super) fn nests(db: &Connection, flock: &str) -> Result<Vec<ListedNest>, Fai
     })
 }
 
-/// Returns how many deletion markers it has removed.
+/// Returns how many deletion markers it has removed, or how many receipts if those were more.
 pub(super) fn expire(db: &Connection, flock: &str, older_than: Duration) -> Result<usize, Failure> {
     let before = now().saturating_sub(integer(older_than.as_micros()));
     db.execute("DELETE FROM flock_nests WHERE flock = ?1 AND announced_at < ?2", (flock, before))?;
@@ -128,7 +134,7 @@ pub(super) fn expire(db: &Connection, flock: &str, older_than: Duration) -> Resu
         DELETE FROM flock_birds WHERE rowid IN (
             SELECT rowid FROM flock_birds INDEXED BY flock_birds_deleted
             WHERE flock = ?1 AND deleted_at < ?2 LIMIT ?3)";
-    Ok(db.execute(sql, (flock, before, MARKERS_AT_ONCE))?)
+    Ok(db.execute(sql, (flock, before, EXPIRED_AT_ONCE))?.max(changes::expire(db, flock, now())?))
 }
 
 fn select<T>(
@@ -141,6 +147,6 @@ fn select<T>(
 }
 
 /// The store's clock is that of the machine, which all its nests share.
-fn now() -> i64 {
+pub(super) fn now() -> i64 {
     integer(SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default().as_micros())
 }

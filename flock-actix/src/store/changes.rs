@@ -1,0 +1,63 @@
+//! What a write changes beside the bird's row: the entries of its map, and its receipts.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use bytes::Bytes;
+
+/// What a change weighs apart from its bytes. So a batch of 4 MiB has at most 16,384 changes.
+const WEIGHT_OF_EACH: usize = 256;
+
+/// The part of a [`Write`](super::Write) that goes beside the row. The store applies it together
+/// with the row, and only if it accepts the write.
+///
+/// Entries and receipts belong to the bird's name, and each kind has keys of its own. A key has 1 to
+/// 512 bytes. Both outlive the row.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Changes {
+    /// Whether all entries of the name are removed, before `entries` is applied.
+    pub clears_entries: bool,
+    /// The entries of the bird's map to add or replace. `None` removes an entry.
+    pub entries: BTreeMap<Bytes, Option<Bytes>>,
+    /// The receipts to add or replace.
+    pub receipts: BTreeMap<Bytes, Receipt>,
+}
+
+/// A note that a bird has handled a keyed call, or messages from an outbox.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Receipt {
+    /// What the bird has noted, which the store doesn't read.
+    pub value: Bytes,
+    /// The receipt expires this long after it was last written, by the store's clock. At most 100
+    /// years.
+    pub life: Duration,
+}
+
+impl Changes {
+    /// Returns whether nothing changes.
+    pub fn is_empty(&self) -> bool {
+        !self.clears_entries && self.entries.is_empty() && self.receipts.is_empty()
+    }
+
+    pub(crate) fn clearing() -> Self {
+        Self { clears_entries: true, ..Self::default() }
+    }
+
+    /// Adds changes that come after these.
+    pub(crate) fn absorb(&mut self, later: Self) {
+        if later.clears_entries {
+            self.clears_entries = true;
+            self.entries.clear();
+        }
+        self.entries.extend(later.entries);
+        self.receipts.extend(later.receipts);
+    }
+
+    /// An estimate of the work for the store, in bytes.
+    pub(crate) fn weight(&self) -> usize {
+        let entries = self.entries.values().map(|value| value.as_ref().map_or(0, Bytes::len));
+        let receipts = self.receipts.values().map(|receipt| receipt.value.len());
+        entries.chain(receipts).map(|bytes| bytes + WEIGHT_OF_EACH).sum()
+    }
+}

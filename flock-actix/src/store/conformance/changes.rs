@@ -1,0 +1,154 @@
+//! Checks the entries and receipts that a write changes beside its row.
+
+use std::slice::from_ref;
+use std::time::Duration;
+
+use bytes::Bytes;
+use tokio::time::Instant;
+
+use crate::store::conformance::queries::pause;
+use crate::store::conformance::trial::{Trial, Verdict, row, same, same_list};
+use crate::store::{Changes, Receipt, Row, Status, Write};
+
+const YEAR: Duration = Duration::from_secs(365 * 86_400);
+
+pub(super) async fn only_an_accepted_write_applies_its_changes(trial: Trial) -> Verdict {
+    let both = |value| Changes { receipts: receipt("k", value, YEAR).receipts, ..put("k", value) };
+    trial.commit(&[write("a", None, 1, both("old")), write("c", None, 1, both("old"))]).await?;
+    let refused = Changes { clears_entries: true, ..both("refused") };
+    let batch = [
+        write("d", Some(1), 2, refused.clone()),
+        write("c", Some(1), 2, both("new")),
+        write("b", None, 2, both("first")),
+        write("a", Some(7), 2, refused),
+    ];
+    for what in ["a batch", "its repeat"] {
+        let accepted = trial.commit(&batch).await?;
+        same(&format!("the answers to {what}"), accepted, vec![false, true, true, false])?;
+        let values = [Some("old"), Some("first"), Some("new"), None];
+        for (name, value) in ["a", "b", "c", "d"].into_iter().zip(values) {
+            let expected = Vec::from_iter(value.map(|value| entry("k", value)));
+            same_list(
+                &format!("the entries after {what}"),
+                entries(&trial, name).await?,
+                &expected,
+            )?;
+        }
+        let found = receipts(&trial, &[("a", "k"), ("b", "k"), ("c", "k"), ("d", "k")]).await?;
+        same_list(&format!("the receipts after {what}"), found, &values.map(|it| it.map(bytes)))?;
+    }
+    let other = trial.in_flock(format!("{}-other", trial.flock));
+    same_list("the entries of another flock", entries(&other, "a").await?, &[])?;
+    same_list("the receipts of another flock", receipts(&other, &[("a", "k")]).await?, &[None])
+}
+
+pub(super) async fn entries_are_replaced_removed_and_cleared(trial: Trial) -> Verdict {
+    let mut first = put("x", "1");
+    first.absorb(put("y", "2"));
+    first.absorb(receipt("x", "kept", YEAR));
+    trial.commit(&[write("a", None, 1, first.clone()), write("b", None, 1, first)]).await?;
+
+    let mut second = put("y", "");
+    second.entries.extend([(bytes("x"), None), (bytes("never there"), None)]);
+    trial.commit(&[write("a", Some(1), 2, second)]).await?;
+    same_list("the entries after a removal", entries(&trial, "a").await?, &[entry("y", "")])?;
+
+    let third = Changes { clears_entries: true, ..put("z", "3") };
+    trial.commit(&[write("a", Some(2), 3, third)]).await?;
+    same_list("the entries after clearing", entries(&trial, "a").await?, &[entry("z", "3")])?;
+    let others = [entry("x", "1"), entry("y", "2")];
+    same_list("the entries of another bird", entries(&trial, "b").await?, &others)?;
+    let kept = receipts(&trial, &[("a", "x")]).await?;
+    same_list("a receipt after clearing", kept, &[Some(bytes("kept"))])
+}
+
+pub(super) async fn entries_come_in_pages_in_the_order_of_their_bytes(trial: Trial) -> Verdict {
+    let short = (0..=255).flat_map(|byte| [vec![byte], vec![byte, 0], vec![0, byte, 255]]);
+    let long = (0..512_u32).map(|it| (it.wrapping_mul(it) >> 3) as u8).collect();
+    let mut changes = Changes::default();
+    for key in short.chain([long]).map(Bytes::from) {
+        let value = if key.len() == 512 { key.repeat(2048).into() } else { key.clone() };
+        changes.entries.insert(key, Some(value));
+    }
+    let all = changes.entries.clone().into_iter().filter_map(|(key, value)| Some((key, value?)));
+    trial.commit(&[write("a", None, 1, changes)]).await?;
+    let (name, mut after) = (row("a", 1).name, Bytes::new());
+    for expected in all.collect::<Vec<_>>().chunks(100).chain([&[][..]]) {
+        let page = trial.reader().entries(&trial.flock, &name, &after, 100).await?;
+        same_list("a page of entries", page, expected)?;
+        after = expected.last().map_or(after, |(key, _)| key.clone());
+    }
+    Ok(())
+}
+
+pub(super) async fn receipts_outlive_their_row_until_they_expire(trial: Trial) -> Verdict {
+    let soon = Duration::from_millis(50);
+    let mut changes = receipt("long\0", "", 100 * YEAR);
+    changes.absorb(receipt("renewed", "old", soon));
+    changes.absorb(receipt("short", "gone", soon));
+    trial.commit(&[write("a", None, 1, changes)]).await?;
+    let mut marker = write("a", Some(1), 2, receipt("renewed", "new", YEAR));
+    marker.row.status = Status::Deleted;
+    trial.commit(&[marker]).await?;
+    let begun = Instant::now();
+    while receipts(&trial, &[("a", "short")]).await? != [None] {
+        pause(begun, "a receipt is still found after its life").await?;
+    }
+    expire_marker(&trial, "a").await?;
+    let found = receipts(&trial, &[("a", "renewed"), ("a", "long"), ("a", "long\0")]).await?;
+    same_list(
+        "the receipts that haven't expired",
+        found,
+        &[Some(bytes("new")), None, Some(bytes(""))],
+    )
+}
+
+pub(super) async fn a_marker_with_a_wake_up_does_not_expire(trial: Trial) -> Verdict {
+    let marker =
+        |name, stamp, wake_at| Row { status: Status::Deleted, wake_at, ..row(name, stamp) };
+    let waiting = marker("a", 1, Some(7));
+    trial.insert(&[waiting.clone(), marker("b", 1, None)]).await?;
+    expire_marker(&trial, "b").await?;
+    trial.expect_stored("a marker with a wake-up", from_ref(&waiting)).await?;
+    trial.write(Some(1), &marker("a", 2, None)).await?;
+    expire_marker(&trial, "a").await
+}
+
+async fn expire_marker(trial: &Trial, name: &str) -> Verdict {
+    let begun = Instant::now();
+    while !trial.load(&[row(name, 0)]).await?.is_empty() {
+        pause(begun, "`expire` doesn't remove an old marker").await?;
+        trial.writer().expire(&trial.flock, Duration::ZERO).await?;
+    }
+    Ok(())
+}
+
+fn write(name: &str, seen: Option<i64>, stamp: i64, changes: Changes) -> Write {
+    Write { changes, ..Write::new(seen, row(name, stamp)) }
+}
+
+fn put(key: &str, value: &str) -> Changes {
+    Changes { entries: [(bytes(key), Some(bytes(value)))].into(), ..Changes::default() }
+}
+
+fn receipt(key: &str, value: &str, life: Duration) -> Changes {
+    let receipts = [(bytes(key), Receipt { value: bytes(value), life })].into();
+    Changes { receipts, ..Changes::default() }
+}
+
+fn entry(key: &str, value: &str) -> (Bytes, Bytes) {
+    (bytes(key), bytes(value))
+}
+
+fn bytes(text: &str) -> Bytes {
+    Bytes::copy_from_slice(text.as_bytes())
+}
+
+async fn entries(trial: &Trial, name: &str) -> Verdict<Vec<(Bytes, Bytes)>> {
+    Ok(trial.reader().entries(&trial.flock, &row(name, 0).name, &[], usize::MAX).await?)
+}
+
+async fn receipts(trial: &Trial, wanted: &[(&str, &str)]) -> Verdict<Vec<Option<Bytes>>> {
+    let wanted: Vec<_> = wanted.iter().map(|(name, key)| (row(name, 0).name, bytes(key))).collect();
+    Ok(trial.reader().receipts(&trial.flock, &wanted).await?)
+}

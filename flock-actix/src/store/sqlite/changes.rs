@@ -1,0 +1,85 @@
+//! The SQL for the entries and receipts of birds. The caller has begun a transaction.
+
+use bytes::Bytes;
+use flock_proto::BirdName;
+use rusqlite::{Connection, OptionalExtension as _};
+
+use crate::store::Changes;
+use crate::store::sql::{EXPIRED_AT_ONCE, integer};
+use crate::store::sqlite::failure::Failure;
+
+pub(super) fn apply(
+    db: &Connection,
+    (flock, name): (&str, &str),
+    changes: &Changes,
+    now: i64,
+) -> Result<(), Failure> {
+    if changes.clears_entries {
+        let sql = "DELETE FROM flock_entries WHERE flock = ?1 AND name = ?2";
+        db.prepare_cached(sql)?.execute((flock, name))?;
+    }
+    if !changes.entries.is_empty() {
+        let mut put = db.prepare_cached("REPLACE INTO flock_entries VALUES (?1, ?2, ?3, ?4)")?;
+        let sql = "DELETE FROM flock_entries WHERE flock = ?1 AND name = ?2 AND key = ?3";
+        let mut remove = db.prepare_cached(sql)?;
+        for (key, value) in &changes.entries {
+            match value {
+                Some(value) => put.execute((flock, name, &key[..], &value[..]))?,
+                None => remove.execute((flock, name, &key[..]))?,
+            };
+        }
+    }
+    for (key, receipt) in &changes.receipts {
+        let expires_at = now.saturating_add(integer(receipt.life.as_micros()));
+        let mut put =
+            db.prepare_cached("REPLACE INTO flock_receipts VALUES (?1, ?2, ?3, ?4, ?5)")?;
+        put.execute((flock, name, &key[..], expires_at, &receipt.value[..]))?;
+    }
+    Ok(())
+}
+
+pub(super) fn entries(
+    db: &Connection,
+    (flock, name): (&str, &str),
+    after: &[u8],
+    limit: usize,
+) -> Result<Vec<(Bytes, Bytes)>, Failure> {
+    let mut select = db.prepare_cached(
+        "SELECT key, value FROM flock_entries WHERE flock = ?1 AND name = ?2 AND key > ?3
+         ORDER BY key LIMIT ?4",
+    )?;
+    let page = select.query_and_then((flock, name, after, integer(limit)), |row| {
+        Ok((bytes(row, 0)?, bytes(row, 1)?))
+    })?;
+    page.collect()
+}
+
+pub(super) fn receipts(
+    db: &Connection,
+    flock: &str,
+    wanted: &[(BirdName, Bytes)],
+    now: i64,
+) -> Result<Vec<Option<Bytes>>, Failure> {
+    let mut select = db.prepare_cached(
+        "SELECT value FROM flock_receipts
+         WHERE flock = ?1 AND name = ?2 AND key = ?3 AND +expires_at > ?4",
+    )?;
+    let find = |(name, key): &(BirdName, Bytes)| {
+        let values = (flock, name.as_str(), &key[..], now);
+        Ok(select.query_row(values, |row| bytes(row, 0)).optional()?)
+    };
+    wanted.iter().map(find).collect()
+}
+
+/// Returns how many receipts it has removed.
+pub(super) fn expire(db: &Connection, flock: &str, now: i64) -> Result<usize, Failure> {
+    let sql = "
+        DELETE FROM flock_receipts WHERE (flock, name, key) IN (
+            SELECT flock, name, key FROM flock_receipts INDEXED BY flock_receipts_expiring
+            WHERE flock = ?1 AND expires_at <= ?2 LIMIT ?3)";
+    Ok(db.execute(sql, (flock, now, EXPIRED_AT_ONCE))?)
+}
+
+fn bytes(row: &rusqlite::Row<'_>, column: usize) -> rusqlite::Result<Bytes> {
+    row.get::<_, Vec<u8>>(column).map(Bytes::from)
+}
