@@ -6,7 +6,7 @@
 //! - `hatching`: what `hatch` can read about the bird: its name, nest and fencing token, and why it
 //!   hatches.
 //! - `message_handler`: decodes a message, calls the actor's `Handler`, and passes on the answer.
-//! - `stored`: the state of a durable bird.
+//! - `stored`: the state of a durable bird. `stored_map`: the map beside it.
 //! - `migrate`: birds whose state moves with them to another nest.
 //! - `checkpoint`: copies of a bird's state on another nest.
 //! - `on_demand`: birds that the first call starts.
@@ -22,6 +22,7 @@ pub(crate) mod message_handler;
 mod migrate;
 mod on_demand;
 mod stored;
+mod stored_map;
 mod traced_response;
 mod wire_name;
 
@@ -40,6 +41,7 @@ pub use crate::bird::message_handler::{MessageHandler, SpeciesInfo};
 pub use crate::bird::migrate::{Migrate, MigrateProbe, Migration, NotMigrating, SnapshotError};
 pub use crate::bird::on_demand::{Demand, DemandProbe, NotOnDemand, OnDemand};
 pub use crate::bird::stored::{OldState, Stored};
+pub use crate::bird::stored_map::StoredMap;
 pub use crate::bird::wire_name::{all_distinct, last_segment};
 use crate::delivery::ending::Ending;
 
@@ -276,6 +278,14 @@ pub trait Hears<M: Wire>: Bird + Handler<M> {
     const ID: MessageId;
 }
 
+/// Implemented for each species that [`bird!`](crate::bird!) declares as `durable`.
+#[diagnostic::on_unimplemented(
+    message = "`{Self}` is not durable",
+    label = "keys, fresh reads and outboxes need a receiver that is kept in a store",
+    note = "declare it with `bird!({Self} as \"…\", durable {{ … }})`"
+)]
+pub trait Durable: Bird {}
+
 /// A message that every bird accepts and answers with `()`. Send it to check that a bird handles
 /// messages.
 #[derive(Clone, Copy, Debug, Message, serde::Serialize, serde::Deserialize)]
@@ -402,6 +412,10 @@ macro_rules! bird {
     (@habit fenced) => {
         const FENCED: bool = true;
     };
+    (@marker durable $b:ty) => {
+        impl $crate::Durable for $b {}
+    };
+    (@marker $other:ident $b:ty) => {};
     ($b:ty $(, $habit:ident)* { $($rest:tt)* }) => {
         $crate::bird!(@bird $b, $crate::__private::last_segment(stringify!($b)), [$($habit)*],
             { $($rest)* });
@@ -430,6 +444,7 @@ macro_rules! bird {
                 $($crate::__private::MessageHandler::new::<$m>()),*
             ];
         }
+        $($crate::bird!(@marker $habit $b);)*
         impl $crate::Hears<$crate::Chirp> for $b {
             const NAME: &'static str = "flock.chirp";
             const ID: $crate::__private::MessageId =

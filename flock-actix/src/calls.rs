@@ -4,12 +4,16 @@
 //!
 //! - `bird_ref`: a reference to a bird.
 //! - `request`: a call, from `BirdRef::send` to its outcome.
+//! - `durable_call`: a call with a key, or one that reads fresh state.
+//! - `outbox`: a message that a durable bird sends through its state.
 //! - `recipient`: a reference to a bird of any species that accepts a certain message.
 //! - `measurement`: records calls for metrics and traces.
 //! - `router`: the `Router`, an actor that calls birds for other actors, and its messages.
 
 pub(crate) mod bird_ref;
+pub(crate) mod durable_call;
 mod measurement;
+mod outbox;
 pub(crate) mod recipient;
 pub(crate) mod request;
 pub(crate) mod router;

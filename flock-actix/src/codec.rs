@@ -13,7 +13,9 @@
 //! - `format`: the format's marker bytes, limits and errors.
 //! - `write`: encodes messages and answers. `read`: decodes all values.
 //! - `kept`: encodes the values that nests store.
+//! - `digest`: tells whether two encoded messages are the same.
 
+mod digest;
 mod format;
 mod kept;
 mod read;
@@ -21,6 +23,7 @@ mod read;
 mod tests;
 mod write;
 
+pub(crate) use crate::codec::digest::digest;
 pub(crate) use crate::codec::format::{Format, is_readable};
 pub(crate) use crate::codec::kept::{Kept, encode_args, keep};
 pub(crate) use crate::codec::read::decode;

@@ -17,6 +17,12 @@
 //! - `unanswered_calls`: the calls that one instance of a bird is still handling.
 //! - `open_calls`: counts those calls, for an instance that ends.
 //! - `reply`: sends answers to their callers. `gated_answers`: those of durable birds wait first.
+//! - `encoded_calls`: calls from this nest whose message is already encoded.
+//!
+//! Keyed calls, fresh reads and outboxes:
+//!
+//! - `terms`: the message that wraps them. `claims`: lets a bird handle each once.
+//! - `courier`: delivers the letters of an outbox. `undelivered`: the message as which one returns.
 //!
 //! When something goes wrong:
 //!
@@ -48,11 +54,14 @@ mod ageing;
 pub(crate) mod bird_entry;
 pub(crate) mod bird_table;
 pub(crate) mod checkpoint_requests;
+pub(crate) mod claims;
 pub(crate) mod commands;
+pub(crate) mod courier;
 mod deadlines;
 pub(crate) mod decode;
 pub(crate) mod due;
 pub(crate) mod effects;
+mod encoded_calls;
 pub(crate) mod ending;
 pub(crate) mod envelope;
 pub(crate) mod failed_hatches;
@@ -74,7 +83,9 @@ pub(crate) mod send;
 pub(crate) mod species;
 pub(crate) mod stats;
 pub(crate) mod stored_names;
+pub(crate) mod terms;
 pub(crate) mod unanswered_calls;
+pub(crate) mod undelivered;
 
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
@@ -130,6 +141,13 @@ pub(crate) struct Settings {
     pub(crate) forward_for: Duration,
     /// Default deadline of calls. Also the longest time that a cast may take to reach its bird.
     pub(crate) call_deadline: Duration,
+    /// How long the receipt of a keyed call lives.
+    pub(crate) keep_keys_for: Duration,
+    /// How long a letter is tried after errors that may pass.
+    pub(crate) deliver_within: Duration,
+    /// Whether to repeat each keyed call and each letter that has succeeded.
+    #[cfg(feature = "testing")]
+    pub(crate) delivers_twice: Arc<AtomicBool>,
     /// Whether the nest reports ready without any peer, even if its seed list names other nests.
     pub(crate) ready_when_alone: bool,
     /// The values that birds can read when they hatch.
@@ -155,6 +173,10 @@ impl Default for Settings {
             snapshot_bytes: 1 << 20,
             forward_for: Duration::from_secs(30),
             call_deadline: Duration::from_secs(5),
+            keep_keys_for: Duration::from_secs(24 * 3600),
+            deliver_within: Duration::from_secs(3600),
+            #[cfg(feature = "testing")]
+            delivers_twice: Arc::default(),
             ready_when_alone: true,
             data: Vec::new(),
             #[cfg(feature = "testing")]

@@ -14,9 +14,12 @@
 //! What they work with:
 //!
 //! - `storage`: the store of one nest, with everything that its birds share.
-//! - `record`: the stored format.
+//! - `record`: the stored format. `version`: what one commit writes of a bird.
+//! - `receipts`: what a bird notes about the keyed calls and letters that it has handled.
+//! - `outbox`: the messages (*letters*) that a bird has sent through its state. `outboxes`: their
+//!   number and age on this nest.
 //! - `reminders`: the reminders of one bird. `firing`: the one that is being handled.
-//! - `loader`: reads the rows of many birds together.
+//! - `loader`: reads the rows, or the receipts, of many birds together.
 //! - `trust`: whether another instance of a bird may have run unnoticed.
 //! - `outage`: whether the store works.
 
@@ -25,8 +28,12 @@ pub(crate) mod firing;
 pub(crate) mod gate;
 mod loader;
 mod outage;
+pub(crate) mod outbox;
+mod outboxes;
+pub(crate) mod receipts;
 pub(crate) mod record;
 pub(crate) mod reminders;
 pub(crate) mod storage;
 pub(crate) mod trust;
 pub(crate) mod turns;
+pub(crate) mod version;

@@ -1,4 +1,4 @@
-//! Error types for nest startup, flock requests, calls and checkpoints.
+//! Error types for nest startup, flock requests, calls, outboxes and checkpoints.
 //!
 //! An error that has a source doesn't repeat the source's text. Print errors with their sources, as
 //! anyhow does with `{error:#}`.
@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::io;
 use std::net::SocketAddr;
 
-use flock_proto::{NameError, NestName, Shown, Unheld};
+use flock_proto::{BirdName, NameError, NestName, Shown, Unheld};
 
 use crate::store::StoreError;
 
@@ -391,6 +391,22 @@ pub enum CallError {
         /// The store's error, or why it has refused the change.
         reason: String,
     },
+    /// The bird has already handled another message with this [key](crate::Outgoing::once). This
+    /// message wasn't handled.
+    #[error(
+        "the key was already used for another message to this bird; give each request a key of its own"
+    )]
+    KeyReused,
+    /// The handler of a call with this [key](crate::Outgoing::once) has taken several turns, and was
+    /// interrupted before its answer was stored. Some or all of its turns have taken effect. It never
+    /// runs again for this key.
+    #[error(
+        "the call with this key was interrupted after it had begun, and isn't run again; check the bird's state"
+    )]
+    Unfinished,
+    /// The [key](crate::Outgoing::once) is empty or has more than 255 bytes. Nothing was sent.
+    #[error("a key has 1 to 255 bytes")]
+    BadKey,
 }
 
 impl CallError {
@@ -424,6 +440,9 @@ impl CallError {
             Self::OldNests => "old_nests",
             Self::NoEligibleNest => "no_eligible_nest",
             Self::NotStored { .. } => "not_stored",
+            Self::KeyReused => "key_reused",
+            Self::Unfinished => "unfinished",
+            Self::BadKey => "bad_key",
         }
     }
 
@@ -449,6 +468,9 @@ impl CallError {
             Self::NoQuorum => 15,
             Self::NoEligibleNest => 16,
             Self::NotStored { .. } => 17,
+            Self::KeyReused => 18,
+            Self::Unfinished => 19,
+            Self::BadKey => 20,
         }
     }
 
@@ -486,9 +508,34 @@ impl CallError {
             15 => Self::NoQuorum,
             16 => Self::NoEligibleNest,
             17 => Self::NotStored { reason: text.into() },
+            18 => Self::KeyReused,
+            19 => Self::Unfinished,
+            20 => Self::BadKey,
             _ => Self::OutcomeUnknown,
         }
     }
+}
+
+/// Why [`Stored::send`](crate::Stored::send) has refused a message. Nothing has changed.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[non_exhaustive]
+pub enum OutboxError {
+    /// The outbox holds 1,024 messages or 256 KiB for this receiver. It has room for others.
+    #[error(
+        "the outbox is full for the bird {0}, which is slow or can't be reached; try again later"
+    )]
+    FullFor(BirdName),
+    /// The outbox holds 4,096 messages or 1 MiB.
+    #[error("the outbox is full; try again when its messages are delivered")]
+    Full,
+    /// The message can't be encoded and read back, or has more than 64 KiB.
+    #[error("the message can't be stored: {}", Shown(.0))]
+    NotEncodable(String),
+    /// The sender doesn't accept [`Undelivered`](crate::Undelivered) with this type of message.
+    #[error(
+        "the message couldn't return to this bird; implement `Handler<Undelivered<{0}>>`, and add that message to the list in `bird!`"
+    )]
+    NoReturnHandler(&'static str),
 }
 
 /// Why a checkpoint failed. After any of these errors, the bird's new state has no confirmed copy
@@ -620,7 +667,7 @@ mod tests {
     #[test]
     fn every_error_crosses_the_wire_unchanged() {
         let texts = ["", "why"];
-        for (code, text) in (1..=17).flat_map(|code| texts.map(|text| (code, text))) {
+        for (code, text) in (1..=20).flat_map(|code| texts.map(|text| (code, text))) {
             let error = CallError::from_code(code, text);
             assert_eq!(error.code(), code);
             assert_eq!(CallError::from_code(code, error.text()), error);

@@ -158,10 +158,11 @@ pub use crate::api::reminders::{Remind, Reminders};
 pub use crate::api::request::{Request, ReviveAll, Start, StartOrGet, StopMany};
 pub use crate::bird::by_id::{AsId, ById};
 pub use crate::bird::{
-    Awake, Bird, Checkpoints, Chirp, FenceHandle, Gone, HatchWhy, Hatching, Hears, KeepAwake,
-    Migrate, OldState, OnDemand, SnapshotError, Standby, Stored, Wire,
+    Awake, Bird, Checkpoints, Chirp, Durable, FenceHandle, Gone, HatchWhy, Hatching, Hears,
+    KeepAwake, Migrate, OldState, OnDemand, SnapshotError, Standby, Stored, StoredMap, Wire,
 };
 pub use crate::calls::bird_ref::BirdRef;
+pub use crate::calls::durable_call::DurableCall;
 pub use crate::calls::recipient::{BirdRecipient, RecipientRequest};
 pub use crate::calls::request::{Outgoing, Reply};
 pub use crate::calls::router::{Call, Cast, Router};
@@ -170,8 +171,9 @@ pub use crate::control::leave::Departure;
 pub use crate::delivery::due::{Due, Retry};
 pub use crate::delivery::ending::Ending;
 pub use crate::delivery::reminders::Reminder;
+pub use crate::delivery::undelivered::Undelivered;
 pub use crate::durable::reminders::Schedule;
-pub use crate::error::{CallError, CheckpointError, RequestError, StartError};
+pub use crate::error::{CallError, CheckpointError, OutboxError, RequestError, StartError};
 pub use crate::flock::Flock;
 pub use crate::monitor::health::{Health, Problem};
 #[cfg(feature = "tls")]

@@ -24,7 +24,7 @@
 //!
 //! - `stored_bird`: loads the row before each instance, and waits for the last commit after it.
 //! - `admission`: decides when the bird may take its next message.
-//! - `alarm`: fires the bird's reminders.
+//! - `alarm`: fires the bird's reminders. `postman`: delivers its outbox.
 
 mod admission;
 mod alarm;
@@ -40,6 +40,7 @@ mod idle_timer;
 mod instance;
 mod instance_ends;
 mod last_turn;
+mod postman;
 mod pump;
 mod restart_limit;
 mod saving;

@@ -8,7 +8,7 @@ use std::fmt;
 use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicI64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 use std::time::{Duration, Instant};
 
 use flock_proto::{Features, NestState};
@@ -126,6 +126,7 @@ pub struct TestFlock {
     nests: Vec<Option<Flock>>,
     describe: Describe,
     store: MemoryStore,
+    delivers_twice: Arc<AtomicBool>,
 }
 
 impl TestFlock {
@@ -141,8 +142,13 @@ impl TestFlock {
         describe: impl Fn(Builder) -> Builder + Send + Sync + 'static,
     ) -> Self {
         let describe = Box::new(describe);
-        let mut flock =
-            Self { flock: "test".into(), nests: Vec::new(), describe, store: MemoryStore::new() };
+        let mut flock = Self {
+            flock: "test".into(),
+            nests: Vec::new(),
+            describe,
+            store: MemoryStore::new(),
+            delivers_twice: Arc::default(),
+        };
         for i in 0..nests {
             flock.start_nest(&format!("nest-{i}")).await;
         }
@@ -179,6 +185,7 @@ impl TestFlock {
         let wait = if seeds.is_empty() { Duration::from_millis(20) } else { PATIENCE };
         let mut builder = Flock::builder(&self.flock).name(name).seeds(seeds).form_after(wait);
         builder.settings.encodes_all = true;
+        builder.settings.delivers_twice = self.delivers_twice.clone();
         // The nests of a test then enter the ring in one change, which is faster.
         builder.settings.settle_timeout = Duration::ZERO;
         let builder = (self.describe)(builder).default_store(self.store.clone());
@@ -194,6 +201,13 @@ impl TestFlock {
     /// the answer to a commit.
     pub const fn store(&self) -> &MemoryStore {
         &self.store
+    }
+
+    /// While `twice` is true, each [keyed call](crate::Outgoing::once) and each message from an
+    /// [outbox](crate::Stored::send) is sent again after it has succeeded, as if its answer had been
+    /// lost. A keyed call returns the second answer, which comes from the store.
+    pub fn deliver_twice(&self, twice: bool) {
+        self.delivers_twice.store(twice, Ordering::Relaxed);
     }
 
     /// Kills all nests at once, and starts them again with their names and numbers. Only what is in

@@ -141,7 +141,7 @@ impl Reminders {
         if let Some(key) = changed.filter(|key| all.iter().any(|it| it.name == key.as_str())) {
             self.ask_core(ReminderWish::Cancel { key }).await?;
         }
-        all.extend(stored.all().iter().map(Reminder::of_stored));
+        all.extend(stored.own().map(Reminder::of_stored));
         all.sort_by_key(|reminder| reminder.due);
         Ok(all)
     }

@@ -21,8 +21,9 @@ use crate::delivery::pending_calls::Completion;
 use crate::delivery::reminders_in_progress::is_reminder;
 use crate::delivery::reply::{AnswerTo, Caller};
 use crate::delivery::stored_names::{CHECK, WAKE};
+use crate::delivery::terms::TERMS;
 use crate::delivery::unanswered_calls::LazyInFlight;
-use crate::delivery::{DataPlane, gated_answers};
+use crate::delivery::{DataPlane, claims, gated_answers};
 use crate::durable::firing::{Failure, Outcome};
 use crate::error::CallError;
 use crate::runtime::activity;
@@ -130,15 +131,43 @@ pub(crate) fn run<B: Bird>(
                 let actual = Some(B::SPECIES.into());
                 return call.reply.fail(CallError::WrongSpecies { actual });
             }
-            let message = match call.info.message {
-                WAKE | CHECK if B::DURABLE => const { MessageId::of("flock.chirp") },
-                message => message,
-            };
-            match B::HANDLERS.iter().find(|handler| handler.id == message) {
-                Some(handler) => (handler.run)(bird, ctx, in_flight, call),
-                None => call.reply.fail(CallError::NotHeard),
+            match call.info.message {
+                TERMS if B::DURABLE => run_on_terms(call, bird, ctx, in_flight),
+                WAKE | CHECK if B::DURABLE => {
+                    run_encoded(const { MessageId::of("flock.chirp") }, call, bird, ctx, in_flight);
+                }
+                message => run_encoded(message, call, bird, ctx, in_flight),
             }
         }
+    }
+}
+
+#[inline(always)]
+fn run_encoded<B: Bird>(
+    message: MessageId,
+    call: Box<EncodedCall>,
+    bird: &mut B,
+    ctx: &mut Context<B>,
+    in_flight: &LazyInFlight,
+) {
+    match B::HANDLERS.iter().find(|handler| handler.id == message) {
+        Some(handler) => (handler.run)(bird, ctx, in_flight, call),
+        None => call.reply.fail(CallError::NotHeard),
+    }
+}
+
+#[inline(never)]
+fn run_on_terms<B: Bird>(
+    call: Box<EncodedCall>,
+    bird: &mut B,
+    ctx: &mut Context<B>,
+    lazy: &LazyInFlight,
+) {
+    let in_flight = lazy.get_or_init(Rc::default);
+    let Some(turns) = &in_flight.turns else { return call.reply.fail(CallError::NotHeard) };
+    if let Some(claims::Unwrapped { call, is_excused }) = claims::unwrap(call, turns) {
+        let _excuse = is_excused.then(|| in_flight.reminders.begin());
+        run_encoded(call.info.message, call, bird, ctx, lazy);
     }
 }
 
@@ -199,7 +228,12 @@ fn handle<B: Hears<M>, M: Wire>(
     let mut response = Some(activity::handling(B::ID, || B::handle(bird, message, ctx)));
     if let Some(answer) = ready_answer::<M, _>(&mut response) {
         return match turns {
-            Some(turns) if !turns.is_quiet() || !turns.is_committed() || ctx.state().stopping() => {
+            Some(turns)
+                if !turns.is_quiet()
+                    || !turns.is_committed()
+                    || ctx.state().stopping()
+                    || answer_to.has_claim() =>
+            {
                 finish(ctx, answer_to, Ok(answer));
             }
             _ => {

@@ -64,15 +64,16 @@ use crate::error::{CallError, RequestError};
 /// undoes the turn; returning an error doesn't.
 ///
 /// Only the answers to calls wait for the commit. Whatever else the bird does, such as a call to
-/// another bird or an HTTP request, happens at once: see [`committed`](Self::committed).
+/// another bird or an HTTP request, happens at once: see [`send`](Self::send) and
+/// [`committed`](Self::committed).
 ///
 /// The whole state is encoded after each turn that writes. If it can't be encoded and read back, or
 /// is larger than [`snapshot_bytes`](crate::Builder::snapshot_bytes) (1 MiB), the turn is undone,
 /// and its call fails with [`CallError::NotEncodable`].
 pub struct Stored<T> {
     value: Rc<RefCell<T>>,
-    turns: Rc<Turns>,
-    entry: Arc<Entry>,
+    pub(crate) turns: Rc<Turns>,
+    pub(crate) entry: Arc<Entry>,
 }
 
 /// A stored state that has a lower version than the bird's code: see [`Hatching::state_with`].
@@ -122,10 +123,7 @@ impl Hatching {
     where
         T: Serialize + DeserializeOwned + 'static,
     {
-        let gate = self.gate.as_ref().context(
-            "the species isn't durable; declare it with `bird!(… as \"…\", durable { … })`",
-        )?;
-        let turns = Turns::of_hatch(gate).context("the state is available only within `hatch`")?;
+        let turns = self.turns()?;
         let twice = |()| anyhow!("a bird has one state; put everything into one struct");
         let plane = self.entry.home.clone();
         let limit = plane.settings.snapshot_bytes;
@@ -149,6 +147,13 @@ impl Hatching {
         turns
             .set_state(version, Box::new(move || Some(encode(&*shared.try_borrow().ok()?, limit))));
         Ok(Stored { value, turns, entry: self.entry.clone() })
+    }
+
+    pub(super) fn turns(&self) -> anyhow::Result<Rc<Turns>> {
+        let gate = self.gate.as_ref().context(
+            "the species isn't durable; declare it with `bird!(… as \"…\", durable { … })`",
+        )?;
+        Turns::of_hatch(gate).context("the state is available only within `hatch`")
     }
 }
 
@@ -255,11 +260,11 @@ impl<T> Stored<T> {
 
     /// Returns the bird's reminders, the earliest first.
     pub fn reminders(&self) -> Vec<Reminder> {
-        self.turns.reminders(|list| list.all().iter().map(Reminder::of_stored).collect())
+        self.turns.reminders(|list| list.own().map(Reminder::of_stored).collect())
     }
 
-    /// Erases the bird's state, arguments and reminders, and ends the bird after this turn. Its name
-    /// becomes free.
+    /// Erases the bird's state, map, arguments and reminders, and ends the bird after this turn. Its
+    /// name becomes free. The messages in its outbox are still delivered.
     ///
     /// `ctx.stop()` also ends the bird, but keeps its state for the next bird of this name.
     pub fn delete(&mut self) {

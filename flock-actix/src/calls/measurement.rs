@@ -41,7 +41,13 @@ impl Measurement {
     }
 }
 
-/// Records a failed call. Uses the hash ring to label the call as local or remote.
+/// Labels a call as local or remote by the hash ring.
+pub(super) fn route_of(plane: &DataPlane, to: &Target) -> CallRoute {
+    let is_remote = plane.view().owner(to.hash()).is_some_and(|owner| owner != plane.me());
+    if is_remote { CallRoute::Remote } else { CallRoute::Local }
+}
+
+/// Records a failed call.
 #[cold]
 pub(super) fn failed(
     to: &Target,
@@ -50,8 +56,7 @@ pub(super) fn failed(
     measurement: Option<Box<Measurement>>,
 ) {
     let Some(plane) = to.home() else { return };
-    let is_remote = plane.view().owner(to.hash()).is_some_and(|owner| owner != plane.me());
-    let route = if is_remote { CallRoute::Remote } else { CallRoute::Local };
+    let route = route_of(plane, to);
     plane.stats.count_failure(id, route, outcome);
     if let Some(measurement) = measurement {
         measurement.finish(plane, id, route, Some(outcome));

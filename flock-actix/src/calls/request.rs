@@ -13,8 +13,8 @@ use flock_proto::{Hlc, Needs};
 use tokio::time::timeout;
 
 use crate::bird::message_handler::typed;
+use crate::bird::{Bird, Hears, Wire};
 use crate::bird::{Chirp, KeepAwake};
-use crate::bird::{Hears, Wire};
 use crate::calls::bird_ref::BirdRef;
 use crate::calls::measurement::{self, Measurement};
 use crate::delivery::DataPlane;
@@ -137,14 +137,14 @@ impl<B> BirdRef<B> {
 
 /// A call that hasn't been sent yet, made by [`BirdRef::send`]. Set its options, then await it.
 #[must_use = "a call is made when it is awaited"]
-pub struct Outgoing<B, M: Wire>(Deferred<Unsent<B, M>, M::Result>);
+pub struct Outgoing<B, M: Wire>(pub(super) Deferred<Unsent<B, M>, M::Result>);
 
 pub(super) struct Unsent<B, M> {
-    to: BirdRef<B>,
-    message: M,
-    deadline: Option<Duration>,
+    pub(super) to: BirdRef<B>,
+    pub(super) message: M,
+    pub(super) deadline: Option<Duration>,
     /// Whether to wait while there is no room for the message.
-    wait: bool,
+    pub(super) wait: bool,
 }
 
 impl<B, M: Wire> Outgoing<B, M> {
@@ -303,14 +303,8 @@ impl<B: Hears<M>, M: Wire> Unsent<B, M> {
             completion,
             id: info.id,
             room,
-            callee: &const {
-                CalledSpecies {
-                    id: SpeciesId::of(B::SPECIES),
-                    name: B::SPECIES,
-                    labels: B::NEST_LABELS,
-                    on_demand: B::DEMAND.is_some() || B::DURABLE,
-                }
-            },
+            callee: &const { CalledSpecies::of::<B>() },
+            route: CallRoute::Remote,
             measurement,
             #[cfg(feature = "testing")]
             as_sent: |plane, answer| as_sent::<B, _>(plane, answer),
@@ -346,7 +340,7 @@ fn envelope<B: Hears<M>, M: Wire>(
 /// Round-trips a local message or answer through the codec. `TestFlock` enables this so that even
 /// single-nest tests catch values that can't be sent to another nest.
 #[cfg(feature = "testing")]
-fn as_sent<B: crate::Bird, T: serde::Serialize + serde::de::DeserializeOwned>(
+fn as_sent<B: Bird, T: serde::Serialize + serde::de::DeserializeOwned>(
     plane: &Arc<DataPlane>,
     value: T,
 ) -> Result<T, CallError> {
@@ -364,17 +358,26 @@ pub struct Reply<R> {
     completion: Arc<Completion<R>>,
     callee: &'static CalledSpecies,
     id: CallId,
+    /// How the call counts if its answer arrives encoded.
+    route: CallRoute,
     room: Option<Room>,
     measurement: Option<Box<Measurement>>,
     #[cfg(feature = "testing")]
     as_sent: fn(&Arc<DataPlane>, R) -> Result<R, CallError>,
 }
 
-struct CalledSpecies {
-    id: SpeciesId,
+pub(super) struct CalledSpecies {
+    pub(super) id: SpeciesId,
     name: &'static str,
     labels: &'static [&'static str],
     on_demand: bool,
+}
+
+impl CalledSpecies {
+    pub(super) const fn of<B: Bird>() -> Self {
+        let on_demand = B::DEMAND.is_some() || B::DURABLE;
+        Self { id: SpeciesId::of(B::SPECIES), name: B::SPECIES, labels: B::NEST_LABELS, on_demand }
+    }
 }
 
 /// Refines a `NoSuchBird` error for an `OnDemand` species: finds out why the bird wasn't started.
@@ -398,8 +401,57 @@ impl<R> Reply<R> {
             completion: Completion::failed(error),
             id: CallId::default(),
             callee: &CalledSpecies { id: SpeciesId(0), name: "", labels: &[], on_demand: false },
+            route: CallRoute::Remote,
             room: None,
             measurement: None,
+            #[cfg(feature = "testing")]
+            as_sent: |_, answer| Ok(answer),
+        }
+    }
+}
+
+/// An attempt at a call whose message is already encoded.
+pub(super) struct Attempt<'a> {
+    pub(super) to: &'a Target,
+    pub(super) callee: &'static CalledSpecies,
+    /// The wire name of the message, for traces.
+    pub(super) name: &'static str,
+    pub(super) info: CallInfo,
+    pub(super) body: &'a [u8],
+    pub(super) within: Duration,
+    pub(super) wait: bool,
+}
+
+impl<R: serde::de::DeserializeOwned + Send + 'static> Reply<R> {
+    pub(super) fn of_attempt(plane: &Arc<DataPlane>, attempt: Attempt<'_>) -> Self {
+        let Attempt { to, callee, name, mut info, body, within, wait } = attempt;
+        let Some(completion) = plane.pending_calls().add(&mut info, within, None, None) else {
+            measurement::rejected(to);
+            return Self::failed(CallError::Overloaded);
+        };
+        let span = spans::are_on().then(|| spans::call(to.name(), callee.name, name));
+        let measurement = (span.is_some() || info.weight > 0)
+            .then(|| Measurement::begin(plane, info.weight, span.clone()));
+        let envelope = plane.own_envelope(to.name().as_str(), &info, body, within);
+        let envelope =
+            envelope.map(|it| span.map(Parent::Local).into_iter().fold(it, Envelope::traced));
+        let room = match envelope.and_then(|it| to.dispatch(plane, it).err()) {
+            Some(no_room) if wait => {
+                Some(Box::pin(wait_for_room(plane.clone(), to.name().clone(), no_room)) as Room)
+            }
+            no_room => {
+                no_room.into_iter().for_each(|it| plane.lose(it.envelope));
+                None
+            }
+        };
+        Self {
+            to: Some(to.clone()),
+            completion,
+            callee,
+            id: info.id,
+            route: measurement::route_of(plane, to),
+            room,
+            measurement,
             #[cfg(feature = "testing")]
             as_sent: |_, answer| Ok(answer),
         }
@@ -425,7 +477,7 @@ impl<R> Future for Reply<R> {
         // Find out whether the call was local or remote. A reply from another nest has already
         // removed the call from `pending_calls`. So if the call is still there, it was completed
         // locally and must be removed now.
-        let mut route = CallRoute::Remote;
+        let mut route = self.route;
         if self.completion.is_pending_call() {
             route = CallRoute::Local;
             plane.pending_calls().remove(self.id);

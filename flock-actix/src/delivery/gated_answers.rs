@@ -15,6 +15,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use tokio::sync::{Notify, oneshot};
 
+use crate::delivery::claims::Claimed;
 use crate::delivery::reply::AnswerTo;
 use crate::delivery::unanswered_calls::InFlight;
 use crate::durable::turns::Turns;
@@ -26,9 +27,12 @@ use crate::error::CallError;
 pub(crate) fn finish<R: Serialize + DeserializeOwned + Send + 'static>(
     (turns, since): (&Turns, u64),
     is_stopping: bool,
-    answer_to: AnswerTo<R>,
+    mut answer_to: AnswerTo<R>,
     outcome: Result<R, CallError>,
 ) {
+    if let Some((claim, reply)) = answer_to.take_claim() {
+        return Claimed { claim, reply, since }.finish(turns, outcome);
+    }
     match turns.end_turn_of_call().and(outcome) {
         Ok(answer) if is_stopping => hold(turns, since, answer_to, answer),
         outcome => pass(turns, since, answer_to, outcome),
@@ -64,20 +68,26 @@ fn pass<R: Serialize + DeserializeOwned + Send + 'static>(
 pub(crate) fn follow<R: Serialize + DeserializeOwned + Send + 'static>(
     (in_flight, turns): (&Rc<InFlight>, &Rc<Turns>),
     (message, since): (MessageId, u64),
-    (mut answer, answer_to): (oneshot::Receiver<R>, AnswerTo<R>),
+    (mut answer, mut answer_to): (oneshot::Receiver<R>, AnswerTo<R>),
     saw_undone: Option<Rc<Cell<bool>>>,
     span: Option<tracing::Span>,
 ) {
+    let claimed = answer_to.take_claim().map(|(claim, reply)| Claimed { claim, reply, since });
+    let claimed = claimed.and_then(|claimed| claimed.begin(turns));
     if let Err(error) = turns.end_turn_of_call() {
         return answer_to.finish(Err(error));
     }
+    let pass = move |turns: &Turns, outcome| match claimed {
+        Some(claimed) => claimed.finish(turns, outcome),
+        None => pass(turns, since, answer_to, outcome),
+    };
     let news = Arc::new(News::default());
     let appearance = TurnWaker::new(turns, &Waker::from(news.clone()));
     // `unconstrained` makes the poll register the waker even if the task has used up its budget.
     let waker = Waker::from(appearance.clone());
     let mut unconstrained = tokio::task::unconstrained(&mut answer);
     if let Poll::Ready(sent) = Pin::new(&mut unconstrained).poll(&mut Context::from_waker(&waker)) {
-        return pass(turns, since, answer_to, sent.map_err(|_| CallError::Interrupted));
+        return pass(turns, sent.map_err(|_| CallError::Interrupted));
     }
     let (flight, turns) = (in_flight.begin_call(message), turns.clone());
     actix_rt::spawn(async move {
@@ -92,7 +102,7 @@ pub(crate) fn follow<R: Serialize + DeserializeOwned + Send + 'static>(
                 || saw_undone.is_some_and(|it| it.get());
             if is_undone { Err(turns.undone(since)) } else { Ok(answer) }
         });
-        pass(&turns, since, answer_to, outcome);
+        pass(&turns, outcome);
         turns.publish();
     });
 }

@@ -114,7 +114,7 @@ impl Inbox {
         rest.envelopes.remove(at).inspect(|envelope| rest.bytes -= envelope.bytes())
     }
 
-    fn iter(&self) -> impl Iterator<Item = &Envelope> {
+    pub(crate) fn iter(&self) -> impl Iterator<Item = &Envelope> {
         self.first.iter().chain(self.rest.iter().flat_map(|rest| &rest.envelopes))
     }
 

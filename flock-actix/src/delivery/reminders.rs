@@ -1,6 +1,5 @@
 //! Delivers reminders to birds, as calls from their own nest.
 
-use std::future::poll_fn;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
@@ -111,22 +110,5 @@ impl DataPlane {
     ) -> Result<R, CallError> {
         let info = CallInfo::new(self.me(), entry.species, message);
         self.call_encoded(entry.bird.as_str(), info, body, HANDLE_WITHIN).await
-    }
-
-    /// Calls a bird from this nest with a message that is already encoded.
-    pub(super) async fn call_encoded<R: DeserializeOwned + Send + 'static>(
-        self: &Arc<Self>,
-        name: &str,
-        mut info: CallInfo,
-        body: &[u8],
-        within: Duration,
-    ) -> Result<R, CallError> {
-        let answer =
-            self.pending.add(&mut info, within, None, None).ok_or(CallError::Overloaded)?;
-        let head = self.head(&info, name, self.me(), self.view.load().fingerprint(), within);
-        if let Some(envelope) = self.envelope(None, &head, body) {
-            self.dispatch_or_fail(name, envelope);
-        }
-        poll_fn(|cx| answer.poll(cx)).await
     }
 }

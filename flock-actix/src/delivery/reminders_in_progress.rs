@@ -1,4 +1,5 @@
-//! Tells whether a crash has interrupted the handler of a reminder.
+//! Tells whether a crash has interrupted the handler of a reminder, or of another message that Flock
+//! itself repeats.
 
 use std::any::TypeId;
 use std::cell::{Cell, OnceCell};

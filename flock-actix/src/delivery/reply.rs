@@ -8,6 +8,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use bytes::Bytes;
 use flock_proto::{CallId, DataFrame, NestId, ReplyHead, Step, Time, Via, pass_on};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -40,6 +41,20 @@ impl<R: Serialize + DeserializeOwned> AnswerTo<R> {
             Self::Caller(caller) => caller.0.is_some(),
             Self::Nest(reply, _) => reply.armed,
         }
+    }
+
+    /// If the message has made a claim, returns that, and takes over the duty to answer.
+    #[inline]
+    pub(super) fn take_claim(&mut self) -> Option<(Claim, ReplyTo)> {
+        let Self::Nest(reply, _) = self else { return None };
+        let (claim, armed) = (reply.claim.take()?, std::mem::take(&mut reply.armed));
+        let (plane, link) = (reply.plane.clone(), reply.link.clone());
+        Some((*claim, ReplyTo { plane, link, armed, claim: None, ..*reply }))
+    }
+
+    #[inline]
+    pub(crate) const fn has_claim(&self) -> bool {
+        matches!(self, Self::Nest(ReplyTo { claim: Some(_), .. }, _))
     }
 
     pub(crate) fn finish(self, outcome: Result<R, CallError>) {
@@ -89,9 +104,21 @@ pub(crate) struct ReplyTo {
     pub(crate) alone: bool,
     /// Whether a reply must still be sent. Never set for a cast.
     pub(crate) armed: bool,
+    pub(crate) claim: Option<Box<Claim>>,
+}
+
+/// The receipt that the handler of a keyed call or of a letter must leave. See `claims`.
+pub(crate) enum Claim {
+    Call { key: Bytes, digest: u64 },
+    Letter { key: Bytes, number: u64 },
 }
 
 impl ReplyTo {
+    /// Sends an answer that is already encoded, or an error.
+    pub(super) fn send(mut self, outcome: Result<Bytes, CallError>) {
+        self.put(outcome.as_deref().map_err(Clone::clone));
+    }
+
     /// Sends an error in place of an answer.
     pub(crate) fn fail(mut self, error: CallError) {
         self.put(Err(error));

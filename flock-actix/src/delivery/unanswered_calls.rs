@@ -99,11 +99,11 @@ impl InFlight {
         self.open.count()
     }
 
-    /// Whether a call is in progress, or something still has to be merged or committed.
+    /// Whether a call is in progress, or something still has to be merged, committed or delivered.
     pub(crate) fn has_work(&self) -> bool {
         self.calls() > 0
             || !self.merges.borrow().is_empty()
-            || self.turns.as_ref().is_some_and(|turns| !turns.is_committed())
+            || self.turns.as_ref().is_some_and(|turns| !turns.is_committed() || turns.has_post())
     }
 
     /// Whether the process was frozen since the instance began to hatch.

@@ -18,7 +18,7 @@ use crate::store::{StoreError, StoreErrorKind, Write};
 
 const MAX_ROWS: usize = 256;
 
-/// A batch takes no further row once its records have this size.
+/// A batch takes no further row once its records and changes have this size.
 const MAX_BYTES: usize = 4 << 20;
 
 /// The pause after a failed commit. It doubles with each further failure, up to [`LAST_PAUSE`].
@@ -141,7 +141,7 @@ impl Committer {
                 if bytes >= MAX_BYTES || !names.insert(gate.name().clone()) {
                     later.push(gate);
                 } else if let Some(write) = gate.begin_commit() {
-                    bytes += write.row.record.len();
+                    bytes += write.row.record.len() + write.changes.weight();
                     batch.writes.push(write);
                     batch.gates.0.push(gate);
                 }

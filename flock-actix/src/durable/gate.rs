@@ -11,22 +11,25 @@ use std::sync::{Arc, Mutex};
 use std::task::Waker;
 use std::time::Duration;
 
-use bytes::Bytes;
 use flock_proto::{BirdName, Time};
 use tokio::sync::oneshot;
 
-use crate::durable::record::Record;
-use crate::durable::reminders::{ReminderList, Wish};
+use crate::durable::reminders::Wish;
 use crate::durable::storage::Storage;
+use crate::durable::version::Version;
 use crate::error::CallError;
 use crate::runtime::lock;
 use crate::runtime::panics::caught;
-use crate::store::{MARKER_LIFE, Row, Status, StoreError, StoreErrorKind, Write};
+use crate::store::{MARKER_LIFE, Row, StoreError, StoreErrorKind, Write};
 
 /// A bird takes no further message while it holds this many answers, or once a change has waited
 /// this long for its commit.
 const MAX_HELD: usize = 1024;
 const MAX_LAG: Duration = Duration::from_secs(1);
+
+/// Nor does it take one while changes of this [weight](crate::store::Changes::weight) wait for their
+/// commit to begin.
+pub(super) const MAX_WEIGHT: usize = 4 << 20;
 
 pub(crate) struct Gate {
     storage: Arc<Storage>,
@@ -60,14 +63,6 @@ struct State {
     is_stalled: bool,
 }
 
-/// The bird as a turn has left it.
-pub(crate) struct Version {
-    number: u64,
-    status: Status,
-    /// `None` in a deletion marker.
-    record: Option<Record>,
-}
-
 /// A commit that the store hasn't accepted yet.
 struct Flight {
     number: u64,
@@ -88,21 +83,6 @@ pub(crate) struct Held {
     pub(crate) needs: u64,
     /// Sends the answer, or the error in its place.
     pub(crate) release: Box<dyn FnOnce(Result<(), CallError>) + Send>,
-}
-
-impl Version {
-    pub(super) const fn live(number: u64, record: Record) -> Self {
-        Self { number, status: Status::Live, record: Some(record) }
-    }
-
-    pub(super) fn stopped(number: u64, record: Record) -> Self {
-        let record = Record { reminders: ReminderList::default(), ..record };
-        Self { number, status: Status::Stopped, record: Some(record) }
-    }
-
-    pub(super) const fn deleted(number: u64) -> Self {
-        Self { number, status: Status::Deleted, record: None }
-    }
 }
 
 impl Gate {
@@ -137,6 +117,11 @@ impl Gate {
         self.committed.load(Ordering::Acquire)
     }
 
+    /// Tells this instance from the others on the nest.
+    pub(super) const fn id(&self) -> i64 {
+        self.stamps
+    }
+
     fn stamp_of(&self, version: u64) -> Option<i64> {
         if version == 0 { self.loaded } else { Some(self.stamps.wrapping_add_unsigned(version)) }
     }
@@ -161,8 +146,10 @@ impl Gate {
         let mut state = lock(&self.state);
         state.held.extend(answers);
         if let Some(version) = version.filter(|_| state.closed.is_none()) {
-            let since = state.next.take().map_or_else(|| self.storage.now(), |(_, since)| since);
-            state.next = Some((version, since));
+            state.next = Some(match state.next.take() {
+                Some((earlier, since)) => (version.replacing(earlier), since),
+                None => (version, self.storage.now()),
+            });
         }
         self.advance(state);
     }
@@ -184,6 +171,7 @@ impl Gate {
         let flight = state.flight.as_ref().map(|flight| flight.since);
         let oldest = flight.or(state.next.as_ref().map(|(_, since)| *since));
         state.is_stalled = state.held.len() >= MAX_HELD
+            || state.next.as_ref().is_some_and(|(version, _)| version.weight >= MAX_WEIGHT)
             || oldest.is_some_and(|since| self.storage.now().since(since) >= MAX_LAG);
         state.is_stalled
     }
@@ -229,13 +217,13 @@ impl Gate {
             return None;
         }
         if state.flight.is_none() {
-            let (Version { number, status, record }, since) = state.next.take()?;
+            let (version, since) = state.next.take()?;
+            let ((wake_at, record), number) = (version.columns(), version.number);
             let (name, species, stamp) =
                 (self.name.clone(), state.species.clone(), self.stamp_of(number)?);
-            let wake_at = record.as_ref().and_then(|record| record.reminders.wake_at());
-            let record = record.as_ref().map_or_else(Bytes::new, Record::encode);
-            let row = Row::new(name, species, stamp, status, wake_at, record);
-            let write = Write::new(self.stamp_of(self.last_committed()), row);
+            let row = Row::new(name, species, stamp, version.status, wake_at, record);
+            let seen = self.stamp_of(self.last_committed());
+            let write = Write { seen, row, changes: version.changes };
             let (may_have_landed, is_in_doubt) = (false, false);
             state.flight = Some(Flight { number, write, since, may_have_landed, is_in_doubt });
         }

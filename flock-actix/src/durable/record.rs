@@ -3,11 +3,13 @@
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
+use crate::durable::outbox::Outbox;
 use crate::durable::reminders::ReminderList;
+use crate::store::Status;
 
-/// The first byte of a record. A build refuses a greater one, because it would drop the fields that
-/// it doesn't know when it writes the record back.
-const FORMAT: u8 = 1;
+/// The greatest first byte of a record. A build refuses a greater one, because it would drop the
+/// fields that it doesn't know when it writes the record back.
+const FORMAT: u8 = 2;
 
 /// All that the store keeps about a bird, apart from the columns of its row.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -20,6 +22,12 @@ pub(crate) struct Record {
     pub(crate) reminders: ReminderList,
     /// `None` if the bird has never asked for its state.
     pub(crate) state: Option<State>,
+    /// `None` if the bird has never sent a letter.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) outbox: Option<Box<Outbox>>,
+    /// Whether the entries in the store are this bird's map.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) has_map: bool,
 }
 
 /// Tells a bird from earlier and later birds of the same name.
@@ -46,25 +54,53 @@ impl State {
 }
 
 impl Record {
+    /// The record of a new bird.
+    pub(crate) fn new(birth: Birth, args: Bytes, labels: Vec<String>) -> Self {
+        let reminders = ReminderList::default();
+        Self { birth, args, labels, reminders, state: None, outbox: None, has_map: false }
+    }
+
+    /// What a stopped bird keeps.
+    pub(super) fn stopped(self) -> Self {
+        Self { reminders: self.reminders.only_returns(), ..self }
+    }
+
+    /// What a deletion marker keeps: the letters that are still on their way.
+    pub(super) fn deleted(self) -> Option<Self> {
+        let outbox = self.outbox.filter(|it| !it.is_empty())?.without_sender();
+        Some(Self { outbox: Some(outbox), ..Self::new(self.birth, Bytes::new(), Vec::new()) })
+    }
+
+    pub(super) fn wake_at(&self, status: Status) -> Option<i64> {
+        let reminder = self.reminders.wake_at().filter(|_| status == Status::Live);
+        reminder.into_iter().chain(self.outbox.as_ref().and_then(|it| it.wake_at())).min()
+    }
+
     pub(crate) fn encode(&self) -> Bytes {
         let state = self.state.as_ref().map_or(0, |state| state.value.len());
         let mut bytes = Vec::with_capacity(state + self.args.len() + 128);
-        bytes.push(FORMAT);
+        // The lowest format that has all these fields, so that older builds can run other birds.
+        bytes.push(if self.outbox.is_some() || self.has_map { FORMAT } else { 1 });
         rmp_serde::encode::write_named(&mut bytes, self)
             .expect("a record has only numbers, texts and lists, and a `Vec` takes all bytes");
         bytes.into()
     }
 
+    /// Whether an encoded record has a map.
+    pub(crate) fn has_map(bytes: &[u8]) -> bool {
+        bytes.first() == Some(&FORMAT) && Self::decode(bytes).is_ok_and(|record| record.has_map)
+    }
+
     /// Decodes a record. The error says what to do.
     pub(crate) fn decode(bytes: &[u8]) -> Result<Self, String> {
         let why = match bytes {
-            [FORMAT, rest @ ..] => match rmp_serde::from_slice(rest) {
+            [1..=FORMAT, rest @ ..] => match rmp_serde::from_slice(rest) {
                 Ok(record) => return Ok(record),
                 Err(error) => error.to_string(),
             },
             [format, ..] if *format > FORMAT => {
                 return Err(format!(
-                    "its row has format {format}, but this build reads only format {FORMAT}; \
+                    "its row has format {format}, but this build reads only up to {FORMAT}; \
                      upgrade Flock on this nest"
                 ));
             }
@@ -83,15 +119,23 @@ mod tests {
     fn record() -> Record {
         let state = Some(State { version: 3, value: Bytes::from_static(&[7]) });
         let (args, labels) = (Bytes::from_static(&[0xc0]), vec!["gpu".into()]);
-        Record { birth: Birth::Start(9), args, labels, reminders: ReminderList::default(), state }
+        Record { state, ..Record::new(Birth::Start(9), args, labels) }
     }
 
     #[test]
     fn a_record_of_a_later_format_is_refused_by_name() {
         let mut bytes = record().encode().to_vec();
         assert_eq!(Record::decode(&bytes), Ok(record()));
-        bytes[0] += 1;
-        assert!(Record::decode(&bytes).is_err_and(|why| why.contains("has format 2")));
+        bytes[0] = FORMAT + 1;
+        assert!(Record::decode(&bytes).is_err_and(|why| why.contains("has format 3")));
+    }
+
+    #[test]
+    fn only_a_record_with_a_map_or_an_outbox_has_format_2() {
+        let outbox = Some(Outbox::new(7));
+        let records =
+            [record(), Record { has_map: true, ..record() }, Record { outbox, ..record() }];
+        assert_eq!(records.map(|record| record.encode()[0]), [1, 2, 2]);
     }
 
     #[test]

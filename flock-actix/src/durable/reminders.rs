@@ -70,6 +70,10 @@ pub(crate) struct StoredReminder {
     pub(crate) value: Option<Value>,
     /// Set if the handler has returned an error for this firing.
     pub(crate) retry: Option<Backoff>,
+    /// Set if this isn't the bird's own reminder, but brings back an undelivered letter. Its value
+    /// is then the whole message.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) is_return: bool,
 }
 
 /// The value of a reminder that is delivered as `Due<T>`.
@@ -112,7 +116,7 @@ impl StoredReminder {
             First::At(at) => micros(at.duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default()),
             First::After(time) => now.saturating_add(micros(time)),
         };
-        Self { name, due, every: when.every.map(micros), value, retry: None }
+        Self { name, due, every: when.every.map(micros), value, retry: None, is_return: false }
     }
 
     /// Makes a reminder from the fields of `ReminderWish::Set`.
@@ -124,7 +128,14 @@ impl StoredReminder {
     ) -> Self {
         let [due, every] = [due, every].map(|it| micros(Duration::from_micros(it)));
         let value = value.map(|it| Value { message: it.message, bytes: it.bytes });
-        Self { name, due, every: Some(every).filter(|every| *every > 0), value, retry: None }
+        Self {
+            name,
+            due,
+            every: Some(every).filter(|every| *every > 0),
+            value,
+            retry: None,
+            is_return: false,
+        }
     }
 
     pub(crate) fn fires_at(&self) -> i64 {
@@ -168,13 +179,28 @@ impl ReminderList {
         &self.0
     }
 
+    /// The reminders that the bird has set.
+    pub(crate) fn own(&self) -> impl Iterator<Item = &StoredReminder> {
+        self.0.iter().filter(|it| !it.is_return)
+    }
+
+    pub(super) fn returns(&self) -> impl Iterator<Item = &StoredReminder> {
+        self.0.iter().filter(|it| it.is_return)
+    }
+
+    pub(super) fn only_returns(mut self) -> Self {
+        self.0.retain(|it| it.is_return);
+        self
+    }
+
     pub(crate) fn wake_at(&self) -> Option<i64> {
         self.0.first().map(StoredReminder::fires_at)
     }
 
     /// Fails if there is no room for a reminder with this name.
     pub(crate) fn check_room(&self, name: &BirdName) -> Result<(), RequestError> {
-        let has_room = self.0.len() < MAX_REMINDERS || self.0.iter().any(|it| it.name == *name);
+        let has_room =
+            self.own().count() < MAX_REMINDERS || self.0.iter().any(|it| it.name == *name);
         has_room.then_some(()).ok_or(RequestError::TooManyReminders)
     }
 

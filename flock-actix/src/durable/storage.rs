@@ -7,22 +7,25 @@ use std::sync::{Arc, Mutex};
 use std::task::Poll;
 use std::time::Duration;
 
+use bytes::Bytes;
 use flock_proto::{BirdName, Event, Histogram, Time};
 use tokio::time::{sleep, timeout};
 
 use crate::durable::committer::{Abandoned, Committer, Lane};
-use crate::durable::gate::{Gate, Version};
+use crate::durable::gate::Gate;
 use crate::durable::loader::Loader;
 pub(crate) use crate::durable::outage::Operation;
 use crate::durable::outage::Outage;
+use crate::durable::outboxes::Outboxes;
 use crate::durable::record::{Birth, Record};
 use crate::durable::reminders::since_1970;
 use crate::durable::trust::Trust;
+use crate::durable::version::Version;
 use crate::runtime::clock::{Clock, SystemClock};
 use crate::runtime::lock;
 use crate::runtime::panics::caught;
 use crate::runtime::threads::Executor;
-use crate::store::{Row, Status, Store, StoreError, StoreErrorKind, StoreFuture};
+use crate::store::{Changes, Row, Status, Store, StoreError, StoreErrorKind, StoreFuture};
 
 /// How long calls and requests wait for a store that fails. A database that restarts is usually
 /// back by then. Afterwards they fail with the store's error, well before their deadline.
@@ -34,13 +37,20 @@ pub(crate) const READ_AGAIN_AFTER: Duration = Duration::from_millis(100);
 /// An operation without a result for this long is dropped. The stores of this crate give up sooner.
 const OPERATION_TIMEOUT: Duration = Duration::from_secs(30);
 
+/// How many entries of a map one read returns.
+const ENTRIES_AT_ONCE: usize = 8192;
+
 pub(crate) struct Storage {
     pub(crate) flock: String,
     pub(crate) store: Arc<dyn Store>,
     pub(crate) trust: Trust,
     pub(crate) counters: StoreCounters,
     pub(super) committer: Committer,
-    pub(super) loader: Loader,
+    pub(crate) outboxes: Outboxes,
+    /// When this nest opened the store, by its own clock.
+    pub(crate) opened: Time,
+    rows: Arc<Loader<BirdName>>,
+    receipts: Arc<Loader<(BirdName, Bytes)>>,
     outage: Mutex<Outage>,
     clock: Clock,
     system_clock: SystemClock,
@@ -58,6 +68,10 @@ pub(crate) struct StoreCounters {
     pub(crate) errors: [AtomicU64; 2],
     pub(crate) superseded: AtomicU64,
     pub(crate) reminders: AtomicU64,
+    pub(crate) repeated_calls: AtomicU64,
+    pub(crate) repeated_letters: AtomicU64,
+    pub(crate) delivered_letters: AtomicU64,
+    pub(crate) undelivered_letters: AtomicU64,
 }
 
 impl Storage {
@@ -73,7 +87,10 @@ impl Storage {
             trust: Trust::default(),
             counters: StoreCounters::default(),
             committer: Committer::default(),
-            loader: Loader::default(),
+            outboxes: Outboxes::default(),
+            opened: clock.now(),
+            rows: Loader::new(),
+            receipts: Loader::new(),
             outage: Mutex::default(),
             clock,
             system_clock,
@@ -87,13 +104,15 @@ impl Storage {
         for lane in Lane::ALL {
             commits_on.spawn(Committer::run(self.clone(), lane));
         }
-        loads_on.spawn(Loader::run(self.clone()));
+        loads_on.spawn(self.rows.clone().run(self.clone()));
+        loads_on.spawn(self.receipts.clone().run(self.clone()));
     }
 
     /// Gives up all commits and loads, because the nest shuts down. No commit begins after this
     /// call. The answers that were held are dropped with the returned value.
     pub(crate) fn close(&self) -> Abandoned {
-        self.loader.close();
+        self.rows.close();
+        self.receipts.close();
         self.committer.close()
     }
 
@@ -160,16 +179,67 @@ impl Storage {
 
     /// Reads a bird's row. The read begins after this call, so it sees all earlier commits.
     pub(crate) async fn load(&self, name: &BirdName) -> Result<Option<Row>, StoreError> {
-        self.loader.load(name.clone()).await
+        self.rows.load(name.clone()).await
+    }
+
+    /// Reads receipts of a bird, in the order of the keys. The reads begin after this call.
+    pub(crate) async fn receipts(
+        &self,
+        name: &BirdName,
+        keys: &[Bytes],
+    ) -> Result<Vec<Option<Bytes>>, StoreError> {
+        let reads = keys.iter().map(|key| self.receipts.load((name.clone(), key.clone())));
+        let mut values = Vec::with_capacity(keys.len());
+        for read in reads.collect::<Vec<_>>() {
+            values.push(read.await?);
+        }
+        Ok(values)
+    }
+
+    pub(crate) async fn receipt(
+        &self,
+        name: &BirdName,
+        key: Bytes,
+    ) -> Result<Option<Bytes>, StoreError> {
+        self.receipts.load((name.clone(), key)).await
+    }
+
+    /// Reads the map that belongs to this row. Returns `None` if the row has changed meanwhile.
+    pub(crate) async fn entries(
+        &self,
+        row: &Row,
+    ) -> Result<Option<Vec<(Bytes, Bytes)>>, StoreError> {
+        let mut entries: Vec<(Bytes, Bytes)> = Vec::new();
+        loop {
+            let after = entries.last().map(|(key, _)| key.clone()).unwrap_or_default();
+            let read = self.run(Operation::Read, |store, flock| {
+                store.entries(flock, &row.name, &after, ENTRIES_AT_ONCE)
+            });
+            let page = read.await?;
+            let is_last = page.len() < ENTRIES_AT_ONCE;
+            entries.extend(page);
+            if is_last {
+                let is_same = self.load(&row.name).await?.is_some_and(|it| it.stamp == row.stamp);
+                return Ok(is_same.then_some(entries));
+            }
+        }
     }
 
     /// Like [`Self::load`], but tries again for as long as [`PATIENCE`] lasts.
     pub(crate) async fn load_patiently(&self, name: &BirdName) -> Result<Option<Row>, StoreError> {
+        self.patiently(|| self.load(name)).await
+    }
+
+    /// Repeats a read that fails, for as long as [`PATIENCE`] lasts.
+    pub(crate) async fn patiently<T, F>(&self, read: impl Fn() -> F) -> Result<T, StoreError>
+    where
+        F: Future<Output = Result<T, StoreError>>,
+    {
         let until = self.now() + PATIENCE;
         loop {
-            match self.load(name).await {
+            match read().await {
                 Err(_) if self.now() < until => sleep(READ_AGAIN_AFTER).await,
-                loaded => return loaded,
+                read => return read,
             }
         }
     }
@@ -187,7 +257,9 @@ impl Storage {
             }
             let corrupt = |why| StoreError::new(StoreErrorKind::Corrupt, format!("{name}: {why}"));
             let record = Record::decode(&row.record).map_err(corrupt)?;
-            Ok(birth.is_none_or(|it| it == record.birth).then(|| Version::stopped(1, record)))
+            Ok(birth
+                .is_none_or(|it| it == record.birth)
+                .then(|| Version::new(1, Status::Stopped, record)))
         })
         .await
     }
@@ -197,12 +269,17 @@ impl Storage {
         self: &Arc<Self>,
         name: &BirdName,
     ) -> Result<Option<String>, StoreError> {
-        self.replace(name, |row| Ok((row.status != Status::Deleted).then(|| Version::deleted(1))))
-            .await
+        self.replace(name, |row| {
+            Ok((row.status != Status::Deleted).then(|| match Record::decode(&row.record) {
+                Ok(record) => Version::new(1, Status::Deleted, record),
+                Err(_) => Version::unchanged(None).after(Changes::clearing()),
+            }))
+        })
+        .await
     }
 
     /// Commits what `change` makes of a row. Begins again if somebody else has written meanwhile.
-    async fn replace(
+    pub(crate) async fn replace(
         self: &Arc<Self>,
         name: &BirdName,
         change: impl Fn(&Row) -> Result<Option<Version>, StoreError>,
@@ -210,12 +287,23 @@ impl Storage {
         loop {
             let Some(row) = self.load_patiently(name).await? else { return Ok(None) };
             let Some(version) = change(&row)? else { return Ok(None) };
-            let gate = Gate::new(self.clone(), name.clone(), row.species.clone(), Some(row.stamp));
-            gate.publish(Some(version), []);
-            if gate.committed(1).await.is_ok() {
+            if self.commit(name, &row.species, Some(row.stamp), version).await {
                 return Ok(Some(row.species));
             }
         }
+    }
+
+    /// Commits version 1 on top of the stamp `seen`. Returns whether the store has confirmed it.
+    pub(crate) async fn commit(
+        self: &Arc<Self>,
+        name: &BirdName,
+        species: &str,
+        seen: Option<i64>,
+        version: Version,
+    ) -> bool {
+        let gate = Gate::new(self.clone(), name.clone(), species.into(), seen);
+        gate.publish(Some(version), []);
+        gate.committed(1).await.is_ok()
     }
 }
 

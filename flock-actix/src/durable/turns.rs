@@ -8,7 +8,11 @@
 //! Everything here runs on the bird's thread.
 //!
 //! - `reminders`: how turns set, cancel and fire reminders.
+//! - `outbox`: how turns send letters, and how these leave the outbox.
+//! - `beside`: how turns change the bird's map and its receipts.
 
+mod beside;
+mod outbox;
 mod reminders;
 
 use std::cell::{Cell, RefCell};
@@ -20,12 +24,16 @@ use std::task::Waker;
 use bytes::Bytes;
 
 use crate::durable::firing::Firing;
-use crate::durable::gate::{Gate, Held, Version};
+use crate::durable::gate::{Gate, Held};
+use crate::durable::receipts::Receipts;
 use crate::durable::record::{Record, State};
 use crate::durable::reminders::{ReminderList, StoredReminder};
+use crate::durable::turns::beside::EncodeMap;
+use crate::durable::turns::outbox::{OpenPost, Post};
+use crate::durable::version::Version;
 use crate::error::CallError;
 use crate::runtime::panics::caught;
-use crate::store::Status;
+use crate::store::{Changes, Status};
 
 /// Encodes the bird's state as it is now. `None` if the state is borrowed mutably.
 pub(crate) type Encode = Box<dyn Fn() -> Option<Result<Bytes, String>>>;
@@ -56,6 +64,9 @@ pub(crate) struct Turns {
     count: Arc<AtomicU64>,
     /// The values of `count` from the first to the last turn that may have seen dropped changes.
     dropped: Cell<Option<(u64, u64)>>,
+    /// The weight of the changes that wait to go to the gate.
+    weight: Cell<usize>,
+    receipts: RefCell<Receipts>,
     books: RefCell<Books>,
 }
 
@@ -66,6 +77,12 @@ struct Books {
     open: OpenTurn,
     /// The version of the state's type, and how to encode the state.
     state: Option<(u32, Rc<Encode>)>,
+    /// The entries of the map, until `hatch` takes them.
+    entries: Vec<(Bytes, Bytes)>,
+    map: Option<Rc<EncodeMap>>,
+    /// The changes of the sealed versions that haven't gone to the gate.
+    changes: Changes,
+    post: Post,
     firing: Option<Firing>,
     /// The reminder that was firing when the instance ended.
     interrupted: Option<StoredReminder>,
@@ -82,14 +99,22 @@ struct Books {
 struct OpenTurn {
     writes: bool,
     deletes: bool,
+    changes_map: bool,
+    /// Whether the row must be written, although the bird has changed nothing.
+    touches: bool,
     reminders: Option<ReminderList>,
+    post: OpenPost,
+    changes: Changes,
     /// These wait for the commit of this turn.
     waiters: Vec<Held>,
 }
 
 impl OpenTurn {
-    const fn has_changes(&self) -> bool {
-        self.writes || self.deletes || self.reminders.is_some()
+    fn has_changes(&self) -> bool {
+        (self.writes | self.deletes | self.changes_map | self.touches)
+            || self.reminders.is_some()
+            || !self.post.is_empty()
+            || !self.changes.is_empty()
     }
 }
 
@@ -100,12 +125,16 @@ thread_local! {
 
 impl Turns {
     /// Begins with the turn of `hatch`, which lasts until the actor's `started` has returned.
-    pub(crate) fn new(gate: Arc<Gate>, record: Record) -> Rc<Self> {
+    pub(crate) fn new(gate: Arc<Gate>, record: Record, entries: Vec<(Bytes, Bytes)>) -> Rc<Self> {
         let books = Books {
             record,
             status: Status::Live,
             open: OpenTurn::default(),
             state: None,
+            entries,
+            map: None,
+            changes: Changes::default(),
+            post: Post::default(),
             firing: None,
             interrupted: None,
             held: Vec::new(),
@@ -125,6 +154,8 @@ impl Turns {
             has_unpublished: Cell::new(false),
             count: Arc::default(),
             dropped: Cell::new(None),
+            weight: Cell::new(0),
+            receipts: RefCell::default(),
             books: RefCell::new(books),
         })
     }
@@ -147,7 +178,7 @@ impl Turns {
     /// Call this when `hatch` has returned. `has_row` says whether the bird exists in the store.
     pub(crate) fn end_hatching(&self, has_row: bool) {
         let mut books = self.books.borrow_mut();
-        (books.is_hatching, books.has_row) = (false, has_row);
+        (books.is_hatching, books.has_row, books.entries) = (false, has_row, Vec::new());
     }
 
     /// Call this before the actor is stopped because the bird moves, sleeps or is stopped from
@@ -290,7 +321,15 @@ impl Turns {
         }
         let mut books = self.books.borrow_mut();
         books.interrupted = books.firing.as_ref().map(|firing| firing.reminder.clone());
-        let rest = (std::mem::take(&mut books.open), books.state.take(), books.firing.take());
+        let rest = (
+            std::mem::take(&mut books.open),
+            books.state.take(),
+            books.firing.take(),
+            books.map.take(),
+        );
+        if books.record.outbox.is_some() {
+            self.gate.storage().outboxes.note(self.gate.id(), None);
+        }
         let last = self.count.load(Ordering::Relaxed);
         let first = self.dropped.get().map(|(first, _)| first);
         self.dropped.set(first.or(rest.0.has_changes().then_some(last)).map(|first| (first, last)));
@@ -352,26 +391,22 @@ impl Turns {
 
     fn seal(&self) {
         self.follow_firing();
-        let encode = {
-            let books = self.books.borrow();
-            let needs_state = books.open.writes
-                || (books.open.reminders.is_some() && books.record.state.is_none());
-            books.state.clone().filter(|_| needs_state && !books.open.deletes)
-        };
-        // Encoding runs the user's code, so nothing is borrowed meanwhile.
-        let encoded = encode.map(|(version, encode)| (version, encode()));
+        let Some(encoded) = self.encode() else { return };
         let books = &mut *self.books.borrow_mut();
-        match encoded {
-            Some((_, None)) => return,
-            Some((_, Some(Err(why)))) => {
+        let (state, entries) = match encoded {
+            Ok(encoded) => encoded,
+            Err(why) => {
                 self.dropped.set(Some((self.count.load(Ordering::Relaxed), u64::MAX)));
                 return self.set_halt(books, Halt::NotEncodable { why, is_reported: false });
             }
-            Some((version, Some(Ok(value)))) => books.record.state = Some(State { version, value }),
-            None => {}
-        }
+        };
         let open = std::mem::take(&mut books.open);
         self.version.set(self.version.get() + u64::from(open.has_changes()));
+        books.record.state = state.or(books.record.state.take());
+        if books.record.outbox.is_some() || !open.post.is_empty() {
+            self.seal_post(books, open.has_changes(), open.post);
+        }
+        self.seal_beside(books, entries, open.changes);
         if let Some(reminders) = open.reminders {
             books.record.reminders = reminders;
         }
@@ -385,6 +420,24 @@ impl Turns {
         self.has_unpublished.set(true);
         // While a reminder fires, the end of each turn must look whether its handler has finished.
         self.is_dirty.set(books.firing.is_some());
+    }
+
+    /// Encodes the state and the entries of the map, as far as the open turn has changed them.
+    /// Returns `None` if one of them is borrowed mutably.
+    fn encode(&self) -> Option<Result<(Option<State>, Changes), String>> {
+        let (state, map) = {
+            let Books { open, record, state, map, .. } = &*self.books.borrow();
+            let needs_state = open.writes || (record.state.is_none() && open.has_changes());
+            let state = state.clone().filter(|_| needs_state && !open.deletes);
+            (state, map.clone().filter(|_| open.changes_map && !open.deletes))
+        };
+        // Encoding runs the user's code, so nothing is borrowed meanwhile.
+        let state = match state {
+            Some((version, encode)) => encode()?.map(|value| Some(State { version, value })),
+            None => Ok(None),
+        };
+        let entries = map.map_or(Some(Ok(Changes::default())), |encode| encode())?;
+        Some(state.and_then(|state| Ok((state, entries?))))
     }
 
     /// Ends the turn of a call's handler. Fails if the turn's changes can't be stored.
@@ -413,6 +466,7 @@ impl Turns {
     pub(crate) fn publish(&self) {
         self.is_polled.set(false);
         if self.has_unpublished.replace(false) {
+            self.weight.set(0);
             let (version, held) = self.books.borrow_mut().take_unpublished(self.version.get());
             self.gate.publish(version, held);
         }
@@ -431,10 +485,9 @@ impl Turns {
 impl Books {
     fn take_unpublished(&mut self, number: u64) -> (Option<Version>, Vec<Held>) {
         let is_new = std::mem::replace(&mut self.published, number) < number;
-        let version = is_new.then(|| match self.status {
-            Status::Live => Version::live(number, self.record.clone()),
-            Status::Stopped => Version::stopped(number, self.record.clone()),
-            Status::Deleted => Version::deleted(number),
+        let version = is_new.then(|| {
+            Version::new(number, self.status, self.record.clone())
+                .after(std::mem::take(&mut self.changes))
         });
         (version, std::mem::take(&mut self.held))
     }

@@ -66,5 +66,5 @@ pub(super) async fn stored(flock: &Flock, name: &BirdName) -> Option<Vec<Listed>
         return Some(Vec::new());
     };
     let record = Record::decode(&row.record).ok()?;
-    Some(record.reminders.all().iter().map(|it| Reminder::of_stored(it).into()).collect())
+    Some(record.reminders.own().map(|it| Reminder::of_stored(it).into()).collect())
 }

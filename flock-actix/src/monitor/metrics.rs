@@ -141,7 +141,20 @@ fn store(out: &mut Writer<'_>, storage: &Storage) -> fmt::Result {
     out.counters("store_errors", "Failed operations of the store.", ["operation"], rows)?;
     out.gauge("store_backlog", "Birds that wait for their commit to begin.", storage.backlog())?;
     let superseded = counters.superseded.load(Relaxed);
-    out.counter("superseded", "Instances that another instance has outdated.", superseded)
+    out.counter("superseded", "Instances that another instance has outdated.", superseded)?;
+    let rows = [(["call"], &counters.repeated_calls), (["outbox"], &counters.repeated_letters)];
+    let rows = rows.map(|(kind, count)| (kind, count.load(Relaxed)));
+    out.counters("repeated_keys", "Repeats that were answered without a handler.", ["kind"], rows)?;
+    let rows = [
+        (["delivered"], &counters.delivered_letters),
+        (["undelivered"], &counters.undelivered_letters),
+    ];
+    let rows = rows.map(|(outcome, count)| (outcome, count.load(Relaxed)));
+    out.counters("outbox_settled", "Messages that have left an outbox.", ["outcome"], rows)?;
+    let (letters, oldest) = storage.outboxes.sum();
+    out.gauge("outbox_messages", "Messages in the outboxes of birds that are awake.", letters)?;
+    let age = oldest.map_or(0, |at| storage.system_time().saturating_sub(at).max(0));
+    out.gauge("outbox_age_seconds", "The age of the oldest of those messages.", age as f64 / 1e6)
 }
 
 fn birds(out: &mut Writer<'_>, plane: &DataPlane, census: &Census) -> fmt::Result {

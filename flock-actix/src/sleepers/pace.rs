@@ -10,6 +10,7 @@ use tokio::time::{Instant, sleep, sleep_until, timeout};
 use crate::delivery::DataPlane;
 use crate::durable::storage::Storage;
 use crate::error::CallError;
+use crate::sleepers::outboxes;
 
 /// The time between two wake-ups, on average: 1,000 a second.
 const INTERVAL: Duration = Duration::from_millis(1);
@@ -58,18 +59,22 @@ impl Pace {
         // Under lasting load the reminders must still fire.
         let _ = timeout(YIELD_FOR, room).await;
         let (permit, plane) = (self.window.clone().acquire_owned().await, self.plane.clone());
+        let storage = self.storage.clone();
         self.plane.spawn(async move {
-            match plane.wake(&name, species, seen, WAKE_WITHIN).await {
-                // The bird was stopped meanwhile, or another nest takes over the wake-up.
-                Ok(()) | Err(CallError::NoSuchBird | CallError::Leaving) => {}
-                // An outage of the store is reported once, not for each bird.
-                Err(CallError::NotStored { .. }) => {}
-                // The row is unchanged, so a later pass repeats the wake-up.
+            let woken = plane.wake(&name, species, seen, WAKE_WITHIN).await;
+            drop(permit);
+            match woken {
+                // Another nest takes over the wake-up. An outage of the store is reported once, not
+                // for each bird.
+                Ok(()) | Err(CallError::Leaving | CallError::NotStored { .. }) => return,
+                // The bird was stopped or deleted.
+                Err(CallError::NoSuchBird) => {}
+                // The row stays due, so a later pass repeats the wake-up.
                 Err(error) => {
-                    plane.nest.event(Event::NotWoken { bird: name, why: error.to_string() })
+                    plane.nest.event(Event::NotWoken { bird: name.clone(), why: error.to_string() })
                 }
             }
-            drop(permit);
+            outboxes::deliver(&plane, &storage, &name).await;
         });
     }
 }

@@ -1,4 +1,5 @@
-//! Wakes the birds whose reminders are due. A bird that is awake fires its reminders by itself.
+//! Wakes the birds whose reminders are due, or whose outboxes hold old letters. A bird that is awake
+//! looks after both by itself.
 
 use std::collections::HashMap;
 use std::sync::Arc;

@@ -2,19 +2,23 @@
 //!
 //! It may not while too much waits for the store, or while another instance may have superseded it.
 //! In the second case it reads its row first. That check covers the messages that had arrived when
-//! it began.
+//! it began. A fresh read always waits for such a check. A keyed call or a letter waits for its
+//! receipt, which is looked up together with those of all others in the inbox.
 
+use std::collections::BTreeSet;
 use std::pin::Pin;
 use std::rc::Rc;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
+use bytes::Bytes;
 use flock_proto::Time;
 use tokio::time::{Sleep, sleep};
 
 use crate::delivery::bird_entry::Entry;
 use crate::delivery::envelope::Envelope;
 use crate::delivery::stored_names::CHECK;
+use crate::delivery::terms::{Terms, Wrapped};
 use crate::durable::storage::READ_AGAIN_AFTER;
 use crate::durable::trust::Epoch;
 use crate::durable::turns::Turns;
@@ -37,11 +41,20 @@ pub(super) struct Admission {
     look: Option<Pin<Box<Sleep>>>,
 }
 
-struct Check {
-    /// Resolves to whether the row is this instance's.
-    is_own: Pin<Box<dyn Future<Output = Result<bool, StoreError>>>>,
-    epoch: Option<Epoch>,
-    messages: usize,
+/// What the bird must read from the store before it goes on.
+#[derive(Clone, Copy)]
+pub(super) enum Need {
+    Row,
+    Receipts,
+}
+
+type Check = Pin<Box<dyn Future<Output = Result<Finding, StoreError>>>>;
+
+enum Finding {
+    /// The row is this instance's, as of this epoch and for this many messages.
+    OwnRow(Option<Epoch>, usize),
+    OtherRow,
+    Receipts(Vec<Bytes>, Vec<Option<Bytes>>),
 }
 
 impl Admission {
@@ -58,17 +71,21 @@ impl Admission {
 
     fn poll(&mut self, turns: &Turns, entry: &Entry, task: &mut Context<'_>) -> bool {
         if let Some(check) = &mut self.check
-            && let Poll::Ready(is_own) = check.is_own.as_mut().poll(task)
+            && let Poll::Ready(finding) = check.as_mut().poll(task)
         {
-            match is_own {
-                Ok(true) => {
-                    (self.epoch, self.covered, self.is_fresh) = (check.epoch, check.messages, true)
+            self.check = None;
+            let goes_on = matches!(finding, Ok(Finding::OwnRow(..) | Finding::Receipts(..)));
+            match finding {
+                Ok(Finding::OwnRow(epoch, messages)) => {
+                    (self.epoch, self.covered, self.is_fresh) = (epoch, messages, true);
                 }
-                Ok(false) => turns.gate().supersede(),
+                Ok(Finding::OtherRow) => turns.gate().supersede(),
+                Ok(Finding::Receipts(keys, values)) => {
+                    turns.receipts().learn(keys.into_iter().zip(values))
+                }
                 Err(error) => fail_waiting_calls(entry, &error),
             }
-            self.check = None;
-            if !self.is_fresh {
+            if !goes_on {
                 task.waker().wake_by_ref();
                 return false;
             }
@@ -93,22 +110,27 @@ impl Admission {
         false
     }
 
-    /// Whether the bird may handle this message, which it took from its inbox before `now`.
+    /// What the bird must read before it may handle this message, which it took from its inbox before
+    /// `now`.
     #[inline]
-    pub(super) fn admits(
+    pub(super) fn need_of(
         &mut self,
         turns: &Turns,
         entry: &Entry,
         envelope: &Envelope,
         now: Time,
-    ) -> bool {
+    ) -> Option<Need> {
+        let terms = Wrapped::of(envelope).map(|it| it.terms);
+        if terms.and_then(|it| it.receipt_key()).is_some_and(|key| !turns.receipts().knows(&key)) {
+            return Some(Need::Receipts);
+        }
         if self.covered > 0 && self.take_cover(entry) {
-            return true;
+            return None;
         }
         // Flock's own messages are always encoded, so typed ones need no look at their ids.
-        let demands_check =
-            matches!(envelope, Envelope::Encoded(call) if call.info.message == CHECK);
-        !demands_check && self.is_trusted(turns, now)
+        let demands_check = terms == Some(Terms::Fresh)
+            || matches!(envelope, Envelope::Encoded(call) if call.info.message == CHECK);
+        (demands_check || !self.is_trusted(turns, now)).then_some(Need::Row)
     }
 
     #[cold]
@@ -128,25 +150,52 @@ impl Admission {
         self.epoch.is_some() && turns.gate().storage().trust.epoch(now) == self.epoch
     }
 
-    /// Begins to check the row for the messages that are in the inbox now.
+    /// Begins to read what the messages need that are in the inbox now.
     #[cold]
-    pub(super) fn begin_check(&mut self, turns: &Rc<Turns>, entry: &Entry, task: &Context<'_>) {
-        let (messages, withdrawals) = entry.with(|state| (state.inbox.len(), state.withdrawals()));
-        (self.covered, self.withdrawals) = (0, withdrawals);
-        let turns = turns.clone();
-        let storage = turns.gate().storage().clone();
-        let epoch = storage.trust.epoch(storage.now());
-        let is_own = Box::pin(async move {
-            let (gate, oldest) = (turns.gate(), turns.gate().last_committed());
-            match storage.load_patiently(gate.name()).await {
-                Ok(row) => Ok(gate.is_own(row.map(|row| row.stamp), oldest..=turns.version())),
-                Err(error) => {
-                    sleep(READ_AGAIN_AFTER).await;
-                    Err(error)
-                }
+    pub(super) fn begin(
+        &mut self,
+        need: Need,
+        turns: &Rc<Turns>,
+        entry: &Entry,
+        task: &Context<'_>,
+    ) {
+        let read = match need {
+            Need::Row => self.check_row(turns.clone(), entry),
+            Need::Receipts => look_up_receipts(turns, entry),
+        };
+        self.check = Some(Box::pin(async {
+            let finding = read.await;
+            if finding.is_err() {
+                sleep(READ_AGAIN_AFTER).await;
             }
-        });
-        self.check = Some(Check { is_own, epoch, messages });
+            finding
+        }));
         task.waker().wake_by_ref();
     }
+
+    fn check_row(&mut self, turns: Rc<Turns>, entry: &Entry) -> Check {
+        let (messages, withdrawals) = entry.with(|state| (state.inbox.len(), state.withdrawals()));
+        (self.covered, self.withdrawals) = (0, withdrawals);
+        let storage = turns.gate().storage().clone();
+        let epoch = storage.trust.epoch(storage.now());
+        Box::pin(async move {
+            let (gate, oldest) = (turns.gate(), turns.gate().last_committed());
+            let stamp = storage.load_patiently(gate.name()).await?.map(|row| row.stamp);
+            let is_own = gate.is_own(stamp, oldest..=turns.version());
+            Ok(if is_own { Finding::OwnRow(epoch, messages) } else { Finding::OtherRow })
+        })
+    }
+}
+
+fn look_up_receipts(turns: &Turns, entry: &Entry) -> Check {
+    let key_of = |envelope: &Envelope| Wrapped::of(envelope)?.terms.receipt_key();
+    let keys: BTreeSet<_> = entry.with(|state| state.inbox.iter().filter_map(key_of).collect());
+    turns.receipts().begin_look_up();
+    let keys: Vec<_> = keys.into_iter().filter(|key| !turns.receipts().knows(key)).collect();
+    let gate = turns.gate().clone();
+    Box::pin(async move {
+        let storage = gate.storage();
+        let values = storage.patiently(|| storage.receipts(gate.name(), &keys)).await?;
+        Ok(Finding::Receipts(keys, values))
+    })
 }

@@ -92,6 +92,9 @@ fn encode(reminder: &StoredReminder, species: &str) -> Result<Vec<u8>, CallError
     let Some(value) = &reminder.value else {
         return Ok(codec::encode_for(species, Format::Extended, &plain)?.0.to_vec());
     };
+    if reminder.is_return {
+        return Ok(value.bytes.to_vec());
+    }
     let Reminder { name, due, every } = plain;
     let (attempt, value) = (reminder.failures().saturating_add(1), value.bytes.clone());
     let due = EncodedDue { name, due, every, attempt, value };

@@ -21,6 +21,7 @@ use crate::delivery::unanswered_calls::{InFlight, LazyInFlight};
 use crate::durable::turns::{Halt, Turns};
 use crate::runtime::panics::caught;
 use crate::supervision::checkpointer::Checkpointer;
+use crate::supervision::postman;
 use crate::supervision::pump::Pump;
 use crate::supervision::stored_bird::Loaded;
 use crate::supervision::watchdog::RunningBird;
@@ -63,6 +64,7 @@ impl<B: Bird> Instance<B> {
         let (mut ctx, in_flight) = (Context::new(), Rc::<LazyInFlight>::default());
         if let Some(Loaded { turns, has_row, .. }) = loaded {
             turns.end_hatching(*has_row);
+            postman::start(turns, &entry.home);
             in_flight.get_or_init(|| InFlight::durable(turns.clone()));
         }
         ctx.spawn(Pump::new::<B>(entry, in_flight.clone(), checkpointer, loaded));

@@ -16,11 +16,12 @@ use flock_proto::{Event, SpeciesId, Time};
 use crate::bird::{Bird, message_handler};
 use crate::delivery::bird_entry::{Entry, Phase};
 use crate::delivery::envelope::Envelope;
+use crate::delivery::terms::Wrapped;
 use crate::delivery::unanswered_calls::{Admits, InFlight, LazyInFlight};
 use crate::durable::turns::Turns;
 use crate::error::CallError;
 use crate::spans;
-use crate::supervision::admission::Admission;
+use crate::supervision::admission::{Admission, Need};
 use crate::supervision::alarm::{self, Alarm};
 use crate::supervision::checkpointer::Checkpointer;
 use crate::supervision::idle_timer::IdleTimer;
@@ -114,6 +115,7 @@ impl Pump {
         let Some(Durable { turns, admission, alarm }) = self.durable.as_deref_mut() else { return };
         // Timers and actor futures may have run since the last message.
         turns.end_turn();
+        turns.receipts().on_committed(turns.gate().last_committed());
         if turns.is_halted() || !admission.is_open(turns, &self.entry, task) {
             self.may_have_waited = true;
             return;
@@ -122,7 +124,7 @@ impl Pump {
             let (plane, in_flight) = (&self.entry.home, self.in_flight.get_or_init(Rc::default));
             if !admission.admits_reminder(turns, plane.now()) {
                 self.may_have_waited = true;
-                return admission.begin_check(turns, &self.entry, task);
+                return admission.begin(Need::Row, turns, &self.entry, task);
             }
             turns.fire(task.waker(), |due| alarm::handle(due, (bird, ctx), plane, in_flight));
             self.idle.iter_mut().for_each(|idle| idle.quiet_ticks = 0);
@@ -139,15 +141,15 @@ impl Pump {
     }
 
     /// Returns the message if a durable bird may handle it now. Otherwise it goes back to the inbox
-    /// until the bird has checked its row.
+    /// until the bird has read from the store what the message needs.
     #[inline]
     fn admit(&mut self, envelope: Envelope, now: Time, task: &TaskContext<'_>) -> Option<Envelope> {
         let Durable { turns, admission, .. } = self.durable.as_deref_mut()?;
-        if admission.admits(turns, &self.entry, &envelope, now) {
+        let Some(need) = admission.need_of(turns, &self.entry, &envelope, now) else {
             return Some(envelope);
-        }
+        };
         self.entry.put_back(envelope).into_iter().for_each(|it| it.fail(CallError::Leaving));
-        admission.begin_check(turns, &self.entry, task);
+        admission.begin(need, turns, &self.entry, task);
         None
     }
 
@@ -170,6 +172,9 @@ impl Pump {
                 || (B::DURABLE && self.durable.as_ref().is_some_and(|it| it.turns.is_halted()))
             {
                 return;
+            }
+            if B::DURABLE && self.durable.as_ref().is_some_and(|it| it.turns.is_heavy()) {
+                break;
             }
             let (envelope, more) = self.entry.pop(task.waker());
             let Some(envelope) = envelope.or_else(|| more.then(|| self.pop_while_ending())?) else {
@@ -237,7 +242,8 @@ impl Pump {
 
     #[cold]
     fn run_in_span<B: Bird>(&self, envelope: Envelope, bird: &mut B, ctx: &mut Context<B>) {
-        let handler = B::HANDLERS.iter().find(|it| it.id() == envelope.info().message);
+        let id = Wrapped::of(&envelope).map_or(envelope.info().message, |it| it.message);
+        let handler = B::HANDLERS.iter().find(|it| it.id() == id);
         let message = handler.map_or("unknown", |it| it.name());
         let (nest, name) = (&self.entry.home.name, &self.entry.name);
         let span = spans::handler(envelope.parent(), nest, name, B::SPECIES, message);

@@ -18,7 +18,7 @@ use crate::delivery::species::Species;
 use crate::delivery::stored_names::WAKE;
 use crate::durable::gate::Gate;
 use crate::durable::record::{Birth, Record, State};
-use crate::durable::reminders::{ReminderList, StoredReminder};
+use crate::durable::reminders::StoredReminder;
 use crate::durable::storage::Storage;
 use crate::durable::trust::Epoch;
 use crate::durable::turns::{Halt, Turns};
@@ -58,6 +58,13 @@ pub(super) struct Loaded {
     pub(super) epoch: Option<Epoch>,
 }
 
+/// What the store has under a bird's name.
+pub(super) struct Found {
+    row: Option<Row>,
+    entries: Vec<(Bytes, Bytes)>,
+    epoch: Option<Epoch>,
+}
+
 impl Loaded {
     pub(super) fn may_have_row(&self) -> bool {
         self.has_row || self.turns.version() > 0
@@ -80,17 +87,17 @@ impl StoredBird {
         })
     }
 
-    /// Reads the bird's row. A store that fails costs a first hatch, but no later one.
+    /// Reads the bird's row and map. A store that fails costs a first hatch, but no later one.
     pub(super) fn read(
         &self,
         is_first_hatch: bool,
-    ) -> impl Future<Output = Result<(Option<Row>, Option<Epoch>), InstanceEnd>> + use<> {
+    ) -> impl Future<Output = Result<Found, InstanceEnd>> + use<> {
         let (entry, storage) = (self.entry.clone(), self.storage.clone());
         async move {
             loop {
-                let epoch = storage.trust.epoch(storage.now());
-                match storage.load_patiently(&entry.name).await {
-                    Ok(row) => return Ok((row, epoch)),
+                match storage.patiently(|| find(&storage, &entry)).await {
+                    Ok(Some(found)) => return Ok(found),
+                    Ok(None) => {}
                     Err(error) => {
                         fail_waiting_calls(&entry, &error);
                         if is_first_hatch {
@@ -109,11 +116,17 @@ impl StoredBird {
     pub(super) fn open(
         &mut self,
         species: &Species,
-        (row, epoch): (Option<Row>, Option<Epoch>),
+        Found { row, entries, epoch }: Found,
         args: &Bytes,
         (why, is_first_hatch): (Why, bool),
     ) -> Result<(), InstanceEnd> {
         let stamp = row.as_ref().map(|row| row.stamp);
+        let marker =
+            row.as_ref().filter(|row| row.status == Status::Deleted && !row.record.is_empty());
+        let marker = marker
+            .map(|row| Record::decode(&row.record))
+            .transpose()
+            .map_err(InstanceEnd::NotHatched)?;
         let row = row.filter(|row| row.status != Status::Deleted);
         let has_row = row.as_ref().is_some_and(|row| row.status == Status::Live);
         if let Some(row) = row.as_ref().filter(|row| row.species != species.name) {
@@ -134,6 +147,9 @@ impl StoredBird {
                 self.new_record(stopped, species, args, is_first_hatch)?
             }
         };
+        if let Some(marker) = marker {
+            record.outbox = marker.outbox;
+        }
         if stamp.is_some() {
             self.snapshot = None;
         } else if let Some(value) = self.snapshot.clone() {
@@ -143,7 +159,7 @@ impl StoredBird {
         let gate =
             Gate::new(self.storage.clone(), self.entry.name.clone(), species.name.into(), stamp);
         let args = record.args.clone();
-        let loaded = Loaded { turns: Turns::new(gate, record), args, has_row, epoch };
+        let loaded = Loaded { turns: Turns::new(gate, record, entries), args, has_row, epoch };
         if self.is_created_by(&loaded) {
             loaded.turns.write();
         }
@@ -233,8 +249,10 @@ impl StoredBird {
             }
         };
         let labels = self.origin.labels.clone();
-        let state = stopped.and_then(|stopped| stopped.state);
-        Ok(Record { birth, args, labels, reminders: ReminderList::default(), state })
+        Ok(match stopped {
+            Some(stopped) => Record { birth, args, labels, ..stopped },
+            None => Record::new(birth, args, labels),
+        })
     }
 
     /// Corrects the reason that the nest's core gives for a hatch. The core doesn't know that a bird
@@ -332,6 +350,17 @@ impl StoredBird {
             () = plane.cut_short() => {}
         }
     }
+}
+
+/// Returns `None` if another instance has committed while the map was being read.
+async fn find(storage: &Storage, entry: &Entry) -> Result<Option<Found>, StoreError> {
+    let epoch = storage.trust.epoch(storage.now());
+    let row = storage.load(&entry.name).await?;
+    let entries = match row.as_ref().filter(|row| Record::has_map(&row.record)) {
+        Some(row) => storage.entries(row).await?,
+        None => Some(Vec::new()),
+    };
+    Ok(entries.map(|entries| Found { row, entries, epoch }))
 }
 
 /// Fails the calls in the inbox of a bird that can't take them because its store fails. Casts go on

@@ -13,6 +13,7 @@ use flock_actix::{BirdName, BirdRef, Builder, CallError, Event, Events, Flock};
 use tokio::sync::watch;
 
 use crate::birds::{Do, List, Step, Vault};
+use crate::clerk::Clerk;
 
 /// A timeout that is long enough even on a busy machine.
 pub(crate) const PATIENCE: Duration = Duration::from_secs(60);
@@ -57,6 +58,8 @@ pub(crate) struct Valve {
     pub(crate) memory: MemoryStore,
     commits: watch::Sender<Commits>,
     held: Arc<AtomicUsize>,
+    /// The writes of the last commit.
+    pub(crate) last: Arc<Mutex<Vec<Write>>>,
 }
 
 impl Valve {
@@ -104,6 +107,7 @@ impl Store for Valve {
             if *self.commits.borrow() == Commits::Fail {
                 return Err(StoreError::new(StoreErrorKind::Unavailable, "the disk is full"));
             }
+            *self.last.lock().unwrap() = writes.to_vec();
             let accepted = self.memory.commit(flock, writes).await;
             self.wait_while(Commits::LandAndWait).await;
             accepted
@@ -159,7 +163,7 @@ impl Store for Valve {
     }
 }
 
-/// Nests with the species [`List`] and [`Vault`], on a [`Valve`].
+/// Nests with the species [`List`], [`Vault`] and [`Clerk`], on a [`Valve`].
 pub(crate) struct Bench {
     pub(crate) flock: TestFlock,
     pub(crate) store: Valve,
@@ -184,7 +188,7 @@ impl Bench {
         let shared = (store.clone(), diary.clone());
         let flock = TestFlock::with(nests, move |nest| {
             let nest = nest.store(shared.0.clone()).data(shared.1.clone());
-            more(nest.species::<List>().species::<Vault>())
+            more(nest.species::<List>().species::<Vault>().species::<Clerk>())
         });
         Self { flock: flock.await, store, diary }
     }
@@ -195,6 +199,21 @@ impl Bench {
 
     pub(crate) fn list(&self, nest: usize, id: u64) -> BirdRef<List> {
         self.nest(nest).by_id::<List>(id).unwrap()
+    }
+
+    pub(crate) fn clerk(&self, nest: usize, id: u64) -> BirdRef<Clerk> {
+        self.nest(nest).by_id::<Clerk>(id).unwrap()
+    }
+
+    /// The sum of a metric over all nests.
+    pub(crate) async fn metric(&self, name: &str) -> f64 {
+        let mut sum = 0.0;
+        for nest in self.flock.nests() {
+            let text = nest.metrics().await;
+            let value = text.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(' '));
+            sum += value.expect("the metric exists").parse::<f64>().unwrap();
+        }
+        sum
     }
 
     /// Cuts two nests off from each other, and waits until each has declared the other dead.

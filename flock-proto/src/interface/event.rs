@@ -212,6 +212,17 @@ pub enum Event {
         /// The error.
         why: String,
     },
+    /// A message in the outbox of a durable bird can't be delivered, and is no longer tried.
+    Undelivered {
+        /// The bird that sent the message.
+        bird: BirdName,
+        /// The receiver.
+        to: BirdName,
+        /// Why the receiver didn't take the message.
+        why: String,
+        /// Whether the message returns to its sender. It is dropped if the sender was deleted.
+        is_returned: bool,
+    },
     /// This member runs a version of Flock whose reminders have no values, and the flock has such
     /// reminders. They don't fire while their birds run on that member, and are lost if no newer
     /// nest remains.
@@ -417,6 +428,12 @@ impl Event {
             ),
             Self::ReminderFailed { bird, reminder, why } => {
                 write!(f, "the reminder {reminder} of {bird} failed and will fire again: {why}")
+            }
+            Self::Undelivered { bird, to, why, is_returned: true } => {
+                write!(f, "a message from {bird} to {to} returns undelivered: {why}")
+            }
+            Self::Undelivered { bird, to, why, is_returned: false } => {
+                write!(f, "a message from the deleted bird {bird} to {to} is dropped: {why}")
             }
             Self::RemindersLost { count } => write!(
                 f,

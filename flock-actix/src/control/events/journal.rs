@@ -162,6 +162,7 @@ impl Entry {
             | Event::ReminderFailed { bird, .. }
             | Event::Superseded(bird)
             | Event::NotWoken { bird, .. }
+            | Event::Undelivered { bird, .. }
             | Event::NoEligibleNest(bird)
             | Event::NotHatched { bird, .. }
             | Event::Hatching { bird, .. }

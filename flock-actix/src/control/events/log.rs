@@ -117,6 +117,7 @@ const fn occurs_in_masses(event: &Event) -> bool {
             | Event::StoreWorks
             | Event::Superseded(_)
             | Event::NotWoken { .. }
+            | Event::Undelivered { .. }
             | Event::NoEligibleNest(_)
             | Event::MissingLabel { .. }
             | Event::NotHatched { .. }
@@ -157,6 +158,7 @@ pub(super) const fn level(event: &Event) -> Level {
         | Event::ReminderFailed { .. }
         | Event::StoreFails { .. }
         | Event::NotWoken { .. }
+        | Event::Undelivered { .. }
         | Event::NoEligibleNest(_)
         | Event::MissingLabel { .. }
         | Event::NotHatched { .. }

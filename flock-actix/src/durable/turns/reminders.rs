@@ -108,7 +108,10 @@ impl Turns {
         };
         match outcome {
             Ok(()) => {
-                storage.counters.reminders.fetch_add(1, Ordering::Relaxed);
+                storage
+                    .counters
+                    .reminders
+                    .fetch_add((!reminder.is_return).into(), Ordering::Relaxed);
                 if !is_advanced && !is_overruled {
                     books.put_reminder(&reminder.name, reminder.next(now));
                 }
@@ -129,7 +132,7 @@ impl Turns {
 }
 
 impl Books {
-    fn put_reminder(&mut self, name: &BirdName, reminder: Option<StoredReminder>) {
+    pub(super) fn put_reminder(&mut self, name: &BirdName, reminder: Option<StoredReminder>) {
         let sealed = &self.record.reminders;
         self.open.reminders.get_or_insert_with(|| sealed.clone()).put(name, reminder);
     }

@@ -1,0 +1,246 @@
+//! Calls that only a durable bird can take: those with a key, and fresh reads.
+
+use std::fmt;
+use std::pin::Pin;
+use std::sync::Arc;
+use std::task::{Context, Poll};
+use std::time::Duration;
+
+use flock_proto::{Hlc, MessageId};
+use serde::de::DeserializeOwned;
+
+use crate::bird::{Durable, Hears, Wire};
+use crate::calls::request::{Attempt, CalledSpecies, Deferred, Outgoing, Reply, Unsent};
+use crate::codec::{self, Format};
+use crate::delivery::courier::ATTEMPTS_THAT_CRASH;
+use crate::delivery::envelope::CallInfo;
+use crate::delivery::send::Target;
+use crate::delivery::terms::{MAX_KEY, TERMS, Terms, Wrapped};
+use crate::delivery::{DataPlane, claims};
+use crate::durable::receipts::CallReceipt;
+use crate::error::CallError;
+
+/// The default deadline of a keyed call. It outlasts the time that nests take to declare one dead,
+/// even under a quorum policy.
+const KEYED_DEADLINE: Duration = Duration::from_secs(30);
+
+/// The pause before a keyed call is repeated. It doubles each time, up to [`LAST_PAUSE`].
+const FIRST_PAUSE: Duration = Duration::from_millis(5);
+const LAST_PAUSE: Duration = Duration::from_millis(500);
+
+impl<B: Hears<M> + Durable, M: Wire> Outgoing<B, M> {
+    /// Gives the call an idempotency key, so that it takes effect once. Flock repeats the call through
+    /// crashes, moves and partitions until its deadline, which is 30 s by default.
+    ///
+    /// The bird stores the key and its answer together with the handler's changes. Another call to
+    /// this bird with the same key gets that answer, from any nest, for
+    /// [24 hours](crate::Builder::keep_keys_for). So after any error it is safe to call again.
+    ///
+    /// A handler of several turns never runs again once its first turn is committed. If it is
+    /// interrupted later, the call and all its repeats fail with [`CallError::Unfinished`].
+    ///
+    /// The species must be durable:
+    ///
+    /// ```compile_fail,E0599
+    /// # use actix::prelude::*; use flock_actix::{Bird, BirdRef, Chirp, Hatching, bird};
+    /// # struct Counter;
+    /// # impl Actor for Counter { type Context = Context<Self>; }
+    /// # impl Bird for Counter {
+    /// #     type Args = ();
+    /// #     async fn hatch(_: (), _: &Hatching) -> anyhow::Result<Self> { Ok(Counter) }
+    /// # }
+    /// bird!(Counter as "counter" {});
+    /// # fn main() {}
+    /// async fn chirp(robin: &BirdRef<Counter>) {
+    ///     robin.send(Chirp).once("order-17").await;
+    /// }
+    /// ```
+    ///
+    /// # Errors
+    /// [`KeyReused`](CallError::KeyReused) if the key belongs to another message, and
+    /// [`BadKey`](CallError::BadKey) unless it has 1 to 255 bytes. Those of any call.
+    pub fn once(self, key: impl AsRef<[u8]>) -> DurableCall<M::Result> {
+        match key.as_ref() {
+            key if (1..=MAX_KEY).contains(&key.len()) => self.on_terms(Some(key.into())),
+            _ => DurableCall(State::Ready(Err(CallError::BadKey))),
+        }
+    }
+
+    /// Makes the bird check with its store that no other instance has changed its state. The answer
+    /// then shows every change that was answered before this call began, also during a partition. That
+    /// costs one read of the store. A call that writes needs no such check.
+    pub fn fresh(self) -> DurableCall<M::Result> {
+        self.on_terms(None)
+    }
+
+    fn on_terms(self, key: Option<Box<[u8]>>) -> DurableCall<M::Result> {
+        // The terms can't be added to a message that has left.
+        let Deferred::Unsent(Some(Unsent { to, message, deadline, wait })) = self.0 else {
+            return DurableCall(State::Ready(Err(CallError::Interrupted)));
+        };
+        let call = codec::encode_for(B::SPECIES, Format::Extended, &message).map(|payload| {
+            let (callee, payload) = (&const { CalledSpecies::of::<B>() }, payload.0.clone());
+            Box::new(Call {
+                to: to.to,
+                callee,
+                message: (B::ID, B::NAME),
+                payload,
+                key,
+                deadline,
+                wait,
+            })
+        });
+        DurableCall(State::Ready(call))
+    }
+}
+
+/// A call with a [key](Outgoing::once), or a [fresh](Outgoing::fresh) read. It is sent when it is
+/// awaited. Dropping it ends the waiting, but its handler may still run.
+#[must_use = "a call is made when it is awaited"]
+pub struct DurableCall<R>(State<R>);
+
+enum State<R> {
+    Ready(Result<Box<Call>, CallError>),
+    Running(Pin<Box<dyn Future<Output = Result<R, CallError>> + Send>>),
+}
+
+struct Call {
+    to: Target,
+    callee: &'static CalledSpecies,
+    message: (MessageId, &'static str),
+    payload: Vec<u8>,
+    /// `None` for a fresh read.
+    key: Option<Box<[u8]>>,
+    deadline: Option<Duration>,
+    wait: bool,
+}
+
+impl<R> DurableCall<R> {
+    /// Sets how long to wait for the answer, over all attempts.
+    pub fn deadline(mut self, within: Duration) -> Self {
+        if let State::Ready(Ok(call)) = &mut self.0 {
+            call.deadline = Some(within);
+        }
+        self
+    }
+}
+
+impl<R: DeserializeOwned + Send + 'static> Future for DurableCall<R> {
+    type Output = Result<R, CallError>;
+
+    fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
+        loop {
+            match &mut self.0 {
+                State::Running(call) => return call.as_mut().poll(cx),
+                State::Ready(call) => {
+                    let call = std::mem::replace(call, Err(CallError::Interrupted))?;
+                    self.0 = State::Running(Box::pin(async move { call.run().await }));
+                }
+            }
+        }
+    }
+}
+
+impl<R> fmt::Debug for DurableCall<R> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("DurableCall").finish_non_exhaustive()
+    }
+}
+
+impl Call {
+    async fn run<R: DeserializeOwned + Send + 'static>(&self) -> Result<R, CallError> {
+        let plane = self.to.home().ok_or(CallError::Unbound)?;
+        let Some(key) = &self.key else {
+            let within = self.deadline.unwrap_or(plane.settings.call_deadline);
+            return self.attempt(plane, Terms::Fresh, plane.hlc(), within).await;
+        };
+        let answer = self.insist(plane, key).await;
+        #[cfg(feature = "testing")]
+        if answer.is_ok()
+            && plane.settings.delivers_twice.load(std::sync::atomic::Ordering::Relaxed)
+        {
+            return self.insist(plane, key).await;
+        }
+        answer
+    }
+
+    /// Repeats a keyed call until it has an outcome that another attempt wouldn't change.
+    async fn insist<R: DeserializeOwned + Send + 'static>(
+        &self,
+        plane: &Arc<DataPlane>,
+        key: &[u8],
+    ) -> Result<R, CallError> {
+        // All attempts count as made now, so that none starts a bird that is stopped meanwhile.
+        let (made, deadline) = (plane.hlc(), plane.now() + self.deadline.unwrap_or(KEYED_DEADLINE));
+        let (mut pause, mut crashes, mut is_in_doubt) = (FIRST_PAUSE, 0, false);
+        loop {
+            let within = deadline.since(plane.now()).min(plane.settings.call_deadline);
+            let terms = Terms::Once { key, has_crashed: crashes > 0 };
+            let error = match self.attempt(plane, terms, made, within).await {
+                Ok(answer) => return Ok(answer),
+                Err(error) => error,
+            };
+            crashes += u32::from(error == CallError::Crashed);
+            match error {
+                CallError::NotStored { .. } | CallError::NoQuorum | CallError::NoEligibleNest => {}
+                CallError::Crashed if crashes < ATTEMPTS_THAT_CRASH => {}
+                CallError::Leaving if plane.is_closed() => return Err(error),
+                CallError::Leaving
+                | CallError::Interrupted
+                | CallError::TimedOut
+                | CallError::OutcomeUnknown
+                | CallError::Overloaded => is_in_doubt = true,
+                CallError::NoSuchBird
+                | CallError::WrongSpecies { .. }
+                | CallError::Grounded { .. }
+                | CallError::NotHatched { .. }
+                | CallError::NotHeard
+                | CallError::OldNests
+                | CallError::UnknownSpecies => {
+                    let error = if is_in_doubt { CallError::OutcomeUnknown } else { error };
+                    let stored = self.stored_outcome(plane, key).await;
+                    return plane.decode(&stored.unwrap_or(Err(error))?);
+                }
+                _ => return Err(error),
+            }
+            let left = deadline.since(plane.now());
+            plane.pause(pause.min(left)).await;
+            if left <= pause {
+                return Err(if is_in_doubt { CallError::TimedOut } else { error });
+            }
+            pause = (pause * 2).min(LAST_PAUSE);
+        }
+    }
+
+    fn attempt<R: DeserializeOwned + Send + 'static>(
+        &self,
+        plane: &Arc<DataPlane>,
+        terms: Terms<'_>,
+        made: Hlc,
+        within: Duration,
+    ) -> Reply<R> {
+        let Self { to, callee, message: (_, name), wait, .. } = self;
+        let info = CallInfo { made, ..CallInfo::new(plane.me(), callee.id, TERMS) };
+        let body = &self.wrapped(terms).write();
+        Reply::of_attempt(plane, Attempt { to, callee, name, info, body, within, wait: *wait })
+    }
+
+    fn wrapped<'a>(&'a self, terms: Terms<'a>) -> Wrapped<'a> {
+        Wrapped { terms, message: self.message.0, payload: &self.payload }
+    }
+
+    /// Looks for the key in this nest's store. The bird may have handled the call before it ended.
+    async fn stored_outcome(
+        &self,
+        plane: &DataPlane,
+        key: &[u8],
+    ) -> Option<Result<bytes::Bytes, CallError>> {
+        let receipt =
+            match plane.storage.get()?.receipt(self.to.name(), CallReceipt::key(key)).await {
+                Ok(receipt) => receipt?,
+                Err(_) => return Some(Err(CallError::OutcomeUnknown)),
+            };
+        let digest = claims::digest(&self.wrapped(Terms::Fresh));
+        Some(claims::first_outcome(&receipt, digest).unwrap_or(Err(CallError::OutcomeUnknown)))
+    }
+}

@@ -1,0 +1,56 @@
+//! Calls from this nest whose message is already encoded.
+
+use std::future::poll_fn;
+use std::sync::Arc;
+use std::time::Duration;
+
+use serde::de::DeserializeOwned;
+use tokio::sync::oneshot;
+
+use crate::delivery::DataPlane;
+use crate::delivery::envelope::{CallInfo, Envelope};
+use crate::error::CallError;
+
+impl DataPlane {
+    /// Sends the call at once, and returns a future for its answer.
+    pub(crate) fn call_encoded<R: DeserializeOwned + Send + 'static>(
+        self: &Arc<Self>,
+        name: &str,
+        mut info: CallInfo,
+        body: &[u8],
+        within: Duration,
+    ) -> impl Future<Output = Result<R, CallError>> + Send + use<R> {
+        let answer = self.pending.add(&mut info, within, None, None);
+        if let Some(envelope) =
+            answer.as_ref().and_then(|_| self.own_envelope(name, &info, body, within))
+        {
+            self.dispatch_or_fail(name, envelope);
+        }
+        async move {
+            let answer = answer.ok_or(CallError::Overloaded)?;
+            poll_fn(|cx| answer.poll(cx)).await
+        }
+    }
+
+    /// Makes the message of a pending call. If there is no memory for it, fails the call instead.
+    pub(crate) fn own_envelope(
+        self: &Arc<Self>,
+        name: &str,
+        info: &CallInfo,
+        body: &[u8],
+        within: Duration,
+    ) -> Option<Envelope> {
+        let head = self.head(info, name, self.me(), self.view.load().fingerprint(), within);
+        self.envelope(None, &head, body)
+    }
+
+    /// Waits before a call is repeated, on any runtime. Ends early if this nest shuts down.
+    pub(crate) async fn pause(&self, time: Duration) {
+        let (timer, elapsed) = oneshot::channel::<()>();
+        self.spawn(async move {
+            tokio::time::sleep(time).await;
+            drop(timer);
+        });
+        let _ = elapsed.await;
+    }
+}

@@ -1,0 +1,120 @@
+//! The message `flock.terms`, which wraps a message to a durable bird and says on which terms the bird
+//! handles it. A nest that doesn't know this message answers `NotHeard`, so no nest can ignore the
+//! terms. `docs/internals/wire.md` specifies the format.
+
+use bytes::Bytes;
+use flock_proto::MessageId;
+
+use crate::delivery::envelope::Envelope;
+use crate::durable::receipts::{CallReceipt, Mark};
+
+pub(crate) const TERMS: MessageId = MessageId::of("flock.terms");
+
+/// The longest key of a call, in bytes.
+pub(crate) const MAX_KEY: usize = u8::MAX as usize;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Terms<'a> {
+    /// The bird checks its row first.
+    Fresh,
+    /// The bird handles the message unless it has seen this key.
+    Once { key: &'a [u8], has_crashed: bool },
+    /// The bird handles a letter, if it has handled the letter `after` or if that is 0. The answer
+    /// is `false` if the letter was withdrawn.
+    Letter { outbox: u64, number: u64, after: u64 },
+    /// The bird will never handle this letter. The answer is `true` if it already has.
+    Withdrawal { outbox: u64, number: u64 },
+}
+
+/// The body of a message `flock.terms`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Wrapped<'a> {
+    pub(crate) terms: Terms<'a>,
+    pub(crate) message: MessageId,
+    pub(crate) payload: &'a [u8],
+}
+
+impl<'a> Wrapped<'a> {
+    pub(crate) fn write(&self) -> Vec<u8> {
+        let mut body = Vec::with_capacity(self.payload.len() + 64);
+        let (kind, numbers): (u8, &[u64]) = match self.terms {
+            Terms::Fresh => (0, &[]),
+            Terms::Once { has_crashed, .. } => (1 + u8::from(has_crashed), &[]),
+            Terms::Letter { outbox, number, after } => (3, &[outbox, number, after]),
+            Terms::Withdrawal { outbox, number } => (4, &[outbox, number]),
+        };
+        body.push(kind);
+        body.extend([self.message.0].iter().chain(numbers).flat_map(|it| it.to_le_bytes()));
+        if let Terms::Once { key, .. } = self.terms {
+            let length = u8::try_from(key.len()).unwrap_or(u8::MAX);
+            body.push(length);
+            body.extend_from_slice(&key[..length.into()]);
+        }
+        body.extend_from_slice(self.payload);
+        body
+    }
+
+    /// Returns `None` if the body is cut short, or has terms that this build doesn't know.
+    pub(crate) fn read(body: &'a [u8]) -> Option<Self> {
+        let (&kind, mut rest) = body.split_first()?;
+        let mut next = || Some(u64::from_le_bytes(*rest.split_off(..8)?.as_array()?));
+        let message = MessageId(next()?);
+        let terms = match kind {
+            0 => Terms::Fresh,
+            1 | 2 => {
+                let length = usize::from(*rest.split_off_first()?);
+                Terms::Once { key: rest.split_off(..length)?, has_crashed: kind == 2 }
+            }
+            3 => Terms::Letter { outbox: next()?, number: next()?, after: next()? },
+            4 => Terms::Withdrawal { outbox: next()?, number: next()? },
+            _ => return None,
+        };
+        Some(Self { terms, message, payload: rest })
+    }
+
+    /// Returns `None` for any other message.
+    #[inline]
+    pub(crate) fn of(envelope: &'a Envelope) -> Option<Self> {
+        match envelope {
+            Envelope::Encoded(call) if call.info.message == TERMS => Self::read(&call.body),
+            _ => None,
+        }
+    }
+}
+
+impl Terms<'_> {
+    /// The key of the receipt that decides whether the bird handles the message.
+    pub(crate) fn receipt_key(&self) -> Option<Bytes> {
+        match *self {
+            Self::Fresh => None,
+            Self::Once { key, .. } => Some(CallReceipt::key(key)),
+            Self::Letter { outbox, .. } | Self::Withdrawal { outbox, .. } => {
+                Some(Mark::key(outbox))
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::delivery::terms::*;
+
+    #[test]
+    fn each_kind_of_terms_has_its_layout_and_a_shorter_body_is_refused() {
+        let number = |n: u64| n.to_le_bytes().to_vec();
+        for (terms, kind, fields) in [
+            (Terms::Fresh, 0, vec![]),
+            (Terms::Once { key: b"ab", has_crashed: false }, 1, b"\x02ab".to_vec()),
+            (Terms::Once { key: b"ab", has_crashed: true }, 2, b"\x02ab".to_vec()),
+            (Terms::Letter { outbox: 1, number: 3, after: 2 }, 3, [1, 3, 2].map(number).concat()),
+            (Terms::Withdrawal { outbox: 1, number: 3 }, 4, [1, 3].map(number).concat()),
+        ] {
+            let wrapped = Wrapped { terms, message: MessageId(9), payload: b"pay" };
+            let body = [vec![kind], number(9), fields, b"pay".to_vec()].concat();
+            assert_eq!(wrapped.write(), body);
+            assert_eq!(Wrapped::read(&body), Some(wrapped));
+            assert!((0..body.len() - 3).all(|length| Wrapped::read(&body[..length]).is_none()));
+        }
+        assert_eq!(Wrapped::read(&[5; 40]), None);
+    }
+}

@@ -1,0 +1,165 @@
+//! What a bird notes about the keyed calls and letters that it has handled, so that it recognises
+//! their repeats. `docs/internals/durable.md` specifies the format.
+
+use std::collections::{HashMap, HashSet, VecDeque};
+use std::time::Duration;
+
+use bytes::Bytes;
+
+use crate::error::CallError;
+use crate::store::Receipt;
+
+/// How long a receiver remembers an outbox after the last letter from it.
+pub(crate) const MARK_LIFE: Duration = Duration::from_secs(30 * 86_400);
+
+const ANSWERED: u8 = 0;
+const BEGUN: u8 = 255;
+
+/// The receipt of a keyed call.
+pub(crate) struct CallReceipt {
+    /// The digest of the message.
+    pub(crate) digest: u64,
+    /// The encoded answer, or the error that all repeats get. `None` until the handler has finished.
+    pub(crate) outcome: Option<Result<Bytes, CallError>>,
+}
+
+/// The receipt for the letters from one outbox. All earlier letters have met their fate, too.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Mark {
+    pub(crate) number: u64,
+    /// Whether that letter was withdrawn by its sender, and not handled.
+    pub(crate) is_withdrawn: bool,
+}
+
+impl CallReceipt {
+    pub(crate) fn key(key: &[u8]) -> Bytes {
+        [b"k", key].concat().into()
+    }
+
+    pub(crate) fn encode(&self, life: Duration) -> Receipt {
+        let (code, body) = match &self.outcome {
+            None => (BEGUN, &[][..]),
+            Some(Ok(answer)) => (ANSWERED, &answer[..]),
+            Some(Err(error)) => (error.code(), error.text().as_bytes()),
+        };
+        Receipt { value: [&self.digest.to_le_bytes()[..], &[code], body].concat().into(), life }
+    }
+
+    pub(crate) fn decode(value: &Bytes) -> Result<Self, CallError> {
+        let (digest, code) = head(value)?;
+        let body = value.slice(9..);
+        let outcome = match code {
+            BEGUN => None,
+            ANSWERED => Some(Ok(body)),
+            code => Some(Err(CallError::from_code(code, &String::from_utf8_lossy(&body)))),
+        };
+        Ok(Self { digest, outcome })
+    }
+}
+
+impl Mark {
+    pub(crate) fn key(outbox: u64) -> Bytes {
+        [&b"o"[..], &outbox.to_le_bytes()].concat().into()
+    }
+
+    pub(crate) fn encode(self) -> Receipt {
+        let value = [&self.number.to_le_bytes()[..], &[self.is_withdrawn.into()]].concat();
+        Receipt { value: value.into(), life: MARK_LIFE }
+    }
+
+    /// `None` stands for an outbox from which nothing has arrived.
+    pub(crate) fn decode(value: Option<&Bytes>) -> Result<Self, CallError> {
+        let (number, flag) = value.map(head).transpose()?.unwrap_or_default();
+        Ok(Self { number, is_withdrawn: flag != 0 })
+    }
+
+    /// Whether the letter with this number was handled. `None` if its fate is still open.
+    ///
+    /// A sender goes beyond a withdrawn letter only after it has committed the return. So only a
+    /// superseded instance, which can commit nothing, still asks about such a letter.
+    pub(crate) fn fate_of(self, number: u64) -> Option<bool> {
+        (number <= self.number).then_some(number < self.number || !self.is_withdrawn)
+    }
+
+    /// Whether a letter may be handled that must follow the letter `after`, or none if that is 0.
+    pub(crate) const fn allows(self, after: u64) -> bool {
+        after == 0 || (after == self.number && !self.is_withdrawn)
+    }
+}
+
+/// The number and the byte with which each receipt begins.
+fn head(value: &Bytes) -> Result<(u64, u8), CallError> {
+    match value.split_first_chunk() {
+        Some((number, [byte, ..])) => Ok((u64::from_le_bytes(*number), *byte)),
+        _ => Err(CallError::NotDecodable("a receipt in the store is damaged".into())),
+    }
+}
+
+/// What an instance knows of its bird's receipts. The others are only in the store.
+///
+/// A receipt that another instance writes meanwhile does no harm, because the store then refuses
+/// this instance's next commit.
+#[derive(Default)]
+pub(crate) struct Receipts {
+    /// The results of the last look-up.
+    found: HashMap<Bytes, Option<Bytes>>,
+    /// Receipts that a look-up may not find yet, with the version that commits each.
+    written: HashMap<Bytes, (Bytes, u64)>,
+    by_version: VecDeque<(u64, Bytes)>,
+    /// The keys whose handlers have begun in this instance, and not finished.
+    running: HashSet<Bytes>,
+}
+
+/// What an instance knows of one receipt.
+pub(crate) enum Known {
+    Value(Option<Bytes>),
+    Running,
+}
+
+impl Receipts {
+    pub(crate) fn knows(&self, key: &[u8]) -> bool {
+        self.running.contains(key) || self.written.contains_key(key) || self.found.contains_key(key)
+    }
+
+    /// Forgets the last look-up. A receipt is only looked up if it isn't known after this, so no
+    /// result of a look-up can be older than a receipt that this instance has written.
+    pub(crate) fn begin_look_up(&mut self) {
+        self.found = HashMap::new();
+    }
+
+    pub(crate) fn learn(&mut self, found: impl IntoIterator<Item = (Bytes, Option<Bytes>)>) {
+        self.found.extend(found);
+    }
+
+    /// A result of a look-up serves once, so that it can't outlast the receipt.
+    pub(crate) fn take(&mut self, key: &[u8]) -> Option<Known> {
+        if self.running.contains(key) {
+            return Some(Known::Running);
+        }
+        let written = self.written.get(key).map(|(value, _)| Some(value.clone()));
+        written.or_else(|| self.found.remove(key)).map(Known::Value)
+    }
+
+    pub(crate) fn set_running(&mut self, key: &Bytes, is_running: bool) {
+        match is_running {
+            true => self.running.insert(key.clone()),
+            false => self.running.remove(key),
+        };
+    }
+
+    pub(super) fn on_sealed(&mut self, key: &Bytes, value: &Bytes, version: u64) {
+        self.found.remove(key);
+        self.written.insert(key.clone(), (value.clone(), version));
+        self.by_version.push_back((version, key.clone()));
+    }
+
+    /// Forgets the receipts that the store has.
+    #[inline]
+    pub(crate) fn on_committed(&mut self, committed: u64) {
+        while let Some((_, key)) = self.by_version.pop_front_if(|(it, _)| *it <= committed) {
+            if self.written.get(&key).is_some_and(|(_, version)| *version <= committed) {
+                self.written.remove(&key);
+            }
+        }
+    }
+}

@@ -1,0 +1,73 @@
+//! What one commit writes of a bird.
+
+use bytes::Bytes;
+
+use crate::durable::record::Record;
+use crate::store::{Changes, Row, Status};
+
+/// The bird as a turn has left it.
+pub(crate) struct Version {
+    /// An instance numbers its versions from 1.
+    pub(super) number: u64,
+    pub(super) status: Status,
+    content: Content,
+    /// What has changed beside the row since the last version that a commit has taken.
+    pub(super) changes: Changes,
+    /// At least the weight of `changes`.
+    pub(super) weight: usize,
+}
+
+enum Content {
+    Record(Record),
+    /// The columns `wake_at` and `record`, which are written as they are.
+    Columns(Option<i64>, Bytes),
+}
+
+impl Version {
+    /// A bird with this status. Of `record` remains what such a bird keeps.
+    pub(crate) fn new(number: u64, status: Status, record: Record) -> Self {
+        let content = match status {
+            Status::Live => Content::Record(record),
+            Status::Stopped => Content::Record(record.stopped()),
+            Status::Deleted => record.deleted().map_or(Content::MARKER, Content::Record),
+        };
+        let changes = Changes { clears_entries: status == Status::Deleted, ..Changes::default() };
+        Self { number, status, content, changes, weight: 0 }
+    }
+
+    /// The same row again, or a deletion marker if there is none. Its new stamp supersedes all
+    /// instances.
+    pub(crate) fn unchanged(row: Option<&Row>) -> Self {
+        let (status, content) = match row {
+            Some(row) => (row.status, Content::Columns(row.wake_at, row.record.clone())),
+            None => (Status::Deleted, Content::MARKER),
+        };
+        Self { number: 1, status, content, changes: Changes::default(), weight: 0 }
+    }
+
+    /// Puts changes in front of those of this version.
+    pub(crate) fn after(mut self, earlier: Changes) -> Self {
+        self.weight += earlier.weight();
+        let later = std::mem::replace(&mut self.changes, earlier);
+        self.changes.absorb(later);
+        self
+    }
+
+    /// Takes over the changes of an earlier version, which no commit has taken.
+    pub(super) fn replacing(self, mut earlier: Self) -> Self {
+        earlier.changes.absorb(self.changes);
+        Self { changes: earlier.changes, weight: earlier.weight + self.weight, ..self }
+    }
+
+    /// Returns the row's `wake_at` and `record`.
+    pub(super) fn columns(&self) -> (Option<i64>, Bytes) {
+        match &self.content {
+            Content::Record(record) => (record.wake_at(self.status), record.encode()),
+            Content::Columns(wake_at, record) => (*wake_at, record.clone()),
+        }
+    }
+}
+
+impl Content {
+    const MARKER: Self = Self::Columns(None, Bytes::new());
+}

@@ -1,0 +1,64 @@
+//! Delivers the outbox of a durable bird that is awake, with one task for each receiver. `sleepers`
+//! looks after the outboxes of other birds.
+
+use std::rc::Rc;
+use std::sync::Arc;
+use std::time::Duration;
+
+use flock_proto::BirdName;
+use tokio::time::sleep;
+
+use crate::delivery::DataPlane;
+use crate::delivery::courier::{Courier, Round, WINDOW};
+use crate::durable::turns::Turns;
+
+/// The pause after a failed attempt. It doubles with each further failure, up to [`LAST_PAUSE`].
+const FIRST_PAUSE: Duration = Duration::from_millis(10);
+const LAST_PAUSE: Duration = Duration::from_secs(5);
+
+/// How long the removal of a delivered letter waits for a commit that the bird makes anyway.
+const TIDY_AFTER: Duration = Duration::from_millis(100);
+
+/// Begins to deliver the letters that the instance has loaded, and those that it will send.
+pub(super) fn start(turns: &Rc<Turns>, plane: &Arc<DataPlane>) {
+    let (weak, plane) = (Rc::downgrade(turns), Arc::downgrade(plane));
+    turns.start_deliveries(Box::new(move |to| {
+        if let Some((turns, plane)) = weak.upgrade().zip(plane.upgrade()) {
+            actix_rt::spawn(async move {
+                deliver(&turns, &plane, &to).await;
+                turns.tidy_after(sleep(TIDY_AFTER)).await;
+            });
+        }
+    }));
+}
+
+/// Runs until the receiver has no letter left. After the instance has ended, it stops at the first
+/// failure.
+async fn deliver(turns: &Turns, plane: &Arc<DataPlane>, to: &BirdName) {
+    let (storage, mut window, mut pause) = (turns.gate().storage(), WINDOW, FIRST_PAUSE);
+    while let Some((outbox, letters)) = turns.next_letters(to, window).await {
+        let courier = Courier { plane, storage, outbox, to };
+        // After a failure, the letters behind the first would most likely be sent in vain.
+        window = 1;
+        match (courier.deliver(&letters).await, letters.first()) {
+            (Round::Delivered(number), _) => {
+                turns.on_delivered(to, number);
+                (window, pause) = (WINDOW, FIRST_PAUSE);
+            }
+            (Round::GivenUp(failure), Some(letter)) => {
+                let back = letter.returned(to, &failure, storage.system_time());
+                if !turns.give_up(to, letter.number, back).await {
+                    return;
+                }
+                courier.report(turns.gate().name(), letter, failure);
+            }
+            _ => {
+                sleep(pause).await;
+                pause = (pause * 2).min(LAST_PAUSE);
+                if turns.is_halted() || plane.is_closed() {
+                    return;
+                }
+            }
+        }
+    }
+}
