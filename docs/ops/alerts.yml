@@ -107,6 +107,12 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: "The store of {{ $labels.instance }} fails, so calls to durable birds fail. The log has the reason."
+      - alert: FlockOutboxStuck
+        expr: flock_outbox_age_seconds > 60
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "A message in an outbox on {{ $labels.instance }} isn't delivered. Look for a receiver that is grounded or can't hatch."
       - alert: FlockThreadBlocked
         expr: flock_blocked_threads > 0
         for: 1m

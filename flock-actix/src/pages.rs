@@ -11,6 +11,7 @@ pages! {
     Errors "../../docs/errors.md"
     CrateReadme "../README.md"
     Durable "../../docs/durable.md"
+    ExactlyOnce "../../docs/exactly-once.md"
     OnDemand "../../docs/on-demand.md"
     Placement "../../docs/placement.md"
     Reminders "../../docs/reminders.md"

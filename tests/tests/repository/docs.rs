@@ -186,6 +186,7 @@ fn every_error_has_its_row() {
         "TlsError",
         "PlanError",
         "CheckpointError",
+        "OutboxError",
         "NameError",
     ] {
         let rows = first_column("docs/errors.md", &format!("## {name}"));
