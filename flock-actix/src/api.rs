@@ -8,6 +8,7 @@
 //! - `info`: reports on birds and nests.
 //! - `placement`: restricts a bird to labelled nests, and predicts where a bird would run.
 //! - `reminders`: timers that survive crashes, moves and idle timeouts.
+//! - `topic`: publishes and subscribes by name.
 //! - `rebalance`: decides when birds move to new nests, and how many.
 //! - `quorum`: waits until enough nests are up, and forgets dead nests.
 //! - `leave`: leaves the flock.
@@ -24,5 +25,6 @@ pub(crate) mod rebalance;
 pub(crate) mod reminders;
 pub(crate) mod request;
 mod stored;
+pub(crate) mod topic;
 #[cfg(not(feature = "http"))]
 mod without_http;

@@ -7,6 +7,7 @@
 //!   hatches.
 //! - `message_handler`: decodes a message, calls the actor's `Handler`, and passes on the answer.
 //! - `stored`: the state of a durable bird. `stored_map`: the map beside it.
+//! - `feed`: the events that a bird publishes to its followers.
 //! - `migrate`: birds whose state moves with them to another nest.
 //! - `checkpoint`: copies of a bird's state on another nest.
 //! - `on_demand`: birds that the first call starts.
@@ -17,6 +18,7 @@
 mod awake;
 pub(crate) mod by_id;
 mod checkpoint;
+mod feed;
 pub(crate) mod hatching;
 pub(crate) mod message_handler;
 mod migrate;
@@ -36,6 +38,7 @@ use flock_proto::MessageId;
 
 pub use crate::bird::awake::{Awake, KeepAwake};
 pub use crate::bird::checkpoint::{Checkpoints, Standby};
+pub use crate::bird::feed::{Feed, PresenceChange, Publishes};
 pub use crate::bird::hatching::{FenceHandle, Gone, HatchWhy, Hatching};
 pub use crate::bird::message_handler::{MessageHandler, SpeciesInfo};
 pub use crate::bird::migrate::{Migrate, MigrateProbe, Migration, NotMigrating, SnapshotError};

@@ -7,11 +7,14 @@
 //! - `durable_call`: a call with a key, or one that reads fresh state.
 //! - `outbox`: a message that a durable bird sends through its state.
 //! - `recipient`: a reference to a bird of any species that accepts a certain message.
+//! - `follow`: begins to follow a bird. `following`: the stream of a follower.
 //! - `measurement`: records calls for metrics and traces.
 //! - `router`: the `Router`, an actor that calls birds for other actors, and its messages.
 
 pub(crate) mod bird_ref;
 pub(crate) mod durable_call;
+pub(crate) mod follow;
+pub(crate) mod following;
 mod measurement;
 mod outbox;
 pub(crate) mod recipient;

@@ -44,6 +44,8 @@
 //! - `pulse`: notices that this process was frozen.
 //! - `checkpoint_requests`: a bird's pending checkpoint requests.
 //!
+//! `feeds` carries the events of birds to their followers.
+//!
 //! For operators:
 //!
 //! - `stats`: the counters for metrics.
@@ -65,6 +67,7 @@ mod encoded_calls;
 pub(crate) mod ending;
 pub(crate) mod envelope;
 pub(crate) mod failed_hatches;
+pub(crate) mod feeds;
 pub(crate) mod firings;
 pub(crate) mod first_calls;
 pub(crate) mod gated_answers;
@@ -216,6 +219,7 @@ pub(crate) struct DataPlane {
     pub(crate) workers: OnceLock<Vec<Recipient<StartInstances>>>,
     /// Set before the first hatch if the nest has a store.
     pub(crate) storage: OnceLock<Arc<Storage>>,
+    pub(crate) feeds: feeds::Feeds,
     pending: PendingCalls,
     parked: Mutex<VecDeque<Parked>>,
     /// The total size of queued messages from other nests. Only large messages are counted.
@@ -277,6 +281,7 @@ impl DataPlane {
             links: OnceLock::new(),
             workers: OnceLock::new(),
             storage: OnceLock::new(),
+            feeds: feeds::Feeds::default(),
             pending: PendingCalls::new(),
             parked: Mutex::default(),
             waiting_bytes: WaitingBytes::default(),
@@ -447,7 +452,8 @@ impl DataPlane {
     pub(crate) fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
         match self.side_thread.get() {
             Some(thread) => _ = thread.spawn(task),
-            None => drop(tokio::spawn(task)),
+            // There is no runtime while a simulated host is being dropped.
+            None => drop(tokio::runtime::Handle::try_current().map(|it| it.spawn(task))),
         }
     }
 

@@ -2,6 +2,10 @@
 //!
 //! An error that has a source doesn't repeat the source's text. Print errors with their sources, as
 //! anyhow does with `{error:#}`.
+//!
+//! - `feeds`: the errors of followers and of publishing.
+
+mod feeds;
 
 use std::collections::BTreeMap;
 use std::io;
@@ -9,6 +13,7 @@ use std::net::SocketAddr;
 
 use flock_proto::{BirdName, NameError, NestName, Shown, Unheld};
 
+pub use crate::error::feeds::{FollowError, PublishError};
 use crate::store::StoreError;
 
 /// Why a nest didn't start. A failed start leaves no threads or open sockets behind.

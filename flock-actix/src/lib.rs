@@ -79,6 +79,7 @@
 //! | start a nest and connect it to others | [`Builder`], [`ClusterKey`] |
 //! | start, stop and find birds | [`Flock`] |
 //! | call a bird | [`BirdRef`], [`CallError`]; from another actor also [`Router`] |
+//! | send events to browsers on any nest, and show who is there | [`Feed`], [`BirdRef::follow`], [`Topic`] |
 //! | shut a nest down | [`Flock::run_until_signal`], [`Flock::leave`] |
 //! | observe the flock | [`Flock::events`], [`Flock::nests`], [`Flock::health`], [`Flock::counters`] |
 //! | test with several nests in one process | `testing::TestFlock` (feature `testing`) |
@@ -156,13 +157,17 @@ pub use crate::api::leave::Ended;
 pub use crate::api::rebalance::{Change, PlanError};
 pub use crate::api::reminders::{Remind, Reminders};
 pub use crate::api::request::{Request, ReviveAll, Start, StartOrGet, StopMany};
+pub use crate::api::topic::{Topic, TopicEvent};
 pub use crate::bird::by_id::{AsId, ById};
 pub use crate::bird::{
-    Awake, Bird, Checkpoints, Chirp, Durable, FenceHandle, Gone, HatchWhy, Hatching, Hears,
-    KeepAwake, Migrate, OldState, OnDemand, SnapshotError, Standby, Stored, StoredMap, Wire,
+    Awake, Bird, Checkpoints, Chirp, Durable, Feed, FenceHandle, Gone, HatchWhy, Hatching, Hears,
+    KeepAwake, Migrate, OldState, OnDemand, PresenceChange, Publishes, SnapshotError, Standby,
+    Stored, StoredMap, Wire,
 };
 pub use crate::calls::bird_ref::BirdRef;
 pub use crate::calls::durable_call::DurableCall;
+pub use crate::calls::follow::{FollowRequest, Forwarding};
+pub use crate::calls::following::{Follow, Following};
 pub use crate::calls::recipient::{BirdRecipient, RecipientRequest};
 pub use crate::calls::request::{Outgoing, Reply};
 pub use crate::calls::router::{Call, Cast, Router};
@@ -173,7 +178,9 @@ pub use crate::delivery::ending::Ending;
 pub use crate::delivery::reminders::Reminder;
 pub use crate::delivery::undelivered::Undelivered;
 pub use crate::durable::reminders::Schedule;
-pub use crate::error::{CallError, CheckpointError, OutboxError, RequestError, StartError};
+pub use crate::error::{
+    CallError, CheckpointError, FollowError, OutboxError, PublishError, RequestError, StartError,
+};
 pub use crate::flock::Flock;
 pub use crate::monitor::health::{Health, Problem};
 #[cfg(feature = "tls")]

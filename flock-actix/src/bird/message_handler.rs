@@ -17,6 +17,7 @@ use crate::bird::{Bird, Hears, Migration, Wire};
 use crate::codec::{self, Format};
 use crate::delivery::due::Retry;
 use crate::delivery::envelope::{Append, CallInfo, EncodedCall, Envelope, TypedMessage};
+use crate::delivery::feeds::wire::FOLLOW;
 use crate::delivery::pending_calls::Completion;
 use crate::delivery::reminders_in_progress::is_reminder;
 use crate::delivery::reply::{AnswerTo, Caller};
@@ -55,6 +56,8 @@ pub trait SpeciesInfo: Actor<Context = Context<Self>> {
     const DURABLE: bool = false;
     /// Set if the species implements [`OnDemand`](crate::OnDemand).
     const DEMAND: Option<super::Demand> = None;
+    /// The idle time, unless the nest sets another.
+    const IDLE_AFTER: Option<std::time::Duration> = None;
 }
 
 /// One message that a species accepts, with the function that decodes and handles it.
@@ -152,6 +155,7 @@ fn run_encoded<B: Bird>(
 ) {
     match B::HANDLERS.iter().find(|handler| handler.id == message) {
         Some(handler) => (handler.run)(bird, ctx, in_flight, call),
+        None if message == FOLLOW => follow(bird, ctx, in_flight, *call),
         None => call.reply.fail(CallError::NotHeard),
     }
 }
@@ -169,6 +173,23 @@ fn run_on_terms<B: Bird>(
         let _excuse = is_excused.then(|| in_flight.reminders.begin());
         run_encoded(call.info.message, call, bird, ctx, lazy);
     }
+}
+
+/// Handles the call of a follower, which wraps the message whose answer is the snapshot.
+#[cold]
+#[inline(never)]
+fn follow<B: Bird>(
+    bird: &mut B,
+    ctx: &mut Context<B>,
+    in_flight: &LazyInFlight,
+    call: EncodedCall,
+) {
+    let hears = |message| B::HANDLERS.iter().any(|handler| handler.id == message);
+    DataPlane::on_follow(call, hears, &mut |inner| {
+        if let Some(handler) = B::HANDLERS.iter().find(|it| it.id == inner.info.message) {
+            (handler.run)(bird, ctx, in_flight, inner);
+        }
+    });
 }
 
 fn handle_encoded<B: Hears<M>, M: Wire>(

@@ -382,7 +382,7 @@ impl CalledSpecies {
 
 /// Refines a `NoSuchBird` error for an `OnDemand` species: finds out why the bird wasn't started.
 /// This runs on the caller's nest, because the nest that replied may not know the species.
-fn why_not_started(plane: &DataPlane, hash: u64, species: SpeciesId) -> CallError {
+pub(super) fn why_not_started(plane: &DataPlane, hash: u64, species: SpeciesId) -> CallError {
     let view = plane.view();
     match view.runner(hash, Needs::new(species, &[])) {
         _ if !view.has_profiles() => CallError::OldNests,

@@ -6,8 +6,10 @@ use std::sync::{Arc, Mutex};
 use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
+use bytes::Bytes;
 use flock_proto::{CallId, Pending, Time};
 use serde::de::DeserializeOwned;
+use tokio::sync::oneshot;
 
 use crate::delivery::DataPlane;
 use crate::delivery::envelope::CallInfo;
@@ -85,6 +87,29 @@ impl PendingCalls {
         link: Option<LinkId>,
     ) -> Option<Arc<Completion<R>>> {
         let completion = Completion::new(waker);
+        self.insert(info, within, link, completion.clone())?;
+        Some(completion)
+    }
+
+    /// Like [`Self::add`], for a call to this nest whose answer stays encoded.
+    pub(super) fn add_encoded(
+        &self,
+        info: &mut CallInfo,
+        within: Duration,
+    ) -> Option<oneshot::Receiver<Result<Bytes, CallError>>> {
+        let (to, answer) = oneshot::channel();
+        self.insert(info, within, None, Arc::new(EncodedAnswer(Mutex::new(Some(to)))))?;
+        Some(answer)
+    }
+
+    #[inline(always)]
+    fn insert(
+        &self,
+        info: &mut CallInfo,
+        within: Duration,
+        link: Option<LinkId>,
+        caller: Arc<dyn PendingCaller>,
+    ) -> Option<()> {
         let number = threads::thread_number() % TABLES;
         let mut table = lock(self.0.get(number as usize)?);
         info.weight = table.sample();
@@ -92,13 +117,12 @@ impl PendingCalls {
         if table.len() >= MAX_PENDING {
             return None;
         }
-        let caller = completion.clone();
         let id = table.insert(within, PendingCall { caller, link, forwards: 0 });
         // The slot number in the id also encodes which table holds the call.
         info.id = CallId { slot: id.slot * TABLES + number, ..id };
         info.among = u32::try_from(table.len()).unwrap_or(u32::MAX);
         info.is_call = true;
-        Some(completion)
+        Some(())
     }
 
     /// Calls `then` with the table that holds this call, and with the id of the call within that
@@ -218,6 +242,17 @@ trait PendingCaller: Send + Sync {
     /// Ends the call with an encoded answer or an error, unless it has ended already. The call must
     /// have been removed from the table of pending calls.
     fn end(&self, outcome: Result<(&Arc<DataPlane>, &[u8]), CallError>);
+}
+
+/// A caller that takes its answer without decoding it.
+struct EncodedAnswer(Mutex<Option<oneshot::Sender<Result<Bytes, CallError>>>>);
+
+impl PendingCaller for EncodedAnswer {
+    fn end(&self, outcome: Result<(&Arc<DataPlane>, &[u8]), CallError>) {
+        if let Some(to) = lock(&self.0).take() {
+            let _ = to.send(outcome.map(|(_, answer)| Bytes::copy_from_slice(answer)));
+        }
+    }
 }
 
 /// The outcome of one call, shared by the caller and the code that ends the call.

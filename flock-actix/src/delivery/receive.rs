@@ -11,6 +11,7 @@ use flock_proto::{
 use crate::delivery::DataPlane;
 use crate::delivery::bird_entry::Phase;
 use crate::delivery::envelope::{CallInfo, EncodedCall, Envelope, Payload};
+use crate::delivery::feeds::wire::FEEDS;
 use crate::delivery::inbox::Inbox;
 use crate::delivery::relay::REPORT_WITHIN;
 use crate::delivery::reply::ReplyTo;
@@ -134,6 +135,8 @@ impl DataPlane {
             self.relay_call(link, head, body, context);
         } else if let CallKind::Retry { .. } = head.kind {
             self.on_undelivered(head, body);
+        } else if head.species == FEEDS {
+            self.on_outlet_call(link, head, body);
         } else if let Some(mut envelope) = self.envelope(link, head, body) {
             if let Some(context) = context {
                 envelope = envelope.traced(Parent::Detached(context.clone()));
@@ -145,6 +148,13 @@ impl DataPlane {
     /// Schedules a retry for a call or cast that certainly wasn't delivered. The message is routed
     /// again after a short wait.
     pub(super) fn on_undelivered(self: &Arc<Self>, head: &CallHead<'_>, body: &[u8]) {
+        if head.species == FEEDS {
+            // Such a call is for one nest, and has no other route. Its caller repeats it.
+            if self.is_me(head.origin) {
+                self.settle(head.id, Err(CallError::Interrupted));
+            }
+            return;
+        }
         let is_call = matches!(head.kind, CallKind::Call | CallKind::Retry { call: true });
         let mut head =
             CallHead { kind: if is_call { CallKind::Call } else { CallKind::Cast }, ..*head };

@@ -55,7 +55,7 @@ pub(crate) fn species<B: Bird>() -> Species {
         rules: flock_proto::SpeciesRules {
             labels: B::NEST_LABELS,
             on_demand: B::DEMAND.is_some(),
-            idle_after: None,
+            idle_after: B::IDLE_AFTER,
             durable: B::DURABLE,
             spread: B::MIGRATION.is_some_and(|migration| migration.standby.spread),
         },

@@ -258,5 +258,6 @@ pub(super) fn merge_states<B: Bird>(bird: &mut B, entry: &Entry, in_flight: &InF
         if let Err(why) = (migration.merge)(&entry.home, bird, state) {
             entry.home.nest.event(Event::StateLost { bird: entry.name.clone(), why });
         }
+        entry.home.feeds.sources.restart(&entry.name);
     }
 }

@@ -1,0 +1,236 @@
+//! [`Feed`], through which a bird publishes events to its followers, and sees who is present.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
+use std::marker::PhantomData;
+use std::rc::Rc;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+
+use actix::{Message, Recipient};
+use anyhow::{Context as _, ensure};
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+
+use crate::bird::{Bird, Hatching};
+use crate::delivery::DataPlane;
+use crate::delivery::feeds::record::{Change, Content, Record};
+use crate::delivery::feeds::source::{Committed, Source, Step, Terms};
+use crate::delivery::feeds::wire::{MAX_EVENT, encode_value};
+use crate::durable::turns::Turns;
+use crate::error::{CallError, PublishError};
+
+/// A species whose birds can be [followed](crate::BirdRef::follow). Each bird needs a [`Feed`].
+///
+/// The types are the species' own, so publishing or expecting another one doesn't compile:
+///
+/// ```compile_fail,E0308
+/// # use actix::prelude::*; use flock_actix::{Bird, Feed, Hatching, Publishes, bird};
+/// # struct Room { feed: Feed<Self> }
+/// # impl Actor for Room { type Context = Context<Self>; }
+/// # impl Bird for Room {
+/// #     type Args = ();
+/// #     async fn hatch((): (), bird: &Hatching) -> anyhow::Result<Self> { Ok(Room { feed: bird.feed()? }) }
+/// # }
+/// # bird!(Room as "room" {});
+/// impl Publishes for Room {
+///     type Event = String;
+///     type Presence = ();
+/// }
+/// fn count(room: &Room) {
+///     room.feed.publish(&7_u64);
+/// }
+/// # fn main() {}
+/// ```
+#[diagnostic::on_unimplemented(
+    message = "birds of the species `{Self}` have no feed",
+    label = "this species doesn't implement `Publishes`",
+    note = "write `impl Publishes for {Self} {{ type Event = …; type Presence = (); }}`"
+)]
+pub trait Publishes: Bird {
+    /// What the birds publish. Use an enum for several kinds of event.
+    type Event: Serialize + DeserializeOwned + Send + Sync + 'static;
+
+    /// The value with which a follower is [present](crate::FollowRequest::present_as), or `()`.
+    type Presence: Serialize + DeserializeOwned + Send + Sync + 'static;
+
+    /// How many followers a bird may have on all nests together.
+    const MAX_FOLLOWERS: usize = 1_000_000;
+}
+
+/// The handle with which a bird publishes events. Get it from [`Hatching::feed`], and keep it in the
+/// bird.
+///
+/// ```
+/// use actix::prelude::*;
+/// use flock_actix::{Bird, Feed, Follow, Hatching, Publishes, bird};
+/// # use serde::{Deserialize, Serialize};
+/// # #[derive(Message, Serialize, Deserialize)] #[rtype(result = "()")] struct Add(u64);
+/// # #[derive(Message, Serialize, Deserialize)] #[rtype(result = "u64")] struct Total;
+///
+/// struct Counter { total: u64, feed: Feed<Self> }
+/// bird!(Counter as "counter" { Add, Total });
+/// # impl Actor for Counter { type Context = Context<Self>; }
+///
+/// impl Publishes for Counter {
+///     type Event = u64;
+///     type Presence = ();
+/// }
+///
+/// impl Bird for Counter {
+///     type Args = u64;
+///     async fn hatch(total: u64, bird: &Hatching) -> anyhow::Result<Self> {
+///         Ok(Counter { total, feed: bird.feed()? })
+///     }
+/// }
+///
+/// impl Handler<Add> for Counter {
+///     type Result = ();
+///     fn handle(&mut self, Add(n): Add, _: &mut Context<Self>) {
+///         self.total += n;
+///         self.feed.publish(&n);
+///     }
+/// }
+/// # impl Handler<Total> for Counter {
+/// #     type Result = u64;
+/// #     fn handle(&mut self, _: Total, _: &mut Context<Self>) -> u64 { self.total }
+/// # }
+///
+/// # #[actix::main]
+/// # async fn main() -> anyhow::Result<()> {
+/// # let flock = flock_actix::Flock::builder("zoo").species::<Counter>().local().await?;
+/// let counter = flock.start::<Counter>("visits", 40).await?;
+/// let mut visits = counter.follow(Total).await?;
+/// counter.send(Add(2)).await?;
+/// assert!(matches!(visits.next().await, Some(Follow::Start { snapshot: 40, .. })));
+/// assert_eq!(visits.next().await, Some(Follow::Event(2.into())));
+/// # Ok(())
+/// # }
+/// ```
+pub struct Feed<B> {
+    source: Arc<Source>,
+    /// Set if the bird is durable.
+    turns: Option<Rc<Turns>>,
+    bird: PhantomData<fn() -> B>,
+}
+
+/// A batch of changes to the list of those who are present.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct PresenceChange<V> {
+    /// The names that are new or have a new value.
+    pub joined: BTreeMap<String, V>,
+    /// The names that are no longer present.
+    pub left: BTreeSet<String>,
+}
+
+impl<V> Message for PresenceChange<V> {
+    type Result = ();
+}
+
+impl<V: Clone> PresenceChange<V> {
+    /// Brings a list up to date.
+    pub fn apply_to(&self, present: &mut BTreeMap<String, V>) {
+        self.left.iter().for_each(|name| _ = present.remove(name));
+        present.extend(self.joined.clone());
+    }
+}
+
+impl<V: DeserializeOwned> PresenceChange<V> {
+    pub(crate) fn decode(plane: &Arc<DataPlane>, change: &Change) -> Result<Self, CallError> {
+        let joined = change.joined.iter().map(|(name, it)| Ok((name.clone(), plane.decode(it)?)));
+        Ok(Self { joined: joined.collect::<Result<_, CallError>>()?, left: change.left.clone() })
+    }
+}
+
+impl Hatching {
+    /// Returns the bird's feed. If the species [migrates](crate::Migrate), also call this in
+    /// `restore`.
+    ///
+    /// # Errors
+    /// `B` isn't the bird's species, or this instance has a feed already.
+    pub fn feed<B: Publishes>(&self) -> anyhow::Result<Feed<B>> {
+        let is_own = self.entry.species().is_some_and(|it| it.name == B::SPECIES);
+        ensure!(is_own, "this bird isn't a {:?}; its feed has the type `Feed<Self>`", B::SPECIES);
+        let turns = self.gate.as_ref().map(Turns::of_hatch);
+        let turns = turns.map(|it| it.context("the feed is available only within `hatch`"));
+        let turns = turns.transpose()?;
+        let terms = Terms {
+            max_followers: B::MAX_FOLLOWERS,
+            check_value: |plane, value| plane.decode::<B::Presence>(value).map(drop),
+        };
+        let source = Source::open(&self.entry, terms)
+            .context("a bird has one feed; use an enum for several kinds of event")?;
+        Ok(Feed { source, turns, bird: PhantomData })
+    }
+}
+
+impl<B: Publishes> Feed<B> {
+    /// Sends an event to all followers. Never waits for them. The event of a
+    /// [durable](crate::Stored) bird goes out once this turn is committed, and not if it is undone.
+    ///
+    /// If the event is larger than 1 MiB or can't be encoded, the nest logs a warning, and all
+    /// followers get a new snapshot instead.
+    pub fn publish(&self, event: &B::Event) {
+        if let Err(error) = self.try_publish(event) {
+            let bird = self.source.name();
+            tracing::warn!(%bird, "the followers get a new snapshot in place of an event: {error}");
+            self.source.take(Step::Restart, || None);
+        }
+    }
+
+    /// Like [`publish`](Self::publish), for a bird that can refuse its own caller in turn.
+    ///
+    /// # Errors
+    /// The event is larger than 1 MiB or can't be encoded. The followers notice nothing.
+    pub fn try_publish(&self, event: &B::Event) -> Result<(), PublishError> {
+        let counts = &self.source.plane().feeds.counts;
+        let event = match encode_value(B::SPECIES, event) {
+            Ok(event) if event.len() <= MAX_EVENT => Ok(event),
+            Ok(event) => Err(PublishError::TooLarge { bytes: event.len(), most: MAX_EVENT }),
+            Err(error) => Err(PublishError::NotEncodable(error.text().into())),
+        };
+        let event = event.inspect_err(|_| _ = counts.refused.fetch_add(1, Ordering::Relaxed))?;
+        counts.published.fetch_add(1, Ordering::Relaxed);
+        let committed = || self.turns.as_ref().map(|it| Box::pin(it.committed()) as Committed);
+        self.source.take(Step::Publish(Record::new(Content::Event(event))), committed);
+        Ok(())
+    }
+
+    /// Returns how many followers the bird has on all nests.
+    pub fn followers(&self) -> usize {
+        self.source.followers()
+    }
+
+    /// Returns who is present, as the followers see it. Decodes the whole list.
+    pub fn present(&self) -> BTreeMap<String, B::Presence> {
+        let (list, plane) = (self.source.present(), self.source.plane());
+        // Each value was decoded once before it was admitted.
+        list.joined()
+            .filter_map(|(name, it)| Some((name.clone(), plane.decode(it).ok()?)))
+            .collect()
+    }
+
+    /// Sends each change of presence to this recipient, usually `ctx.address().recipient()` in the
+    /// actor's `started`. Replaces an earlier recipient.
+    ///
+    /// Those who were present at the bird's previous instance aren't reported as having joined.
+    /// They are in [`present`](Self::present), and are reported when they leave.
+    pub fn report_presence(&self, to: Recipient<PresenceChange<B::Presence>>) {
+        let plane = self.source.plane().clone();
+        self.source.listen(Arc::new(move |change| {
+            PresenceChange::decode(&plane, change).into_iter().for_each(|it| to.do_send(it));
+        }));
+    }
+}
+
+impl<B> Drop for Feed<B> {
+    fn drop(&mut self) {
+        self.source.release();
+    }
+}
+
+impl<B> fmt::Debug for Feed<B> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "Feed({:?})", self.source.name().as_str())
+    }
+}

@@ -1,0 +1,136 @@
+//! [`BirdRef::follow`] and its options.
+
+use std::fmt;
+use std::pin::Pin;
+
+use actix::Recipient;
+use actix::prelude::SendError;
+use flock_proto::SpeciesId;
+use tokio::sync::oneshot;
+
+use crate::bird::{Hears, Publishes, Wire};
+use crate::calls::bird_ref::BirdRef;
+use crate::calls::following::{Follow, Following};
+use crate::calls::request::why_not_started;
+use crate::delivery::feeds::follower::{Reader, Request};
+use crate::delivery::feeds::wire::{Presence, encode_value};
+use crate::error::{CallError, FollowError};
+
+impl<B: Publishes> BirdRef<B> {
+    /// Follows the bird, from any nest. The answer to `message` is the follower's *snapshot*. After
+    /// it come the events that the bird [publishes](crate::Feed::publish) once the message's handler
+    /// has returned: in order, with no gap and no duplicate.
+    ///
+    /// After a crash, a move, a partition or a lag, Flock sends the message again, and the follower
+    /// gets a new snapshot. So the message must be safe to repeat. The bird stays awake while it has
+    /// followers.
+    ///
+    /// Await the request for a stream, or [forward](FollowRequest::forward_to) the items to an
+    /// actor. See [`Feed`](crate::Feed) for an example.
+    ///
+    /// # Errors
+    /// A [`FollowError`] if the bird refuses the follower, or if the first call fails.
+    pub fn follow<M: Wire>(&self, message: M) -> FollowRequest<B, M>
+    where
+        B: Hears<M>,
+    {
+        FollowRequest { bird: self.clone(), message, presence: None }
+    }
+}
+
+/// A follower that hasn't begun, made by [`BirdRef::follow`]. Set its options, then await it.
+#[must_use = "a follower begins when this is awaited or forwarded"]
+pub struct FollowRequest<B: Publishes, M> {
+    bird: BirdRef<B>,
+    message: M,
+    presence: Option<(String, B::Presence)>,
+}
+
+impl<B: Publishes + Hears<M>, M: Wire> FollowRequest<B, M> {
+    /// Makes the follower present: the bird and all its followers see this name, with this value.
+    /// Several followers with one name are one entry, which has the value of the newest.
+    ///
+    /// The name has 1 to 255 bytes, and the encoded value at most 1 KiB.
+    pub fn present_as(self, name: &str, value: B::Presence) -> Self {
+        Self { presence: Some((name.into(), value)), ..self }
+    }
+
+    /// Begins to follow, and sends the items to an actor, which may be a bird. A refusal arrives as
+    /// [`Follow::End`]. If the actor's mailbox stays full, the follower lags, and gets a new snapshot.
+    ///
+    /// Keep the result in the actor, so that the follower ends with it.
+    pub fn forward_to(self, to: Recipient<Follow<M::Result, B::Event, B::Presence>>) -> Forwarding {
+        let (guard, dropped) = oneshot::channel();
+        match self.begin() {
+            Ok(reader) => reader.plane().clone().spawn(async move {
+                tokio::select! {
+                    biased;
+                    _ = dropped => {}
+                    () = Self::forward(Following::new(Ok(reader)), to) => {}
+                }
+            }),
+            Err(error) => to.do_send(Follow::End(error)),
+        }
+        Forwarding { _guard: guard }
+    }
+
+    async fn forward(mut following: FollowingOf<B, M>, to: Recipient<FollowOf<B, M>>) {
+        while let Some(item) = following.next().await {
+            let is_open = match to.try_send(item) {
+                Ok(()) => true,
+                Err(SendError::Full(item)) => to.send(item).await.is_ok(),
+                Err(SendError::Closed(_)) => false,
+            };
+            if !is_open {
+                return;
+            }
+            tokio::task::coop::consume_budget().await;
+        }
+    }
+
+    fn begin(self) -> Result<Reader, FollowError> {
+        let plane = self.bird.to.home().ok_or(CallError::Unbound)?;
+        let presence = self.presence.map(|(name, value)| {
+            let value = encode_value(B::SPECIES, &value).map_err(|error| error.to_string())?;
+            let presence = Presence { name, value, since: plane.now().as_micros() };
+            presence.check().map(|()| Box::new(presence))
+        });
+        let request = Request {
+            bird: self.bird.name().clone(),
+            species: const { SpeciesId::of(B::SPECIES) },
+            why_not_started: (B::DEMAND.is_some() || B::DURABLE).then_some(why_not_started),
+            message: B::ID,
+            body: encode_value(B::SPECIES, &self.message)?,
+            presence: presence.transpose().map_err(FollowError::BadPresence)?,
+        };
+        Ok(Reader::new(plane, request))
+    }
+}
+
+type FollowOf<B, M> =
+    Follow<<M as actix::Message>::Result, <B as Publishes>::Event, <B as Publishes>::Presence>;
+type FollowingOf<B, M> =
+    Following<<M as actix::Message>::Result, <B as Publishes>::Event, <B as Publishes>::Presence>;
+
+impl<B: Publishes + Hears<M>, M: Wire> IntoFuture for FollowRequest<B, M> {
+    type Output = Result<Following<M::Result, B::Event, B::Presence>, FollowError>;
+    type IntoFuture = Pin<Box<dyn Future<Output = Self::Output> + Send>>;
+
+    fn into_future(self) -> Self::IntoFuture {
+        Box::pin(Following::new(self.begin()).started())
+    }
+}
+
+impl<B: Publishes, M> fmt::Debug for FollowRequest<B, M> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("FollowRequest").field("bird", &self.bird).finish_non_exhaustive()
+    }
+}
+
+/// A follower whose items go to an actor: see [`FollowRequest::forward_to`]. Dropping it ends the
+/// follower.
+#[derive(Debug)]
+#[must_use = "dropping it ends the follower"]
+pub struct Forwarding {
+    _guard: oneshot::Sender<()>,
+}

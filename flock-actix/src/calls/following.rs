@@ -1,0 +1,148 @@
+//! [`Following`], the stream of a bird's snapshots, events and changes of presence.
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::future::poll_fn;
+use std::pin::Pin;
+use std::sync::Arc;
+use std::task::{Context, Poll, ready};
+
+use actix::Message;
+use futures_core::{FusedStream, Stream};
+use serde::de::DeserializeOwned;
+use serde::{Serialize, Serializer};
+
+use crate::bird::PresenceChange;
+use crate::delivery::DataPlane;
+use crate::delivery::feeds::follower::{Read, Reader, Start};
+use crate::delivery::feeds::record::Content;
+use crate::error::{CallError, FollowError};
+
+/// An item of a [`Following`], with a snapshot `S`, an event `E`, and the value `V` of a presence.
+///
+/// It can be serialized for a browser. As JSON, it is an object with one of the keys `start`,
+/// `event`, `presence` and `end`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "snake_case", bound = "S: Serialize, E: Serialize, V: Serialize")]
+pub enum Follow<S, E, V = ()> {
+    /// The first item, and the next one after a crash, a move, a partition or a lag. It replaces
+    /// everything that came before.
+    Start {
+        /// The bird's answer to the follower's message.
+        snapshot: S,
+        /// Who is present. A new follower's own name comes with the next change.
+        #[serde(serialize_with = "shared")]
+        present: Arc<BTreeMap<String, V>>,
+    },
+    /// The next event after the snapshot. The followers on a nest share it.
+    Event(#[serde(serialize_with = "shared")] Arc<E>),
+    /// The next change to the list of those who are present.
+    Presence(#[serde(serialize_with = "shared")] Arc<PresenceChange<V>>),
+    /// The last item.
+    End(FollowError),
+}
+
+fn shared<T: Serialize, S: Serializer>(value: &Arc<T>, serializer: S) -> Result<S::Ok, S::Error> {
+    T::serialize(value, serializer)
+}
+
+impl<S, E, V> Message for Follow<S, E, V> {
+    type Result = ();
+}
+
+/// A follower of a bird, made by [`BirdRef::follow`](crate::BirdRef::follow). It is a `Stream` of
+/// [`Follow`] items, and works on any thread and under any async runtime. Dropping it ends the
+/// follower.
+#[must_use = "dropping it ends the follower"]
+pub struct Following<S, E, V = ()> {
+    /// `None` after the last item.
+    reader: Option<Reader>,
+    /// An item that was read, but not returned yet.
+    first: Option<Box<Follow<S, E, V>>>,
+}
+
+impl<S, E, V> Following<S, E, V>
+where
+    S: DeserializeOwned,
+    E: DeserializeOwned + Send + Sync + 'static,
+    V: DeserializeOwned + Send + Sync + 'static,
+{
+    pub(super) fn new(reader: Result<Reader, FollowError>) -> Self {
+        match reader {
+            Ok(reader) => Self { reader: Some(reader), first: None },
+            Err(error) => Self { reader: None, first: Some(Box::new(Follow::End(error))) },
+        }
+    }
+
+    /// Waits for the first snapshot.
+    pub(super) async fn started(mut self) -> Result<Self, FollowError> {
+        match self.next().await {
+            Some(Follow::End(error)) => Err(error),
+            first => Ok(Self { first: first.map(Box::new), ..self }),
+        }
+    }
+
+    /// Waits for the next item. Returns `None` after [`Follow::End`]. Dropping the future loses no
+    /// item.
+    pub async fn next(&mut self) -> Option<Follow<S, E, V>> {
+        poll_fn(|cx| Pin::new(&mut *self).poll_next(cx)).await
+    }
+
+    fn decode(plane: &Arc<DataPlane>, read: Read) -> Result<Follow<S, E, V>, CallError> {
+        Ok(match read {
+            Read::Record(record) => match record.content() {
+                Content::Event(event) => Follow::Event(record.decoded(|| plane.decode(event))?),
+                Content::Presence(change) => {
+                    Follow::Presence(record.decoded(|| PresenceChange::decode(plane, change))?)
+                }
+            },
+            Read::Start(Start { snapshot, present }) => Follow::Start {
+                snapshot: plane.decode(&snapshot)?,
+                present: present.decoded(|| {
+                    present
+                        .joined()
+                        .map(|(name, it)| Ok((name.clone(), plane.decode(it)?)))
+                        .collect()
+                })?,
+            },
+            Read::End(error) => Follow::End(error),
+        })
+    }
+}
+
+impl<S, E, V> Stream for Following<S, E, V>
+where
+    S: DeserializeOwned,
+    E: DeserializeOwned + Send + Sync + 'static,
+    V: DeserializeOwned + Send + Sync + 'static,
+{
+    type Item = Follow<S, E, V>;
+
+    fn poll_next(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Self::Item>> {
+        if let Some(first) = self.first.take() {
+            return Poll::Ready(Some(*first));
+        }
+        let Some(reader) = &mut self.reader else { return Poll::Ready(None) };
+        let read = ready!(reader.poll(cx.waker()));
+        let item = Self::decode(reader.plane(), read).unwrap_or_else(|it| Follow::End(it.into()));
+        if matches!(item, Follow::End(_)) {
+            self.reader = None;
+        }
+        Poll::Ready(Some(item))
+    }
+}
+
+impl<S, E, V> FusedStream for Following<S, E, V>
+where
+    Self: Stream,
+{
+    fn is_terminated(&self) -> bool {
+        self.reader.is_none() && self.first.is_none()
+    }
+}
+
+impl<S, E, V> fmt::Debug for Following<S, E, V> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_tuple("Following").field(&self.reader.as_ref().map(Reader::bird)).finish()
+    }
+}

@@ -1,0 +1,131 @@
+//! Carries the events and the presence list of a bird to its followers on all nests.
+//! `docs/internals/feeds.md` describes the way of an event.
+//!
+//! On the bird's nest:
+//!
+//! - `source`: the feed of one instance. It has a *tap* for each nest with followers.
+//! - `roster`: who is present in a feed.
+//! - `joining`: handles the call with which a follower begins.
+//! - `outlet`: what waits to be pulled by another nest.
+//!
+//! On the follower's nest:
+//!
+//! - `line`: pulls from another nest's outlet.
+//! - `mirror`: this nest's end of a tap, with one ring of records for all its followers.
+//! - `follower`: one follower, and how it reads.
+//! - `follow_calls`: makes and repeats the calls of the followers.
+//! - `tickets`: brings such a call together with its place in a mirror.
+//!
+//! On both:
+//!
+//! - `wire`: the messages between nests.
+//! - `record`: an encoded event or change of presence.
+//! - `backlog`: the limits for queues of records.
+//!
+//! Locks are taken in this order: a source, the table of outlets, an outlet. Any of the others may
+//! be taken under a source's lock, but none under another.
+
+mod backlog;
+mod follow_calls;
+pub(crate) mod follower;
+mod joining;
+mod line;
+mod mirror;
+mod outlet;
+pub(crate) mod record;
+mod roster;
+pub(crate) mod source;
+mod tickets;
+pub(crate) mod wire;
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
+use std::time::Duration;
+
+use flock_proto::{NestId, Time, View};
+
+use crate::delivery::DataPlane;
+use crate::delivery::feeds::follow_calls::FollowCalls;
+use crate::delivery::feeds::line::Lines;
+use crate::delivery::feeds::outlet::Outlets;
+use crate::delivery::feeds::source::Sources;
+use crate::delivery::feeds::tickets::Tickets;
+
+/// How long a nest may be missing from this nest's view before it has ever been there. A call can
+/// arrive before the news that its nest has joined.
+const INTRODUCED_WITHIN: Duration = Duration::from_secs(2);
+
+/// All feeds of this nest's birds, and all followers on this nest.
+#[derive(Default)]
+pub(crate) struct Feeds {
+    pub(crate) sources: Sources,
+    outlets: Outlets,
+    lines: Lines,
+    calls: FollowCalls,
+    tickets: Tickets,
+    last_number: AtomicU64,
+    pub(crate) counts: FeedCounts,
+}
+
+/// The figures for metrics.
+#[derive(Default)]
+pub(crate) struct FeedCounts {
+    /// The followers on this nest.
+    pub(crate) followers: AtomicUsize,
+    /// Those of them that wait for a snapshot.
+    pub(crate) waiting: AtomicUsize,
+    pub(crate) published: AtomicU64,
+    /// Events that were too large or couldn't be encoded.
+    pub(crate) refused: AtomicU64,
+    pub(crate) snapshots: AtomicU64,
+    /// How often a follower or a whole nest has fallen too far behind.
+    pub(crate) lags: AtomicU64,
+    /// The weight of all queued records.
+    pub(crate) queued: Arc<AtomicUsize>,
+}
+
+impl Feeds {
+    /// Returns a number above 0 that this nest hasn't used for a feed, tap, session or ticket.
+    fn fresh_number(&self) -> u64 {
+        self.last_number.fetch_add(1, Ordering::Relaxed) + 1
+    }
+}
+
+impl DataPlane {
+    /// The periodic work for feeds.
+    pub(super) fn sweep_feeds(self: &Arc<Self>, now: Time) {
+        let view = self.view.load();
+        self.feeds.lines.sweep(self, &view, now);
+        self.feeds.outlets.sweep(self, &view, now);
+        self.feeds.sources.sweep(now);
+    }
+
+    /// Ends all followers on this nest, because it shuts down.
+    pub(super) fn close_feeds(self: &Arc<Self>) {
+        self.feeds.sources.close();
+        self.feeds.outlets.close();
+        self.feeds.lines.close(self);
+        self.feeds.calls.close();
+    }
+}
+
+/// The nest at the other end of a line.
+struct Partner {
+    id: NestId,
+    is_gone_after: Time,
+}
+
+impl Partner {
+    fn new(id: NestId, now: Time) -> Self {
+        Self { id, is_gone_after: now + INTRODUCED_WITHIN }
+    }
+
+    /// Whether the nest has left the flock or is known to be dead.
+    fn is_gone(&mut self, view: &View, now: Time) -> bool {
+        let is_member = view.member(self.id).is_some();
+        if is_member {
+            self.is_gone_after = Time::default();
+        }
+        !is_member && now >= self.is_gone_after
+    }
+}

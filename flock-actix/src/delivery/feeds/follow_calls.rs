@@ -1,0 +1,300 @@
+//! Makes the calls of this nest's followers, and repeats them when a follower has lost its seat.
+//!
+//! The nest does this, and not the followers' own tasks, so that a follower that isn't being read
+//! stays present and holds up nobody. Each bird has a queue, which a few tasks work off. While the
+//! bird doesn't answer, only one of the returning followers calls it.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::sync::{Arc, Mutex, Weak};
+use std::time::Duration;
+
+use flock_proto::{BirdName, Hlc, SpeciesId, Time};
+use tokio::time::{sleep, timeout};
+
+use crate::delivery::DataPlane;
+use crate::delivery::envelope::CallInfo;
+use crate::delivery::feeds::follower::{Follower, Request, Start};
+use crate::delivery::feeds::mirror::Seat;
+use crate::delivery::feeds::wire::{self, FOLLOW, FollowAnswer, FollowCall, Inherited, Refusal};
+use crate::error::{CallError, FollowError};
+use crate::runtime::lock;
+
+/// How many calls this nest makes to one bird at a time. They leave room in the bird's inbox.
+const CALLS_PER_BIRD: usize = 32;
+
+/// The pause after a failed call doubles from the first to the last of these.
+const FIRST_PAUSE: Duration = Duration::from_millis(10);
+const LAST_PAUSE: Duration = Duration::from_secs(1);
+
+type Key = (BirdName, SpeciesId);
+
+#[derive(Default)]
+pub(super) struct FollowCalls(Mutex<BTreeMap<Key, Queue>>);
+
+/// Exists while it has tasks.
+#[derive(Default)]
+struct Queue {
+    new: VecDeque<Waiting>,
+    returning: VecDeque<Waiting>,
+    tasks: usize,
+    /// Whether the last call had an outcome that is final.
+    is_answering: bool,
+    failures: u32,
+    /// The presence list of the lost feed, until a returning follower takes it to the bird.
+    inherited: Option<Inherited>,
+}
+
+/// A follower that waits for its call. It ends if this is dropped, which a nest does at shutdown.
+struct Waiting {
+    follower: Weak<Follower>,
+    /// When a new follower stops trying. `None` for a returning one, which never does.
+    until: Option<Time>,
+}
+
+impl Waiting {
+    /// Returns the follower, for which nothing more is to be done here.
+    fn finish(mut self) -> Option<Arc<Follower>> {
+        std::mem::take(&mut self.follower).upgrade()
+    }
+
+    fn end(self, error: FollowError) {
+        self.finish().inspect(|follower| follower.end(error));
+    }
+}
+
+impl Drop for Waiting {
+    fn drop(&mut self) {
+        self.follower.upgrade().inspect(|follower| follower.end(CallError::Leaving.into()));
+    }
+}
+
+impl Queue {
+    fn needs_task(&self) -> bool {
+        let has_work = !self.new.is_empty() || (self.is_answering && !self.returning.is_empty());
+        self.tasks == 0 || (has_work && self.tasks < CALLS_PER_BIRD)
+    }
+}
+
+impl FollowCalls {
+    /// Queues the first call of a follower.
+    pub(super) fn begin(&self, plane: &Arc<DataPlane>, follower: &Arc<Follower>) {
+        let until = Some(plane.now() + plane.settings.call_deadline);
+        let waiting = Waiting { follower: Arc::downgrade(follower), until };
+        self.change(plane, &key(&follower.request), |queue| queue.new.push_back(waiting));
+    }
+
+    /// Queues calls for followers of one bird that have lost the seats with these tickets.
+    pub(super) fn repeat(
+        &self,
+        plane: &Arc<DataPlane>,
+        followers: impl IntoIterator<Item = (Arc<Follower>, u64)>,
+        inherited: Option<Inherited>,
+    ) {
+        let (mut bird, mut waiting) = (None, Vec::new());
+        for (follower, _) in followers.into_iter().filter(|(it, ticket)| it.lose_seat(*ticket)) {
+            bird.get_or_insert_with(|| key(&follower.request));
+            waiting.push(Waiting { follower: Arc::downgrade(&follower), until: None });
+        }
+        let Some(bird) = bird else { return };
+        self.change(plane, &bird, |queue| {
+            queue.is_answering &= inherited.is_none();
+            queue.inherited = inherited.or(queue.inherited.take());
+            queue.returning.extend(waiting);
+        });
+    }
+
+    /// Changes a bird's queue, and starts another task if that is useful then.
+    fn change(&self, plane: &Arc<DataPlane>, key: &Key, change: impl FnOnce(&mut Queue)) {
+        let mut queues = lock(&self.0);
+        if plane.is_closed() {
+            drop(queues);
+            return drop(change);
+        }
+        let queue = queues.entry(key.clone()).or_default();
+        change(queue);
+        if queue.needs_task() {
+            queue.tasks += 1;
+            drop(queues);
+            plane.spawn(work(plane.clone(), key.clone()));
+        }
+    }
+
+    /// Returns a task's next follower. After `None`, the task must end.
+    fn next(&self, key: &Key) -> Option<(Waiting, Option<Inherited>)> {
+        let mut queues = lock(&self.0);
+        let queue = queues.get_mut(key)?;
+        if let Some(new) = queue.new.pop_front() {
+            return Some((new, None));
+        }
+        if (queue.is_answering || queue.tasks == 1)
+            && let Some(returning) = queue.returning.pop_front()
+        {
+            return Some((returning, queue.inherited.take()));
+        }
+        queue.tasks -= 1;
+        if queue.tasks == 0 {
+            queues.remove(key);
+        }
+        None
+    }
+
+    /// Keeps a presence list that hasn't reached the bird for the next call.
+    fn give_back(&self, key: &Key, inherited: Option<Inherited>) {
+        if let Some(inherited) = inherited
+            && let Some(queue) = lock(&self.0).get_mut(key)
+        {
+            queue.inherited.get_or_insert(inherited);
+        }
+    }
+
+    /// Queues a follower again after a passing error, and ends the new followers that can't wait.
+    /// Returns how long the task must pause.
+    fn on_failure(
+        &self,
+        plane: &DataPlane,
+        key: &Key,
+        waiting: Waiting,
+        error: &CallError,
+    ) -> Duration {
+        tracing::debug!(bird = %key.0, "can't follow the bird at the moment: {error}");
+        let (now, mut failed, mut queues) = (plane.now(), Vec::new(), lock(&self.0));
+        let Some(queue) = queues.get_mut(key) else { return Duration::ZERO };
+        (queue.is_answering, queue.failures) = (false, queue.failures.saturating_add(1));
+        let pause = match waiting.until {
+            Some(_) if !is_on_the_way(error) => Duration::ZERO,
+            _ => pause(queue.failures, key.0.hash64() ^ plane.me().0),
+        };
+        match waiting.until {
+            None => queue.returning.push_back(waiting),
+            Some(_) if is_on_the_way(error) => queue.new.push_front(waiting),
+            Some(_) => failed.push(waiting),
+        }
+        let is_late = |it: &mut Waiting| it.until.is_some_and(|until| until <= now);
+        failed.extend(std::iter::from_fn(|| queue.new.pop_front_if(is_late)));
+        drop(queues);
+        failed.into_iter().for_each(|it| it.end(error.clone().into()));
+        pause
+    }
+
+    pub(super) fn close(&self) {
+        let queues = std::mem::take(&mut *lock(&self.0));
+        drop(queues);
+    }
+}
+
+fn key(request: &Request) -> Key {
+    (request.bird.clone(), request.species)
+}
+
+async fn work(plane: Arc<DataPlane>, key: Key) {
+    let calls = &plane.feeds.calls;
+    while let Some((waiting, inherited)) = calls.next(&key) {
+        let Some(follower) = waiting.follower.upgrade().filter(|it| !it.has_ended()) else {
+            calls.give_back(&key, inherited);
+            continue;
+        };
+        let outcome = call(&plane, &follower, inherited.clone()).await;
+        calls.give_back(&key, inherited.filter(|_| outcome.is_err()));
+        if let Err(FollowError::Call(error)) = &outcome
+            && is_passing(error)
+        {
+            drop(follower);
+            sleep(calls.on_failure(&plane, &key, waiting, error)).await;
+            continue;
+        }
+        calls.change(&plane, &key, |queue| (queue.is_answering, queue.failures) = (true, 0));
+        match outcome {
+            Ok((seat, start, made)) => {
+                waiting.finish();
+                follower.start(seat, start, made);
+            }
+            Err(FollowError::Call(CallError::NoSuchBird)) if waiting.until.is_none() => {
+                waiting.end(FollowError::Stopped);
+            }
+            Err(error) => waiting.end(error),
+        }
+    }
+}
+
+/// Whether a call that has failed in this way may succeed later. A returning follower repeats it.
+const fn is_passing(error: &CallError) -> bool {
+    !matches!(
+        error,
+        CallError::NoSuchBird
+            | CallError::WrongSpecies { .. }
+            | CallError::NotHeard
+            | CallError::Grounded { .. }
+            | CallError::NotDecodable(_)
+            | CallError::NotEncodable(_)
+    )
+}
+
+/// Whether the error says nothing about the bird. Even a new follower repeats such a call.
+const fn is_on_the_way(error: &CallError) -> bool {
+    matches!(
+        error,
+        CallError::Overloaded
+            | CallError::OutcomeUnknown
+            | CallError::Interrupted
+            | CallError::Leaving
+    )
+}
+
+/// The pause after this many failures. `jitter` shortens it by up to half.
+fn pause(failures: u32, jitter: u64) -> Duration {
+    let pause = (FIRST_PAUSE * (1 << failures.saturating_sub(1).min(10))).min(LAST_PAUSE);
+    pause - pause * (jitter % 128) as u32 / 256
+}
+
+/// Makes one call. Returns what [`Follower::start`] needs.
+async fn call(
+    plane: &Arc<DataPlane>,
+    follower: &Arc<Follower>,
+    inherited: Option<Inherited>,
+) -> Result<(Seat, Start, Hlc), FollowError> {
+    let Request { bird, species, why_not_started, message, body, presence } = &follower.request;
+    let (feeds, within) = (&plane.feeds, plane.settings.call_deadline);
+    let mut ticket = feeds.tickets.issue(feeds.fresh_number(), follower);
+    let (replaces, made) = follower.last_call();
+    let call = wire::encode(&FollowCall {
+        bird: bird.clone(),
+        message: message.0,
+        body: body.clone(),
+        ticket: ticket.number,
+        replaces,
+        presence: presence.as_deref().cloned(),
+        inherited,
+    })?;
+    let info = CallInfo { made, ..CallInfo::new(plane.me(), *species, FOLLOW) };
+    let accepted =
+        match plane.call_encoded::<FollowAnswer>(bird.as_str(), info, &call, within).await {
+            Ok(answer) => answer.map_err(refused)?,
+            Err(CallError::NotHeard) => return Err(FollowError::OldNest),
+            Err(CallError::NoSuchBird) if let Some(why) = why_not_started => {
+                return Err(why(plane, bird.hash64(), *species).into());
+            }
+            Err(error) => return Err(error.into()),
+        };
+    let line = accepted.session.map(|session| feeds.lines.open(plane, session));
+    let line_ends = async {
+        if let Some(line) = line {
+            let _ = timeout(within, line.ended()).await;
+        }
+    };
+    let (seat, present) = tokio::select! {
+        biased;
+        Ok(seat) = &mut ticket.seat => seat,
+        () = line_ends => return Err(CallError::Interrupted.into()),
+    };
+    Ok((seat, Start { snapshot: accepted.snapshot, present }, accepted.made))
+}
+
+fn refused(refusal: Refusal) -> FollowError {
+    match refusal {
+        Refusal::NotHeard => CallError::NotHeard.into(),
+        Refusal::NoFeed => FollowError::NoFeed,
+        Refusal::TooManyFollowers(most) => FollowError::TooManyFollowers { most },
+        Refusal::TooManyPresent => FollowError::TooManyPresent,
+        Refusal::BadPresence(why) => FollowError::BadPresence(why),
+    }
+}

@@ -1,0 +1,188 @@
+//! One follower: what its nest needs to repeat its call, and how it reads snapshots and records.
+
+use std::sync::atomic::Ordering;
+use std::sync::{Arc, Mutex};
+use std::task::{Poll, Waker, ready};
+
+use bytes::Bytes;
+use flock_proto::{BirdName, Hlc, MessageId, SpeciesId};
+
+use crate::delivery::DataPlane;
+use crate::delivery::feeds::mirror::{Over, Seat};
+use crate::delivery::feeds::record::Record;
+use crate::delivery::feeds::wire::Presence;
+use crate::error::{CallError, FollowError};
+use crate::runtime::lock;
+
+/// The call of a follower.
+pub(crate) struct Request {
+    pub(crate) bird: BirdName,
+    pub(crate) species: SpeciesId,
+    /// Refines `NoSuchBird` from the hash of the bird's name, if calls can start the bird.
+    pub(crate) why_not_started: Option<fn(&DataPlane, u64, SpeciesId) -> CallError>,
+    pub(crate) message: MessageId,
+    pub(crate) body: Bytes,
+    pub(crate) presence: Option<Box<Presence>>,
+}
+
+/// Only the follower's [`Reader`] and a call in progress keep this alive.
+pub(super) struct Follower {
+    plane: Arc<DataPlane>,
+    pub(super) request: Request,
+    state: Mutex<State>,
+}
+
+#[derive(Default)]
+struct State {
+    /// The ticket of the newest seat. `None` before the first.
+    ticket: Option<u64>,
+    /// The follower's calls don't start a bird that was stopped after this time.
+    made: Hlc,
+    /// Whether the nest is to call the bird for this follower, or is doing so.
+    is_waiting: bool,
+    /// What the reader gets when its seat has no further record: first `start`, then `end`.
+    start: Option<Box<(Seat, Start)>>,
+    end: Option<Box<FollowError>>,
+    waker: Option<Waker>,
+}
+
+pub(crate) struct Start {
+    pub(crate) snapshot: Bytes,
+    pub(crate) present: Record,
+}
+
+impl Follower {
+    /// The ticket that the next call replaces, and the call's timestamp.
+    pub(super) fn last_call(&self) -> (Option<u64>, Hlc) {
+        let state = lock(&self.state);
+        (state.ticket, state.made)
+    }
+
+    /// Notes that the seat with this ticket has no future. Returns whether a call must be made.
+    pub(super) fn lose_seat(&self, ticket: u64) -> bool {
+        let mut state = lock(&self.state);
+        let must_call = state.ticket == Some(ticket) && !state.is_waiting && state.end.is_none();
+        if must_call {
+            self.set_waiting(&mut state, true);
+        }
+        must_call
+    }
+
+    /// Hands over the outcome of a call. Replaces a snapshot that hasn't been read.
+    pub(super) fn start(self: &Arc<Self>, seat: Seat, start: Start, made: Hlc) {
+        let (ticket, mut state) = (seat.ticket, lock(&self.state));
+        self.set_waiting(&mut state, false);
+        (state.ticket, state.made) = (Some(ticket), made.max(state.made));
+        // A mirror that closed before this point has found the follower still waiting.
+        let (is_closed, is_stopped) = (seat.is_closed(), seat.is_stopped());
+        let (unread, waker) = (state.start.replace(Box::new((seat, start))), state.waker.take());
+        drop(state);
+        drop(unread);
+        self.plane.feeds.counts.snapshots.fetch_add(1, Ordering::Relaxed);
+        waker.into_iter().for_each(Waker::wake);
+        if is_stopped {
+            self.stop(ticket);
+        } else if is_closed {
+            self.plane.feeds.calls.repeat(&self.plane, [(self.clone(), ticket)], None);
+        }
+    }
+
+    /// Ends the follower because its bird was stopped, unless it has a newer seat.
+    pub(super) fn stop(&self, ticket: u64) {
+        let is_current = lock(&self.state).ticket == Some(ticket);
+        if is_current {
+            self.end(FollowError::Stopped);
+        }
+    }
+
+    pub(super) fn has_ended(&self) -> bool {
+        lock(&self.state).end.is_some()
+    }
+
+    pub(super) fn end(&self, error: FollowError) {
+        let mut state = lock(&self.state);
+        self.set_waiting(&mut state, false);
+        state.end.get_or_insert(Box::new(error));
+        let waker = state.waker.take();
+        drop(state);
+        waker.into_iter().for_each(Waker::wake);
+    }
+
+    fn set_waiting(&self, state: &mut State, is_waiting: bool) {
+        let count = &self.plane.feeds.counts.waiting;
+        match (std::mem::replace(&mut state.is_waiting, is_waiting), is_waiting) {
+            (false, true) => _ = count.fetch_add(1, Ordering::Relaxed),
+            (true, false) => _ = count.fetch_sub(1, Ordering::Relaxed),
+            _ => {}
+        }
+    }
+}
+
+impl Drop for Follower {
+    fn drop(&mut self) {
+        self.set_waiting(&mut lock(&self.state), false);
+        self.plane.feeds.counts.followers.fetch_sub(1, Ordering::Relaxed);
+    }
+}
+
+/// The handle of a follower. Dropping it ends the follower.
+pub(crate) struct Reader {
+    follower: Arc<Follower>,
+    seat: Option<Seat>,
+    /// Whether the seat has no further record. It is kept until the next one is there, so that the
+    /// follower stays present.
+    is_over: bool,
+}
+
+pub(crate) enum Read {
+    Start(Start),
+    Record(Record),
+    End(FollowError),
+}
+
+impl Reader {
+    /// Begins to follow a bird.
+    pub(crate) fn new(plane: &Arc<DataPlane>, request: Request) -> Self {
+        let state = Mutex::new(State { made: plane.hlc(), ..State::default() });
+        let follower = Arc::new(Follower { plane: plane.clone(), request, state });
+        plane.feeds.counts.followers.fetch_add(1, Ordering::Relaxed);
+        follower.set_waiting(&mut lock(&follower.state), true);
+        plane.feeds.calls.begin(plane, &follower);
+        Self { follower, seat: None, is_over: false }
+    }
+
+    pub(crate) fn plane(&self) -> &Arc<DataPlane> {
+        &self.follower.plane
+    }
+
+    pub(crate) fn bird(&self) -> &BirdName {
+        &self.follower.request.bird
+    }
+
+    pub(crate) fn poll(&mut self, waker: &Waker) -> Poll<Read> {
+        if let Some(seat) = self.seat.as_mut().filter(|_| !self.is_over) {
+            let over = match ready!(seat.poll(waker)) {
+                Ok(record) => return Poll::Ready(Read::Record(record)),
+                Err(over) => over,
+            };
+            self.is_over = true;
+            if over == Over::Lagged {
+                let plane = &self.follower.plane;
+                plane.feeds.counts.lags.fetch_add(1, Ordering::Relaxed);
+                plane.feeds.calls.repeat(plane, [(self.follower.clone(), seat.ticket)], None);
+            }
+        }
+        let mut state = lock(&self.follower.state);
+        if let Some(start) = state.start.take() {
+            drop(state);
+            let (seat, start) = *start;
+            (self.seat, self.is_over) = (Some(seat), false);
+            return Poll::Ready(Read::Start(start));
+        }
+        if let Some(error) = &state.end {
+            return Poll::Ready(Read::End(FollowError::clone(error)));
+        }
+        state.waker = Some(waker.clone());
+        Poll::Pending
+    }
+}

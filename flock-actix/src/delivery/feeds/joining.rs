@@ -1,0 +1,124 @@
+//! Handles the call with which a follower begins: runs the user's message, and makes the follower's
+//! events begin where its handler has returned.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use flock_proto::MessageId;
+use tokio::sync::oneshot;
+
+use crate::codec;
+use crate::delivery::DataPlane;
+use crate::delivery::envelope::{CallInfo, EncodedCall, Envelope};
+use crate::delivery::feeds::source::{Join, Source, Step};
+use crate::delivery::feeds::wire::{
+    self, Accepted, FollowAnswer, FollowCall, MAX_SNAPSHOT, Refusal,
+};
+use crate::delivery::reply::ReplyTo;
+use crate::error::CallError;
+
+type Snapshot = oneshot::Receiver<Result<Bytes, CallError>>;
+
+impl DataPlane {
+    /// Must run in the bird's task. `hears` says whether the bird accepts a message, and `handle`
+    /// runs its handler.
+    pub(crate) fn on_follow(
+        call: EncodedCall,
+        hears: fn(MessageId) -> bool,
+        handle: &mut dyn FnMut(Box<EncodedCall>),
+    ) {
+        let EncodedCall { info, body, reply, .. } = call;
+        let plane = reply.plane.clone();
+        let follow: FollowCall = match codec::decode(&body) {
+            Ok(follow) => follow,
+            Err(error) => return reply.fail(error),
+        };
+        let source = match plane.admit(&follow, hears) {
+            Ok(source) => source,
+            Err(refusal) => return answer(reply, Ok(Err(refusal))),
+        };
+        let Some((inner, mut snapshot)) = plane.inner_call(&info, &follow) else {
+            return reply.fail(CallError::Overloaded);
+        };
+        handle(inner);
+        let early = match snapshot.try_recv() {
+            Ok(Err(error)) => return reply.fail(error),
+            early => early.ok(),
+        };
+        let FollowCall { ticket, replaces, presence, inherited, .. } = follow;
+        let nest = Some(info.origin).filter(|it| !plane.is_me(*it));
+        let (joined, has_joined) = oneshot::channel();
+        let join = Join { nest, ticket, replaces, presence, inherited, joined };
+        source.take(Step::Join(Box::new(join)), || None);
+        let made = plane.hlc();
+        actix_rt::spawn(async move {
+            let snapshot = match early {
+                Some(snapshot) => snapshot,
+                None => snapshot.await.unwrap_or(Err(CallError::Interrupted)),
+            };
+            let outcome = match (snapshot.and_then(check_size), has_joined.await) {
+                (Ok(snapshot), Ok(joined)) => {
+                    Ok(joined.map(|it| Accepted { session: it.session, made, snapshot }))
+                }
+                (Err(error), Ok(Ok(joined))) => {
+                    source.leave(nest, joined.tap, ticket);
+                    Err(error)
+                }
+                (snapshot, _) => Err(snapshot.err().unwrap_or(CallError::Interrupted)),
+            };
+            // Many large snapshots at once would fill the buffer that other answers need.
+            while let Some(link) = reply.link.as_ref().filter(|it| it.is_over_high_water()) {
+                link.drained().await;
+            }
+            answer(reply, outcome);
+        });
+    }
+
+    fn admit(
+        self: &Arc<Self>,
+        follow: &FollowCall,
+        hears: fn(MessageId) -> bool,
+    ) -> Result<Arc<Source>, Refusal> {
+        if !hears(MessageId(follow.message)) {
+            return Err(Refusal::NotHeard);
+        }
+        let source = self.feeds.sources.find(&follow.bird).ok_or(Refusal::NoFeed)?;
+        if let Some(presence) = &follow.presence {
+            let decodes = || (source.terms.check_value)(self, &presence.value);
+            let checked = presence.check().and_then(|()| decodes().map_err(|it| it.to_string()));
+            checked.map_err(Refusal::BadPresence)?;
+        }
+        Ok(source)
+    }
+
+    /// Makes a call from this nest with the user's message. `None` if the nest is overloaded.
+    fn inner_call(
+        self: &Arc<Self>,
+        outer: &CallInfo,
+        follow: &FollowCall,
+    ) -> Option<(Box<EncodedCall>, Snapshot)> {
+        let within = outer.deadline.since(self.now());
+        let mut info = CallInfo::new(self.me(), outer.species, MessageId(follow.message));
+        let snapshot = self.pending.add_encoded(&mut info, within)?;
+        let fingerprint = self.view.load().fingerprint();
+        let head = self.head(&info, follow.bird.as_str(), self.me(), fingerprint, within);
+        match self.envelope(None, &head, &follow.body)? {
+            Envelope::Encoded(call) => Some((call, snapshot)),
+            Envelope::Typed(_) => None,
+        }
+    }
+}
+
+fn check_size(snapshot: Bytes) -> Result<Bytes, CallError> {
+    match snapshot.len() {
+        ..=MAX_SNAPSHOT => Ok(snapshot),
+        bytes => Err(CallError::NotEncodable(format!(
+            "the snapshot has {bytes} bytes, more than the {MAX_SNAPSHOT} that a feed allows; \
+             answer with the latest part only"
+        ))),
+    }
+}
+
+fn answer(reply: ReplyTo, outcome: Result<FollowAnswer, CallError>) {
+    reply.send(outcome.and_then(|answer| wire::encode(&answer)));
+}

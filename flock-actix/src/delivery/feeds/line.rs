@@ -1,0 +1,196 @@
+//! This nest's end of a session with another nest's outlet: pulls batches, hands their items to the
+//! mirrors, and reports the followers that have ended.
+//!
+//! Both calls can be repeated, so a session outlasts a broken link.
+
+use std::collections::BTreeMap;
+use std::future::poll_fn;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use flock_proto::{DataFrame, MessageId, NestId, Step, Time, View, pass_on};
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use tokio::sync::watch;
+use tokio::time::sleep;
+
+use crate::delivery::DataPlane;
+use crate::delivery::envelope::CallInfo;
+use crate::delivery::feeds::Partner;
+use crate::delivery::feeds::mirror::{EndedFollowers, Mirror};
+use crate::delivery::feeds::outlet::{HOLD_FOR, PULL_WITHIN};
+use crate::delivery::feeds::wire::{
+    self, Batch, FEEDS, Item, PULL, Pull, Session, UNFOLLOW, Unfollow,
+};
+use crate::error::CallError;
+use crate::runtime::lock;
+
+/// The deadline of one call. The other nest holds a pull for a part of that time.
+const ANSWER_WITHIN: Duration = HOLD_FOR.saturating_mul(4);
+
+/// The pause before a failed call is repeated, and in which ended followers are collected.
+const PAUSE: Duration = Duration::from_millis(20);
+
+/// How many ended followers one call reports.
+const UNFOLLOWS_AT_ONCE: usize = 8192;
+
+pub(super) struct Line {
+    session: Session,
+    partner: Mutex<Partner>,
+    /// By tap. `None` once the line has ended.
+    mirrors: Mutex<Option<BTreeMap<u64, Arc<Mirror>>>>,
+    ended_followers: Arc<EndedFollowers>,
+    has_ended: watch::Sender<bool>,
+}
+
+impl Line {
+    pub(super) async fn ended(&self) {
+        // `wait_for` can't fail, because `self` owns the sender.
+        let _ = self.has_ended.subscribe().wait_for(|it| *it).await;
+    }
+
+    async fn run(self: Arc<Self>, plane: Arc<DataPlane>) {
+        tokio::select! {
+            biased;
+            () = self.ended() => {}
+            _ = self.pull(&plane) => {}
+            _ = self.report_ended_followers(&plane) => {}
+        }
+        self.end(&plane);
+    }
+
+    async fn pull(&self, plane: &Arc<DataPlane>) -> Option<()> {
+        for number in 0.. {
+            let batch: Option<Batch> = self.call(plane, PULL, Pull(self.session, number)).await?;
+            for (tap, items) in batch? {
+                self.mirror(plane, tap, &items)?.apply(plane, items);
+            }
+        }
+        None
+    }
+
+    /// Returns the mirror for these items. `None` if the line has ended, or the tap isn't open.
+    fn mirror(&self, plane: &DataPlane, tap: u64, items: &[Item]) -> Option<Arc<Mirror>> {
+        let mut mirrors = lock(&self.mirrors);
+        let mirrors = mirrors.as_mut()?;
+        if let Some(Item::Opened(..)) = items.first() {
+            mirrors
+                .entry(tap)
+                .or_insert_with(|| Mirror::new(plane, tap, self.ended_followers.clone()));
+        }
+        match items.last() {
+            Some(item) if item.is_last() => mirrors.remove(&tap),
+            _ => mirrors.get(&tap).cloned(),
+        }
+    }
+
+    async fn report_ended_followers(&self, plane: &Arc<DataPlane>) -> Option<()> {
+        loop {
+            self.ended_followers.news.notified().await;
+            sleep(PAUSE).await;
+            for followers in self.ended_followers.take().chunks(UNFOLLOWS_AT_ONCE) {
+                let unfollow = Unfollow(self.session, followers.to_vec());
+                self.call::<_, ()>(plane, UNFOLLOW, unfollow).await?;
+            }
+        }
+    }
+
+    /// Repeats a call until it is answered. `None` if the other nest has given up the session by then.
+    async fn call<M: Serialize + DeserializeOwned, R: DeserializeOwned + Send + 'static>(
+        &self,
+        plane: &Arc<DataPlane>,
+        id: MessageId,
+        message: M,
+    ) -> Option<R> {
+        let (body, begun) = (wire::encode(&message).ok()?, plane.now());
+        loop {
+            match plane.call_outlet(self.session.0, id, &body).await {
+                Ok(answer) => return Some(answer),
+                Err(CallError::NotDecodable(_)) => return None,
+                Err(_) if plane.now().since(begun) > PULL_WITHIN + HOLD_FOR => return None,
+                Err(_) => sleep(PAUSE).await,
+            }
+        }
+    }
+
+    /// Makes the line's followers follow again.
+    fn end(self: &Arc<Self>, plane: &Arc<DataPlane>) {
+        let Some(mirrors) = lock(&self.mirrors).take() else { return };
+        lock(&plane.feeds.lines.by_session).remove(&self.session);
+        self.has_ended.send_replace(true);
+        mirrors.values().for_each(|mirror| mirror.apply(plane, [Item::Closed]));
+    }
+}
+
+/// The lines of this nest.
+#[derive(Default)]
+pub(super) struct Lines {
+    by_session: Mutex<BTreeMap<Session, Arc<Line>>>,
+    /// The ended followers of birds on this nest, which need no line.
+    pub(super) ended_here: Arc<EndedFollowers>,
+}
+
+impl Lines {
+    /// Returns the line for this session, which begins to pull if it is new.
+    pub(super) fn open(&self, plane: &Arc<DataPlane>, session: Session) -> Arc<Line> {
+        let mut lines = lock(&self.by_session);
+        if let Some(line) = lines.get(&session) {
+            return line.clone();
+        }
+        let line = Arc::new(Line {
+            session,
+            partner: Mutex::new(Partner::new(session.0, plane.now())),
+            mirrors: Mutex::new(Some(BTreeMap::new())),
+            ended_followers: Arc::default(),
+            has_ended: watch::Sender::new(false),
+        });
+        lines.insert(session, line.clone());
+        drop(lines);
+        match plane.is_closed() {
+            true => line.end(plane),
+            false => plane.spawn(line.clone().run(plane.clone())),
+        }
+        line
+    }
+
+    pub(super) fn sweep(&self, plane: &Arc<DataPlane>, view: &View, now: Time) {
+        plane.feeds.sources.leave(None, &self.ended_here.take());
+        self.end(plane, |line| lock(&line.partner).is_gone(view, now));
+    }
+
+    pub(super) fn close(&self, plane: &Arc<DataPlane>) {
+        self.end(plane, |_| true);
+    }
+
+    fn end(&self, plane: &Arc<DataPlane>, which: impl Fn(&Line) -> bool) {
+        let lines: Vec<_> = lock(&self.by_session).values().cloned().collect();
+        lines.iter().filter(|line| which(line)).for_each(|line| line.end(plane));
+    }
+}
+
+impl DataPlane {
+    /// Calls another nest's outlets. The link connects the two data threads, which no bird can block.
+    async fn call_outlet<R: DeserializeOwned + Send + 'static>(
+        &self,
+        dest: NestId,
+        message: MessageId,
+        body: &[u8],
+    ) -> Result<R, CallError> {
+        let view = self.view();
+        let Step::Forward { link, .. } = pass_on(&view, dest, 0) else {
+            return Err(CallError::Interrupted);
+        };
+        let link = self.link(link, None).ok_or(CallError::Interrupted)?;
+        let mut info = CallInfo::new(self.me(), FEEDS, message);
+        let answer = self.pending.add(&mut info, ANSWER_WITHIN, None, Some(link.id()));
+        let answer = answer.ok_or(CallError::Overloaded)?;
+        let head = self.head(&info, "flock.feeds", dest, view.fingerprint(), ANSWER_WITHIN);
+        let call = DataFrame::Call(head, body);
+        if call.write(|head, body| link.append_one_of(1, head, body)).is_err() {
+            self.pending.remove(info.id);
+            return Err(CallError::Overloaded);
+        }
+        drop((view, link));
+        poll_fn(|cx| answer.poll(cx)).await
+    }
+}

@@ -1,0 +1,279 @@
+//! This nest's end of a tap: the presence list, and one ring of records for all followers of the bird.
+//!
+//! A follower has only a position in the ring. A record stays until the last follower has read it,
+//! or until the ring is too heavy. The followers that still needed it then get a new snapshot.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::sync::{Arc, Mutex, Weak};
+use std::task::{Poll, Waker};
+
+use bytes::Bytes;
+use slab::Slab;
+use tokio::sync::Notify;
+
+use crate::delivery::DataPlane;
+use crate::delivery::feeds::backlog::Backlog;
+use crate::delivery::feeds::follower::Follower;
+use crate::delivery::feeds::record::{Content, Record};
+use crate::delivery::feeds::wire::{FeedId, Item};
+use crate::runtime::lock;
+
+pub(super) struct Mirror {
+    tap: u64,
+    ended_followers: Arc<EndedFollowers>,
+    state: Mutex<State>,
+}
+
+struct State {
+    /// Set by the tap's first item.
+    feed: Option<FeedId>,
+    present: BTreeMap<String, Bytes>,
+    /// A copy of `present` that all followers share who begin before its next change.
+    list: Option<Record>,
+    ring: Ring,
+    places: Slab<Place>,
+    /// How many places have a waker.
+    sleepers: usize,
+    is_closed: bool,
+    is_stopped: bool,
+}
+
+struct Place {
+    follower: Weak<Follower>,
+    ticket: u64,
+    waker: Option<Waker>,
+}
+
+struct Ring {
+    /// Each record with the number of followers that read it next.
+    records: VecDeque<(Record, u32)>,
+    /// The position of the first of them.
+    first: u64,
+    /// How many followers have read all records.
+    at_end: u32,
+    backlog: Backlog,
+}
+
+impl Ring {
+    fn end(&self) -> u64 {
+        self.first + self.records.len() as u64
+    }
+
+    /// The number of followers at this position. `None` if its record is gone.
+    fn readers(&mut self, position: u64) -> Option<&mut u32> {
+        let at = usize::try_from(position.checked_sub(self.first)?).ok()?;
+        Some(self.records.get_mut(at).map_or(&mut self.at_end, |(_, readers)| readers))
+    }
+
+    fn push(&mut self, record: Record) {
+        while !self.backlog.has_room(record.weight()) {
+            self.pop();
+        }
+        self.backlog.add(record.weight());
+        self.records.push_back((record, std::mem::take(&mut self.at_end)));
+        self.trim();
+    }
+
+    fn pop(&mut self) {
+        if let Some((record, _)) = self.records.pop_front() {
+            self.backlog.remove(record.weight());
+            self.first += 1;
+        }
+    }
+
+    /// Removes the records that everybody has read.
+    fn trim(&mut self) {
+        while self.records.front().is_some_and(|(_, readers)| *readers == 0) {
+            self.pop();
+        }
+        if self.records.is_empty() {
+            self.records.shrink_to(16);
+        }
+    }
+}
+
+impl Mirror {
+    pub(super) fn new(plane: &DataPlane, tap: u64, ended: Arc<EndedFollowers>) -> Arc<Self> {
+        let backlog = Backlog::new(&plane.feeds.counts.queued);
+        let state = Mutex::new(State {
+            feed: None,
+            present: BTreeMap::new(),
+            list: None,
+            ring: Ring { records: VecDeque::new(), first: 0, at_end: 0, backlog },
+            places: Slab::new(),
+            sleepers: 0,
+            is_closed: false,
+            is_stopped: false,
+        });
+        Arc::new(Self { tap, ended_followers: ended, state })
+    }
+
+    /// Takes the tap's next items, and wakes the followers once for all of them.
+    pub(super) fn apply(
+        self: &Arc<Self>,
+        plane: &Arc<DataPlane>,
+        items: impl IntoIterator<Item = Item>,
+    ) {
+        let mut state = lock(&self.state);
+        let (mut has_news, mut lost) = (false, None);
+        for item in items {
+            match item {
+                Item::Opened(feed, list) => {
+                    state.present = list.joined().map(|(a, b)| (a.clone(), b.clone())).collect();
+                    (state.feed, state.list) = (Some(feed), Some(list));
+                }
+                Item::Record(record) => {
+                    state.push(record);
+                    has_news = true;
+                }
+                Item::Joined(ticket) => {
+                    drop(state);
+                    self.seat(plane, ticket);
+                    state = lock(&self.state);
+                }
+                Item::Closed | Item::Stopped if !state.is_closed => {
+                    state.is_stopped = matches!(item, Item::Stopped);
+                    (state.is_closed, has_news) = (true, true);
+                    let places = state.places.iter();
+                    let followers: Vec<_> =
+                        places.map(|(_, it)| (it.follower.clone(), it.ticket)).collect();
+                    let feed = state.feed.filter(|_| !state.present.is_empty());
+                    lost = Some((followers, feed.map(|feed| (feed, state.list()))));
+                }
+                Item::Closed | Item::Stopped => {}
+            }
+        }
+        let wakers = if has_news { state.take_wakers() } else { Vec::new() };
+        let is_stopped = state.is_stopped;
+        drop(state);
+        if let Some((followers, inherited)) = lost {
+            let followers =
+                followers.iter().filter_map(|(it, ticket)| Some((it.upgrade()?, *ticket)));
+            match is_stopped {
+                true => followers.for_each(|(follower, ticket)| follower.stop(ticket)),
+                false => plane.feeds.calls.repeat(plane, followers, inherited),
+            }
+        }
+        wakers.into_iter().for_each(Waker::wake);
+    }
+
+    /// Gives the follower with this ticket a seat at the end of the ring.
+    fn seat(self: &Arc<Self>, plane: &DataPlane, ticket: u64) {
+        let Some((follower, to)) = plane.feeds.tickets.redeem(ticket) else {
+            return self.ended_followers.add(self.tap, ticket);
+        };
+        let mut state = lock(&self.state);
+        state.ring.at_end += 1;
+        let place = state.places.insert(Place { follower, ticket, waker: None });
+        let seat = Seat { mirror: self.clone(), place, position: state.ring.end(), ticket };
+        let present = state.list();
+        drop(state);
+        let _ = to.send((seat, present));
+    }
+}
+
+impl State {
+    fn push(&mut self, record: Record) {
+        if let Content::Presence(change) = record.content() {
+            change.left.iter().for_each(|name| _ = self.present.remove(name));
+            self.present.extend(change.joined.clone());
+            self.list = None;
+        }
+        self.ring.push(record);
+    }
+
+    fn list(&mut self) -> Record {
+        self.list.get_or_insert_with(|| Record::list(self.present.clone())).clone()
+    }
+
+    fn take_wakers(&mut self) -> Vec<Waker> {
+        let sleepers = std::mem::take(&mut self.sleepers);
+        let mut wakers = Vec::with_capacity(sleepers);
+        wakers.extend(self.places.iter_mut().filter_map(|(_, it)| it.waker.take()).take(sleepers));
+        wakers
+    }
+}
+
+/// A follower's place in a mirror. Dropping it tells the bird's nest that the follower has ended.
+pub(super) struct Seat {
+    mirror: Arc<Mirror>,
+    place: usize,
+    position: u64,
+    pub(super) ticket: u64,
+}
+
+/// Why a seat has no further record.
+#[derive(PartialEq, Eq)]
+pub(super) enum Over {
+    Closed,
+    Lagged,
+}
+
+impl Seat {
+    pub(super) fn is_closed(&self) -> bool {
+        lock(&self.mirror.state).is_closed
+    }
+
+    pub(super) fn is_stopped(&self) -> bool {
+        lock(&self.mirror.state).is_stopped
+    }
+
+    pub(super) fn poll(&mut self, waker: &Waker) -> Poll<Result<Record, Over>> {
+        let state = &mut *lock(&self.mirror.state);
+        let ring = &mut state.ring;
+        let Some(at) = self.position.checked_sub(ring.first) else {
+            return Poll::Ready(Err(Over::Lagged));
+        };
+        if let Some((record, readers)) = ring.records.get_mut(at as usize) {
+            let record = record.clone();
+            *readers -= 1;
+            self.position += 1;
+            ring.readers(self.position).into_iter().for_each(|readers| *readers += 1);
+            if at == 0 {
+                ring.trim();
+            }
+            return Poll::Ready(Ok(record));
+        }
+        if state.is_closed {
+            return Poll::Ready(Err(Over::Closed));
+        }
+        match &mut state.places[self.place].waker {
+            Some(known) => known.clone_from(waker),
+            none => (*none, state.sleepers) = (Some(waker.clone()), state.sleepers + 1),
+        }
+        Poll::Pending
+    }
+}
+
+impl Drop for Seat {
+    fn drop(&mut self) {
+        let mut state = lock(&self.mirror.state);
+        let place = state.places.remove(self.place);
+        state.sleepers -= usize::from(place.waker.is_some());
+        state.ring.readers(self.position).into_iter().for_each(|readers| *readers -= 1);
+        state.ring.trim();
+        let is_open = !state.is_closed;
+        drop(state);
+        if is_open {
+            self.mirror.ended_followers.add(self.mirror.tap, self.ticket);
+        }
+    }
+}
+
+/// The taps and tickets of ended followers, until their birds' nest is told.
+#[derive(Default)]
+pub(super) struct EndedFollowers {
+    list: Mutex<Vec<(u64, u64)>>,
+    pub(super) news: Notify,
+}
+
+impl EndedFollowers {
+    fn add(&self, tap: u64, ticket: u64) {
+        lock(&self.list).push((tap, ticket));
+        self.news.notify_one();
+    }
+
+    pub(super) fn take(&self) -> Vec<(u64, u64)> {
+        std::mem::take(&mut lock(&self.list))
+    }
+}

@@ -1,0 +1,271 @@
+//! The items of all taps to one other nest, which wait until that nest pulls them.
+//!
+//! One batch at a time is on its way to a nest. So feeds can't fill a link's send buffer, however
+//! many there are.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use bytes::Bytes;
+use flock_proto::{CallHead, NestId, Time, View};
+
+use crate::codec;
+use crate::delivery::DataPlane;
+use crate::delivery::envelope::Envelope;
+use crate::delivery::feeds::Partner;
+use crate::delivery::feeds::backlog::Backlog;
+use crate::delivery::feeds::record::OVERHEAD;
+use crate::delivery::feeds::roster::Parting;
+use crate::delivery::feeds::wire::{self, Batch, Item, PULL, Pull, Session, UNFOLLOW, Unfollow};
+use crate::delivery::reply::ReplyTo;
+use crate::error::CallError;
+use crate::runtime::lock;
+use crate::transport::interface::DataLink;
+
+/// A batch is full at this weight. Each tap may add [`SHARE`] to it before the next has its turn.
+const BATCH: usize = 256 << 10;
+const SHARE: usize = 32 << 10;
+
+/// A pull is answered after this time even if there is nothing to send.
+pub(super) const HOLD_FOR: Duration = Duration::from_secs(1);
+
+/// A session ends if its nest doesn't pull for this long.
+pub(super) const PULL_WITHIN: Duration = Duration::from_secs(10);
+
+pub(super) struct Outlet {
+    /// The nest that pulls.
+    pub(super) nest: NestId,
+    pub(super) session: Session,
+    state: Mutex<State>,
+}
+
+struct State {
+    partner: Partner,
+    /// By tap.
+    queues: BTreeMap<u64, Queue>,
+    /// The taps whose queues aren't empty.
+    ready: VecDeque<u64>,
+    /// The pull that waits for an item.
+    pull: Option<ReplyTo>,
+    pulled: Time,
+    /// How many batches were sent.
+    sent: u64,
+    /// The last of them, until it is acknowledged.
+    last: Bytes,
+    is_closed: bool,
+}
+
+struct Queue {
+    items: VecDeque<Item>,
+    backlog: Backlog,
+}
+
+fn weight(item: &Item) -> usize {
+    match item {
+        Item::Opened(_, record) | Item::Record(record) => record.weight(),
+        Item::Joined(_) | Item::Closed | Item::Stopped => OVERHEAD,
+    }
+}
+
+impl Outlet {
+    pub(super) fn is_closed(&self) -> bool {
+        lock(&self.state).is_closed
+    }
+
+    /// Queues an item. Returns `false` if it is a record for which there is no room.
+    pub(super) fn push(&self, tap: u64, item: Item) -> bool {
+        let state = &mut *lock(&self.state);
+        let Some(queue) = state.queues.get_mut(&tap) else { return true };
+        if matches!(item, Item::Record(_)) && !queue.backlog.has_room(weight(&item)) {
+            return false;
+        }
+        if queue.items.is_empty() {
+            state.ready.push_back(tap);
+        }
+        queue.backlog.add(weight(&item));
+        queue.items.push_back(item);
+        state.answer_pull();
+        true
+    }
+
+    fn on_pull(&self, number: u64, reply: ReplyTo, now: Time) {
+        let mut state = lock(&self.state);
+        state.pull.take().into_iter().for_each(ReplyTo::disarm);
+        state.pulled = now;
+        if !state.is_closed && number == state.sent {
+            (state.pull, state.last) = (Some(reply), Bytes::new());
+            if !state.ready.is_empty() {
+                state.answer_pull();
+            }
+        } else if number.wrapping_add(1) == state.sent && !state.last.is_empty() {
+            reply.send(Ok(state.last.clone()));
+        } else {
+            // The other nest has lost its place. The next sweep closes the taps.
+            state.is_closed = true;
+            end_session(reply);
+        }
+    }
+}
+
+impl State {
+    /// Sends the next batch if a pull waits for it.
+    fn answer_pull(&mut self) {
+        let Some(pull) = self.pull.take() else { return };
+        match wire::encode(&Some(self.next_batch())) {
+            Ok(batch) => {
+                (self.last, self.sent) = (batch, self.sent + 1);
+                pull.send(Ok(self.last.clone()));
+            }
+            Err(_) => {
+                self.is_closed = true;
+                end_session(pull);
+            }
+        }
+    }
+
+    fn next_batch(&mut self) -> Batch {
+        let (mut batch, mut total) = (Batch::new(), 0);
+        while total < BATCH
+            && let Some(tap) = self.ready.pop_front()
+            && let Some(queue) = self.queues.get_mut(&tap)
+        {
+            let (mut items, mut share) = (Vec::new(), 0);
+            while share < SHARE
+                && let Some(item) = queue.items.pop_front()
+            {
+                share += weight(&item);
+                items.push(item);
+            }
+            queue.backlog.remove(share);
+            if items.last().is_some_and(Item::is_last) {
+                self.queues.remove(&tap);
+            } else if queue.items.is_empty() {
+                queue.items.shrink_to(16);
+            } else {
+                self.ready.push_back(tap);
+            }
+            batch.push((tap, items));
+            total += share;
+        }
+        batch
+    }
+
+    /// Answers a pull that has waited long enough. If the session is over, returns what becomes of
+    /// its followers.
+    fn check(&mut self, view: &View, now: Time) -> Option<Parting> {
+        let waited = now.since(self.pulled);
+        let is_due = self.pull.is_some() && waited >= HOLD_FOR;
+        if self.partner.is_gone(view, now) {
+            return Some(Parting::Gone);
+        }
+        if self.is_closed || waited >= PULL_WITHIN || (is_due && self.queues.is_empty()) {
+            return Some(Parting::Returns);
+        }
+        if is_due {
+            self.answer_pull();
+        }
+        None
+    }
+
+    /// Returns the taps that were open.
+    fn close(&mut self) -> Vec<u64> {
+        (self.is_closed, self.last) = (true, Bytes::new());
+        self.pull.take().into_iter().for_each(end_session);
+        self.ready.clear();
+        std::mem::take(&mut self.queues).into_keys().collect()
+    }
+}
+
+fn end_session(pull: ReplyTo) {
+    pull.send(wire::encode(&None::<Batch>));
+}
+
+/// The outlets of this nest, by the nest that pulls and by their numbers.
+#[derive(Default)]
+pub(super) struct Outlets(Mutex<BTreeMap<(NestId, u64), Arc<Outlet>>>);
+
+impl Outlets {
+    /// Adds a tap to the outlet for this nest, which is opened if necessary.
+    pub(super) fn open_tap(&self, plane: &DataPlane, nest: NestId, tap: u64) -> Arc<Outlet> {
+        let queue =
+            Queue { items: VecDeque::new(), backlog: Backlog::new(&plane.feeds.counts.queued) };
+        let mut outlets = lock(&self.0);
+        let newest = outlets.range((nest, 0)..=(nest, u64::MAX)).next_back();
+        let open = newest.map(|(_, outlet)| outlet.clone()).filter(|it| !it.is_closed());
+        let outlet = open.unwrap_or_else(|| {
+            let (number, now) = (plane.feeds.fresh_number(), plane.now());
+            let state = Mutex::new(State {
+                partner: Partner::new(nest, now),
+                queues: BTreeMap::new(),
+                ready: VecDeque::new(),
+                pull: None,
+                pulled: now,
+                sent: 0,
+                last: Bytes::new(),
+                is_closed: plane.is_closed(),
+            });
+            let outlet = Arc::new(Outlet { nest, session: Session(plane.me(), number), state });
+            outlets.insert((nest, number), outlet.clone());
+            outlet
+        });
+        lock(&outlet.state).queues.insert(tap, queue);
+        outlet
+    }
+
+    fn find(&self, nest: NestId, session: Session) -> Option<Arc<Outlet>> {
+        lock(&self.0).get(&(nest, session.1)).filter(|it| it.session == session).cloned()
+    }
+
+    pub(super) fn sweep(&self, plane: &DataPlane, view: &View, now: Time) {
+        let mut over = Vec::new();
+        lock(&self.0).retain(|_, outlet| {
+            let mut state = lock(&outlet.state);
+            let parting = state.check(view, now);
+            parting.inspect(|parting| over.push((state.close(), *parting))).is_none()
+        });
+        for (taps, parting) in over {
+            taps.into_iter().for_each(|tap| plane.feeds.sources.close_tap(tap, parting));
+        }
+    }
+
+    pub(super) fn close(&self) {
+        std::mem::take(&mut *lock(&self.0)).values().for_each(|it| _ = lock(&it.state).close());
+    }
+}
+
+impl DataPlane {
+    /// Handles a call from another nest to this nest's outlets.
+    #[cold]
+    pub(in crate::delivery) fn on_outlet_call(
+        self: &Arc<Self>,
+        link: Option<&Arc<dyn DataLink>>,
+        head: &CallHead<'_>,
+        body: &[u8],
+    ) {
+        let Some(Envelope::Encoded(call)) = self.envelope(link, head, &[]) else { return };
+        // No other answer is to be waited for.
+        let mut reply = call.reply;
+        reply.alone = true;
+        let outlet = |session| self.feeds.outlets.find(head.origin, session);
+        match head.message {
+            PULL if let Ok(Pull(session, number)) = codec::decode(body) => match outlet(session) {
+                Some(outlet) => outlet.on_pull(number, reply, self.now()),
+                None if self.is_me(session.0) => end_session(reply),
+                // An older nest that relayed the call has routed it by its name.
+                None => reply.fail(CallError::Interrupted),
+            },
+            UNFOLLOW if let Ok(Unfollow(session, followers)) = codec::decode(body) => {
+                if !self.is_me(session.0) {
+                    return reply.fail(CallError::Interrupted);
+                }
+                self.feeds.sources.leave(Some(head.origin), &followers);
+                reply.send(wire::encode(&()));
+            }
+            _ => {
+                self.count_bad_frame();
+                reply.fail(CallError::NotHeard);
+            }
+        }
+    }
+}

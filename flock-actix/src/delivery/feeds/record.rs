@@ -1,0 +1,109 @@
+//! An encoded event or change of presence. All queues and followers of a nest share one copy, and
+//! one decoded value.
+
+use std::any::Any;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Arc, OnceLock};
+
+use bytes::Bytes;
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
+
+use crate::error::CallError;
+use crate::runtime::panics::caught;
+
+/// What an item in a queue weighs beyond its bytes.
+pub(super) const OVERHEAD: usize = 128;
+
+#[derive(Clone)]
+pub(crate) struct Record(Arc<Shared>);
+
+struct Shared {
+    content: Content,
+    weight: usize,
+    decoded: OnceLock<Option<Arc<dyn Any + Send + Sync>>>,
+}
+
+#[derive(Serialize, Deserialize)]
+pub(crate) enum Content {
+    #[serde(rename = "e")]
+    Event(Bytes),
+    #[serde(rename = "p")]
+    Presence(Change),
+}
+
+/// A change of presence. A whole list is a change in which everybody joins.
+#[derive(Default, Serialize, Deserialize)]
+pub(crate) struct Change {
+    pub(crate) joined: BTreeMap<String, Bytes>,
+    pub(crate) left: BTreeSet<String>,
+}
+
+/// What an entry in a presence list weighs.
+pub(super) const fn entry_weight(name: &str, value: &[u8]) -> usize {
+    name.len() + value.len() + 16
+}
+
+impl Record {
+    pub(crate) fn new(content: Content) -> Self {
+        let bytes = match &content {
+            Content::Event(event) => event.len(),
+            Content::Presence(Change { joined, left }) => {
+                let joined = joined.iter().map(|(name, value)| entry_weight(name, value));
+                joined.chain(left.iter().map(|name| entry_weight(name, &[]))).sum()
+            }
+        };
+        Self(Arc::new(Shared { content, weight: bytes + OVERHEAD, decoded: OnceLock::new() }))
+    }
+
+    /// Makes the record of a whole presence list.
+    pub(super) fn list(joined: BTreeMap<String, Bytes>) -> Self {
+        Self::new(Content::Presence(Change { joined, left: BTreeSet::new() }))
+    }
+
+    pub(crate) fn content(&self) -> &Content {
+        &self.0.content
+    }
+
+    /// Everybody who joins in this record.
+    pub(crate) fn joined(&self) -> impl Iterator<Item = (&String, &Bytes)> {
+        let change =
+            if let Content::Presence(change) = self.content() { Some(change) } else { None };
+        change.into_iter().flat_map(|change| &change.joined)
+    }
+
+    /// How much the record counts towards the limits of queues.
+    pub(super) fn weight(&self) -> usize {
+        self.0.weight
+    }
+
+    /// Returns the decoded value. Only the first caller runs `decode`, unless that fails.
+    pub(crate) fn decoded<T: Send + Sync + 'static>(
+        &self,
+        decode: impl Fn() -> Result<T, CallError>,
+    ) -> Result<Arc<T>, CallError> {
+        let shared = self.0.decoded.get_or_init(|| Some(Arc::new(decode().ok()?)));
+        match shared.clone().map(Arc::downcast) {
+            Some(Ok(value)) => Ok(value),
+            _ => decode().map(Arc::new),
+        }
+    }
+}
+
+impl Drop for Shared {
+    fn drop(&mut self) {
+        // The `drop` of the value is the user's code.
+        let _ = caught(|| drop(self.decoded.take()));
+    }
+}
+
+impl Serialize for Record {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        self.content().serialize(serializer)
+    }
+}
+
+impl<'de> Deserialize<'de> for Record {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        Content::deserialize(deserializer).map(Self::new)
+    }
+}

@@ -1,0 +1,216 @@
+//! Who is present in a feed.
+//!
+//! The roster knows each *connection*: a follower that is present. What it *shows* lags behind that,
+//! so that changes go out in batches, and a name that comes back soon never leaves.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use flock_proto::Time;
+
+use crate::delivery::feeds::record::{Change, Record, entry_weight};
+
+/// The limit for the weight of all connections.
+const MAX_WEIGHT: usize = 4 << 20;
+
+/// How long a name stays after its last connection has ended. A browser reloads its page in less.
+const LINGER: Duration = Duration::from_secs(1);
+
+/// How long the names of followers that have lost their feed wait after the last one has returned.
+const RETURN_WITHIN: Duration = Duration::from_secs(2);
+
+/// Sorted by name, and then by age.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Connection {
+    pub(super) name: Arc<str>,
+    pub(super) since: u64,
+    /// The follower's tap and ticket.
+    pub(super) follower: (u64, u64),
+}
+
+/// Why a connection has ended.
+#[derive(Clone, Copy)]
+pub(super) enum Parting {
+    /// The follower or its nest has ended.
+    Gone,
+    /// The follower's nest will follow again.
+    Returns,
+}
+
+/// How long a name keeps what it shows.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Hold {
+    Until(Time),
+    WhileOthersReturn,
+}
+
+const NO_HOLD: Hold = Hold::Until(Time::from_micros(0));
+
+#[derive(Default)]
+pub(super) struct Roster {
+    connections: BTreeMap<Connection, Bytes>,
+    connected_weight: usize,
+    shown: BTreeMap<Arc<str>, Bytes>,
+    shown_weight: usize,
+    /// The names for which `shown` may differ from `connections`.
+    unsettled: BTreeMap<Arc<str>, Hold>,
+    returns_until: Time,
+}
+
+impl Roster {
+    pub(super) fn has_room(&self, name: &str, value: &[u8]) -> bool {
+        self.connected_weight + entry_weight(name, value) <= MAX_WEIGHT
+            && (self.shown_weight <= MAX_WEIGHT || self.shown.contains_key(name))
+    }
+
+    pub(super) fn join(
+        &mut self,
+        connection: Connection,
+        value: Bytes,
+        is_return: bool,
+        now: Time,
+    ) {
+        let is_first = self.newest(&connection.name).is_none();
+        let hold = self.unsettled.entry(connection.name.clone()).or_insert(NO_HOLD);
+        // A name's connections return in any order, so it keeps its hold, and thereby its value.
+        if !is_return {
+            *hold = NO_HOLD;
+        } else if is_first && *hold == Hold::WhileOthersReturn {
+            self.returns_until = now + RETURN_WITHIN;
+        }
+        self.connected_weight += entry_weight(&connection.name, &value);
+        self.connections.insert(connection, value);
+    }
+
+    pub(super) fn leave(&mut self, connection: &Connection, parting: Parting, now: Time) {
+        let Some(value) = self.connections.remove(connection) else { return };
+        self.connected_weight -= entry_weight(&connection.name, &value);
+        let is_last = self.newest(&connection.name).is_none();
+        let hold = self.unsettled.entry(connection.name.clone()).or_insert(NO_HOLD);
+        match parting {
+            Parting::Returns => {
+                (*hold, self.returns_until) = (Hold::WhileOthersReturn, now + RETURN_WITHIN);
+            }
+            Parting::Gone if is_last && *hold != Hold::WhileOthersReturn => {
+                *hold = Hold::Until(now + LINGER);
+            }
+            Parting::Gone => {}
+        }
+    }
+
+    /// Shows those who were present in an earlier feed of the bird, until they have had time to
+    /// return. Skips the values that aren't `valid`. Returns the change, unless it is empty.
+    pub(super) fn inherit(
+        &mut self,
+        list: &Record,
+        valid: impl Fn(&[u8]) -> bool,
+        now: Time,
+    ) -> Option<Change> {
+        let mut change = Change::default();
+        for (name, value) in list.joined() {
+            let is_known = self.shown.contains_key(&**name) || self.unsettled.contains_key(&**name);
+            if !is_known && self.shown_weight < MAX_WEIGHT && valid(value) {
+                let name = Arc::from(&**name);
+                self.show(&name, Some(value.clone()), &mut change);
+                self.unsettled.insert(name, Hold::WhileOthersReturn);
+                self.returns_until = now + RETURN_WITHIN;
+            }
+        }
+        (!change.joined.is_empty()).then_some(change)
+    }
+
+    /// Shows what is due. Returns the change, unless it is empty.
+    pub(super) fn settle(&mut self, now: Time) -> Option<Change> {
+        let (shown, returns_until) = (&self.shown, self.returns_until);
+        let due = self.unsettled.extract_if(.., |name, hold| {
+            let until = if let Hold::Until(until) = *hold { until } else { returns_until };
+            until <= now || !shown.contains_key(name)
+        });
+        let (due, mut change): (Vec<_>, _) = (due.collect(), Change::default());
+        for (name, _) in due {
+            self.show(&name, self.newest(&name).cloned(), &mut change);
+        }
+        (!change.joined.is_empty() || !change.left.is_empty()).then_some(change)
+    }
+
+    pub(super) fn is_settled(&self) -> bool {
+        self.unsettled.is_empty()
+    }
+
+    /// Everybody who is shown.
+    pub(super) fn list(&self) -> Record {
+        Record::list(self.shown.iter().map(|(name, it)| (name.to_string(), it.clone())).collect())
+    }
+
+    /// The value of the newest connection with this name.
+    fn newest(&self, name: &Arc<str>) -> Option<&Bytes> {
+        let last =
+            Connection { name: name.clone(), since: u64::MAX, follower: (u64::MAX, u64::MAX) };
+        let (connection, value) = self.connections.range(..=last).next_back()?;
+        (connection.name == *name).then_some(value)
+    }
+
+    fn show(&mut self, name: &Arc<str>, value: Option<Bytes>, change: &mut Change) {
+        if self.shown.get(name) == value.as_ref() {
+            return;
+        }
+        self.shown_weight -= self.shown.remove(name).map_or(0, |old| entry_weight(name, &old));
+        match value {
+            Some(value) => {
+                self.shown_weight += entry_weight(name, &value);
+                self.shown.insert(name.clone(), value.clone());
+                change.joined.insert(name.to_string(), value);
+            }
+            None => _ = change.left.insert(name.to_string()),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::delivery::feeds::roster::*;
+
+    fn at(millis: u64) -> Time {
+        Time::from_micros(1_000_000 + millis * 1000)
+    }
+
+    fn connection(name: &str, since: u64) -> Connection {
+        Connection { name: name.into(), since, follower: (1, since) }
+    }
+
+    /// The change that is due, as in `+ada=red -bob`.
+    fn settled(roster: &mut Roster, millis: u64) -> String {
+        let Change { joined, left } = roster.settle(at(millis)).unwrap_or_default();
+        let joined = joined.iter().map(|(name, it)| format!("+{name}={}", it.escape_ascii()));
+        joined.chain(left.iter().map(|name| format!("-{name}"))).collect::<Vec<_>>().join(" ")
+    }
+
+    #[test]
+    fn a_name_that_comes_back_within_a_second_never_leaves() {
+        let mut roster = Roster::default();
+        roster.join(connection("ada", 1), "red".into(), false, at(0));
+        assert_eq!(settled(&mut roster, 0), "+ada=red");
+        roster.leave(&connection("ada", 1), Parting::Gone, at(0));
+        assert_eq!(settled(&mut roster, 999), "");
+        roster.join(connection("ada", 2), "red".into(), false, at(999));
+        assert_eq!(settled(&mut roster, 5000), "");
+        roster.leave(&connection("ada", 2), Parting::Gone, at(5000));
+        assert_eq!(settled(&mut roster, 6000), "-ada");
+        assert!(roster.is_settled() && roster.connected_weight + roster.shown_weight == 0);
+    }
+
+    #[test]
+    fn inherited_names_keep_their_values_and_wait_while_others_return() {
+        let (mut roster, names) = (Roster::default(), ["ada", "bob", "cy"]);
+        let list = Record::list(names.map(|name| (name.to_owned(), Bytes::from("new"))).into());
+        assert_eq!(roster.inherit(&list, |_| true, at(0)).map(|it| it.joined.len()), Some(3));
+        roster.join(connection("ada", 1), "old".into(), true, at(1500));
+        assert_eq!(settled(&mut roster, 3000), "");
+        roster.join(connection("ada", 2), "new".into(), true, at(3000));
+        roster.join(connection("bob", 3), "new".into(), true, at(3000));
+        assert_eq!(settled(&mut roster, 4999), "");
+        assert_eq!(settled(&mut roster, 5000), "-cy");
+    }
+}

@@ -1,0 +1,412 @@
+//! The feed of one instance of a bird: puts its events, its followers' beginnings and its changes of
+//! presence into one order, and passes them to a *tap* for each nest that has followers.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::pin::Pin;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use flock_proto::{BirdName, NestId, Time};
+use tokio::sync::oneshot;
+
+use crate::delivery::DataPlane;
+use crate::delivery::bird_entry::Entry;
+use crate::delivery::feeds::mirror::Mirror;
+use crate::delivery::feeds::outlet::Outlet;
+use crate::delivery::feeds::record::{Change, Content, Record};
+use crate::delivery::feeds::roster::{Connection, Parting, Roster};
+use crate::delivery::feeds::wire::{FeedId, Inherited, Item, Presence, Refusal, Session};
+use crate::error::CallError;
+use crate::runtime::lock;
+
+/// How often changes of presence go out.
+const BATCH_EVERY: Duration = Duration::from_millis(50);
+
+/// Names that a feed inherits at a greater age come from a rival instance, and are news to its bird.
+const SUCCEEDS_WITHIN: Duration = Duration::from_secs(10);
+
+/// Resolves when a turn of a durable bird is committed.
+pub(crate) type Committed = Pin<Box<dyn Future<Output = Result<(), CallError>> + Send>>;
+
+/// Tells the bird about a change of presence.
+pub(crate) type Listener = Arc<dyn Fn(&Change) + Send + Sync>;
+
+/// What a species allows its followers.
+pub(crate) struct Terms {
+    pub(crate) max_followers: usize,
+    /// Decodes the value of a presence.
+    pub(crate) check_value: fn(&Arc<DataPlane>, &[u8]) -> Result<(), CallError>,
+}
+
+pub(crate) struct Source {
+    entry: Arc<Entry>,
+    has_handle: AtomicBool,
+    id: FeedId,
+    pub(super) terms: Terms,
+    opened: Time,
+    state: Mutex<State>,
+}
+
+#[derive(Default)]
+struct State {
+    taps: Vec<Tap>,
+    roster: Roster,
+    /// The steps that wait for a commit, or behind one that does. A task works them off.
+    held: VecDeque<(Option<Committed>, Step)>,
+    listener: Option<Listener>,
+    /// Keeps the bird awake while it has followers.
+    awake: Option<Arc<AtomicBool>>,
+    is_undone: bool,
+    is_closed: bool,
+}
+
+pub(crate) enum Step {
+    Publish(Record),
+    Join(Box<Join>),
+    /// Gives all followers a new snapshot.
+    Restart,
+    /// Follows the end of the instance.
+    Close {
+        is_stopped: bool,
+    },
+}
+
+/// A follower whose snapshot has been taken.
+pub(crate) struct Join {
+    /// `None` for this nest.
+    pub(super) nest: Option<NestId>,
+    pub(super) ticket: u64,
+    pub(super) replaces: Option<u64>,
+    pub(super) presence: Option<Presence>,
+    pub(super) inherited: Option<Inherited>,
+    pub(super) joined: oneshot::Sender<Result<Joined, Refusal>>,
+}
+
+pub(super) struct Joined {
+    pub(super) tap: u64,
+    pub(super) session: Option<Session>,
+}
+
+struct Tap {
+    id: u64,
+    sink: Sink,
+    /// By ticket.
+    followers: BTreeMap<u64, Option<Box<Connection>>>,
+}
+
+enum Sink {
+    Here(Arc<Mirror>),
+    Elsewhere(Arc<Outlet>),
+}
+
+impl Tap {
+    fn outlet(&self) -> Option<&Outlet> {
+        if let Sink::Elsewhere(outlet) = &self.sink { Some(outlet) } else { None }
+    }
+
+    fn nest(&self) -> Option<NestId> {
+        self.outlet().map(|outlet| outlet.nest)
+    }
+
+    /// Returns `false` if the item is a record, and the other nest is too far behind to get it.
+    fn send(&self, plane: &Arc<DataPlane>, item: Item) -> bool {
+        match &self.sink {
+            Sink::Here(mirror) => mirror.apply(plane, [item]),
+            Sink::Elsewhere(outlet) => return outlet.push(self.id, item),
+        }
+        true
+    }
+}
+
+impl Source {
+    /// Makes the feed of the instance that is hatching. `None` if it has one already.
+    pub(crate) fn open(entry: &Arc<Entry>, terms: Terms) -> Option<Arc<Self>> {
+        let plane = &entry.home;
+        let mut by_name = lock(&plane.feeds.sources.by_name);
+        if let Some(source) = by_name.get(&entry.name) {
+            // A `restore` that has failed leaves its feed to `hatch`.
+            return (!source.has_handle.swap(true, Ordering::Relaxed)).then(|| source.clone());
+        }
+        let (id, opened) = ((plane.me(), plane.feeds.fresh_number()), plane.now());
+        let (has_handle, state) = (AtomicBool::new(true), Mutex::default());
+        let source = Arc::new(Self { entry: entry.clone(), has_handle, id, terms, opened, state });
+        if !plane.is_closed() {
+            by_name.insert(entry.name.clone(), source.clone());
+        }
+        Some(source)
+    }
+
+    /// Notes that the bird has dropped its handle.
+    pub(crate) fn release(&self) {
+        self.has_handle.store(false, Ordering::Relaxed);
+    }
+
+    pub(crate) fn plane(&self) -> &Arc<DataPlane> {
+        &self.entry.home
+    }
+
+    pub(crate) fn name(&self) -> &BirdName {
+        &self.entry.name
+    }
+
+    pub(crate) fn followers(&self) -> usize {
+        lock(&self.state).followers()
+    }
+
+    /// Everybody who is present.
+    pub(crate) fn present(&self) -> Record {
+        lock(&self.state).roster.list()
+    }
+
+    pub(crate) fn listen(&self, listener: Listener) {
+        lock(&self.state).listener = Some(listener);
+    }
+
+    /// Takes a step after all earlier ones, and after the commit that `committed` returns, if any.
+    pub(crate) fn take(
+        self: &Arc<Self>,
+        step: Step,
+        committed: impl FnOnce() -> Option<Committed>,
+    ) {
+        let mut state = lock(&self.state);
+        let is_unheard = matches!(step, Step::Publish(_)) && state.taps.is_empty();
+        let is_void = state.is_undone && !matches!(step, Step::Close { .. });
+        if state.is_closed || is_void || (is_unheard && state.held.is_empty()) {
+            return;
+        }
+        let (committed, is_first) = (committed(), state.held.is_empty());
+        if committed.is_none() && is_first {
+            return self.apply(&mut state, step);
+        }
+        state.held.push_back((committed, step));
+        drop(state);
+        if is_first && let Ok(runtime) = tokio::runtime::Handle::try_current() {
+            runtime.spawn(self.clone().release_held());
+        }
+    }
+
+    async fn release_held(self: Arc<Self>) {
+        loop {
+            let committed = lock(&self.state).held.front_mut().and_then(|(it, _)| it.take());
+            let is_undone = match committed {
+                Some(committed) => committed.await.is_err(),
+                None => false,
+            };
+            let mut state = lock(&self.state);
+            let Some((_, step)) = state.held.pop_front() else { return };
+            // A turn that is undone ends the instance, and no later event may follow the gap.
+            state.is_undone |= is_undone;
+            if !state.is_undone || matches!(step, Step::Close { .. }) {
+                self.apply(&mut state, step);
+            }
+            if state.held.is_empty() {
+                return;
+            }
+        }
+    }
+
+    fn apply(self: &Arc<Self>, state: &mut State, step: Step) {
+        match step {
+            Step::Publish(record) => self.broadcast(state, &record),
+            Step::Join(join) => self.join(state, *join),
+            Step::Restart => self.close_taps(state, Parting::Returns, |_| true),
+            Step::Close { is_stopped } => {
+                for tap in &state.taps {
+                    lock(&self.plane().feeds.sources.by_tap).remove(&tap.id);
+                    tap.send(self.plane(), if is_stopped { Item::Stopped } else { Item::Closed });
+                }
+                *state = State { is_closed: true, ..State::default() };
+            }
+        }
+    }
+
+    fn broadcast(self: &Arc<Self>, state: &mut State, record: &Record) {
+        let plane = self.plane();
+        let behind = state.taps.iter().filter(|tap| !tap.send(plane, Item::Record(record.clone())));
+        let behind: Vec<_> = behind.map(|tap| tap.id).collect();
+        if !behind.is_empty() {
+            plane.feeds.counts.lags.fetch_add(behind.len() as u64, Ordering::Relaxed);
+            self.close_taps(state, Parting::Returns, |tap| behind.contains(&tap.id));
+        }
+    }
+
+    fn join(self: &Arc<Self>, state: &mut State, join: Join) {
+        let Join { nest, ticket, replaces, presence, inherited, joined } = join;
+        if joined.is_closed() {
+            return;
+        }
+        let (plane, now) = (self.plane(), self.plane().now());
+        self.close_taps(state, Parting::Returns, |tap| tap.outlet().is_some_and(Outlet::is_closed));
+        if let Some((_, list)) = inherited.filter(|(feed, _)| *feed != self.id) {
+            let is_valid = |value: &[u8]| (self.terms.check_value)(plane, value).is_ok();
+            if let Some(change) = state.roster.inherit(&list, is_valid, now) {
+                if now.since(self.opened) > SUCCEEDS_WITHIN {
+                    state.listener.iter().for_each(|tell| tell(&change));
+                }
+                self.broadcast(state, &Record::new(Content::Presence(change)));
+            }
+        }
+        let at = state.taps.iter().position(|tap| tap.nest() == nest);
+        // A follower that has lagged still has its old place, so the limits don't apply to it.
+        let has_place =
+            at.zip(replaces).is_some_and(|(at, old)| state.taps[at].followers.contains_key(&old));
+        let refusal = match &presence {
+            _ if has_place => None,
+            _ if state.followers() >= self.terms.max_followers => {
+                Some(Refusal::TooManyFollowers(self.terms.max_followers))
+            }
+            Some(it) if !state.roster.has_room(&it.name, &it.value) => {
+                Some(Refusal::TooManyPresent)
+            }
+            _ => None,
+        };
+        let outcome = refusal.map_or(Ok(()), Err).map(|()| {
+            let at = at.unwrap_or_else(|| self.open_tap(state, nest));
+            let tap = &mut state.taps[at];
+            let connection = presence.map(|Presence { name, value, since }| {
+                let it = Connection { name: name.into(), since, follower: (tap.id, ticket) };
+                state.roster.join(it.clone(), value, replaces.is_some(), now);
+                Box::new(it)
+            });
+            tap.followers.insert(ticket, connection);
+            tap.send(plane, Item::Joined(ticket));
+            Joined { tap: tap.id, session: tap.outlet().map(|outlet| outlet.session) }
+        });
+        self.note_changes(state);
+        let _ = joined.send(outcome);
+    }
+
+    /// Returns the position of the new tap.
+    fn open_tap(self: &Arc<Self>, state: &mut State, nest: Option<NestId>) -> usize {
+        let plane = self.plane();
+        let id = plane.feeds.fresh_number();
+        lock(&plane.feeds.sources.by_tap).insert(id, self.clone());
+        let sink = match nest {
+            Some(nest) => Sink::Elsewhere(plane.feeds.outlets.open_tap(plane, nest, id)),
+            None => Sink::Here(Mirror::new(plane, id, plane.feeds.lines.ended_here.clone())),
+        };
+        let tap = Tap { id, sink, followers: BTreeMap::new() };
+        tap.send(plane, Item::Opened(self.id, state.roster.list()));
+        state.taps.push(tap);
+        state.awake = self.entry.awake().upgrade();
+        state.taps.len() - 1
+    }
+
+    /// Removes a follower that has ended.
+    pub(super) fn leave(self: &Arc<Self>, nest: Option<NestId>, tap: u64, ticket: u64) {
+        let state = &mut *lock(&self.state);
+        let Some(tap) = state.taps.iter_mut().find(|it| (it.id, it.nest()) == (tap, nest)) else {
+            return;
+        };
+        if let Some(connection) = tap.followers.remove(&ticket).flatten() {
+            state.roster.leave(&connection, Parting::Gone, self.plane().now());
+        }
+        self.close_taps(state, Parting::Gone, |tap| tap.followers.is_empty());
+    }
+
+    fn close_taps(
+        self: &Arc<Self>,
+        state: &mut State,
+        parting: Parting,
+        which: impl Fn(&Tap) -> bool,
+    ) {
+        let plane = self.plane();
+        for tap in state.taps.extract_if(.., |tap| which(tap)) {
+            let now = plane.now();
+            tap.followers.values().flatten().for_each(|it| state.roster.leave(it, parting, now));
+            lock(&plane.feeds.sources.by_tap).remove(&tap.id);
+            tap.send(plane, Item::Closed);
+        }
+        self.note_changes(state);
+    }
+
+    /// Schedules the next batch of presence, or lets a bird without followers become idle.
+    fn note_changes(self: &Arc<Self>, state: &mut State) {
+        if !state.roster.is_settled() && !self.plane().is_closed() {
+            let mut unsettled = lock(&self.plane().feeds.sources.unsettled);
+            unsettled.entry(self.id.1).or_insert_with(|| self.clone());
+        } else if state.taps.is_empty() {
+            state.awake = None;
+        }
+    }
+
+    fn settle_presence(self: &Arc<Self>, now: Time) {
+        let state = &mut *lock(&self.state);
+        if let Some(change) = state.roster.settle(now) {
+            state.listener.iter().for_each(|tell| tell(&change));
+            self.broadcast(state, &Record::new(Content::Presence(change)));
+        }
+        self.note_changes(state);
+    }
+}
+
+impl State {
+    fn followers(&self) -> usize {
+        self.taps.iter().map(|tap| tap.followers.len()).sum()
+    }
+}
+
+/// The feeds of the birds on this nest.
+#[derive(Default)]
+pub(crate) struct Sources {
+    by_name: Mutex<BTreeMap<BirdName, Arc<Source>>>,
+    by_tap: Mutex<BTreeMap<u64, Arc<Source>>>,
+    /// Those with changes of presence to come, by their numbers.
+    unsettled: Mutex<BTreeMap<u64, Arc<Source>>>,
+    next_batch: Mutex<Time>,
+}
+
+impl Sources {
+    pub(crate) fn find(&self, bird: &BirdName) -> Option<Arc<Source>> {
+        lock(&self.by_name).get(bird).cloned()
+    }
+
+    /// Gives the followers of this bird a new snapshot, because its state has changed without events.
+    pub(crate) fn restart(&self, bird: &BirdName) {
+        self.find(bird).inspect(|source| source.take(Step::Restart, || None));
+    }
+
+    /// Closes the feed of an instance that has ended, if it has one.
+    pub(crate) fn end(&self, bird: &BirdName, is_stopped: bool) {
+        let source = lock(&self.by_name).remove(bird);
+        source.inspect(|source| source.take(Step::Close { is_stopped }, || None));
+    }
+
+    /// Removes followers of this nest (`None`) or another one, given as taps and tickets.
+    pub(super) fn leave(&self, nest: Option<NestId>, followers: &[(u64, u64)]) {
+        for &(tap, ticket) in followers {
+            self.of_tap(tap).inspect(|source| source.leave(nest, tap, ticket));
+        }
+    }
+
+    /// Closes a tap whose nest no longer pulls.
+    pub(super) fn close_tap(&self, tap: u64, parting: Parting) {
+        if let Some(source) = self.of_tap(tap) {
+            source.close_taps(&mut lock(&source.state), parting, |it| it.id == tap);
+        }
+    }
+
+    fn of_tap(&self, tap: u64) -> Option<Arc<Source>> {
+        lock(&self.by_tap).get(&tap).cloned()
+    }
+
+    pub(super) fn sweep(&self, now: Time) {
+        let mut next_batch = lock(&self.next_batch);
+        if *next_batch <= now {
+            *next_batch = now + BATCH_EVERY;
+            drop(next_batch);
+            let unsettled = std::mem::take(&mut *lock(&self.unsettled));
+            unsettled.values().for_each(|source| source.settle_presence(now));
+        }
+    }
+
+    pub(super) fn close(&self) {
+        let named = std::mem::take(&mut *lock(&self.by_name));
+        let followed = std::mem::take(&mut *lock(&self.by_tap));
+        for source in named.values().chain(followed.values()) {
+            source.apply(&mut lock(&source.state), Step::Close { is_stopped: false });
+        }
+        lock(&self.unsettled).clear();
+    }
+}

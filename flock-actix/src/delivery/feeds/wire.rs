@@ -1,0 +1,142 @@
+//! The messages of feeds between nests. They are payloads of ordinary calls and replies, so nests
+//! of every version can relay them.
+
+use bytes::Bytes;
+use flock_proto::{BirdName, Hlc, MessageId, NestId, SpeciesId};
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+
+use crate::codec::{self, Format};
+use crate::delivery::feeds::record::Record;
+use crate::error::CallError;
+
+/// The call to a bird that begins to follow it: a [`FollowCall`], answered by a [`FollowAnswer`].
+pub(crate) const FOLLOW: MessageId = MessageId::of("flock.follow");
+
+/// The species in calls that are meant for a nest itself, and not for one of its birds.
+pub(crate) const FEEDS: SpeciesId = SpeciesId::of("flock.feeds");
+
+/// A [`Pull`], answered by the next [`Batch`], or by `None` if the session is over.
+pub(super) const PULL: MessageId = MessageId::of("flock.pull");
+
+/// An [`Unfollow`], answered by `()`.
+pub(super) const UNFOLLOW: MessageId = MessageId::of("flock.unfollow");
+
+/// Maximum sizes of what users hand to a feed, in encoded bytes.
+pub(crate) const MAX_EVENT: usize = 1 << 20;
+pub(super) const MAX_SNAPSHOT: usize = 4 << 20;
+const MAX_PRESENCE_NAME: usize = 255;
+const MAX_PRESENCE_VALUE: usize = 1024;
+
+/// Identifies the feed of one instance of a bird.
+pub(super) type FeedId = (NestId, u64);
+
+#[derive(Serialize, Deserialize)]
+pub(super) struct FollowCall {
+    pub(super) bird: BirdName,
+    /// The id and the payload of the user's message, whose answer is the snapshot.
+    pub(super) message: u64,
+    pub(super) body: Bytes,
+    pub(super) ticket: u64,
+    /// The follower's previous ticket, if it had one.
+    pub(super) replaces: Option<u64>,
+    pub(super) presence: Option<Presence>,
+    /// Who was present in the feed that the calling nest has lost.
+    pub(super) inherited: Option<Inherited>,
+}
+
+pub(super) type Inherited = (FeedId, Record);
+
+/// The name and the value under which a follower is present.
+#[derive(Clone, Serialize, Deserialize)]
+pub(crate) struct Presence {
+    pub(crate) name: String,
+    pub(crate) value: Bytes,
+    /// When the follower began, in microseconds. A name shows the value of its newest follower.
+    pub(crate) since: u64,
+}
+
+impl Presence {
+    pub(crate) fn check(&self) -> Result<(), String> {
+        match (self.name.len(), self.value.len()) {
+            (name, _) if !(1..=MAX_PRESENCE_NAME).contains(&name) => {
+                Err(format!("its name has {name} bytes, but needs 1 to {MAX_PRESENCE_NAME}"))
+            }
+            (_, value) if value > MAX_PRESENCE_VALUE => {
+                Err(format!("its value has {value} bytes, more than {MAX_PRESENCE_VALUE}"))
+            }
+            _ => Ok(()),
+        }
+    }
+}
+
+pub(super) type FollowAnswer = Result<Accepted, Refusal>;
+
+#[derive(Serialize, Deserialize)]
+pub(super) struct Accepted {
+    /// Where to pull the events. `None` if the bird is on the calling nest.
+    pub(super) session: Option<Session>,
+    /// A stop of the bird after this time must not be undone by the follower's next call.
+    pub(super) made: Hlc,
+    pub(super) snapshot: Bytes,
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(super) enum Refusal {
+    NotHeard,
+    NoFeed,
+    TooManyFollowers(usize),
+    TooManyPresent,
+    BadPresence(String),
+}
+
+/// Identifies an outlet: the nest that has it, and its number there.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub(super) struct Session(pub(super) NestId, pub(super) u64);
+
+/// Asks for the batch with this number, and acknowledges the one before.
+#[derive(Serialize, Deserialize)]
+pub(super) struct Pull(pub(super) Session, pub(super) u64);
+
+/// The next items of some taps.
+pub(super) type Batch = Vec<(u64, Vec<Item>)>;
+
+/// What a tap carries. It begins with `Opened`, and ends with `Closed` or `Stopped`.
+#[derive(Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(super) enum Item {
+    /// The record lists everybody who is present.
+    Opened(FeedId, Record),
+    /// The events for the follower with this ticket begin here.
+    Joined(u64),
+    /// The followers must follow again.
+    Closed,
+    /// The bird was stopped.
+    Stopped,
+    #[serde(rename = "r")]
+    Record(Record),
+}
+
+impl Item {
+    pub(super) const fn is_last(&self) -> bool {
+        matches!(self, Self::Closed | Self::Stopped)
+    }
+}
+
+/// The followers that have ended, each as its tap and its ticket.
+#[derive(Serialize, Deserialize)]
+pub(super) struct Unfollow(pub(super) Session, pub(super) Vec<(u64, u64)>);
+
+/// Encodes one of the messages above.
+pub(super) fn encode<T: Serialize + DeserializeOwned>(message: &T) -> Result<Bytes, CallError> {
+    Ok(Bytes::copy_from_slice(&codec::encode_for("a feed", Format::Plain, message)?.0))
+}
+
+/// Encodes a user's value. Every nest that knows feeds reads the extended format.
+pub(crate) fn encode_value<T: Serialize + DeserializeOwned>(
+    species: &str,
+    value: &T,
+) -> Result<Bytes, CallError> {
+    Ok(Bytes::copy_from_slice(&codec::encode_for(species, Format::Extended, value)?.0))
+}
