@@ -132,18 +132,22 @@ struct Instance {
     queued: usize,
     restarts: u32,
     last_restart: String,
+    /// Set if the instance has a feed.
+    #[serde(default)]
+    followers: Option<usize>,
 }
 
 pub(super) async fn describe(flock: &Flock, name: BirdName, for_peer: bool) -> Option<Details> {
     let (plane, events) = (flock.plane(), flock.core()?.events.journal.about(&name, for_peer));
     let entry = plane.table.find(name.as_str(), name.hash64());
+    let followers = plane.feeds.sources.find(&name).map(|feed| feed.followers());
     let local = entry.and_then(|entry| {
         entry.with(|it| {
             let (restarts, last_restart) = it.restarts();
             let (nest, state) = (plane.name.clone(), census::label(&it.phase).to_owned());
             let (fence, queued) = (it.instance.as_ref()?.fence().0.to_string(), it.inbox.len());
             Some((
-                Instance { nest, state, fence, queued, restarts, last_restart },
+                Instance { nest, state, fence, queued, restarts, last_restart, followers },
                 it.phase.clone(),
             ))
         })

@@ -49,6 +49,8 @@ pub(super) struct Figures {
     queued: usize,
     restarts: u64,
     idle_ends: u64,
+    /// The followers on the nest. `None` from a version without feeds.
+    followers: Option<usize>,
     pub(super) moving: usize,
     pub(super) waiting_to_move: usize,
     pub(super) moved: u64,
@@ -132,6 +134,7 @@ impl Reporter {
         report.species = plane.all_species().map(|it| it.name.to_owned()).collect();
         let figures = &mut report.figures;
         (figures.version, figures.queued) = (env!("CARGO_PKG_VERSION").to_owned(), census.queued);
+        figures.followers = Some(plane.feeds.counts.followers.load(Relaxed));
         figures.restarts =
             plane.all_species().flat_map(|it| &it.restarts).map(|it| it.load(Relaxed)).sum();
         figures.birds.extend((census.unplaced > 0).then(|| ("unplaced".into(), census.unplaced)));

@@ -14,6 +14,7 @@ use prometheus_client::registry::Registry;
 
 use crate::control::core_handle::Core;
 use crate::delivery::DataPlane;
+use crate::delivery::feeds::FeedCounts;
 use crate::delivery::species::Restart;
 use crate::durable::storage::{Operation, Storage};
 use crate::flock::Flock;
@@ -70,6 +71,7 @@ impl Collector for NestCollector {
         let plane = flock.plane();
         health(out, flock)?;
         calls(out, plane)?;
+        feeds(out, &plane.feeds.counts)?;
         plane.storage.get().map_or(Ok(()), |storage| store(out, storage))?;
         let read = |nest: &Nest| CoreFigures {
             counters: nest.counters(),
@@ -126,6 +128,18 @@ fn calls(out: &mut Writer<'_>, plane: &DataPlane) -> fmt::Result {
     out.counter("overloaded", "Messages rejected by a full queue.", overloaded)?;
     let rows = [(["cast"], plane.lost_casts()), (["answer"], plane.lost_answers())];
     out.counters("lost_messages", "Dropped casts and answers.", ["kind"], rows)
+}
+
+fn feeds(out: &mut Writer<'_>, counts: &FeedCounts) -> fmt::Result {
+    let (all, waiting) = (counts.followers.load(Relaxed), counts.waiting.load(Relaxed));
+    let rows = [(["following"], all.saturating_sub(waiting)), (["waiting"], waiting)];
+    out.gauges("followers", "Followers on this nest.", ["state"], rows)?;
+    let rows = [(["published"], &counts.published), (["refused"], &counts.refused)];
+    let rows = rows.map(|(outcome, count)| (outcome, count.load(Relaxed)));
+    out.counters("feed_events", "Events of this nest's birds.", ["outcome"], rows)?;
+    out.counter("feed_snapshots", "Snapshots for followers.", counts.snapshots.load(Relaxed))?;
+    out.counter("feed_lags", "Followers or nests that fell behind.", counts.lags.load(Relaxed))?;
+    out.gauge("feed_queue_bytes", "Events that wait to be read.", counts.queued.load(Relaxed))
 }
 
 fn store(out: &mut Writer<'_>, storage: &Storage) -> fmt::Result {

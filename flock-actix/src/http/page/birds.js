@@ -61,6 +61,7 @@ export async function birdView(name, config) {
   const instances = bird.instances.flatMap((it) => [
     ["Runs on", nestLink(it.nest)],
     ["Queued messages", number(it.queued)],
+    ["Followers", typeof it.followers === "number" && number(it.followers)],
     ["Restarts on this nest", number(it.restarts)],
     ["Last restart", it.last_restart],
     ["Fence", it.fence],

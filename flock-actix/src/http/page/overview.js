@@ -29,6 +29,7 @@ function showTotals({ nests }) {
   ];
   const [idleEnds, asleep] = [sum((it) => it.idle_ends), sum((it) => it.birds.asleep)];
   if (idleEnds || asleep) totals.push(["Idle ends", number(idleEnds)], ["Asleep", link("birds", { state: "asleep" }, number(asleep))]);
+  if (sum((it) => it.followers)) totals.push(["Followers", number(sum((it) => it.followers))]);
   if (sum((it) => it.birds.unplaced)) totals.push(["No eligible nest", birds("unplaced")]);
   show(byId("totals"), totals.map(([name, value]) => html("div", {}, html("dt", {}, name), html("dd", {}, value))));
 }
@@ -62,6 +63,9 @@ function showNests({ nests, config }) {
     ["Restarts", (it) => number(it.figures?.restarts), "number"],
     ["Version", (it) => it.figures?.version ?? "–", "number"],
   ];
+  if (nests.some((nest) => nest.figures?.followers)) {
+    columns.splice(4, 0, ["Followers", (it) => number(it.figures?.followers), "number"]);
+  }
   if (!config.read_only) columns.push(["Action", drainButton]);
   show(byId("nests"), table(columns, nests, (it) => `${it.state} ${it.stale ? "stale" : ""}`));
   const mayRebalance = !config.read_only && nests.some((nest) => nest.pending_weight);
