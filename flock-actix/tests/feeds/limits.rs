@@ -1,0 +1,146 @@
+//! Slow followers delay nobody, and whatever is too much is refused with its own error.
+
+use actix::prelude::*;
+use flock_actix::testing::TestFlock;
+use flock_actix::{
+    Bird, CallError, Chirp, Feed, FollowError, Hatching, Publishes, RequestError, bird,
+};
+
+use crate::bench::{bird_on, catch_up, eventually, flock, metric, next, soon};
+use crate::birds::{Add, Ballast, Board, Count, Ledger, Look};
+
+const MIB: usize = 1 << 20;
+
+#[tokio::test]
+async fn a_slow_follower_gets_a_new_snapshot_and_delays_nobody() {
+    let flock = flock(2).await;
+    let ledger = bird_on::<Ledger>(&flock, 0);
+    let mut followers = Vec::new();
+    // These are as many as the bird allows, which must not keep one from returning.
+    for nest in [0, 1, 1] {
+        followers.push(soon(ledger[nest].follow(Count)).await.unwrap());
+        assert_eq!(next(followers.last_mut().unwrap()).await, "start 0");
+    }
+    for count in 1..=20 {
+        ledger[0].send(Add(1, MIB / 2)).await.unwrap();
+        assert_eq!(next(&mut followers[2]).await, count.to_string());
+        assert!(metric(flock.nest(1), "flock_feed_queue_bytes").await <= 8 << 20);
+    }
+    for slow in &mut followers[..2] {
+        assert_eq!(next(slow).await, "start 20");
+    }
+    assert_eq!(metric(flock.nest(1), "flock_feed_lags_total").await, 1);
+}
+
+#[tokio::test]
+async fn a_nest_that_falls_behind_gets_new_snapshots_and_calls_go_on() {
+    let flock = flock(2).await;
+    let board = bird_on::<Board>(&flock, 0);
+    let mut follower = soon(board[1].follow(Count)).await.unwrap();
+    flock.partition(&[0], &[1]);
+    board[0].send(Add(30, MIB / 2)).await.unwrap();
+    assert_eq!(metric(flock.nest(0), "flock_feed_lags_total").await, 1);
+    assert!(metric(flock.nest(0), "flock_feed_queue_bytes").await < 9 << 20);
+    assert!(metric(flock.nest(0), r#"flock_link_queue_bytes{kind="data"}"#).await < 1 << 20);
+    flock.heal();
+    assert_eq!(board[1].send(Count).await, Ok(30));
+    assert!(catch_up(&mut follower, None, 30).await > 1);
+}
+
+#[tokio::test]
+async fn more_followers_than_an_inbox_holds_begin_at_once_without_overloading_it() {
+    let flock = flock(2).await;
+    let board = bird_on::<Board>(&flock, 0);
+    let requests: Vec<_> = (0..3000).map(|_| board[1].follow(Count).into_future()).collect();
+    let mut followers = Vec::new();
+    for request in requests {
+        followers.push(soon(request).await.unwrap());
+    }
+    assert_eq!(board[1].send(Look).await.unwrap().followers, 3000);
+    assert_eq!(metric(flock.nest(0), "flock_overloaded_total").await, 0);
+    drop(followers);
+    eventually(async || board[1].send(Look).await.unwrap().followers == 0).await;
+}
+
+#[tokio::test]
+async fn an_event_that_is_too_large_is_replaced_by_a_snapshot() {
+    let flock = flock(2).await;
+    let board = bird_on::<Board>(&flock, 0);
+    let mut follower = soon(board[1].follow(Count)).await.unwrap();
+    assert_eq!(next(&mut follower).await, "start 0");
+    board[0].send(Add(1, MIB)).await.unwrap();
+    assert_eq!(next(&mut follower).await, "start 1");
+    assert_eq!(metric(flock.nest(0), r#"flock_feed_events_total{outcome="refused"}"#).await, 1);
+}
+
+#[tokio::test]
+async fn a_follower_beyond_the_limit_is_refused_until_another_has_ended() {
+    let flock = flock(2).await;
+    let (ledger, mut followers) = (bird_on::<Ledger>(&flock, 0), Vec::new());
+    for nest in [0, 1, 1] {
+        followers.push(soon(ledger[nest].follow(Count)).await.unwrap());
+    }
+    let refused = soon(ledger[0].follow(Count)).await.unwrap_err();
+    assert_eq!(refused, FollowError::TooManyFollowers { most: 3 });
+    followers.pop();
+    eventually(async || ledger[0].follow(Count).await.is_ok()).await;
+}
+
+#[tokio::test]
+async fn snapshots_and_presences_that_are_too_large_are_refused() {
+    let flock = flock(2).await;
+    let board = &bird_on::<Board>(&flock, 0)[1];
+    let refused = soon(board.follow(Ballast(4 * MIB))).await.unwrap_err();
+    assert!(matches!(refused, FollowError::Call(CallError::NotEncodable(_))), "{refused}");
+    for (name, value) in [(0, 1), (256, 1), (1, 1025)] {
+        let follow = board.follow(Count).present_as(&"n".repeat(name), "v".repeat(value));
+        assert!(matches!(soon(follow).await, Err(FollowError::BadPresence(_))));
+    }
+    assert_eq!(board.send(Look).await.unwrap().followers, 0);
+    let follow = |n| board.follow(Count).present_as(&format!("{n:0255}"), "v".repeat(1000));
+    let requests: Vec<_> = (0..3400).map(|n| follow(n).into_future()).collect();
+    let mut outcomes = Vec::new();
+    for request in requests {
+        outcomes.push(soon(request).await);
+    }
+    let refusals: Vec<_> = outcomes.iter().filter_map(|it| it.as_ref().err()).collect();
+    assert!((100..120).contains(&refusals.len()), "{} were refused", refusals.len());
+    assert!(refusals.iter().all(|it| **it == FollowError::TooManyPresent));
+}
+
+/// Asks for as many feeds as its argument says.
+struct Odd(#[expect(dead_code, reason = "it only keeps the feeds")] Vec<Feed<Self>>);
+
+bird!(Odd as "odd" {});
+
+impl Actor for Odd {
+    type Context = Context<Self>;
+}
+
+impl Bird for Odd {
+    type Args = usize;
+
+    async fn hatch(feeds: usize, bird: &Hatching) -> anyhow::Result<Self> {
+        assert!(bird.feed::<Board>().is_err(), "it got the feed of another species");
+        (0..feeds).map(|_| bird.feed()).collect::<Result<_, _>>().map(Self)
+    }
+}
+
+impl Publishes for Odd {
+    type Event = ();
+    type Presence = ();
+}
+
+#[tokio::test]
+async fn only_a_bird_with_one_feed_can_be_followed() {
+    let flock = TestFlock::with(1, |nest| nest.species::<Odd>().species::<Board>()).await;
+    let nest = flock.nest(0);
+    let none = nest.start::<Odd>("none", 0).await.unwrap();
+    assert_eq!(soon(none.follow(Chirp)).await.unwrap_err(), FollowError::NoFeed);
+    let two = nest.start::<Odd>("two", 2).await;
+    assert!(matches!(&two, Err(RequestError::HatchFailed(why)) if why.contains("one feed")));
+    let missing = soon(nest.bird::<Odd>("two").unwrap().follow(Chirp)).await;
+    assert_eq!(missing.unwrap_err(), CallError::NoSuchBird.into());
+    let other = soon(nest.bird::<Board>("none").unwrap().follow(Count)).await;
+    assert!(matches!(other, Err(FollowError::Call(CallError::WrongSpecies { .. }))));
+}

@@ -1,0 +1,17 @@
+//! Tests of feeds, presence and topics, with several nests in one process.
+//!
+//! - `birds`, `bench`: the birds of these tests, and the helpers that place and read them.
+//! - `order`: snapshots and events. `commits`: the events of durable birds.
+//! - `recovery`: crashes, moves, kills, partitions and stops.
+//! - `limits`: slow followers, and refusals.
+//! - `presence`: who is there. `actors`: followers that are actors or birds. `topics`: `Topic`.
+
+mod actors;
+mod bench;
+mod birds;
+mod commits;
+mod limits;
+mod order;
+mod presence;
+mod recovery;
+mod topics;
