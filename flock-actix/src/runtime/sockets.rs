@@ -1,8 +1,10 @@
 //! The network layer. All of a nest's socket I/O goes through this module.
 //!
+//! - `address`: checks addresses that users have written.
 //! - `dns`: resolves host names. `tcp`: opens TCP sockets of this machine.
 //! - `turmoil` (feature): sockets of a simulated host.
 
+pub(crate) mod address;
 pub(crate) mod dns;
 pub(crate) mod tcp;
 #[cfg(feature = "turmoil")]
