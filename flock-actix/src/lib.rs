@@ -76,7 +76,7 @@
 //! | keep its state | [`Stored`], [`Builder::store`], [`Migrate`] |
 //! | have one actor per user, device or room | [`ById`], [`OnDemand`], [`Builder::idle_after`], [`Reminders`] |
 //! | choose where birds run | [`Builder::label`], [`Bird::NEST_LABELS`], [`Builder::zone`] |
-//! | start a nest and connect it to others | [`Builder`], [`ClusterKey`] |
+//! | start a nest and connect it to others | [`Builder`], [`Settings`], [`ClusterKey`] |
 //! | start, stop and find birds | [`Flock`] |
 //! | call a bird | [`BirdRef`], [`CallError`]; from another actor also [`Router`] |
 //! | send events to browsers on any nest, and show who is there | [`Feed`], [`BirdRef::follow`], [`Topic`] |
@@ -101,6 +101,7 @@
 //
 // - `api`: what a program calls on `Flock`: build, start, stop, find, leave, rebalance.
 // - `http`: probes, the JSON API and the live page. `inspector`: the state of the whole flock.
+// - `settings`: what can be set from outside a program.
 // - `monitor`: health and metrics.
 // - `sleepers`: wakes the durable birds that exist only in the store.
 // - `control`: runs the nest's core, the state machine `flock_proto::Nest`.
@@ -137,6 +138,7 @@ mod monitor;
 mod pages;
 mod runtime;
 mod security;
+mod settings;
 mod sleepers;
 mod spans;
 mod supervision;
@@ -187,6 +189,7 @@ pub use crate::monitor::health::{Health, Problem};
 pub use crate::security::certificates::{Tls, TlsError};
 #[cfg(feature = "noise")]
 pub use crate::security::cluster_key::{ClusterKey, KeyError};
+pub use crate::settings::{Settings, SettingsError};
 pub use flock_proto::{
     BirdName, Cause, Dot, Event, Fence, Hlc, Moves, NameError, NestName, NestState, Plan, Policy,
     Rebalancing, Share, SpeciesId,

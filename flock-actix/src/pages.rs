@@ -15,6 +15,7 @@ pages! {
     OnDemand "../../docs/on-demand.md"
     Placement "../../docs/placement.md"
     Reminders "../../docs/reminders.md"
+    Configuration "../../docs/configuration.md"
     Joining "../../docs/joining.md"
     #[cfg(feature = "http")] LivePage "../../docs/live-page.md"
     #[cfg(all(feature = "http", feature = "otel"))] Watching "../../docs/watching.md"

@@ -4,6 +4,7 @@
 //! - `http`: health probes, metrics and the live page.
 //! - `listen`: the address to listen on, and the key or certificates.
 //! - `seeds`: the addresses through which a nest finds its flock.
+//! - `settings`: settings from outside the program, and where each setting takes effect.
 //! - `store`: the store that keeps durable birds.
 
 mod hosting;
@@ -11,6 +12,7 @@ mod hosting;
 mod http;
 pub(crate) mod listen;
 mod seeds;
+mod settings;
 mod store;
 
 use std::net::SocketAddr;
@@ -33,7 +35,7 @@ use crate::control::events::{Events, Hub};
 use crate::control::nest_actor::NestActor;
 use crate::delivery::receive::FrameReceiver;
 use crate::delivery::species::SpeciesTable;
-use crate::delivery::{DataPlane, Settings};
+use crate::delivery::{self, DataPlane};
 use crate::directory::Directory;
 use crate::error::StartError;
 use crate::flock::Flock;
@@ -41,22 +43,14 @@ use crate::runtime::clock::{Clock, SystemClock};
 use crate::runtime::host::Host;
 use crate::runtime::sockets::Listener;
 use crate::runtime::threads::{Executors, Threads, Worker};
-#[cfg(feature = "tls")]
-use crate::security::certificates::Tls;
-#[cfg(feature = "noise")]
-use crate::security::cluster_key::ClusterKey;
 #[cfg(feature = "noise")]
 use crate::security::noise::Keyring;
+use crate::settings::Settings;
 use crate::spans;
-use crate::store::{Store, StoreSource};
+use crate::store::Store;
 use crate::supervision::bird_supervisor::{species, start_supervisors};
 use crate::supervision::watchdog::Watchdog;
 use crate::transport::{Identity, LinkConfig, Links};
-
-/// The upper limit of [`Builder::snapshot_bytes`]. It is well below the maximum frame size, because
-/// a moving bird's state is sent in one frame and may have to share it. After a partition, that
-/// frame can also carry unmerged snapshots from the bird's other instances.
-const MAX_SNAPSHOT_BYTES: usize = 4 << 20;
 
 /// How long a nest without seeds waits before it founds a flock. If the nest has just restarted,
 /// its former peers are dialling it once a second, and the wait lets them get through.
@@ -65,9 +59,6 @@ const LISTEN_TIME: Duration = Duration::from_millis(1500);
 /// How long a nest waits for the host name of a seed to resolve, unless `form_after` is set. The DNS
 /// of a Kubernetes cluster remembers a failed look-up for 30 s.
 const RESOLVE_TIME: Duration = Duration::from_secs(40);
-
-/// The upper limit of [`Builder::drain_timeout`].
-const MAX_DRAIN_TIMEOUT: Duration = Duration::from_secs(365 * 24 * 60 * 60);
 
 /// Configures and starts a nest. Get a builder from [`Flock::builder`], set options, then call
 /// [`join`](Self::join) or [`local`](Self::local) to start the nest.
@@ -98,91 +89,72 @@ const MAX_DRAIN_TIMEOUT: Duration = Duration::from_secs(365 * 24 * 60 * 60);
 /// # }
 /// ```
 ///
-/// Nests on several machines also need a key: see `Builder::key`.
+/// Nests on several machines also need a key: see `Builder::key`. To take these settings from
+/// environment variables or a file, see [`settings`](Self::settings).
 #[derive(Debug)]
 #[must_use = "a builder does nothing until `.join()` or `.local()`"]
 pub struct Builder {
     flock: String,
-    name: Option<String>,
-    bind: String,
-    advertise: Option<String>,
-    seeds: Vec<String>,
+    /// What the program and its user have set.
+    chosen: Settings,
     species: SpeciesTable,
     /// The idle timeout of each species, keyed by the species' wire name.
     idle_times: Vec<(&'static str, Duration)>,
     hosting: flock_proto::Hosting,
-    store: Option<StoreSource>,
     /// Set during the start, if the nest has a store.
     directory: Option<Arc<Directory>>,
     duplicate: Option<&'static str>,
-    weight: u32,
-    workers: usize,
-    insecure: bool,
-    #[cfg(feature = "noise")]
-    keys: Option<Vec<ClusterKey>>,
-    #[cfg(feature = "tls")]
-    tls: Option<Tls>,
     pub(crate) config: Config,
-    pub(crate) settings: Settings,
+    pub(crate) settings: delivery::Settings,
     /// How far this nest's clock is ahead of the machine's clock. Only set in tests.
     pub(crate) clock_ahead: Duration,
     pub(crate) clock_error: Arc<AtomicI64>,
     pub(crate) host: Host,
     events: Arc<Hub>,
-    #[cfg(feature = "http")]
-    http: http::HttpSettings,
 }
 
 impl Builder {
     pub(crate) fn new(flock: &str) -> Self {
         Self {
             flock: flock.into(),
-            name: None,
-            bind: "127.0.0.1:0".into(),
-            advertise: None,
-            seeds: Vec::new(),
+            chosen: Settings {
+                bind: Some("127.0.0.1:0".into()),
+                weight: Some(1),
+                workers: Some(1),
+                ..Settings::default()
+            },
             species: SpeciesTable::default(),
-            store: None,
             directory: None,
             duplicate: None,
             idle_times: Vec::new(),
             hosting: flock_proto::Hosting::default(),
-            weight: 1,
-            workers: 1,
-            insecure: false,
-            #[cfg(feature = "noise")]
-            keys: None,
-            #[cfg(feature = "tls")]
-            tls: None,
             config: Config { resolve_for: RESOLVE_TIME, ..Config::default() },
-            settings: Settings::default(),
+            settings: delivery::Settings::default(),
             clock_ahead: Duration::ZERO,
             clock_error: Arc::default(),
             host: Host::default(),
             events: Arc::default(),
-            #[cfg(feature = "http")]
-            http: http::HttpSettings::default(),
         }
     }
 
     /// Sets the nest's name, which identifies it across restarts. Default: the address that it
     /// advertises.
     pub fn name(mut self, name: impl Into<String>) -> Self {
-        self.name = Some(name.into());
+        self.chosen.nest = Some(name.into());
         self
     }
 
     /// Sets the address to listen on, as `host:port`. Port 0 means any free port. Default:
     /// `127.0.0.1:0`.
     pub fn bind(mut self, address: impl Into<String>) -> Self {
-        self.bind = address.into();
+        self.chosen.bind = Some(address.into());
         self
     }
 
     /// Sets the address that other nests dial, as `host:port`. Default: the address that this nest
     /// listens on.
     pub fn advertise(mut self, address: impl Into<String>) -> Self {
-        self.advertise = Some(address.into());
+        self.chosen.advertise = Some(address.into());
         self
     }
 
@@ -214,7 +186,7 @@ impl Builder {
     /// Sets the nest's weight. A nest of weight 2 gets about twice as many birds as a nest of
     /// weight 1, and a nest of weight 0 gets none. The largest weight is 64. Default: 1.
     pub const fn weight(mut self, weight: u32) -> Self {
-        self.weight = weight;
+        self.chosen.weight = Some(weight);
         self
     }
 
@@ -223,7 +195,7 @@ impl Builder {
     ///
     /// Each nest follows its own setting, so use the same setting for all nests of a flock.
     pub const fn rebalancing(mut self, when: Rebalancing) -> Self {
-        self.config.rebalancing = when;
+        self.chosen.rebalancing = Some(when);
         self
     }
 
@@ -234,7 +206,7 @@ impl Builder {
     /// less often. The nest doesn't wait when another nest leaves or dies, or when there are no
     /// birds.
     pub const fn cool_down(mut self, span: Duration) -> Self {
-        self.config.cool_down = span;
+        self.chosen.cool_down = Some(span);
         self
     }
 
@@ -247,7 +219,7 @@ impl Builder {
     /// after a partition has healed. A bird keeps running and answering calls while it waits to
     /// move.
     pub const fn moves_at_once(mut self, most: usize) -> Self {
-        self.config.moves_at_once = most;
+        self.chosen.moves_at_once = Some(most);
         self
     }
 
@@ -257,21 +229,20 @@ impl Builder {
     /// The moves start at even intervals, give or take 10 ms. The limit applies to the same moves
     /// as [`moves_at_once`](Self::moves_at_once).
     pub const fn moves_per_second(mut self, most: u32) -> Self {
-        self.config.moves_per_second = Some(most);
+        self.chosen.moves_per_second = Some(most);
         self
     }
 
     /// Sets the number of threads that run birds, at least 1. Default: 1.
     pub const fn workers(mut self, workers: usize) -> Self {
-        self.workers = workers;
+        self.chosen.workers = Some(workers);
         self
     }
 
     /// Sets how long [`join`](Self::join) looks for an existing flock before it founds a new one.
     /// Default: 2 s, and up to 40 s while the host name of a seed doesn't resolve.
     pub const fn form_after(mut self, wait: Duration) -> Self {
-        self.config.form_after = wait;
-        self.config.resolve_for = wait;
+        self.chosen.form_after = Some(wait);
         self
     }
 
@@ -282,7 +253,7 @@ impl Builder {
     /// If the name belongs to a live nest that isn't leaving, `join` doesn't wait. It fails with
     /// [`StartError::NameTaken`].
     pub const fn wait_for_name(mut self, wait: Duration) -> Self {
-        self.config.wait_for_name = wait;
+        self.chosen.wait_for_name = Some(wait);
         self
     }
 
@@ -290,8 +261,8 @@ impl Builder {
     /// span grounds the bird: it isn't restarted until [`Flock::revive`] is called. Default: 5
     /// restarts within 30 s.
     pub const fn restarts(mut self, restarts: u32, within: Duration) -> Self {
-        self.settings.restarts = restarts;
-        self.settings.restart_window = within;
+        self.chosen.restarts = Some(restarts);
+        self.chosen.restart_window = Some(within);
         self
     }
 
@@ -299,8 +270,7 @@ impl Builder {
     /// [migrates](crate::Migrate) is lost when it moves. A [durable](crate::Stored) bird undoes the
     /// change that makes its state larger. Default: 1 MiB. The upper limit is 4 MiB.
     pub const fn snapshot_bytes(mut self, most: usize) -> Self {
-        self.settings.snapshot_bytes =
-            if most < MAX_SNAPSHOT_BYTES { most } else { MAX_SNAPSHOT_BYTES };
+        self.chosen.snapshot_bytes = Some(most);
         self
     }
 
@@ -312,7 +282,7 @@ impl Builder {
     ///
     /// Messages from this nest don't count, because they aren't encoded and so have no known size.
     pub const fn inbox_bytes(mut self, most: usize) -> Self {
-        self.settings.inbox.bytes = most;
+        self.chosen.inbox_bytes = Some(most);
         self
     }
 
@@ -320,15 +290,14 @@ impl Builder {
     /// [`Standby`](crate::Standby)). Beyond the limit, new checkpoints fail with
     /// [`CheckpointError::Full`](crate::CheckpointError::Full). Default: 256 MiB.
     pub const fn standby_bytes(mut self, most: usize) -> Self {
-        self.config.standby_bytes = most;
+        self.chosen.standby_bytes = Some(most);
         self
     }
 
     /// Sets how long this nest may take to hand its birds over when it
     /// [leaves](crate::Flock::leave). Default: 30 s.
     pub const fn leave_timeout(mut self, wait: Duration) -> Self {
-        self.config.leave_for = wait;
-        self.settings.leave_timeout = wait;
+        self.chosen.leave_timeout = Some(wait);
         self
     }
 
@@ -337,9 +306,7 @@ impl Builder {
     /// that moves goes on answering other calls meanwhile. [`Bird::before_end`] then gets the same
     /// time. Default: 5 s.
     pub const fn drain_timeout(mut self, wait: Duration) -> Self {
-        // Cap the timeout, so that adding it to the current time can't overflow.
-        self.settings.drain_timeout =
-            if wait.as_secs() < MAX_DRAIN_TIMEOUT.as_secs() { wait } else { MAX_DRAIN_TIMEOUT };
+        self.chosen.drain_timeout = Some(wait);
         self
     }
 
@@ -356,7 +323,7 @@ impl Builder {
     /// [left](crate::Flock::leave), has been [forgotten](crate::Flock::forget), or has been gone
     /// for an hour.
     pub const fn policy(mut self, policy: Policy) -> Self {
-        self.config.policy = policy;
+        self.chosen.policy = Some(policy);
         self
     }
 
@@ -367,18 +334,14 @@ impl Builder {
     /// This matters if nests start during a partition. They have never seen the other side, so
     /// without this setting each side considers itself the majority.
     pub const fn expect(mut self, nests: u32) -> Self {
-        self.config.expected_nests = nests;
+        self.chosen.expect = Some(nests);
         self
     }
 
     /// Sets how long this nest keeps running its birds after it loses the quorum required by the
     /// [policy](Self::policy). Default: 2 s.
     pub const fn stable_after(mut self, wait: Duration) -> Self {
-        self.config.stable_after = wait;
-        // The losing side of a partition must stop its birds before the winning side hatches them.
-        // The losing side may be up to 8 s slower to notice the partition, so the winning side
-        // waits an extra 8 s.
-        self.config.take_over_after = wait.saturating_add(Duration::from_secs(8));
+        self.chosen.stable_after = Some(wait);
         self
     }
 
@@ -388,14 +351,14 @@ impl Builder {
     /// this long before they hatch elsewhere. The wait ensures that their new
     /// [fencing tokens](crate::Hatching::fence) are greater than the old ones.
     pub const fn clock_skew(mut self, most: Duration) -> Self {
-        self.config.clock_skew = most;
+        self.chosen.clock_skew = Some(most);
         self
     }
 
     /// Sets whether this nest reports [ready](crate::Health::ready) while it is the flock's only
     /// member. The setting matters only if the seed list contains other nests. Default: true.
     pub const fn ready_when_alone(mut self, ready: bool) -> Self {
-        self.settings.ready_when_alone = ready;
+        self.chosen.ready_when_alone = Some(ready);
         self
     }
 
@@ -436,7 +399,7 @@ impl Builder {
     /// The other errors indicate an invalid setting or an operating system failure: see
     /// [`StartError`]. A failed join leaves no threads or sockets behind.
     pub async fn join(self) -> Result<Flock, StartError> {
-        let span = spans::join(&self.flock, self.name.as_deref());
+        let span = spans::join(&self.flock, self.chosen.nest.as_deref());
         let joined = self.start(true).instrument(span.clone()).await;
         spans::finish(&span, joined.is_err().then_some("failed"));
         joined
@@ -447,12 +410,13 @@ impl Builder {
     /// # Errors
     /// A setting is wrong, or the operating system can't start a thread: see [`StartError`].
     pub async fn local(mut self) -> Result<Flock, StartError> {
-        self.seeds.clear();
-        self.config.form_after = Duration::ZERO;
+        self.chosen.seeds = None;
+        self.chosen.form_after = Some(Duration::ZERO);
         self.start(false).await
     }
 
     async fn start(mut self, networked: bool) -> Result<Flock, StartError> {
+        self.apply_settings();
         self.check_seeds()?;
         self.check_keys()?;
         self.prepare_hosting()?;
@@ -460,16 +424,16 @@ impl Builder {
         if let Some(name) = self.duplicate {
             return Err(StartError::DuplicateSpecies(name));
         }
-        if self.weight > MAX_WEIGHT {
-            return Err(StartError::BadWeight(self.weight));
+        if let Some(weight) = self.chosen.weight.filter(|weight| *weight > MAX_WEIGHT) {
+            return Err(StartError::BadWeight(weight));
         }
         NestName::new(&self.flock)?;
-        if let Some(name) = &self.name {
+        if let Some(name) = &self.chosen.nest {
             NestName::new(name)?;
         }
         let store = self.check_store()?;
-        let thread = self.name.as_deref().unwrap_or(&self.flock);
-        let threads = Threads::start(&self.host, thread, self.workers).await;
+        let thread = self.chosen.nest.as_deref().unwrap_or(&self.flock);
+        let threads = Threads::start(&self.host, thread, self.chosen.workers.unwrap_or(1)).await;
         let threads = threads.map_err(StartError::Thread)?;
         if let Some(store) = &store {
             let opened = threads.executors.at(None).spawn(store::open(store.clone()));
@@ -479,17 +443,17 @@ impl Builder {
             if networked { Some(self.open_listener(&threads.executors).await?) } else { None };
         // Give former peers time to dial this nest, but only if its port is fixed. With port 0 the
         // nest gets a new port at each start, so they can't find it.
-        if networked && !self.bind.ends_with(":0") {
+        if networked && !self.bind_address().ends_with(":0") {
             self.config.listen_for = LISTEN_TIME.min(self.config.form_after);
         }
         let address = listener.as_ref().map(Listener::address).transpose();
         let address = address.map_err(|source| self.cant_bind(source))?;
-        let advertised = match (&self.advertise, address) {
+        let advertised = match (&self.chosen.advertise, address) {
             (Some(advertise), _) => advertise.clone(),
             (None, Some(address)) => address.to_string(),
             (None, None) => "local".into(),
         };
-        let name = NestName::new(self.name.as_ref().unwrap_or(&advertised))?;
+        let name = NestName::new(self.chosen.nest.as_ref().unwrap_or(&advertised))?;
         NestName::new(&advertised)?;
         #[cfg(feature = "http")]
         let http = self.prepare_http()?;
@@ -557,7 +521,8 @@ impl Builder {
         store: Option<Arc<dyn Store>>,
         joining: oneshot::Sender<Result<(), StartError>>,
     ) -> (Arc<DataPlane>, Arc<Core>, Arc<Links>) {
-        let loopback_only = !self.insecure && !self.has_credentials();
+        let loopback_only = self.is_loopback_only();
+        let seeds = self.chosen.seeds.unwrap_or_default();
         if !self.clock_ahead.is_zero() {
             let ahead = i64::try_from(self.clock_ahead.as_micros()).unwrap_or(i64::MAX);
             self.clock_error.store(ahead, Ordering::Relaxed);
@@ -569,11 +534,11 @@ impl Builder {
         let me = Me {
             name: name.clone(),
             address: advertised.clone(),
-            weight: self.weight,
+            weight: self.chosen.weight.unwrap_or(1),
             species: self.species.keys().copied().collect(),
             hosting: self.hosting,
             fenced,
-            seeds: self.seeds.clone(),
+            seeds: seeds.clone(),
         };
         let seed = self.host.seed(&advertised);
         let mut config = self.config.clone();
@@ -593,9 +558,9 @@ impl Builder {
         let max_skew = self.config.max_clock_skew;
         let config = LinkConfig {
             #[cfg(feature = "noise")]
-            keys: self.keys.clone().and_then(Keyring::new),
+            keys: self.chosen.key.and_then(Keyring::new),
             #[cfg(feature = "tls")]
-            tls: self.tls.clone(),
+            tls: self.chosen.tls,
             directory: self.directory,
             reads_traces: self.config.features != Features::NONE,
             loopback_only,
@@ -615,7 +580,7 @@ impl Builder {
         if let Some(listener) = listener {
             links.accept(listener);
             links.keep_alive();
-            links.watch(self.seeds);
+            links.watch(seeds);
         }
         let parts = (core.clone(), links.clone(), plane.clone());
         context.run(NestActor::new(nest, parts, system_clock, joining));

@@ -117,6 +117,13 @@ impl Tls {
         Self::from_files(Files { revoked: Some(list.as_ref().into()), ..self.files })
     }
 
+    /// The files in the order in which [`from_pem_files`](Self::from_pem_files) takes them, and
+    /// then the revocation list.
+    pub(crate) fn paths(&self) -> impl Iterator<Item = &PathBuf> {
+        let Files { authority, certificate, key, revoked } = &self.files;
+        [authority, certificate, key].into_iter().chain(revoked)
+    }
+
     /// Reads all files again. New links use the new certificates, and open links stay open.
     ///
     /// # Errors

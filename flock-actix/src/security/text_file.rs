@@ -10,7 +10,7 @@ use zeroize::Zeroizing;
 /// Reads a file that contains a secret. Returns at most `most + 1` bytes, so that the caller can
 /// detect a file that is too long. Returns `Ok(Err(mode))`, with the file's Unix mode bits, if its
 /// permissions are too wide.
-pub(super) fn read_secret(path: &Path, most: u64) -> io::Result<Result<Zeroizing<Vec<u8>>, u32>> {
+pub(crate) fn read_secret(path: &Path, most: u64) -> io::Result<Result<Zeroizing<Vec<u8>>, u32>> {
     let file = File::open(path)?;
     // Checks the open file and not its path, because the path may lead to another file by now.
     #[cfg(unix)]
@@ -36,7 +36,7 @@ fn open_to_others(file: &std::fs::Metadata) -> Option<u32> {
 
 /// Converts text to UTF-8 without a byte-order mark. Trims each line, drops empty lines, and ends
 /// each line with `\n`.
-pub(super) fn plain(text: &[u8]) -> Zeroizing<Vec<u8>> {
+pub(crate) fn plain(text: &[u8]) -> Zeroizing<Vec<u8>> {
     let text = utf8(text);
     // Allocated at full size, because a buffer that grows leaves copies of a secret in memory.
     let mut plain = Zeroizing::new(Vec::with_capacity(text.len() + 1));

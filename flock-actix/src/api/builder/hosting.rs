@@ -13,14 +13,14 @@ impl Builder {
     /// Adds a label to this nest. Birds that ask for a label run only on nests that have it: see
     /// [`Bird::NEST_LABELS`](crate::Bird::NEST_LABELS) and [`Start::on`](crate::Request::on).
     pub fn label(mut self, label: impl Into<String>) -> Self {
-        self.hosting.labels.insert(label.into());
+        self.chosen.labels.get_or_insert_default().push(label.into());
         self
     }
 
     /// Sets this nest's failure domain, such as its rack or availability zone: see
     /// [`Standby::spread`](crate::Standby::spread).
     pub fn zone(mut self, zone: impl Into<String>) -> Self {
-        self.hosting.zone = Some(zone.into());
+        self.chosen.zone = Some(zone.into());
         self
     }
 
@@ -48,6 +48,8 @@ impl Builder {
     /// Validates the labels and the zone, and applies the idle timeouts to their species. Then
     /// copies each species' rules into `self.hosting`.
     pub(super) fn prepare_hosting(&mut self) -> Result<(), StartError> {
+        self.hosting.labels = self.chosen.labels.iter().flatten().cloned().collect();
+        self.hosting.zone = self.chosen.zone.clone();
         let mut texts = self.hosting.labels.iter().chain(&self.hosting.zone);
         if let Some(bad) = texts.find(|text| NestName::new(text).is_err()) {
             return Err(StartError::BadLabel(bad.clone()));

@@ -13,15 +13,8 @@ use crate::http::access::Access;
 use crate::http::hosts::Hosts;
 use crate::http::{Site, server};
 use crate::inspector::{self, Inspector};
-
-/// The minimum length of a token. Logins aren't rate-limited, so a token must be too long to guess.
-const MIN_TOKEN: usize = 16;
-
-#[derive(Debug, Default)]
-pub(super) struct HttpSettings {
-    address: Option<String>,
-    access: Access,
-}
+use crate::runtime::sockets::address::without_lookup;
+use crate::settings::secrets::Token;
 
 /// The HTTP site and its optional listener, both prepared before the nest starts.
 pub(super) struct Prepared(Site, Option<TcpListener>);
@@ -33,15 +26,14 @@ impl Builder {
     /// Without a [token](Self::http_token), the page is read-only, and is served only if the address
     /// is a loopback address. To use your own server instead, see [`Flock::http_scope`].
     pub fn http(mut self, address: impl Into<String>) -> Self {
-        self.http.address = Some(address.into());
+        self.chosen.page = Some(address.into());
         self
     }
 
     /// Protects the live page and its API with a token of at least 16 characters. Whoever has the
     /// token can also stop and revive birds, and drain nests.
     pub fn http_token(mut self, token: impl AsRef<str>) -> Self {
-        self.http.access.token =
-            Some(token.as_ref().trim_start_matches('\u{feff}').trim().to_owned());
+        self.chosen.token = Some(token.as_ref().trim_start_matches('\u{feff}').trim().to_owned());
         self
     }
 
@@ -51,16 +43,16 @@ impl Builder {
     /// An entry may also be the page's URL, such as `https://flock.example.com`. Pages of exactly
     /// that origin may then use the API, even if a proxy replaces the header `Host`.
     pub fn http_hosts(mut self, names: impl IntoIterator<Item = impl Into<String>>) -> Self {
-        self.http.access.hosts = Hosts::new(names.into_iter().map(Into::into));
+        self.chosen.page_hosts = Some(names.into_iter().map(Into::into).collect());
         self
     }
 
     pub(super) fn prepare_http(&mut self) -> Result<Prepared, StartError> {
         let config = self.describe();
-        let HttpSettings { address, access } = std::mem::take(&mut self.http);
-        let is_bad =
-            |it: &String| it.len() < MIN_TOKEN || !it.bytes().all(|it| it.is_ascii_graphic());
-        if access.token.as_ref().is_some_and(is_bad) {
+        let hosts = Hosts::new(self.chosen.page_hosts.iter().flatten().cloned());
+        let (address, access) =
+            (self.chosen.page.clone(), Access { token: self.chosen.token.clone(), hosts });
+        if access.token.as_deref().is_some_and(|token| !Token::is_valid(token)) {
             return Err(StartError::BadToken);
         }
         if self.config.features != Features::NONE && self.host.has_threads() {
@@ -77,19 +69,22 @@ impl Builder {
         ))
     }
 
+    /// The answer to `/api/config`. Only `settings` is complete: the fields after it repeat some
+    /// settings in the form that released versions have.
     fn describe(&self) -> Value {
         let (config, settings) = (&self.config, &self.settings);
         json!({
             "flock": self.flock,
             "version": env!("CARGO_PKG_VERSION"),
-            "read_only": self.http.access.token.is_none(),
+            "read_only": self.chosen.token.is_none(),
             "encrypted": self.has_credentials(),
-            "bind": self.bind,
-            "advertise": self.advertise,
-            "seeds": self.seeds,
             "species": self.species.values().map(|it| it.name).collect::<Value>(),
-            "weight": self.weight,
-            "workers": self.workers,
+            "settings": self.chosen,
+            "bind": self.chosen.bind,
+            "advertise": self.chosen.advertise,
+            "seeds": self.chosen.seeds,
+            "weight": self.chosen.weight,
+            "workers": self.chosen.workers,
             "policy": format!("{:?}", config.policy),
             "rebalancing": format!("{:?}", config.rebalancing),
             "cool_down_seconds": config.cool_down.as_secs_f64(),
@@ -106,12 +101,9 @@ impl Builder {
     }
 }
 
-/// Host names aren't resolved, because a slow DNS server would block the caller's thread.
 fn bind(address: &str) -> std::io::Result<TcpListener> {
-    let parsed = address.replace("localhost:", "127.0.0.1:").parse::<std::net::SocketAddr>();
-    TcpListener::bind(
-        parsed.map_err(|_| std::io::Error::other("write the HTTP address as `ip:port`"))?,
-    )
+    let refusal = || std::io::Error::other("write the HTTP address as `ip:port`");
+    TcpListener::bind(without_lookup(address).ok_or_else(refusal)?)
 }
 
 impl Prepared {

@@ -37,7 +37,7 @@ impl Builder {
     /// 3. with the key `[new]`.
     #[cfg(feature = "noise")]
     pub fn keys(mut self, keys: impl IntoIterator<Item = ClusterKey>) -> Self {
-        self.keys = Some(keys.into_iter().collect());
+        self.chosen.key = Some(keys.into_iter().collect());
         self
     }
 
@@ -50,7 +50,7 @@ impl Builder {
     /// certificates, the nest fails to start with `StartError::KeyAndCertificate`.
     #[cfg(feature = "tls")]
     pub fn tls(mut self, certificates: Tls) -> Self {
-        self.tls = Some(certificates);
+        self.chosen.tls = Some(certificates);
         self
     }
 
@@ -59,13 +59,13 @@ impl Builder {
     /// every bird. The nest logs a warning at each start. With a key or certificates this setting
     /// has no effect.
     pub const fn insecure(mut self) -> Self {
-        self.insecure = true;
+        self.chosen.insecure = Some(true);
         self
     }
 
     pub(super) fn check_keys(&self) -> Result<(), StartError> {
         #[cfg(feature = "noise")]
-        if let Some(keys) = &self.keys
+        if let Some(keys) = &self.chosen.key
             && Keyring::new(keys.clone()).is_none()
         {
             return Err(StartError::BadKeyring(keys.len()));
@@ -77,15 +77,15 @@ impl Builder {
     /// otherwise. If no name is set and the certificate contains exactly one, uses that name.
     pub(super) fn check_certificate(&mut self) -> Result<(), StartError> {
         #[cfg(feature = "tls")]
-        if let Some(tls) = &self.tls {
+        if let Some(tls) = &self.chosen.tls {
             #[cfg(feature = "noise")]
-            if self.keys.is_some() {
+            if self.chosen.key.is_some() {
                 return Err(StartError::KeyAndCertificate);
             }
             let names = tls.names();
-            match (&self.name, names.as_slice()) {
+            match (&self.chosen.nest, names.as_slice()) {
                 (Some(name), names) if names.contains(name) => {}
-                (None, [name]) => self.name = Some(name.clone()),
+                (None, [name]) => self.chosen.nest = Some(name.clone()),
                 (name, _) => {
                     return Err(StartError::NotCertified { name: name.clone(), names });
                 }
@@ -98,7 +98,7 @@ impl Builder {
         &self,
         executors: &Executors,
     ) -> Result<Listener, StartError> {
-        let (host, bind) = (self.host.clone(), self.bind.clone());
+        let (host, bind) = (self.host.clone(), self.bind_address().to_owned());
         // Resolve and bind the address on the control thread. Both steps need tokio, and the caller
         // may be using another runtime.
         let found = executors
@@ -108,15 +108,15 @@ impl Builder {
         let found = found.map_err(|_| StartError::Closed)?;
         let found = found.map_err(|source| self.cant_bind(source))?;
         for &address in &found {
-            if !address.ip().is_loopback() && !self.insecure && !self.has_credentials() {
+            if !address.ip().is_loopback() && self.is_loopback_only() {
                 return Err(StartError::NotLoopback { address });
             }
-            if address.ip().is_unspecified() && self.advertise.is_none() {
+            if address.ip().is_unspecified() && self.chosen.advertise.is_none() {
                 return Err(StartError::Unspecified { address });
             }
         }
-        if self.insecure && !self.has_credentials() {
-            tracing::warn!(bind = %self.bind, "anyone who can reach this address may join the flock, because it has no key and no certificates");
+        if !self.is_loopback_only() && !self.has_credentials() {
+            tracing::warn!(bind = %self.bind_address(), "anyone who can reach this address may join the flock, because it has no key and no certificates");
         }
         let host = self.host.clone();
         let listener =
@@ -124,20 +124,28 @@ impl Builder {
         listener.map_err(|_| StartError::Closed)?.map_err(|source| self.cant_bind(source))
     }
 
+    pub(super) fn bind_address(&self) -> &str {
+        self.chosen.bind.as_deref().unwrap_or_default()
+    }
+
+    pub(super) fn is_loopback_only(&self) -> bool {
+        self.chosen.insecure != Some(true) && !self.has_credentials()
+    }
+
     /// Whether a key or certificates restrict who can connect.
     pub(super) const fn has_credentials(&self) -> bool {
         #[cfg(feature = "noise")]
-        if self.keys.is_some() {
+        if self.chosen.key.is_some() {
             return true;
         }
         #[cfg(feature = "tls")]
-        if self.tls.is_some() {
+        if self.chosen.tls.is_some() {
             return true;
         }
         false
     }
 
     pub(super) fn cant_bind(&self, source: std::io::Error) -> StartError {
-        StartError::Bind { address: self.bind.clone(), source }
+        StartError::Bind { address: self.bind_address().to_owned(), source }
     }
 }

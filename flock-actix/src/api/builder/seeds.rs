@@ -13,7 +13,7 @@ impl Builder {
     /// empty comma-separated list yields `""`. Any other text that isn't `host:port` makes
     /// [`join`](Self::join) fail with [`StartError::BadSeed`].
     pub fn seeds<S: Into<String>>(mut self, seeds: impl IntoIterator<Item = S>) -> Self {
-        self.seeds.extend(seeds.into_iter().map(Into::into));
+        self.chosen.seeds.get_or_insert_default().extend(seeds.into_iter().map(Into::into));
         self
     }
 
@@ -24,15 +24,16 @@ impl Builder {
     /// Use it for nests that are added to a running flock, and for tools that connect to one. Nests
     /// that start at the same moment and reach each other can still form a new flock together.
     pub const fn join_only(mut self) -> Self {
-        self.config.founds = false;
+        self.chosen.join_only = Some(true);
         self
     }
 
     /// Removes empty seeds, and rejects those that aren't `host:port`.
     pub(super) fn check_seeds(&mut self) -> Result<(), StartError> {
-        self.seeds.iter_mut().for_each(|seed| *seed = seed.trim().to_owned());
-        self.seeds.retain(|seed| !seed.is_empty());
-        let bad = self.seeds.iter().find_map(|seed| Some((seed.clone(), fault(seed)?)));
+        let seeds = self.chosen.seeds.get_or_insert_default();
+        seeds.iter_mut().for_each(|seed| *seed = seed.trim().to_owned());
+        seeds.retain(|seed| !seed.is_empty());
+        let bad = seeds.iter().find_map(|seed| Some((seed.clone(), fault(seed)?)));
         bad.map_or(Ok(()), |(seed, why)| Err(StartError::BadSeed { seed, why }))
     }
 }
@@ -45,7 +46,7 @@ mod tests {
     fn a_list_that_is_empty_or_has_blanks_around_its_entries_is_read_as_meant() {
         let seeds = |list: &str| {
             let mut nest = Builder::new("canaries").seeds(list.split(','));
-            nest.check_seeds().map(|()| nest.seeds)
+            nest.check_seeds().map(|()| nest.chosen.seeds.unwrap())
         };
         assert_eq!(seeds("").unwrap(), Vec::<String>::new());
         assert_eq!(seeds(" a:1, b:2\n,").unwrap(), ["a:1", "b:2"]);

@@ -41,7 +41,7 @@ impl Builder {
     /// The first nest creates the tables. If the store is away, [`join`](Self::join) tries for
     /// 10 s, and then fails with [`StartError::Store`].
     pub fn store(mut self, store: impl Into<StoreSource>) -> Self {
-        self.store = Some(store.into());
+        self.chosen.store = Some(store.into());
         self
     }
 
@@ -65,13 +65,14 @@ impl Builder {
     /// Sets the store if the nest needs one and has none.
     #[cfg(feature = "testing")]
     pub(crate) fn default_store(self, store: impl Store) -> Self {
-        let needs_one = self.store.is_none() && self.species.values().any(|it| it.rules.durable);
+        let needs_one =
+            self.chosen.store.is_none() && self.species.values().any(|it| it.rules.durable);
         if needs_one { self.store(store) } else { self }
     }
 
     /// Checks that durable species have a store, and returns the store without connecting to it.
     pub(super) fn check_store(&self) -> Result<Option<Arc<dyn Store>>, StartError> {
-        match (&self.store, self.species.values().find(|it| it.rules.durable)) {
+        match (&self.chosen.store, self.species.values().find(|it| it.rules.durable)) {
             (Some(source), _) => source.clone().into_store().map(Some).map_err(StartError::Store),
             (None, Some(species)) => Err(StartError::NoStore(species.name)),
             (None, None) => Ok(None),

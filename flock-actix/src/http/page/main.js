@@ -33,7 +33,9 @@ async function showView() {
   } else if (view === "bird") {
     await showIfCurrent("bird-view", birdView(parameters.get("name") ?? "", flock.config));
   } else if (view === "settings") {
-    const pairs = Object.entries(flock.config).map(([name, value]) => [name, [value].flat().join(", ") || "–"]);
+    const { version, species, encrypted, settings } = flock.config;
+    const shown = { flock: flock.config.flock, version, species, encrypted, ...settings };
+    const pairs = Object.entries(shown).map(([name, value]) => [name, [value].flat().join(", ") || "–"]);
     show(byId("settings-view"), html("h2", {}, `Settings of ${flock.cluster.nest}`), facts(pairs));
   }
 }

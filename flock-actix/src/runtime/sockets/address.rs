@@ -24,6 +24,13 @@ pub(crate) fn fault(seed: &str) -> Option<&'static str> {
     port.is_none_or(|port: u16| port == 0).then_some("its port isn't a number from 1 to 65535")
 }
 
+/// Reads `ip:port` or `localhost:port`. Other host names aren't resolved, because a slow DNS server
+/// would block the caller's thread.
+#[cfg(feature = "http")]
+pub(crate) fn without_lookup(address: &str) -> Option<SocketAddr> {
+    address.replace("localhost:", "127.0.0.1:").parse().ok()
+}
+
 #[cfg(test)]
 mod tests {
     use crate::runtime::sockets::address::*;

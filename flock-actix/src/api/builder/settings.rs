@@ -1,0 +1,70 @@
+//! Takes [`Settings`] from outside the program, and hands each to the part of the nest that uses it.
+
+use std::time::Duration;
+
+use crate::api::builder::Builder;
+use crate::settings::{MAX_SNAPSHOT_BYTES, Settings};
+
+/// The upper limit of [`Builder::drain_timeout`], so that adding it to the current time can't
+/// overflow.
+const MAX_DRAIN_TIMEOUT: Duration = Duration::from_secs(365 * 24 * 60 * 60);
+
+/// The losing side of a partition must stop its birds before the winning side hatches them. The
+/// losing side may be this much slower to notice the partition.
+const NOTICED_WITHIN: Duration = Duration::from_secs(8);
+
+impl Builder {
+    /// Takes over every field of `settings` that is set. It replaces what was set before, also if
+    /// it is a list. So call this after the methods that set your program's defaults:
+    ///
+    /// ```no_run
+    /// # use flock_actix::{Flock, Settings};
+    /// # async fn start() -> anyhow::Result<()> {
+    /// let nest = Flock::builder("shop").bind("127.0.0.1:7101"); // unless FLOCK_BIND is set
+    /// let flock = nest.settings(Settings::from_env()?).join().await?;
+    /// # Ok(())
+    /// # }
+    /// ```
+    pub fn settings(mut self, settings: Settings) -> Self {
+        self.chosen.overlay(settings);
+        self
+    }
+
+    /// Gives the core and the data plane the chosen values, and fills in their defaults for the
+    /// others. Afterwards `self.chosen` describes the nest.
+    pub(super) fn apply_settings(&mut self) {
+        let (chosen, core, plane) = (&mut self.chosen, &mut self.config, &mut self.settings);
+        core.resolve_for = chosen.form_after.unwrap_or(core.resolve_for);
+        core.founds = !*chosen.join_only.get_or_insert(false);
+        core.moves_at_once = chosen.moves_at_once.unwrap_or(core.moves_at_once);
+        core.moves_per_second = chosen.moves_per_second;
+        chosen.snapshot_bytes = chosen.snapshot_bytes.map(|it| it.min(MAX_SNAPSHOT_BYTES));
+        chosen.drain_timeout = chosen.drain_timeout.map(|it| it.min(MAX_DRAIN_TIMEOUT));
+        chosen.insecure.get_or_insert(false);
+
+        settle(&mut chosen.form_after, &mut core.form_after);
+        settle(&mut chosen.wait_for_name, &mut core.wait_for_name);
+        settle(&mut chosen.rebalancing, &mut core.rebalancing);
+        settle(&mut chosen.cool_down, &mut core.cool_down);
+        settle(&mut chosen.policy, &mut core.policy);
+        settle(&mut chosen.expect, &mut core.expected_nests);
+        settle(&mut chosen.stable_after, &mut core.stable_after);
+        settle(&mut chosen.clock_skew, &mut core.clock_skew);
+        settle(&mut chosen.standby_bytes, &mut core.standby_bytes);
+        settle(&mut chosen.leave_timeout, &mut core.leave_for);
+        settle(&mut chosen.leave_timeout, &mut plane.leave_timeout);
+        settle(&mut chosen.drain_timeout, &mut plane.drain_timeout);
+        settle(&mut chosen.ready_when_alone, &mut plane.ready_when_alone);
+        settle(&mut chosen.restarts, &mut plane.restarts);
+        settle(&mut chosen.restart_window, &mut plane.restart_window);
+        settle(&mut chosen.snapshot_bytes, &mut plane.snapshot_bytes);
+        settle(&mut chosen.inbox_bytes, &mut plane.inbox.bytes);
+
+        core.take_over_after = core.stable_after.saturating_add(NOTICED_WITHIN);
+    }
+}
+
+/// Makes both equal. The chosen value wins over the default.
+fn settle<T: Copy>(chosen: &mut Option<T>, default: &mut T) {
+    *default = *chosen.get_or_insert(*default);
+}

@@ -1,0 +1,140 @@
+//! [`Settings`], the one definition of what can be set from outside a program. Uses `security`,
+//! `store` and `runtime`.
+//!
+//! - `field`: the macro that turns the definition into a struct and a table of its fields.
+//! - `kinds`: how each kind of value is written, and its limits.
+//! - `secrets`: the kinds that are never shown, and may come from a file.
+//! - `text`: removes what shells and editors leave around a value.
+//! - `names`: finds the field of a name, or the name that was meant.
+//! - `variables`: reads environment variables.
+//! - `document`: reads and writes any format of serde.
+
+mod document;
+mod field;
+mod kinds;
+mod names;
+pub(crate) mod secrets;
+mod text;
+mod variables;
+
+use std::time::Duration;
+
+use flock_proto::{MAX_WEIGHT, Policy, Rebalancing};
+
+#[cfg(feature = "tls")]
+use crate::security::certificates::Tls;
+#[cfg(feature = "noise")]
+use crate::security::cluster_key::ClusterKey;
+use crate::settings::field::settings;
+pub use crate::settings::variables::SettingsError;
+use crate::store::StoreSource;
+
+/// The upper limit of `snapshot_bytes`. It is well below the maximum frame size, because a moving
+/// bird's state is sent in one frame and may have to share it. After a partition, that frame can
+/// also carry unmerged snapshots from the bird's other instances.
+pub(crate) const MAX_SNAPSHOT_BYTES: usize = 4 << 20;
+
+settings! {
+    /// The settings of a nest that whoever deploys it may choose. Pass them to
+    /// [`Builder::settings`](crate::Builder::settings). A field that is `None` changes nothing.
+    ///
+    /// [`from_env`](Self::from_env) reads each field from the variable of its name: `FLOCK_SEEDS`
+    /// for `seeds`. The struct can also be a part of your own configuration, in any self-describing
+    /// format of serde:
+    ///
+    /// ```
+    /// # use flock_actix::{Flock, Settings};
+    /// # #[actix::main]
+    /// # async fn main() -> anyhow::Result<()> {
+    /// #[derive(serde::Deserialize)]
+    /// struct Config {
+    ///     flock: Settings,
+    /// }
+    ///
+    /// let text = r#"{ "flock": { "leave_timeout": "20s", "inbox_bytes": "8 MiB" } }"#;
+    /// let config: Config = serde_json::from_str(text)?;
+    /// let nest = Flock::builder("shop").settings(config.flock).settings(Settings::from_env()?);
+    /// # drop(nest);
+    /// # Ok(())
+    /// # }
+    /// ```
+    ///
+    /// `Debug` and `Serialize` write `(hidden)` in place of the store, the keys and the token.
+    pub struct Settings {
+        /// The nest's name: see [`Builder::name`](crate::Builder::name).
+        nest: String as kinds::Name,
+        /// The address to listen on: see [`Builder::bind`](crate::Builder::bind).
+        bind: String as kinds::Listen,
+        /// The address that others dial: see [`Builder::advertise`](crate::Builder::advertise).
+        advertise: String as kinds::Dial,
+        /// See [`Builder::seeds`](crate::Builder::seeds).
+        seeds: Vec<String> as kinds::List<kinds::Dial>,
+        /// See [`Builder::join_only`](crate::Builder::join_only).
+        join_only: bool as kinds::Switch,
+        /// See [`Builder::form_after`](crate::Builder::form_after).
+        form_after: Duration as kinds::Span,
+        /// See [`Builder::wait_for_name`](crate::Builder::wait_for_name).
+        wait_for_name: Duration as kinds::Span,
+        /// See [`Builder::store`](crate::Builder::store).
+        store: StoreSource as secrets::StoreUrl,
+        /// The flock's key, or several while it is replaced: see
+        /// [`Builder::keys`](crate::Builder::keys).
+        #[cfg(feature = "noise")]
+        key: Vec<ClusterKey> as secrets::Keys,
+        /// The nest's certificates: see [`Builder::tls`](crate::Builder::tls). As text, the paths
+        /// of the authority, the certificate, the key and, if there is one, the revocation list.
+        #[cfg(feature = "tls")]
+        tls: Tls as secrets::Certificates,
+        /// See [`Builder::insecure`](crate::Builder::insecure).
+        insecure: bool as kinds::Switch,
+        /// The address of the live page and the probes: see [`Builder::http`](crate::Builder::http).
+        #[cfg(feature = "http")]
+        page: String as kinds::HttpAddress,
+        /// See [`Builder::http_token`](crate::Builder::http_token).
+        #[cfg(feature = "http")]
+        token: String as secrets::Token,
+        /// See [`Builder::http_hosts`](crate::Builder::http_hosts).
+        #[cfg(feature = "http")]
+        page_hosts: Vec<String> as kinds::List<kinds::Name>,
+        /// See [`Builder::ready_when_alone`](crate::Builder::ready_when_alone).
+        ready_when_alone: bool as kinds::Switch,
+        /// See [`Builder::label`](crate::Builder::label).
+        labels: Vec<String> as kinds::List<kinds::Name>,
+        /// See [`Builder::zone`](crate::Builder::zone).
+        zone: String as kinds::Name,
+        /// See [`Builder::weight`](crate::Builder::weight).
+        weight: u32 as kinds::Count<0, MAX_WEIGHT>,
+        /// See [`Builder::rebalancing`](crate::Builder::rebalancing).
+        rebalancing: Rebalancing as kinds::Choice,
+        /// See [`Builder::cool_down`](crate::Builder::cool_down).
+        cool_down: Duration as kinds::Span,
+        /// See [`Builder::moves_at_once`](crate::Builder::moves_at_once).
+        moves_at_once: usize as kinds::Count<1, 1_000_000>,
+        /// See [`Builder::moves_per_second`](crate::Builder::moves_per_second).
+        moves_per_second: u32 as kinds::Count<1, 1_000_000>,
+        /// See [`Builder::policy`](crate::Builder::policy).
+        policy: Policy as kinds::Choice,
+        /// See [`Builder::expect`](crate::Builder::expect).
+        expect: u32 as kinds::Count<0, 1000>,
+        /// See [`Builder::stable_after`](crate::Builder::stable_after).
+        stable_after: Duration as kinds::Span,
+        /// See [`Builder::clock_skew`](crate::Builder::clock_skew).
+        clock_skew: Duration as kinds::Span,
+        /// See [`Builder::workers`](crate::Builder::workers).
+        workers: usize as kinds::Count<1, 1024>,
+        /// How often a bird may be restarted: see [`Builder::restarts`](crate::Builder::restarts).
+        restarts: u32 as kinds::Count<0, 1_000_000>,
+        /// The time in which the restarts count.
+        restart_window: Duration as kinds::Span,
+        /// See [`Builder::snapshot_bytes`](crate::Builder::snapshot_bytes).
+        snapshot_bytes: usize as kinds::Size<{ MAX_SNAPSHOT_BYTES as u64 }>,
+        /// See [`Builder::inbox_bytes`](crate::Builder::inbox_bytes).
+        inbox_bytes: usize as kinds::Size<{ 1 << 40 }>,
+        /// See [`Builder::standby_bytes`](crate::Builder::standby_bytes).
+        standby_bytes: usize as kinds::Size<{ 1 << 40 }>,
+        /// See [`Builder::drain_timeout`](crate::Builder::drain_timeout).
+        drain_timeout: Duration as kinds::Span,
+        /// See [`Builder::leave_timeout`](crate::Builder::leave_timeout).
+        leave_timeout: Duration as kinds::Span,
+    }
+}

@@ -1,0 +1,10 @@
+//! What whoever deploys and operates a flock uses.
+
+#[path = "../common/authority.rs"]
+mod authority;
+#[path = "../common/mod.rs"]
+mod common;
+mod fixtures;
+mod settings;
+
+use flock_actix::Tls;
