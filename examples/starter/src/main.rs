@@ -7,7 +7,7 @@ use std::env;
 use actix_web::error::{ErrorBadRequest, ErrorNotFound, ErrorServiceUnavailable};
 use actix_web::{App, HttpServer, post, web};
 use anyhow::Context;
-use flock_actix::{Builder, CallError, ClusterKey, Flock};
+use flock_actix::{CallError, Flock, Settings};
 use tracing_subscriber::EnvFilter;
 
 use crate::room::{Join, Room};
@@ -38,7 +38,16 @@ async fn main() -> anyhow::Result<()> {
         .with_env_filter(EnvFilter::new(setting("RUST_LOG", LOG_FILTER)))
         .init();
 
-    let flock = nest()?.species::<Room>().join().await?;
+    let flock = Flock::builder("starter")
+        .species::<Room>()
+        // Nests that share a store find each other through it.
+        .store("sqlite:starter.db")
+        .bind("127.0.0.1:7101")
+        .http("127.0.0.1:9101")
+        // FLOCK_STORE, FLOCK_BIND, FLOCK_PAGE and the other variables replace these defaults.
+        .settings(Settings::from_env()?)
+        .join()
+        .await?;
 
     let (data, address) = (web::Data::new(flock.clone()), setting("WEB", "127.0.0.1:8081"));
     let server = HttpServer::new(move || App::new().app_data(data.clone()).service(join));
@@ -53,26 +62,6 @@ async fn main() -> anyhow::Result<()> {
     // Hands this nest's birds over to the other nests.
     flock.leave().await?;
     outcome
-}
-
-/// Configures this process's nest from the environment.
-fn nest() -> anyhow::Result<Builder> {
-    let mut nest = Flock::builder("starter")
-        // Nests that share a store find each other through it.
-        .store(setting("FLOCK_STORE", "sqlite:starter.db"))
-        .bind(setting("FLOCK_BIND", "127.0.0.1:7101"))
-        .seeds(setting("FLOCK_SEEDS", "").split([',', ' ']).filter(|seed| !seed.is_empty()))
-        .http(setting("FLOCK_PAGE", "127.0.0.1:9101"));
-    if let Ok(name) = env::var("FLOCK_NEST") {
-        nest = nest.name(name);
-    }
-    if let Ok(token) = env::var("FLOCK_TOKEN") {
-        nest = nest.http_token(token);
-    }
-    if env::var_os("FLOCK_KEY").is_some() {
-        nest = nest.key(ClusterKey::from_env("FLOCK_KEY")?);
-    }
-    Ok(nest)
 }
 
 fn setting(name: &str, default: &str) -> String {
