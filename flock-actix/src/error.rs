@@ -71,10 +71,10 @@ pub enum StartError {
         /// The names in the certificate.
         names: Vec<String>,
     },
-    /// The nest listens on all addresses of the machine, so it doesn't know which one other nests
-    /// should dial.
+    /// The nest listens on all addresses of the machine, and the machine has none or several that
+    /// other nests could dial. A warning in the log lists them.
     #[error(
-        "{address} means all addresses of this machine; set the one that other nests should dial with `.advertise(\"host:port\")`"
+        "{address} means all addresses of this machine, which has none or several; set the one that other nests should dial with `.advertise(\"host:port\")` or FLOCK_ADVERTISE"
     )]
     Unspecified {
         /// The address that the nest was to listen on.

@@ -6,7 +6,7 @@ pub(crate) mod link_decoders;
 
 use std::fmt;
 use std::io;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 use std::time::{Duration, Instant};
@@ -77,6 +77,12 @@ impl Builder {
     /// the flock, all nests only use features that 0.1.0 supports.
     pub const fn as_first_release(mut self) -> Self {
         self.config.features = Features::NONE;
+        self
+    }
+
+    /// Makes a nest that listens on all addresses take these for the addresses of its machine.
+    pub fn machine_addresses(mut self, addresses: impl IntoIterator<Item = IpAddr>) -> Self {
+        self.machine_addresses = Some(addresses.into_iter().collect());
         self
     }
 

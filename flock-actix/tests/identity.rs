@@ -71,9 +71,21 @@ async fn peers_dial_what_a_nest_advertises() {
 }
 
 #[tokio::test]
-async fn listening_everywhere_without_an_advertised_address_is_a_start_up_error() {
+async fn listening_everywhere_advertises_the_only_address_that_others_could_dial() {
+    let machine = ["127.0.0.1", "169.254.0.9", "192.0.2.7", "::1", "fe80::1", "2001:db8::7"];
+    let nest =
+        lone("everywhere").bind("0.0.0.0:0").key(flock_actix::ClusterKey::generate().unwrap());
+    let nest = nest.machine_addresses(machine.map(|it| it.parse().unwrap())).join().await.unwrap();
+    let port = nest.address().expect("an address").port();
+    assert_eq!(nest.nests().await[0].address, format!("192.0.2.7:{port}"));
+}
+
+#[tokio::test]
+async fn listening_on_several_addresses_without_an_advertised_one_is_a_start_up_error() {
+    let machine = ["192.0.2.7", "198.51.100.7"].map(|it| it.parse().unwrap());
     for everywhere in ["0.0.0.0:0", "[::]:0"] {
-        let error = lone("everywhere").bind(everywhere).insecure().join().await.expect_err("no");
+        let nest = lone("everywhere").bind(everywhere).insecure().machine_addresses(machine);
+        let error = nest.join().await.expect_err("no");
         assert!(matches!(error, StartError::Unspecified { .. }), "{error}");
         assert!(error.to_string().contains("advertise"), "the error names the remedy: {error}");
         let error = lone("everywhere").bind(everywhere).join().await.expect_err("no");

@@ -79,7 +79,8 @@ async fn an_address_that_others_can_reach_needs_to_be_called_insecure() {
 
 #[tokio::test]
 async fn every_address_is_none_that_peers_could_dial() {
-    let error = Flock::builder("canaries").bind("0.0.0.0:0").insecure().join().await.unwrap_err();
+    let nest = Flock::builder("canaries").bind("0.0.0.0:0").insecure();
+    let error = nest.machine_addresses([]).join().await.unwrap_err();
     assert!(matches!(error, StartError::Unspecified { .. }), "{error}");
 }
 

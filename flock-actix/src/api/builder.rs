@@ -1,5 +1,6 @@
 //! [`Builder`], which configures and starts a nest.
 //!
+//! - `advertise`: the address that other nests dial.
 //! - `hosting`: where and when birds run.
 //! - `http`: health probes, metrics and the live page.
 //! - `listen`: the address to listen on, and the key or certificates.
@@ -7,6 +8,7 @@
 //! - `settings`: settings from outside the program, and where each setting takes effect.
 //! - `store`: the store that keeps durable birds.
 
+mod advertise;
 mod hosting;
 #[cfg(feature = "http")]
 mod http;
@@ -15,7 +17,7 @@ mod seeds;
 mod settings;
 mod store;
 
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
 use std::time::Duration;
@@ -110,6 +112,8 @@ pub struct Builder {
     pub(crate) clock_ahead: Duration,
     pub(crate) clock_error: Arc<AtomicI64>,
     pub(crate) host: Host,
+    /// Replaces the addresses of the host. Only set in tests.
+    pub(crate) machine_addresses: Option<Vec<IpAddr>>,
     events: Arc<Hub>,
 }
 
@@ -133,6 +137,7 @@ impl Builder {
             clock_ahead: Duration::ZERO,
             clock_error: Arc::default(),
             host: Host::default(),
+            machine_addresses: None,
             events: Arc::default(),
         }
     }
@@ -152,7 +157,8 @@ impl Builder {
     }
 
     /// Sets the address that other nests dial, as `host:port`. Default: the address that this nest
-    /// listens on.
+    /// listens on. If that is `0.0.0.0` or `[::]`, the default is the machine's address of that
+    /// family, provided it has exactly one besides loopback and link-local addresses.
     pub fn advertise(mut self, address: impl Into<String>) -> Self {
         self.chosen.advertise = Some(address.into());
         self

@@ -4,6 +4,7 @@
 //! know which it is.
 
 use std::hash::{BuildHasher, RandomState};
+use std::net::IpAddr;
 
 use crate::runtime::sockets::dns::Resolver;
 
@@ -31,6 +32,18 @@ impl Host {
             Self::Machine(_) => true,
             #[cfg(feature = "turmoil")]
             Self::Turmoil(_) => false,
+        }
+    }
+
+    /// The addresses of the network interfaces that are up. Empty if they can't be listed.
+    pub(crate) fn addresses(&self) -> Vec<IpAddr> {
+        match self {
+            Self::Machine(_) => {
+                let interfaces = if_addrs::get_if_addrs().unwrap_or_default();
+                interfaces.iter().filter(|it| it.is_oper_up()).map(|it| it.ip()).collect()
+            }
+            #[cfg(feature = "turmoil")]
+            Self::Turmoil(_) => Vec::new(),
         }
     }
 

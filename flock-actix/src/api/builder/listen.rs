@@ -1,5 +1,6 @@
 //! Settings for the listen address and for authentication (a key or certificates).
 
+use std::net::SocketAddr;
 use std::time::Duration;
 
 use crate::api::builder::Builder;
@@ -94,8 +95,9 @@ impl Builder {
         Ok(())
     }
 
+    /// Also sets the address to advertise, if the nest listens on all addresses.
     pub(super) async fn open_listener(
-        &self,
+        &mut self,
         executors: &Executors,
     ) -> Result<Listener, StartError> {
         let (host, bind) = (self.host.clone(), self.bind_address().to_owned());
@@ -107,13 +109,12 @@ impl Builder {
             .await;
         let found = found.map_err(|_| StartError::Closed)?;
         let found = found.map_err(|source| self.cant_bind(source))?;
+        let mut own = None;
         for &address in &found {
             if !address.ip().is_loopback() && self.is_loopback_only() {
                 return Err(StartError::NotLoopback { address });
             }
-            if address.ip().is_unspecified() && self.chosen.advertise.is_none() {
-                return Err(StartError::Unspecified { address });
-            }
+            own = own.or(self.find_address(address)?);
         }
         if !self.is_loopback_only() && !self.has_credentials() {
             tracing::warn!(bind = %self.bind_address(), "anyone who can reach this address may join the flock, because it has no key and no certificates");
@@ -121,7 +122,13 @@ impl Builder {
         let host = self.host.clone();
         let listener =
             executors.control.spawn(async move { Listener::open(&host, &found).await }).await;
-        listener.map_err(|_| StartError::Closed)?.map_err(|source| self.cant_bind(source))
+        let listener =
+            listener.map_err(|_| StartError::Closed)?.map_err(|source| self.cant_bind(source))?;
+        if let Some(own) = own {
+            let port = listener.address().map_err(|source| self.cant_bind(source))?.port();
+            self.chosen.advertise = Some(SocketAddr::new(own, port).to_string());
+        }
+        Ok(listener)
     }
 
     pub(super) fn bind_address(&self) -> &str {
