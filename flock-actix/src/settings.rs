@@ -34,6 +34,13 @@ use crate::store::StoreSource;
 /// also carry unmerged snapshots from the bird's other instances.
 pub(crate) const MAX_SNAPSHOT_BYTES: usize = 4 << 20;
 
+/// The upper limit of `keep_keys_for`.
+pub(crate) const MAX_KEY_DAYS: u64 = 100 * 365;
+
+/// The upper limit of `deliver_within`. It is well below the time for which receivers remember a
+/// letter.
+pub(crate) const MAX_DELIVERY_DAYS: u64 = 7;
+
 settings! {
     /// The settings of a nest that whoever deploys it may choose. Pass them to
     /// [`Builder::settings`](crate::Builder::settings). A field that is `None` changes nothing.
@@ -77,6 +84,10 @@ settings! {
         wait_for_name: Duration as kinds::Span,
         /// See [`Builder::store`](crate::Builder::store).
         store: StoreSource as secrets::StoreUrl,
+        /// See [`Builder::keep_keys_for`](crate::Builder::keep_keys_for).
+        keep_keys_for: Duration as kinds::Span<MAX_KEY_DAYS>,
+        /// See [`Builder::deliver_within`](crate::Builder::deliver_within).
+        deliver_within: Duration as kinds::Span<MAX_DELIVERY_DAYS>,
         /// The flock's key, or several while it is replaced: see
         /// [`Builder::keys`](crate::Builder::keys).
         #[cfg(feature = "noise")]

@@ -10,9 +10,6 @@ use crate::runtime::sockets::address;
 use crate::settings::field::{Kind, Output};
 use crate::settings::text;
 
-/// The longest time that can be set.
-const MAX_SPAN: Duration = Duration::from_secs(365 * 24 * 60 * 60);
-
 /// The most entries of a list.
 const MAX_ITEMS: usize = 1000;
 
@@ -141,15 +138,15 @@ where
     }
 }
 
-/// A time with its unit.
-pub(super) struct Span;
+/// A time with its unit, up to `MAX_DAYS`.
+pub(super) struct Span<const MAX_DAYS: u64 = 365>;
 
-impl Kind<Duration> for Span {
+impl<const MAX_DAYS: u64> Kind<Duration> for Span<MAX_DAYS> {
     fn parse(text: &str) -> Result<Duration, String> {
         // In lower case, because humantime would read `5M` as five months.
         match humantime::parse_duration(&text.to_lowercase()) {
-            Ok(span) if span <= MAX_SPAN => Ok(span),
-            Ok(_) => refused(text, "is too long: the most is 365 days"),
+            Ok(span) if span <= Duration::from_hours(24 * MAX_DAYS) => Ok(span),
+            Ok(_) => refused(text, format_args!("is too long: the most is {MAX_DAYS} days")),
             Err(_) if text.parse::<f64>().is_ok_and(|number| number > 0.0) => {
                 refused(text, format_args!("needs a unit: write `{text}s` or `{text}ms`"))
             }

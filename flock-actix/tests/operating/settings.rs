@@ -72,6 +72,7 @@ fn a_wrong_value_is_refused_with_its_variable_and_the_cause() {
         ("FLOCK_COOL_DOWN", "1,5s", "isn't a time"),
         ("FLOCK_COOL_DOWN", "366 days", "the most is 365 days"),
         ("FLOCK_COOL_DOWN", "30s # was 10s", "comment"),
+        ("FLOCK_DELIVER_WITHIN", "8d", "the most is 7 days"),
         ("FLOCK_SNAPSHOT_BYTES", "5 MiB", "the most is 4 MiB"),
         ("FLOCK_INBOX_BYTES", "1,5 MiB", "isn't a size"),
         ("FLOCK_WEIGHT", "65", "from 0 to 64"),

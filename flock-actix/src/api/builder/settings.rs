@@ -3,11 +3,11 @@
 use std::time::Duration;
 
 use crate::api::builder::Builder;
-use crate::settings::{MAX_SNAPSHOT_BYTES, Settings};
+use crate::settings::{MAX_DELIVERY_DAYS, MAX_KEY_DAYS, MAX_SNAPSHOT_BYTES, Settings};
 
 /// The upper limit of [`Builder::drain_timeout`], so that adding it to the current time can't
 /// overflow.
-const MAX_DRAIN_TIMEOUT: Duration = Duration::from_secs(365 * 24 * 60 * 60);
+const MAX_DRAIN_DAYS: u64 = 365;
 
 /// The losing side of a partition must stop its birds before the winning side hatches them. The
 /// losing side may be this much slower to notice the partition.
@@ -39,7 +39,9 @@ impl Builder {
         core.moves_at_once = chosen.moves_at_once.unwrap_or(core.moves_at_once);
         core.moves_per_second = chosen.moves_per_second;
         chosen.snapshot_bytes = chosen.snapshot_bytes.map(|it| it.min(MAX_SNAPSHOT_BYTES));
-        chosen.drain_timeout = chosen.drain_timeout.map(|it| it.min(MAX_DRAIN_TIMEOUT));
+        limit(&mut chosen.drain_timeout, MAX_DRAIN_DAYS);
+        limit(&mut chosen.keep_keys_for, MAX_KEY_DAYS);
+        limit(&mut chosen.deliver_within, MAX_DELIVERY_DAYS);
         chosen.insecure.get_or_insert(false);
 
         settle(&mut chosen.form_after, &mut core.form_after);
@@ -59,9 +61,15 @@ impl Builder {
         settle(&mut chosen.restart_window, &mut plane.restart_window);
         settle(&mut chosen.snapshot_bytes, &mut plane.snapshot_bytes);
         settle(&mut chosen.inbox_bytes, &mut plane.inbox.bytes);
+        settle(&mut chosen.keep_keys_for, &mut plane.keep_keys_for);
+        settle(&mut chosen.deliver_within, &mut plane.deliver_within);
 
         core.take_over_after = core.stable_after.saturating_add(NOTICED_WITHIN);
     }
+}
+
+fn limit(time: &mut Option<Duration>, days: u64) {
+    *time = time.map(|it| it.min(Duration::from_hours(24 * days)));
 }
 
 /// Makes both equal. The chosen value wins over the default.

@@ -21,13 +21,6 @@ const OPEN_WITHIN: Duration = Duration::from_secs(10);
 
 const OPEN_EVERY: Duration = Duration::from_millis(250);
 
-/// The upper limit of [`Builder::keep_keys_for`].
-const MAX_KEY_LIFE: Duration = Duration::from_secs(100 * 365 * 86_400);
-
-/// The upper limit of [`Builder::deliver_within`]. It is well below the time for which receivers
-/// remember a letter.
-const MAX_DELIVERY: Duration = Duration::from_secs(7 * 86_400);
-
 impl Builder {
     /// Sets the store for [durable](crate::Stored) birds: a URL, or a [`Store`] of your own. All
     /// nests of a flock that have a store need the same one. They find each other through it, so
@@ -49,7 +42,7 @@ impl Builder {
     /// of a call. A call that is repeated later takes effect again, so choose much more than the time
     /// for which your clients retry. Default: 24 h. The upper limit is 100 years.
     pub fn keep_keys_for(mut self, time: Duration) -> Self {
-        self.settings.keep_keys_for = time.min(MAX_KEY_LIFE);
+        self.chosen.keep_keys_for = Some(time);
         self
     }
 
@@ -58,7 +51,7 @@ impl Builder {
     /// The message then returns as [`Undelivered`](crate::Undelivered). Default: 1 h. The upper limit
     /// is 7 days.
     pub fn deliver_within(mut self, time: Duration) -> Self {
-        self.settings.deliver_within = time.min(MAX_DELIVERY);
+        self.chosen.deliver_within = Some(time);
         self
     }
 
