@@ -163,3 +163,24 @@ impl Receipts {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use crate::durable::receipts::*;
+
+    #[test]
+    fn a_mark_has_its_stored_form_and_one_that_is_cut_short_is_an_error() {
+        assert_eq!(Mark::key(7), &b"o\x07\0\0\0\0\0\0\0"[..]);
+        let value = Mark { number: 5, is_withdrawn: true }.encode().value;
+        assert_eq!(value, &b"\x05\0\0\0\0\0\0\0\x01"[..]);
+        assert!(Mark::decode(Some(&value.slice(..8))).is_err());
+    }
+
+    #[test]
+    fn no_letter_follows_a_withdrawn_one_until_the_sender_has_taken_that_back() {
+        let mark = Mark { number: 5, is_withdrawn: true };
+        assert_eq!([4, 5, 6].map(|it| mark.fate_of(it)), [Some(true), Some(false), None]);
+        assert_eq!([0, 5, 6].map(|after| mark.allows(after)), [true, false, false]);
+        assert!(Mark { is_withdrawn: false, ..mark }.allows(5));
+    }
+}

@@ -4,7 +4,9 @@ use std::fmt::Debug;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use flock_actix::store::{Row, Status, Store, StoreError, StoreErrorKind, StoreSource, Write};
+use flock_actix::store::{
+    Bytes, Receipt, Row, Status, Store, StoreError, StoreErrorKind, StoreSource, Write,
+};
 use flock_proto::BirdName;
 use harness::{PATIENCE, Postgres};
 
@@ -104,18 +106,37 @@ pub(crate) async fn use_a_large_store(store: &Arc<dyn Store>) {
     assert_eq!(store.list(FLOCK, "room", Some(&middle), 10).await.unwrap().len(), 10);
     assert_eq!(store.list(FLOCK, "guest", None, 10).await, Ok(vec![]));
     store.expire(FLOCK, MARKER_LIFE).await.unwrap();
+
+    let (bird, key) = (name("bird-70000"), Bytes::from_static(b"key"));
+    assert_eq!(store.entries(FLOCK, &bird, &[], 10).await.unwrap().len(), 1);
+    assert!(store.receipts(FLOCK, &[(bird, key.clone())]).await.unwrap()[0].is_some());
+    let mut change = with_changes(write("bird-70000", Some(1), 1));
+    change.changes.clears_entries = true;
+    change.changes.entries.insert(Bytes::from_static(b"other"), None);
+    assert_eq!(store.commit(FLOCK, &[change]).await, Ok(vec![true]));
 }
 
-/// Adds 100,000 birds with a reminder each, in either database.
+fn with_changes(mut write: Write) -> Write {
+    let (key, value) = (Bytes::from_static(b"key"), Bytes::from_static(b"value"));
+    write.changes.entries.insert(key.clone(), Some(value.clone()));
+    write.changes.receipts.insert(key, Receipt { value, life: Duration::from_secs(3600) });
+    write
+}
+
+/// Adds 100,000 birds with a reminder, an entry and a receipt each, in either database.
 pub(crate) const MANY_ROWS: &str = "
     WITH RECURSIVE numbers (n) AS (SELECT 1 UNION ALL SELECT n + 1 FROM numbers WHERE n < 100000)
     INSERT INTO flock_birds (flock, name, species, stamp, status, slot, wake_at, record)
     SELECT 'hotel', 'bird-' || n, 'room', 1, 'live', n % 256, n, record
-    FROM numbers, (SELECT record FROM flock_birds WHERE name = 'model') AS model";
+    FROM numbers, (SELECT record FROM flock_birds WHERE name = 'model') AS model;
+    INSERT INTO flock_entries SELECT b.flock, b.name, key, value
+    FROM flock_birds AS b, flock_entries AS e WHERE e.name = 'model' AND b.name <> 'model';
+    INSERT INTO flock_receipts SELECT b.flock, b.name, key, expires_at, value
+    FROM flock_birds AS b, flock_receipts AS r WHERE r.name = 'model' AND b.name <> 'model'";
 
 /// Writes the row whose record [`MANY_ROWS`] copies.
 pub(crate) async fn write_model(store: &Arc<dyn Store>) {
-    let mut model = write("model", None, 1);
+    let mut model = with_changes(write("model", None, 1));
     model.row.record.truncate(8);
     store.commit(FLOCK, &[model]).await.unwrap();
 }

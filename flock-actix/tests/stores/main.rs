@@ -3,6 +3,8 @@
 #[path = "../common/authority.rs"]
 mod authority;
 mod conformance;
+mod fences;
+mod format_2;
 mod formats;
 mod helpers;
 mod pgbouncer;

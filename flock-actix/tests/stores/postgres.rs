@@ -134,24 +134,27 @@ async fn a_nest_has_at_most_four_connections_and_closes_them() {
 
 #[tokio::test]
 async fn no_operation_reads_much_of_a_large_table() {
+    const READ: &str =
+        "SELECT sum(seq_tup_read) + (SELECT sum(idx_tup_read) FROM pg_stat_user_indexes)
+                        FROM pg_stat_user_tables";
     let Some(server) = postgres("autovacuum = off") else { return };
     // This connection makes its plans while the statistics say that the table is tiny.
     let store = open(&server.url()).await;
     write_model(&store).await;
-    server.query("VACUUM ANALYZE flock_birds").unwrap();
+    server.query("VACUUM ANALYZE").unwrap();
     put(&store, "model", Some(7), 8).await.unwrap();
     put(&store, "model", None, 8).await.unwrap();
     server.query(MANY_ROWS).unwrap();
+    until("the rows are counted", async || server.query(READ).unwrap().len() > 5).await;
+    server.query("SELECT pg_stat_reset()").unwrap();
     use_a_large_store(&store).await;
-    server.query("ANALYZE flock_birds").unwrap();
+    server.query("ANALYZE").unwrap();
     use_a_large_store(&store).await;
     store.open().await.unwrap();
 
     // A session reports its counters when it ends.
     drop(store);
     until("the connections are closed", async || sessions(&server, "true") == 0).await;
-    let sql = "SELECT seq_tup_read + (SELECT sum(idx_tup_read) FROM pg_stat_user_indexes)
-               FROM pg_stat_user_tables WHERE relname = 'flock_birds'";
-    let read: u64 = server.query(sql).unwrap().parse().unwrap();
+    let read: u64 = server.query(READ).unwrap().parse().unwrap();
     assert!((60..1000).contains(&read), "{read} rows");
 }
