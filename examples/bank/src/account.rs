@@ -1,90 +1,134 @@
-//! The bird: approves or declines the payments of one account, one at a time.
-
-use std::time::Duration;
+//! The bird: keeps the balance of one account, and pays into other accounts.
 
 use actix::prelude::*;
-use anyhow::Result;
-use flock_actix::{Bird, ById, CallError, Fence, FenceHandle, Flock, Gone, Hatching, bird};
+use flock_actix::{Bird, ById, Flock, Gone, Hatching, Stored, Undelivered, bird};
+use serde::{Deserialize, Serialize};
 
-use crate::store::Store;
-use crate::transfer::{Outcome, Transfer};
-
-/// An account's bird stops after this long without a payment. It has no state to save.
-pub(crate) const IDLE_AFTER: Duration = Duration::from_secs(60);
-
-/// Calls the payer's bird.
-pub(crate) async fn call(flock: &Flock, transfer: Transfer) -> Result<Outcome> {
-    match flock.by_id::<Account>(transfer.payer)?.send(transfer).await {
-        Err(CallError::NoSuchBird) => Ok(Outcome::UnknownAccount),
-        answer => answer?.map_err(anyhow::Error::msg),
-    }
-}
+/// The accounts are numbered from 0, and each begins with the same balance.
+pub(crate) const ACCOUNTS: u32 = 100;
+pub(crate) const OPENING_CENTS: i64 = 10_000;
 
 pub(crate) struct Account {
-    store: Store,
-    fence: FenceHandle,
-    funds: Option<Funds>,
+    book: Stored<Book>,
+    flock: Flock,
 }
 
-/// A cached balance, and the fencing token under which it was read.
-///
-/// The real balance is at least `cents`, because other accounts' birds can only add money to this
-/// account. This stops being true once a newer fencing token exists: another instance of this bird
-/// may then have spent money.
-struct Funds {
-    cents: i64,
-    fence: Fence,
+#[derive(Clone, Default, Serialize, Deserialize)]
+pub(crate) struct Book {
+    pub(crate) cents: i64,
+    /// How many transfers this account has paid, declined and received.
+    pub(crate) paid: usize,
+    pub(crate) declined: usize,
+    pub(crate) received: usize,
 }
 
-bird!(Account as "account", fenced { Transfer });
+/// Asks the payer's bird to pay.
+#[derive(Message, Serialize, Deserialize)]
+#[rtype(result = "Outcome")]
+pub(crate) struct Pay {
+    pub(crate) payee: u32,
+    pub(crate) cents: i64,
+}
+
+/// Each outcome is final: a repeat with the same key gets it, too.
+#[derive(Serialize, Deserialize)]
+pub(crate) enum Outcome {
+    Paid,
+    Declined,
+    /// The payment can't be sent, for example because too many others are on their way.
+    Refused(String),
+}
+
+#[derive(Message, Serialize, Deserialize)]
+#[rtype(result = "()")]
+struct Deposit(i64);
+
+#[derive(Message, Serialize, Deserialize)]
+#[rtype(result = "Statement")]
+pub(crate) struct Show;
+
+#[derive(Serialize, Deserialize)]
+pub(crate) struct Statement {
+    #[serde(flatten)]
+    pub(crate) book: Book,
+    /// The payments of this account that may not have arrived yet.
+    pub(crate) on_their_way: usize,
+}
+
+bird!(Account as "account", durable { Pay, Deposit, Show, Undelivered<Deposit> as "refund" });
 
 impl Actor for Account {
     type Context = Context<Self>;
-}
-
-impl Bird for Account {
-    type Args = i32;
-
-    async fn hatch(id: i32, bird: &Hatching) -> Result<Self> {
-        let (store, fence) = (bird.data::<Store>()?.clone(), bird.fence().now());
-        // If the account doesn't exist, return `Gone`. That ends the bird for good, so requests for
-        // unknown accounts leave no birds behind.
-        let cents = store.claim(id, fence).await?.ok_or(Gone)?;
-        Ok(Self { store, fence: bird.fence(), funds: Some(Funds { cents, fence }) })
-    }
 }
 
 impl ById for Account {
     const PREFIX: &str = "account-";
 }
 
-impl Handler<Transfer> for Account {
-    // Atomic, because the next decision needs the balance after this transfer.
-    type Result = AtomicResponse<Self, Result<Outcome, String>>;
+impl Bird for Account {
+    type Args = u32;
 
-    fn handle(&mut self, transfer: Transfer, _: &mut Context<Self>) -> Self::Result {
-        // Take the cached balance, and store a new one only on success. After an error the balance
-        // is unknown, because the write may or may not have happened.
-        let payment = pay(self.store.clone(), transfer, self.fence.now(), self.funds.take());
-        AtomicResponse::new(Box::pin(payment.into_actor(self).map(|result, account, _| {
-            let (outcome, funds) = result.map_err(|error| format!("{error:#}"))?;
-            account.funds = funds;
-            Ok(outcome)
-        })))
+    async fn hatch(id: u32, bird: &Hatching) -> anyhow::Result<Self> {
+        anyhow::ensure!(id < ACCOUNTS, Gone);
+        let book = bird.state_with(1, |_| Ok(Book { cents: OPENING_CENTS, ..Book::default() }))?;
+        Ok(Self { book, flock: bird.flock() })
     }
 }
 
-async fn pay(
-    store: Store,
-    transfer: Transfer,
-    fence: Fence,
-    funds: Option<Funds>,
-) -> Result<(Outcome, Option<Funds>)> {
-    // Don't trust the cached balance if the fencing token has changed: another instance may have
-    // spent money during a partition. Don't decline a transfer based on the cache either, because
-    // money may have arrived since. In both cases, read the balance from the database.
-    let approved = funds.is_some_and(|funds| funds.fence == fence && funds.cents >= transfer.cents)
-        || store.claim(transfer.payer, fence).await?.is_some_and(|cents| cents >= transfer.cents);
-    let (outcome, balance) = store.record(&transfer, approved, fence).await?;
-    Ok((outcome, balance.map(|cents| Funds { cents, fence })))
+impl Account {
+    fn pay(&mut self, Pay { payee, cents }: Pay) -> anyhow::Result<Outcome> {
+        if self.book.read().cents < cents {
+            return Ok(Outcome::Declined);
+        }
+        // The deposit and the new balance commit together.
+        self.book.send(&self.flock.by_id::<Self>(payee)?, Deposit(cents))?;
+        self.book.write().cents -= cents;
+        Ok(Outcome::Paid)
+    }
+}
+
+impl Handler<Pay> for Account {
+    type Result = MessageResult<Pay>;
+
+    fn handle(&mut self, pay: Pay, _: &mut Context<Self>) -> Self::Result {
+        let outcome = self.pay(pay).unwrap_or_else(|error| Outcome::Refused(error.to_string()));
+        match outcome {
+            Outcome::Paid => self.book.write().paid += 1,
+            Outcome::Declined | Outcome::Refused(_) => self.book.write().declined += 1,
+        }
+        MessageResult(outcome)
+    }
+}
+
+impl Handler<Deposit> for Account {
+    type Result = ();
+
+    fn handle(&mut self, Deposit(cents): Deposit, _: &mut Context<Self>) {
+        let mut book = self.book.write();
+        book.cents += cents;
+        book.received += 1;
+    }
+}
+
+impl Handler<Undelivered<Deposit>> for Account {
+    type Result = ();
+
+    fn handle(&mut self, back: Undelivered<Deposit>, ctx: &mut Context<Self>) {
+        if back.may_have_arrived {
+            // A refund might make money.
+            return eprintln!("check by hand whether {} has got {} cents", back.to, back.message.0);
+        }
+        self.handle(back.message, ctx);
+    }
+}
+
+impl Handler<Show> for Account {
+    type Result = MessageResult<Show>;
+
+    fn handle(&mut self, _: Show, _: &mut Context<Self>) -> Self::Result {
+        MessageResult(Statement {
+            book: self.book.read().clone(),
+            on_their_way: self.book.outbox_len(),
+        })
+    }
 }

@@ -1,32 +1,48 @@
-//! The HTTP handler for transfers.
+//! The HTTP handlers.
 
 use actix_web::http::StatusCode;
-use actix_web::put;
-use actix_web::web::{Data, Query};
-use flock_actix::Flock;
+use actix_web::web::{Data, Json, Path, Query};
+use actix_web::{Error, Result, error, get, put};
+use flock_actix::{CallError, Flock};
+use serde::Deserialize;
 
-use crate::account;
-use crate::transfer::{Outcome, Transfer};
+use crate::account::{ACCOUNTS, Account, Outcome, Pay, Show, Statement};
+
+#[derive(Deserialize)]
+pub(crate) struct Transfer {
+    /// The idempotency key, which the client chooses.
+    key: String,
+    payer: i64,
+    payee: i64,
+    cents: i64,
+}
 
 #[put("/transfer")]
 pub(crate) async fn put_transfer(
     flock: Data<Flock>,
     Query(transfer): Query<Transfer>,
-) -> (&'static str, StatusCode) {
+) -> Result<(String, StatusCode)> {
     if let Some(mistake) = mistake(&transfer) {
-        return (mistake, StatusCode::BAD_REQUEST);
+        return Err(error::ErrorBadRequest(mistake));
     }
-    match account::call(&flock, transfer).await {
-        Ok(Outcome::Paid) => ("paid\n", StatusCode::OK),
-        Ok(Outcome::Declined) => ("declined\n", StatusCode::PAYMENT_REQUIRED),
-        Ok(Outcome::UnknownAccount) => ("unknown account\n", StatusCode::NOT_FOUND),
-        Ok(Outcome::KeyReused) => ("key reused\n", StatusCode::CONFLICT),
-        Ok(Outcome::Fenced) => ("fenced\n", StatusCode::SERVICE_UNAVAILABLE),
-        Err(error) => {
-            eprintln!("transfer failed: {error:#}");
-            ("outcome unknown\n", StatusCode::SERVICE_UNAVAILABLE)
-        }
-    }
+    let payer = flock.by_id::<Account>(known(transfer.payer)?).map_err(error::ErrorBadRequest)?;
+    let pay = Pay { payee: known(transfer.payee)?, cents: transfer.cents };
+    Ok(match payer.send(pay).once(&transfer.key).await.map_err(failed)? {
+        Outcome::Paid => ("paid\n".into(), StatusCode::OK),
+        Outcome::Declined => ("declined\n".into(), StatusCode::PAYMENT_REQUIRED),
+        Outcome::Refused(why) => (format!("declined: {why}\n"), StatusCode::PAYMENT_REQUIRED),
+    })
+}
+
+#[get("/accounts/{id}")]
+pub(crate) async fn get_account(flock: Data<Flock>, id: Path<i64>) -> Result<Json<Statement>> {
+    let account = flock.by_id::<Account>(known(*id)?).map_err(error::ErrorBadRequest)?;
+    account.send(Show).fresh().await.map(Json).map_err(failed)
+}
+
+fn known(id: i64) -> Result<u32> {
+    let id = u32::try_from(id).ok().filter(|id| *id < ACCOUNTS);
+    id.ok_or_else(|| error::ErrorNotFound("unknown account\n"))
 }
 
 fn mistake(Transfer { key, payer, payee, cents }: &Transfer) -> Option<&'static str> {
@@ -37,4 +53,12 @@ fn mistake(Transfer { key, payer, payee, cents }: &Transfer) -> Option<&'static 
     } else {
         (*cents <= 0).then_some("cents must be positive\n")
     }
+}
+
+fn failed(error: CallError) -> Error {
+    if error == CallError::KeyReused {
+        return error::ErrorConflict("key reused\n");
+    }
+    eprintln!("a call failed: {error}");
+    error::ErrorServiceUnavailable("outcome unknown\n")
 }

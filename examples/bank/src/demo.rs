@@ -1,7 +1,7 @@
 //! The demonstration: transfers during network partitions and `kill -9`, and an audit.
 //!
 //! - `clients`: send and retry transfers, and keep their own books.
-//! - `audit`: compares the database with these books.
+//! - `audit`: compares the accounts with these books.
 
 mod audit;
 mod clients;
@@ -9,22 +9,20 @@ mod clients;
 use std::time::Instant;
 
 use anyhow::{Result, ensure};
-use harness::{Cluster, Http, NESTS, Postgres};
+use harness::{Cluster, Http, NESTS, TempDir};
 
-use self::clients::{Books, send_during};
-
-/// The accounts that `schema.sql` creates.
-const ACCOUNTS: usize = 100;
-const OPENING_CENTS: i64 = 10_000;
+use self::clients::{Books, send_during, transfer_of};
+use crate::account::ACCOUNTS;
 
 /// Runs the demonstration and returns its results. Fails if the audit finds a discrepancy.
 pub(crate) fn run(transfers: usize, cuts: usize, kills: usize) -> Result<serde_json::Value> {
-    let steps = 2 * (cuts + kills);
-    ensure!(steps > 0, "at least one cut or kill is needed");
-    ensure!(transfers >= 500 * steps, "each cut or kill needs at least 1000 transfers");
-    let postgres = Postgres::start()?;
-    postgres.query(include_str!("../schema.sql"))?;
-    let cluster = Cluster::start(&[("DATABASE_URL", &postgres.url())])?;
+    ensure!(cuts + kills > 0, "at least one cut or kill is needed");
+    ensure!(transfers >= 1000 * (cuts + kills), "each cut or kill needs at least 1000 transfers");
+    let (steps, folder) = (2 * (cuts + kills) + 1, TempDir::new()?);
+    let file = format!("sqlite:{}", folder.path().join("bank.db").display());
+    let cluster =
+        Cluster::start(&[("DATABASE_URL", &std::env::var("DATABASE_URL").unwrap_or(file))])?;
+    audit::ensure_unused(&cluster)?;
     println!("{transfers} transfers between {ACCOUNTS} accounts on 3 nests");
 
     // The transfers are split into equal batches. Each batch either injects one fault (a partition
@@ -41,28 +39,31 @@ pub(crate) fn run(transfers: usize, cuts: usize, kills: usize) -> Result<serde_j
         under_load(format!("{nest} is cut off: both sides run every account"), &cut)?;
         under_load("the network heals".into(), &|| cluster.heal())?;
     }
+    let fenced = cluster.superseded()?;
     for nest in NESTS.into_iter().cycle().take(kills) {
         under_load(format!("kill -9 {nest}"), &|| cluster.kill(nest))?;
         under_load(format!("{nest} restarts"), &|| cluster.start_nest(nest))?;
     }
+    under_load("kill -9 all nests, and start them again".into(), &|| cluster.restart_all())?;
     let seconds = begun.elapsed().as_secs_f64();
 
     send_mistakes(&cluster)?;
-    audit::run(&postgres, &books, transfers)?;
-    ensure!(cuts == 0 || books.fenced > 0, "no old instance tried to write during a cut");
+    audit::run(&cluster, &books, transfers)?;
+    ensure!(cuts == 0 || fenced > 0, "no bird had two instances during a cut");
     Ok(serde_json::json!({
         "transfers": transfers,
         "paid": books.paid,
         "retries": books.retries,
-        "fenced": books.fenced,
+        "fenced": fenced,
         "seconds": seconds,
     }))
 }
 
 fn send_mistakes(cluster: &Cluster) -> Result<()> {
     println!("invalid transfers");
+    let (payer, payee, _) = transfer_of(0);
     for query in [
-        "key=0&payer=1&payee=2&cents=9999",
+        &format!("key=0&payer={payer}&payee={payee}&cents=9999"),
         "key=a&payer=1&payee=100&cents=1",
         "key=b&payer=100&payee=1&cents=1",
         "key=c&payer=1&payee=2&cents=-1",

@@ -1,23 +1,18 @@
-//! A bank with one bird for each account, and the money in PostgreSQL.
+//! A bank with one durable bird for each account.
 //!
-//! - `transfer`: a transfer and its outcomes.
-//! - `account`: the bird, which approves or declines transfers.
-//! - `store`: the queries. The fence and the idempotency key are checked in `schema.sql`.
-//! - `api`: the HTTP handler.
+//! - `account`: the bird, which approves or declines transfers, and sends the money.
+//! - `api`: the HTTP handlers.
 //! - `demo`: transfers during partitions and `kill -9`, and an audit.
 
 mod account;
 mod api;
 mod demo;
-mod store;
-mod transfer;
 
 use actix_web::{App, HttpServer, web};
 use anyhow::{Context as _, Result, bail};
 use flock_actix::Flock;
 
-use crate::account::{Account, IDLE_AFTER};
-use crate::store::Store;
+use crate::account::Account;
 
 const USAGE: &str =
     "usage: bank [bench TRANSFERS CUTS KILLS | serve NAME HTTP-ADDRESS NEST-ADDRESS [SEED]...]";
@@ -39,13 +34,13 @@ fn main() -> Result<()> {
 
 #[actix_web::main]
 async fn serve(name: &str, http: &str, nest: &str, seeds: &[&str]) -> Result<()> {
-    let store = Store::new(&std::env::var("DATABASE_URL").context("set DATABASE_URL")?)?;
+    let store = std::env::var("DATABASE_URL").unwrap_or_else(|_| "sqlite:bank.db".into());
     let nest = Flock::builder("bank").name(name).bind(nest).seeds(seeds.iter().copied());
-    let flock =
-        nest.species::<Account>().idle_after::<Account>(IDLE_AFTER).data(store).join().await?;
+    let flock = nest.store(store).species::<Account>().join().await?;
 
     let data = web::Data::new(flock.clone());
-    let app = move || App::new().app_data(data.clone()).service(api::put_transfer);
+    let app =
+        move || App::new().app_data(data.clone()).service((api::put_transfer, api::get_account));
     let server = HttpServer::new(app).bind(http)?;
     println!("http://{}", server.addrs()[0]);
     harness::attach(&flock); // only for the demonstration

@@ -41,6 +41,20 @@ impl Cluster {
         self.wait_for_flock(&self.running())
     }
 
+    /// Kills all nests with SIGKILL, one right after the other, and starts them again.
+    pub fn restart_all(&self) -> Result<()> {
+        self.servers().clear();
+        NESTS.into_iter().try_for_each(|nest| self.start_nest(nest))
+    }
+
+    /// How many instances of durable birds the running nests have ended because of a rival.
+    pub fn superseded(&self) -> Result<u64> {
+        self.running()
+            .into_iter()
+            .map(|nest| Ok(self.ask(nest, "superseded")?.parse::<u64>()?))
+            .sum()
+    }
+
     /// Partitions this nest from the others. Clients can still reach all nests.
     pub fn cut(&self, nest: &str) -> Result<()> {
         for other in self.others(nest) {

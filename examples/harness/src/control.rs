@@ -2,14 +2,17 @@
 
 use std::io::{self, Read as _, Write as _};
 use std::net::TcpListener;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::thread;
 
 use anyhow::{Context as _, Result, bail};
-use flock_actix::{Flock, NestState};
+use flock_actix::{Event, Flock, NestState};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
 /// The environment variable that marks a server as part of a [`Cluster`](crate::Cluster).
 pub(crate) const CONTROLLED: &str = "FLOCK_HARNESS";
+
+static SUPERSEDED: AtomicU64 = AtomicU64::new(0);
 
 /// Lets a [`Cluster`](crate::Cluster) control this server. Call this after printing the server's
 /// URL. Does nothing in a server that was started by hand.
@@ -17,7 +20,12 @@ pub fn attach(flock: &Flock) {
     if std::env::var_os(CONTROLLED).is_none() {
         return;
     }
-    let flock = flock.clone();
+    let (flock, mut events) = (flock.clone(), flock.events());
+    actix_rt::spawn(async move {
+        while let Some(event) = events.recv().await {
+            SUPERSEDED.fetch_add(matches!(event, Event::Superseded(_)).into(), Ordering::Relaxed);
+        }
+    });
     thread::spawn(move || {
         if let Err(error) = serve(&flock) {
             eprintln!("{error:#}");
@@ -49,6 +57,7 @@ async fn execute(flock: &Flock, line: &str) -> Result<String> {
             let owner = flock.whereis(bird).await?.and_then(|bird| bird.nest);
             owner.map(|nest| nest.to_string()).unwrap_or_default()
         }
+        ("superseded", _) => SUPERSEDED.load(Ordering::Relaxed).to_string(),
         ("cut", nest) => {
             flock.cut([nest]);
             String::new()

@@ -23,7 +23,7 @@ pub use cluster::{Cluster, NESTS};
 pub use control::attach;
 pub use http::{Answer, Http};
 pub use postgres::Postgres;
-pub use readme::assert_output;
+pub use readme::{assert_output, assert_output_of};
 pub use temp_dir::TempDir;
 
 /// Time limit for every wait. No step takes this long, even on a busy machine.

@@ -30,11 +30,20 @@ pub enum Rule {
     Undone,
     /// Each answer has seen a beginning of the list.
     OneOrder,
-    /// An answer has seen all that any answer had seen before the call began. Exempt are reads that
-    /// began while a nest was cut off, until the last nest had got the order to heal.
+    /// An answer has seen all that any answer had seen before the call began. Exempt are plain reads
+    /// that began while a nest was cut off, until the last nest had got the order to heal.
     Fresh,
     /// No call is told that the bird doesn't exist.
     Named,
+    /// The repeat of a keyed call gets the first answer.
+    SameAnswer,
+    /// A checker that this project didn't write finds an order, with the exemption of [`Rule::Fresh`].
+    Linearizable,
+    /// Each transfer has left its payer once and reached its payee once, or has come back if the payee
+    /// doesn't exist. One that wasn't acknowledged may have done neither.
+    Conserved,
+    /// The deposits from one payer arrive in the order in which it has sent them.
+    InOrder,
 }
 
 /// What the checker has found.
@@ -55,6 +64,13 @@ pub(crate) fn check(history: &History, lists: &[Vec<u64>]) -> Findings {
         findings.check_views(list, &entries);
         findings.check_freshness(history, &entries);
     }
+    for (first, repeat) in &history.repeats {
+        if matches!(repeat, Outcome::Answered { .. } | Outcome::KeyReused)
+            && *repeat != first.outcome
+        {
+            findings.add(Rule::SameAnswer, format_args!("{first}, and then {repeat:?}"));
+        }
+    }
     findings
 }
 
@@ -73,6 +89,7 @@ impl Findings {
             let place = entry.action().number().and_then(|number| places.get(&number));
             match (entry.action(), &entry.outcome) {
                 (_, Outcome::NoSuchBird) => self.add(Rule::Named, entry),
+                (_, Outcome::KeyReused) => self.add(Rule::SameAnswer, entry),
                 (Action::AppendAndPanic(_), _) if place.is_some() || entry.view().is_some() => {
                     self.add(Rule::Undone, entry);
                 }
@@ -123,15 +140,14 @@ impl Findings {
             if length >= least {
                 continue;
             }
-            let is_cut = history.cuts.iter().any(|cut| cut.contains(&entry.time.start));
-            match entry.action() {
-                Action::Read if is_cut => self.excused += 1,
-                _ => self.add(Rule::Fresh, format_args!("{entry}, after {earlier}")),
+            match history.may_be_stale(entry) {
+                true => self.excused += 1,
+                false => self.add(Rule::Fresh, format_args!("{entry}, after {earlier}")),
             }
         }
     }
 
-    fn add(&mut self, rule: Rule, case: impl fmt::Display) {
+    pub(crate) fn add(&mut self, rule: Rule, case: impl fmt::Display) {
         self.broken.entry(rule).or_default().push(case.to_string());
     }
 }
@@ -142,7 +158,7 @@ fn by_number<'a>(entries: &[&'a Entry]) -> HashMap<u64, &'a Entry> {
 
 impl Rule {
     /// All rules.
-    pub const ALL: [Self; 8] = [
+    pub const ALL: [Self; 12] = [
         Self::Kept,
         Self::Once,
         Self::Sent,
@@ -151,6 +167,10 @@ impl Rule {
         Self::OneOrder,
         Self::Fresh,
         Self::Named,
+        Self::SameAnswer,
+        Self::Linearizable,
+        Self::Conserved,
+        Self::InOrder,
     ];
 }
 
@@ -166,6 +186,10 @@ impl fmt::Display for Rule {
             Self::OneOrder => "answers that disagree with the stored order",
             Self::Fresh => "stale answers",
             Self::Named => "calls that found no bird",
+            Self::SameAnswer => "repeats that got another answer",
+            Self::Linearizable => "birds whose history isn't linearizable",
+            Self::Conserved => "transfers and sums that are wrong",
+            Self::InOrder => "accounts with deposits out of order",
         })
     }
 }

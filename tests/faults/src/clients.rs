@@ -14,9 +14,13 @@ use rand::{RngExt as _, SeedableRng as _};
 use crate::cluster::{Cluster, PLACES};
 use crate::history::{Entry, History};
 use crate::nest::{Pending, lock};
-use crate::protocol::{Action, BIRDS, Call, Kind, Order, Outcome, Work};
+use crate::protocol::{ACCOUNTS, Action, BIRDS, Call, Kind, Order, Outcome, Transfer, Way, Work};
 
 const CLIENTS_PER_NEST: usize = 8;
+
+/// These repeat their calls through a second nest. They are separate, because they wait while either
+/// is frozen.
+const KEYED_CLIENTS_PER_NEST: usize = 3;
 
 /// The longest pause of a client between two calls. It leaves the machine time for other tests.
 const PAUSE_MS: u64 = 60;
@@ -55,19 +59,47 @@ impl<'a> Clients<'a> {
         let mut seeds = Xoshiro256PlusPlus::seed_from_u64(!seed);
         thread::scope(|scope| {
             let _ending = Ending(&self.is_over);
-            for place in PLACES.repeat(CLIENTS_PER_NEST) {
+            let plain = PLACES.repeat(CLIENTS_PER_NEST).into_iter().map(|place| (place, false));
+            let keyed =
+                PLACES.repeat(KEYED_CLIENTS_PER_NEST).into_iter().map(|place| (place, true));
+            for (place, has_keys) in plain.chain(keyed) {
                 let random = Xoshiro256PlusPlus::seed_from_u64(seeds.random());
-                scope.spawn(move || self.keep_calling(place, random));
+                scope.spawn(move || self.keep_calling(place, has_keys, random));
             }
             work()
         })
     }
 
-    fn keep_calling(&self, place: usize, mut random: Xoshiro256PlusPlus) {
+    fn keep_calling(&self, place: usize, has_keys: bool, mut random: Xoshiro256PlusPlus) {
+        let places = [place, (place + 1) % PLACES.len()];
         while !self.is_over.load(Ordering::Relaxed) {
-            self.finish(self.begin(place, self.random_call(&mut random)));
+            match self.random_call(&mut random) {
+                call if !has_keys => self.finish(self.begin(place, call)),
+                call if call.work.action == Action::Read => self.transfer(places, &mut random),
+                call => self.call_with_key(places, Call { way: Way::Keyed, ..call }),
+            }
             thread::sleep(Duration::from_millis(random.random_range(0..PAUSE_MS)));
         }
+    }
+
+    fn call_with_key(&self, places: [usize; 2], call: Call) {
+        let mut made = places.into_iter().filter_map(|it| Some(self.wait(self.begin(it, call)?)));
+        if let (Some(first), repeat) = (made.next(), made.next()) {
+            lock(&self.history).add_keyed(first, repeat);
+        }
+    }
+
+    fn transfer(&self, places: [usize; 2], random: &mut Xoshiro256PlusPlus) {
+        let transfer = Transfer {
+            id: self.next_number.fetch_add(1, Ordering::Relaxed),
+            payer: random.random_range(0..ACCOUNTS),
+            payee: random.random_range(0..=ACCOUNTS),
+            cents: random.random_range(1..1000),
+        };
+        let ask =
+            |place| self.cluster.nest(place).ask::<Result<(), String>>(&Order::Transfer(transfer));
+        let is_acknowledged = places.map(ask).iter().any(|answer| matches!(answer, Ok(Ok(()))));
+        lock(&self.history).transfers.push((transfer, is_acknowledged));
     }
 
     fn random_call(&self, random: &mut Xoshiro256PlusPlus) -> Call {
@@ -81,7 +113,11 @@ impl<'a> Clients<'a> {
         Call {
             bird: random.random_range(0..birds),
             kind: Kind::ALL[random.random_range(0..Kind::ALL.len())],
-            by_router: random.random_ratio(1, 4),
+            way: match random.random_range(0..4) {
+                0 => Way::Router,
+                1 if action == Action::Read => Way::Fresh,
+                _ => Way::Direct,
+            },
             work: Work { action, turn: random.random_range(0..3) },
         }
     }
@@ -91,7 +127,7 @@ impl<'a> Clients<'a> {
         let work = Work { action: Action::Read, turn: 0 };
         // Divided by 2, so that both species get each kind.
         let kind = |bird| Kind::ALL[bird / 2 % Kind::ALL.len()];
-        let read = |bird| Call { bird, kind: kind(bird), by_router: false, work };
+        let read = |bird| Call { bird, kind: kind(bird), way: Way::Direct, work };
         (0..BIRDS).filter_map(|bird| self.begin(place, read(bird))).collect()
     }
 
@@ -104,11 +140,14 @@ impl<'a> Clients<'a> {
 
     /// Waits for the outcomes of these calls, and adds them to the history.
     pub(crate) fn finish(&self, calls: impl IntoIterator<Item = Open>) {
-        for Open { call, via, begun, pending } in calls {
-            let outcome = pending.wait().unwrap_or_else(|why| Outcome::Unknown(why.to_string()));
-            let entry = Entry { call, via, time: begun..self.now(), outcome };
+        for entry in calls.into_iter().map(|call| self.wait(call)) {
             lock(&self.history).entries.push(entry);
         }
+    }
+
+    fn wait(&self, Open { call, via, begun, pending }: Open) -> Entry {
+        let outcome = pending.wait().unwrap_or_else(|why| Outcome::Unknown(why.to_string()));
+        Entry { call, via, time: begun..self.now(), outcome }
     }
 
     /// Waits until `count` calls that began after `since` have ended as `is_wanted` says.
@@ -120,8 +159,9 @@ impl<'a> Clients<'a> {
     ) -> Result<()> {
         retry(|| {
             let history = lock(&self.history);
-            // The entries are roughly in the order of their ends.
-            let recent = history.entries.iter().rev().take_while(|it| it.time.end >= since);
+            // The entries without keys are roughly in the order of their ends.
+            let recent = history.entries.iter().rev().filter(|it| it.call.way != Way::Keyed);
+            let recent = recent.take_while(|it| it.time.end >= since);
             let found = recent.filter(|it| it.time.start >= since && is_wanted(it)).count();
             let last = history.entries.last().map(Entry::to_string).unwrap_or_default();
             ensure!(found >= count, "only {found} of {count} calls; the last was {last}");

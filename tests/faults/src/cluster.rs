@@ -9,7 +9,7 @@ use harness::{Postgres, TempDir, retry};
 
 use crate::Plan;
 use crate::nest::{Nest, lock};
-use crate::protocol::{BIRDS, Order, Settings, Tally, is_resident};
+use crate::protocol::{ACCOUNTS, BIRDS, Book, Order, Settings, Tally, is_resident};
 
 pub(crate) const PLACES: [usize; 3] = [0, 1, 2];
 
@@ -123,6 +123,16 @@ impl Cluster {
         self.refill(0, false)?;
         self.wait_for_flock(&[0])?;
         (0..BIRDS).map(|bird| self.insist(&Order::List(bird))).collect()
+    }
+
+    /// Reads each account's book through the first nest, after all outboxes have become empty.
+    pub(crate) fn settled_books(&self) -> Result<Vec<Book>> {
+        let read = || {
+            (0..ACCOUNTS)
+                .map(|account| self.insist(&Order::Book(account)))
+                .collect::<Result<Vec<_>>>()
+        };
+        read().and_then(|_| read())
     }
 
     /// Repeats an order to the first nest until it succeeds.

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use crate::cluster::Store;
 use crate::faults::Fault;
 use crate::history::{Entry, History};
-use crate::protocol::{Action, Kind, Outcome, Tally};
+use crate::protocol::{ACCOUNTS, Action, Kind, Outcome, Tally, Way};
 
 const MIN_ACKNOWLEDGED: u64 = 1000;
 
@@ -46,6 +46,19 @@ impl Coverage {
         let unknown = |it: &Entry| is_append(it) && it.view().is_none() && !refused(it);
         all.show("appends with an unknown outcome", count(&unknown), 0);
         all.show("panics after an append", count(&has_panicked), 1);
+        let is_fresh = |it: &Entry| it.call.way == Way::Fresh && is_answered_read(it);
+        all.show("answered fresh reads", count(&is_fresh), 10 * MIN_EACH);
+        let is_cut = |it: &Entry| history.cuts.iter().any(|cut| cut.contains(&it.time.start));
+        all.show("… of them during a cut", count(&|it| is_fresh(it) && is_cut(it)), 1);
+        let repeats = history.repeats.iter().filter(|it| matches!(it.1, Outcome::Answered { .. }));
+        all.show("keyed appends that were answered twice", repeats.count() as u64, 5 * MIN_EACH);
+        let payees = history.transfers.iter().filter(|it| it.1).map(|it| it.0.payee);
+        all.show("acknowledged transfers", payees.clone().count() as u64, 5 * MIN_EACH);
+        all.show(
+            "… of them to an account that doesn't exist",
+            payees.filter(|it| *it == ACCOUNTS).count() as u64,
+            1,
+        );
         all.show("idle ends", tally.idle_ends, 1);
         all.show("superseded instances", tally.superseded, 1);
         for fault in Fault::all(store) {
@@ -91,7 +104,8 @@ fn has_panicked(entry: &Entry) -> bool {
 
 fn route_of(entry: &Entry) -> Option<Route> {
     match &entry.outcome {
-        Outcome::Answered { .. } if entry.call.by_router => Some(Route::Router),
+        Outcome::Answered { .. } if entry.call.way == Way::Router => Some(Route::Router),
+        Outcome::Answered { .. } if entry.call.way != Way::Direct => None,
         Outcome::Answered { by, .. } if *by == entry.via => Some(Route::Local),
         Outcome::Answered { .. } => Some(Route::Remote),
         _ => None,

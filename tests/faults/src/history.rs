@@ -5,13 +5,44 @@ use std::fmt;
 use std::ops::Range;
 use std::time::Duration;
 
-use crate::protocol::{Action, Call, Outcome, View};
+use crate::protocol::{Action, Call, Outcome, Transfer, View, Way};
 
 #[derive(Debug, Default)]
 pub(crate) struct History {
     pub(crate) entries: Vec<Entry>,
     /// When a nest was cut off from the others.
     pub(crate) cuts: Vec<Range<Duration>>,
+    /// Keyed calls that were answered, each with the outcome of a later repeat.
+    pub(crate) repeats: Vec<(Entry, Outcome)>,
+    /// Each transfer, and whether it was acknowledged.
+    pub(crate) transfers: Vec<(Transfer, bool)>,
+}
+
+impl History {
+    /// Whether this is a read that isn't fresh, and began while a nest was cut off.
+    pub(crate) fn may_be_stale(&self, entry: &Entry) -> bool {
+        entry.action() == Action::Read
+            && entry.call.way != Way::Fresh
+            && self.cuts.iter().any(|cut| cut.contains(&entry.time.start))
+    }
+
+    /// Adds a keyed call and its repeat as one call.
+    pub(crate) fn add_keyed(&mut self, first: Entry, repeat: Option<Entry>) {
+        let entry = match repeat {
+            None => first,
+            Some(repeat) if first.view().is_some() => {
+                self.repeats.push((first.clone(), repeat.outcome));
+                first
+            }
+            Some(repeat) => {
+                // That the repeat was refused says nothing about the first attempt.
+                let is_refused = matches!(repeat.outcome, Outcome::Refused(_));
+                let outcome = if is_refused { first.outcome } else { repeat.outcome };
+                Entry { time: first.time.start..repeat.time.end, outcome, ..repeat }
+            }
+        };
+        self.entries.push(entry);
+    }
 }
 
 #[derive(Clone, Debug)]
@@ -44,10 +75,9 @@ impl Entry {
 
 impl fmt::Display for Entry {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { call: Call { bird, kind, by_router, work }, via, time, outcome } = self;
-        let router = if *by_router { "the router of " } else { "" };
+        let Self { call: Call { bird, kind, way, work }, via, time, outcome } = self;
         write!(f, "{:?} on bird {bird} ({kind:?}, turn {}) ", work.action, work.turn)?;
-        write!(f, "via {router}{via} at {time:.3?}: ")?;
+        write!(f, "via {via} ({way:?}) at {time:.3?}: ")?;
         match outcome {
             Outcome::Answered { view, by } => write!(f, "{by} saw {} numbers", view.length),
             failure => write!(f, "{failure:?}"),

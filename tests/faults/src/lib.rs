@@ -3,10 +3,11 @@
 //! Clients append unique numbers to the lists of many birds, and read the lists, on three nests that
 //! are real processes. Meanwhile one fault follows another. At the end all nests are killed, a new
 //! nest reads the lists from the store, and a checker compares them with what the clients were told.
+//! Some appends have keys, some reads are fresh, and other clients transfer money through outboxes.
 //!
 //! In the nests:
 //!
-//! - `birds`: the birds, with a handler for each kind of result.
+//! - `birds`: the birds, with a handler for each kind of result. `accounts`: those with money.
 //! - `nest_program`: executes the orders that `protocol` defines.
 //!
 //! In the test's process:
@@ -14,9 +15,12 @@
 //! - `nest`: one child process. `cluster`: all of them, and their store.
 //! - `clients`: make the calls, and write the `history`.
 //! - `faults`: what happens to the cluster.
-//! - `check`: whether the history is one that durable birds allow.
+//! - `check`: whether the history is one that durable birds allow. `linearizable`: asks a checker that
+//!   this project didn't write. `audit`: whether the money adds up.
 //! - `coverage`: whether enough has happened for that to mean something.
 
+mod accounts;
+mod audit;
 mod birds;
 mod check;
 mod clients;
@@ -24,6 +28,7 @@ mod cluster;
 mod coverage;
 mod faults;
 mod history;
+mod linearizable;
 mod nest;
 pub mod nest_program;
 mod protocol;
@@ -76,8 +81,12 @@ pub fn run(plan: &Plan, progress: &dyn Fn(&str)) -> anyhow::Result<Verdict> {
     let tally = cluster.tally()?;
     progress("reading the lists from the store");
     let lists = cluster.stored_lists().context("the lists can't be read at the end")?;
+    let books = cluster.settled_books().context("the outboxes don't become empty")?;
     let coverage = Coverage::new(&history, plan.store, &happened, tally);
-    Ok(Verdict { findings: check::check(&history, &lists), coverage })
+    let mut findings = check::check(&history, &lists);
+    linearizable::check(&history, &lists, &mut findings);
+    audit::check(&history.transfers, &books, &mut findings);
+    Ok(Verdict { findings, coverage })
 }
 
 impl Verdict {

@@ -6,15 +6,16 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result};
-use flock_actix::{BirdRef, CallError, Flock, Hears, NestState, Wire};
+use flock_actix::{BirdRef, CallError, Durable, Flock, Hears, NestState, Wire};
 use serde_json::{Value, json};
 use tokio::sync::mpsc;
 
+use crate::accounts::{Account, Pay, Show};
 use crate::birds::{
     Answer, Atomic, InActorFuture, InFuture, ORDERED_PANIC, Plain, Resident, SUPERSEDED, Sleeper,
     Whole,
 };
-use crate::protocol::{Call, Kind, Order, Outcome, Settings, Tally, is_resident};
+use crate::protocol::{Call, Kind, Order, Outcome, Settings, Tally, Way, is_resident};
 
 /// Shorter than the usual pause between two calls to a bird that is rarely called.
 const IDLE_AFTER: Duration = Duration::from_millis(150);
@@ -36,7 +37,7 @@ pub fn run() -> Result<()> {
         let Settings { name, store } =
             serde_json::from_str(&lines.recv().await.context("no settings")?)?;
         let nest = Flock::builder("faults").name(name).bind("127.0.0.1:0").store(store.as_str());
-        let nest = nest.species::<Resident>().species::<Sleeper>();
+        let nest = nest.species::<Resident>().species::<Sleeper>().species::<Account>();
         // No number of ordered panics may ground a bird.
         let nest = nest.idle_after::<Sleeper>(IDLE_AFTER).restarts(1000, Duration::from_secs(1));
         let flock = nest.join().await?;
@@ -75,6 +76,11 @@ async fn execute(flock: &Flock, order: Order) -> Value {
             true => resident(flock, bird).send(Whole).await,
             false => sleeper(flock, bird).send(Whole).await,
         })),
+        Order::Transfer(transfer) => {
+            let call = account(flock, transfer.payer).send(Pay(transfer));
+            json!(as_text(call.once(transfer.id.to_le_bytes()).deadline(DEADLINE).await).flatten())
+        }
+        Order::Book(id) => json!(as_text(account(flock, id).send(Show).fresh().await).flatten()),
         Order::Members => {
             let up = flock.nests().await.into_iter().filter(|nest| nest.state == NestState::Up);
             let mut names: Vec<_> = up.map(|nest| nest.name.to_string()).collect();
@@ -105,31 +111,42 @@ fn sleeper(flock: &Flock, bird: usize) -> BirdRef<Sleeper> {
     flock.by_id::<Sleeper>(bird).expect("the name is valid")
 }
 
+fn account(flock: &Flock, id: usize) -> BirdRef<Account> {
+    flock.by_id::<Account>(id).expect("the name is valid")
+}
+
 fn as_text<T>(result: Result<T, impl ToString>) -> Result<T, String> {
     result.map_err(|error| error.to_string())
 }
 
 async fn make<B>(flock: &Flock, bird: &BirdRef<B>, call: Call) -> Result<Answer, CallError>
 where
-    B: Hears<Plain> + Hears<InFuture> + Hears<InActorFuture> + Hears<Atomic>,
+    B: Durable + Hears<Plain> + Hears<InFuture> + Hears<InActorFuture> + Hears<Atomic>,
 {
-    let router = call.by_router.then_some(flock);
     match call.kind {
-        Kind::Plain => send(router, bird, Plain(call.work)).await,
-        Kind::ResponseFuture => send(router, bird, InFuture(call.work)).await,
-        Kind::ResponseActFuture => send(router, bird, InActorFuture(call.work)).await,
-        Kind::AtomicResponse => send(router, bird, Atomic(call.work)).await,
+        Kind::Plain => send(flock, bird, call, Plain(call.work)).await,
+        Kind::ResponseFuture => send(flock, bird, call, InFuture(call.work)).await,
+        Kind::ResponseActFuture => send(flock, bird, call, InActorFuture(call.work)).await,
+        Kind::AtomicResponse => send(flock, bird, call, Atomic(call.work)).await,
     }
 }
 
-async fn send<B: Hears<M>, M: Wire>(
-    router_of: Option<&Flock>,
+async fn send<B: Durable + Hears<M>, M: Wire>(
+    flock: &Flock,
     bird: &BirdRef<B>,
+    call: Call,
     message: M,
 ) -> Result<M::Result, CallError> {
-    let Some(flock) = router_of else { return bird.send(message).deadline(DEADLINE).await };
-    let routed = flock.router().send(flock_actix::Call::new(bird, message)).await;
-    routed.unwrap_or(Err(CallError::Leaving))
+    let key = call.work.action.number().unwrap_or_default().to_le_bytes();
+    match call.way {
+        Way::Direct => bird.send(message).deadline(DEADLINE).await,
+        Way::Fresh => bird.send(message).fresh().deadline(DEADLINE).await,
+        Way::Keyed => bird.send(message).once(key).deadline(DEADLINE).await,
+        Way::Router => {
+            let routed = flock.router().send(flock_actix::Call::new(bird, message)).await;
+            routed.unwrap_or(Err(CallError::Leaving))
+        }
+    }
 }
 
 /// Sorts the errors by what their documentation promises.
@@ -137,6 +154,7 @@ fn outcome(result: Result<Answer, CallError>) -> Outcome {
     match result {
         Ok((view, by)) => Outcome::Answered { view, by },
         Err(CallError::NoSuchBird) => Outcome::NoSuchBird,
+        Err(CallError::KeyReused) => Outcome::KeyReused,
         Err(CallError::Crashed) => Outcome::Crashed,
         Err(
             error @ (CallError::NotStored { .. }

@@ -16,6 +16,9 @@ pub(crate) const fn is_resident(bird: usize) -> bool {
     bird.is_multiple_of(2)
 }
 
+/// The accounts are numbered from 0. The account with this number doesn't exist.
+pub(crate) const ACCOUNTS: usize = 12;
+
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct Settings {
     pub(crate) name: String,
@@ -30,6 +33,10 @@ pub(crate) enum Order {
     Start(usize),
     /// Gives the whole list of this bird, as a `Result<Vec<u64>, String>`.
     List(usize),
+    /// Gives a `Result<(), String>`.
+    Transfer(Transfer),
+    /// Gives the [`Book`] of this account if its outbox is empty, as a `Result<Book, String>`.
+    Book(usize),
     /// Gives the sorted names of the nests that are up.
     Members,
     /// Gives a [`Tally`].
@@ -45,8 +52,38 @@ pub(crate) enum Order {
 pub(crate) struct Call {
     pub(crate) bird: usize,
     pub(crate) kind: Kind,
-    pub(crate) by_router: bool,
+    pub(crate) way: Way,
     pub(crate) work: Work,
+}
+
+/// How a call is made.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum Way {
+    Direct,
+    Router,
+    Fresh,
+    /// With the action's number as its key.
+    Keyed,
+}
+
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+pub(crate) struct Transfer {
+    /// Also the key of the call.
+    pub(crate) id: u64,
+    pub(crate) payer: usize,
+    pub(crate) payee: usize,
+    pub(crate) cents: i64,
+}
+
+/// What an account has stored.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub(crate) struct Book {
+    /// Begins at 0, and may be negative.
+    pub(crate) cents: i64,
+    /// How many deposits weren't the next from their payer.
+    pub(crate) out_of_order: u64,
+    /// The id and the cents of each payment (negative), deposit and refund.
+    pub(crate) lines: Vec<(u64, i64)>,
 }
 
 /// The type of the handler's result.
@@ -98,6 +135,8 @@ pub(crate) enum Outcome {
     Refused(String),
     /// The error says that the bird doesn't exist.
     NoSuchBird,
+    /// The error says that the key belongs to another message.
+    KeyReused,
     /// The bird has crashed, perhaps because of another call.
     Crashed,
     /// The call has failed, and may have taken effect.
@@ -105,7 +144,7 @@ pub(crate) enum Outcome {
 }
 
 /// A list as an answer has seen it. Whole lists would make the history quadratic.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub(crate) struct View {
     pub(crate) length: usize,
     digest: u64,

@@ -1,40 +1,51 @@
-//! Compares the database with the clients' books, to the cent.
+//! Compares the accounts with the clients' books, to the cent.
 
 use anyhow::{Result, ensure};
-use harness::Postgres;
+use harness::{Cluster, Http, NESTS, retry};
 
 use super::clients::Books;
-use super::{ACCOUNTS, OPENING_CENTS};
+use crate::account::{ACCOUNTS, Book, OPENING_CENTS, Statement};
 
-pub(super) fn run(postgres: &Postgres, books: &Books, transfers: usize) -> Result<()> {
+pub(super) fn ensure_unused(cluster: &Cluster) -> Result<()> {
+    let is_unused = settled_books(cluster)?.iter().all(|book| book.paid + book.declined == 0);
+    ensure!(
+        is_unused,
+        "DATABASE_URL has a bank already; the demonstration needs an empty database"
+    );
+    Ok(())
+}
+
+pub(super) fn run(cluster: &Cluster, clients: &Books, transfers: usize) -> Result<()> {
     println!("audit");
-    let check = |what: &str, expected: i64, sql: &str| {
-        let found: i64 = postgres.query(sql)?.parse()?;
+    // The second reading sees all that has arrived, and the restart leaves only what is stored.
+    settled_books(cluster)?;
+    cluster.restart_all()?;
+    let books = settled_books(cluster)?;
+    let check = |what: &str, expected: i64, found: i64| {
         println!("  {what}: {found}");
         ensure!(found == expected, "{what}: expected {expected}, found {found}");
         Ok(())
     };
-    check("transfers recorded", transfers as i64, "SELECT count(*) FROM transfers")?;
-    let total = ACCOUNTS as i64 * OPENING_CENTS;
-    check("cents in all accounts", total, "SELECT sum(balance) FROM accounts")?;
+    let sum = |count: fn(&Book) -> usize| books.iter().map(count).sum::<usize>() as i64;
+    check("transfers recorded", transfers as i64, sum(|it| it.paid + it.declined))?;
+    let total = i64::from(ACCOUNTS) * OPENING_CENTS;
+    check("cents in all accounts", total, books.iter().map(|it| it.cents).sum())?;
+    let expected = |id| OPENING_CENTS + clients.changes.get(&id).unwrap_or(&0);
+    let wrong = (0..).zip(&books).filter(|(id, book)| book.cents != expected(*id));
+    check("balances that differ from the clients' books", 0, wrong.count() as i64)?;
+    check("payments minus deposits", 0, sum(|it| it.paid) - sum(|it| it.received))
+}
 
-    let balance = |id| OPENING_CENTS + books.changes.get(&id).unwrap_or(&0);
-    let expected: Vec<_> = (0..ACCOUNTS).map(balance).collect();
-    let sql = format!("SELECT count(*) FROM accounts WHERE balance <> (ARRAY{expected:?})[id + 1]");
-    check("balances that differ from the clients' books", 0, &sql)?;
-
-    let sql = format!(
-        "SELECT count(*) FROM accounts LEFT JOIN (
-             SELECT id, sum(amount) AS change
-             FROM transfers, LATERAL (VALUES (payer, -cents), (payee, cents)) entry (id, amount)
-             WHERE approved GROUP BY id
-         ) changes USING (id) WHERE balance <> {OPENING_CENTS} + coalesce(change, 0)"
-    );
-    check("balances that differ from the recorded transfers", 0, &sql)?;
-
-    let sql = "SELECT count(*) FROM (
-                   SELECT fence < lag(fence) OVER (PARTITION BY payer ORDER BY seq) AS is_stale
-                   FROM transfers
-               ) writes WHERE is_stale";
-    check("writes accepted from old instances", 0, sql)
+/// Reads each account once its outbox is empty.
+fn settled_books(cluster: &Cluster) -> Result<Vec<Book>> {
+    let http = Http::default();
+    let read = |id| {
+        let url = cluster.url(NESTS[0], &format!("/accounts/{id}"))?;
+        let (status, body) = http.get(&url, None)?.finish()?;
+        ensure!(status == 200, "{url}: {status} {body}");
+        let Statement { book, on_their_way } = serde_json::from_str(&body)?;
+        ensure!(on_their_way == 0, "account {id} has {on_their_way} payments on their way");
+        Ok(book)
+    };
+    (0..ACCOUNTS).map(|id| retry(|| read(id))).collect()
 }

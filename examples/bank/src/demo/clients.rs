@@ -1,7 +1,6 @@
 //! Clients that retry each transfer until it is paid or declined, and keep their own books.
 
 use std::collections::BTreeMap;
-use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
 use std::ops::Range;
 use std::sync::{Mutex, MutexGuard};
 use std::thread;
@@ -9,18 +8,17 @@ use std::thread;
 use anyhow::{Result, bail, ensure};
 use harness::{Cluster, Http, NESTS, retry};
 
-use super::ACCOUNTS;
+use crate::account::ACCOUNTS;
 
-const CLIENTS: usize = 16;
+const CLIENTS: usize = 64;
 
 /// What the clients know from the bank's answers.
 #[derive(Default)]
 pub(super) struct Books {
     /// Cents received minus cents paid, for each account.
-    pub(super) changes: BTreeMap<usize, i64>,
+    pub(super) changes: BTreeMap<u32, i64>,
     pub(super) paid: usize,
     pub(super) retries: usize,
-    pub(super) fenced: usize,
 }
 
 /// Sends one transfer for each idempotency key in `keys`. Halfway through, one client runs the
@@ -49,6 +47,16 @@ pub(super) fn send_during(
     })
 }
 
+/// The payer, the payee and the cents of a transfer. They look random, but are the same in each run.
+pub(super) fn transfer_of(key: usize) -> (u32, u32, i64) {
+    let random = |field: u64| {
+        let number = (3 * key as u64 + field).wrapping_mul(0x9e37_79b9_7f4a_7c15);
+        ((number ^ number >> 32).wrapping_mul(0xd6e8_feb8_6659_fd93) >> 32) as u32
+    };
+    let payer = random(1) % ACCOUNTS;
+    (payer, (payer + 1 + random(2) % (ACCOUNTS - 1)) % ACCOUNTS, i64::from(1 + random(3) % 2000))
+}
+
 struct Client<'a, 'b> {
     cluster: &'a Cluster,
     http: Http,
@@ -57,11 +65,7 @@ struct Client<'a, 'b> {
 
 impl Client<'_, '_> {
     fn transfer(&self, key: usize) -> Result<()> {
-        let random =
-            |field| BuildHasherDefault::<DefaultHasher>::new().hash_one((key, field)) as usize;
-        let payer = random("payer") % ACCOUNTS;
-        let payee = (payer + 1 + random("payee") % (ACCOUNTS - 1)) % ACCOUNTS;
-        let cents = 1 + (random("cents") % 2000) as i64;
+        let (payer, payee, cents) = transfer_of(key);
         let path = format!("/transfer?key={key}&payer={payer}&payee={payee}&cents={cents}");
 
         let is_paid = self.send(&path, key)?;
@@ -92,10 +96,7 @@ impl Client<'_, '_> {
         match self.http.put(url)?.finish()? {
             (200, _) => Ok(true),
             (402, _) => Ok(false),
-            (status, body) => {
-                lock(self.books).fenced += usize::from(body == "fenced");
-                bail!("{url}: {status} {body}")
-            }
+            (status, body) => bail!("{url}: {status} {body}"),
         }
     }
 }

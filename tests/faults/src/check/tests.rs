@@ -3,10 +3,11 @@
 use std::ops::Range;
 use std::time::Duration;
 
-use crate::check::{Rule, check};
+use crate::check::{Findings, Rule, check};
 use crate::history::{Entry, History};
+use crate::linearizable;
 use crate::protocol::Action::{Append, AppendAndPanic, Read};
-use crate::protocol::{Action, Call, Kind, Outcome, View, Work};
+use crate::protocol::{Action, Call, Kind, Outcome, View, Way, Work};
 
 fn seconds(time: Range<u64>) -> Range<Duration> {
     Duration::from_secs(time.start)..Duration::from_secs(time.end)
@@ -14,7 +15,7 @@ fn seconds(time: Range<u64>) -> Range<Duration> {
 
 fn call(time: Range<u64>, action: Action, outcome: Outcome) -> Entry {
     let call =
-        Call { bird: 0, kind: Kind::Plain, by_router: false, work: Work { action, turn: 0 } };
+        Call { bird: 0, kind: Kind::Plain, way: Way::Direct, work: Work { action, turn: 0 } };
     Entry { call, via: "nest".into(), time: seconds(time), outcome }
 }
 
@@ -28,7 +29,8 @@ fn timed_out() -> Outcome {
 
 /// The rules that these calls break, if the nests were cut from second 100 to second 200.
 fn broken(entries: &[Entry], list: &[u64]) -> Vec<Rule> {
-    let history = History { entries: entries.into(), cuts: vec![seconds(100..200)] };
+    let history =
+        History { entries: entries.into(), cuts: vec![seconds(100..200)], ..History::default() };
     check(&history, &[list.into()]).broken.into_keys().collect()
 }
 
@@ -58,7 +60,8 @@ fn a_number_with_an_unknown_outcome_may_be_stored_once_and_late() {
 
 #[test]
 fn a_number_must_not_reach_another_bird() {
-    let history = History { entries: vec![call(0..1, Append(1), timed_out())], cuts: Vec::new() };
+    let history =
+        History { entries: vec![call(0..1, Append(1), timed_out())], ..History::default() };
     assert!(check(&history, &[vec![], vec![1]]).broken.keys().eq(&[Rule::Sent]));
 }
 
@@ -127,4 +130,37 @@ fn appends_keep_their_order_even_during_a_cut() {
 #[test]
 fn a_bird_must_not_lose_its_name() {
     assert_eq!(broken(&[call(0..1, Read, Outcome::NoSuchBird)], &[]), [Rule::Named]);
+}
+
+#[test]
+fn a_repeat_must_not_get_another_answer() {
+    let is_broken = |repeat| {
+        let mut history = History::default();
+        history.add_keyed(call(0..1, Append(1), saw(&[1])), Some(call(2..3, Append(1), repeat)));
+        check(&history, &[vec![1, 2]]).broken.contains_key(&Rule::SameAnswer)
+    };
+    let repeats = [saw(&[1]), timed_out(), saw(&[1, 2]), Outcome::KeyReused];
+    assert_eq!(repeats.map(is_broken), [false, false, true, true]);
+}
+
+#[test]
+fn the_checker_of_linearizability_rejects_stale_reads() {
+    let accepts = |way, time, seen: &[u64]| {
+        let mut read = call(time, Read, saw(seen));
+        read.call.way = way;
+        let entries = vec![
+            call(0..2, Append(1), saw(&[1])),
+            call(1..3, Append(2), timed_out()),
+            call(4..8, Read, saw(&[1, 2])),
+            read,
+        ];
+        let history = History { entries, cuts: vec![seconds(100..200)], ..History::default() };
+        let mut findings = Findings::default();
+        linearizable::check(&history, &[vec![1, 2]], &mut findings);
+        findings.broken.is_empty()
+    };
+    assert!(accepts(Way::Direct, 1..9, &[]) && accepts(Way::Direct, 7..9, &[1]));
+    assert!(!accepts(Way::Direct, 3..9, &[]) && !accepts(Way::Direct, 9..10, &[1]));
+    assert!(accepts(Way::Direct, 150..151, &[1]) && accepts(Way::Fresh, 150..151, &[1, 2]));
+    assert!(!accepts(Way::Fresh, 150..151, &[1]));
 }
