@@ -6,7 +6,7 @@
 //! - `commits`: many birds, one call at a time, and one hot bird.
 //! - `instructions`: reads, and calls to birds that aren't durable.
 //! - `sleepers`: millions of sleeping birds.
-//! - `faults`: the bench `durable-faults`.
+//! - `faults`: the bench `durable-faults`. `once`: the bench `once`.
 //!
 //! What with:
 //!
@@ -20,6 +20,7 @@ mod database;
 pub(super) mod faults;
 mod instructions;
 pub(super) mod nest;
+pub(super) mod once;
 mod sleepers;
 
 use std::time::Duration;
@@ -71,11 +72,9 @@ fn run(options: &Options, progress: &Progress) -> anyhow::Result<Report> {
     if let Some(unknown) = only.iter().find(|name| !is_part(name)) {
         return Err(Misuse(format!("--only: unknown part: {unknown}")).into());
     }
-    let span = Duration::try_from_secs_f64(options.get("--seconds")?)
-        .map_err(|why| Misuse(format!("--seconds: {why}")))?;
     let run = Run {
         rounds: options.get::<std::num::NonZero<usize>>("--rounds")?.get(),
-        span,
+        span: span(options)?,
         birds: options.get("--birds")?,
         calls: options.get("--calls")?,
         sleepers: options.get("--sleepers")?,
@@ -92,6 +91,11 @@ fn run(options: &Options, progress: &Progress) -> anyhow::Result<Report> {
         }
     }
     Ok(figures.into_report())
+}
+
+fn span(options: &Options) -> Result<Duration, Misuse> {
+    Duration::try_from_secs_f64(options.get("--seconds")?)
+        .map_err(|why| Misuse(format!("--seconds: {why}")))
 }
 
 fn stores(options: &Options) -> Result<Vec<Store>, Misuse> {

@@ -13,7 +13,7 @@ use super::{Bench, Options, Progress, Report, thousands};
 
 pub(super) const BANK: Bench = Bench {
     name: "bank",
-    what: "transfers in PostgreSQL during partitions and kills, then an audit to the cent",
+    what: "transfers during partitions and kills, then an audit to the cent; reads DATABASE_URL",
     options: &[("--transfers", "1000000"), ("--cuts", "2"), ("--kills", "3")],
     run: bank,
 };
@@ -34,6 +34,12 @@ struct Transfers {
     seconds: f64,
 }
 
+/// Runs the bank example with the default faults. Returns the audited transfers, and the seconds.
+pub(super) fn audited_transfers(transfers: u32, progress: &Progress) -> anyhow::Result<(u64, f64)> {
+    let args = [transfers, 2, 3].map(|number| number.to_string());
+    run("bank", &args, progress).map(|it: Transfers| (it.transfers, it.seconds))
+}
+
 /// Runs the bank example. The report checks nothing, because the example itself fails if its audit
 /// finds a mismatch.
 fn bank(options: &Options, progress: &Progress) -> anyhow::Result<Report> {
@@ -44,7 +50,7 @@ fn bank(options: &Options, progress: &Progress) -> anyhow::Result<Report> {
     report.row("transfers audited", thousands(figures.transfers));
     report.row("transfers paid", thousands(figures.paid));
     report.row("requests retried", thousands(figures.retries));
-    report.row("writes rejected by the fence", thousands(figures.fenced));
+    report.row("instances superseded during the cuts", thousands(figures.fenced));
     report.row("time", format!("{:.0} s", figures.seconds));
     Ok(report)
 }

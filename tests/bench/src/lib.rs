@@ -35,6 +35,7 @@
 //! - `demand::reminders`: many reminders, while a nest is killed.
 //! - `durable`: durable birds, compared with bare SQL and with other birds.
 //! - `durable::faults`: whether durable birds lose an answered call while nests and stores fail.
+//! - `durable::once`: what keys, the outbox and a large map cost.
 //! - `examples`: a million transfers in the bank example, and the latency that the rate limiter
 //!   example adds.
 //! - `watch` (feature `http`): the cost of metric scrapes, bird searches and the live web page.
@@ -112,6 +113,7 @@ const BENCHES: &[Bench] = &[
     demand::reminders::BENCH,
     durable::BENCH,
     durable::faults::BENCH,
+    durable::once::BENCH,
     examples::BANK,
     examples::LIMITER,
     #[cfg(feature = "http")]

@@ -22,9 +22,16 @@ pub(super) struct Add;
 pub(super) struct Get;
 
 #[derive(Serialize, Deserialize)]
-struct State {
+pub(super) struct State {
     count: u64,
     filling: ByteBuf,
+}
+
+impl State {
+    pub(super) const fn add(&mut self) -> u64 {
+        self.count += 1;
+        self.count
+    }
 }
 
 impl Default for State {
@@ -59,9 +66,7 @@ impl Handler<Add> for Durable {
     type Result = u64;
 
     fn handle(&mut self, _: Add, _: &mut Context<Self>) -> u64 {
-        let mut state = self.0.write();
-        state.count += 1;
-        state.count
+        self.0.write().add()
     }
 }
 
@@ -90,8 +95,7 @@ impl Handler<Add> for Volatile {
     type Result = u64;
 
     fn handle(&mut self, _: Add, _: &mut Context<Self>) -> u64 {
-        self.0.count += 1;
-        self.0.count
+        self.0.add()
     }
 }
 
