@@ -22,7 +22,7 @@ use crate::delivery::pending_calls::Completion;
 use crate::delivery::reminders_in_progress::is_reminder;
 use crate::delivery::reply::{AnswerTo, Caller};
 use crate::delivery::stored_names::{CHECK, WAKE};
-use crate::delivery::terms::TERMS;
+use crate::delivery::terms::{TERMS, Terms, Wrapped};
 use crate::delivery::unanswered_calls::LazyInFlight;
 use crate::delivery::{DataPlane, claims, gated_answers};
 use crate::durable::firing::{Failure, Outcome};
@@ -130,12 +130,16 @@ pub(crate) fn run<B: Bird>(
     match envelope {
         Envelope::Typed(message) => message.run(bird, ctx, in_flight, B::SPECIES),
         Envelope::Encoded(call) => {
-            if call.info.species != const { SpeciesId::of(B::SPECIES) } {
+            if call.info.species != const { SpeciesId::of(B::SPECIES) }
+                && !(B::DURABLE && is_withdrawal(&call))
+            {
                 let actual = Some(B::SPECIES.into());
                 return call.reply.fail(CallError::WrongSpecies { actual });
             }
             match call.info.message {
                 TERMS if B::DURABLE => run_on_terms(call, bird, ctx, in_flight),
+                // The row that is due belongs to an earlier bird, and the waker looks after it.
+                WAKE if B::DURABLE && !has_row(in_flight) => call.reply.fail(CallError::NoSuchBird),
                 WAKE | CHECK if B::DURABLE => {
                     run_encoded(const { MessageId::of("flock.chirp") }, call, bird, ctx, in_flight);
                 }
@@ -143,6 +147,16 @@ pub(crate) fn run<B: Bird>(
             }
         }
     }
+}
+
+fn has_row(in_flight: &LazyInFlight) -> bool {
+    in_flight.get().and_then(|it| it.turns.as_ref()).is_some_and(|turns| turns.has_row())
+}
+
+/// A withdrawal concerns the name, so a durable bird of any species takes it.
+fn is_withdrawal(call: &EncodedCall) -> bool {
+    call.info.message == TERMS
+        && Wrapped::read(&call.body).is_some_and(|it| matches!(it.terms, Terms::Withdrawal { .. }))
 }
 
 #[inline(always)]

@@ -24,6 +24,7 @@ const MAX_BYTES: usize = 64 << 20;
 
 const MAX_KEY: usize = 512;
 const MAX_CHANGES_PER_TURN: usize = 50_000;
+const MAX_BYTES_PER_TURN: usize = 16 << 20;
 
 /// An ordered map that a durable bird keeps beside its [state](crate::Stored). A commit writes only
 /// the entries that have changed, so its cost doesn't grow with the map.
@@ -32,7 +33,7 @@ const MAX_CHANGES_PER_TURN: usize = 50_000;
 /// commit with the turn, together with those of the state.
 ///
 /// A map has up to 500,000 entries and 64 MiB. An encoded key has up to 512 bytes, and a value up to
-/// [`snapshot_bytes`](crate::Builder::snapshot_bytes). One turn can change 50,000 entries. A turn
+/// [`snapshot_bytes`](crate::Builder::snapshot_bytes). One turn can change 50,000 entries, or 16 MiB. A turn
 /// that exceeds a limit is undone, and its call fails with
 /// [`CallError::NotEncodable`](crate::CallError::NotEncodable).
 pub struct StoredMap<K, V> {
@@ -173,7 +174,14 @@ impl<K: Ord + Serialize + DeserializeOwned, V: Serialize + DeserializeOwned> Map
             let value = encode(value, max_value, "a value")?;
             changes.entries.insert(encode(key, MAX_KEY, "a key")?, Some(value));
         }
-        changes.entries.iter().for_each(|(key, value)| self.sizes.put(key, value.as_ref()));
+        let mut bytes = 0;
+        for (key, value) in &changes.entries {
+            self.sizes.put(key, value.as_ref());
+            bytes += key.len() + value.as_ref().map_or(0, Bytes::len);
+        }
+        if bytes > MAX_BYTES_PER_TURN {
+            return Err(format!("one turn can change {MAX_BYTES_PER_TURN} bytes, not {bytes}"));
+        }
         match (self.entries.len(), self.sizes.sum) {
             (..=MAX_ENTRIES, ..=MAX_BYTES) => Ok(changes),
             (entries, bytes) => Err(format!(

@@ -19,6 +19,7 @@ use crate::delivery::terms::{MAX_KEY, TERMS, Terms, Wrapped};
 use crate::delivery::{DataPlane, claims};
 use crate::durable::receipts::CallReceipt;
 use crate::error::CallError;
+use crate::store::Status;
 
 /// The default deadline of a keyed call. It outlasts the time that nests take to declare one dead,
 /// even under a quorum policy.
@@ -235,12 +236,16 @@ impl Call {
         plane: &DataPlane,
         key: &[u8],
     ) -> Option<Result<bytes::Bytes, CallError>> {
-        let receipt =
-            match plane.storage.get()?.receipt(self.to.name(), CallReceipt::key(key)).await {
-                Ok(receipt) => receipt?,
-                Err(_) => return Some(Err(CallError::OutcomeUnknown)),
-            };
+        let (storage, name) = (plane.storage.get()?, self.to.name());
+        let (Ok(row), Ok(receipt)) =
+            (storage.load(name).await, storage.receipt(name, CallReceipt::key(key)).await)
+        else {
+            return Some(Err(CallError::OutcomeUnknown));
+        };
+        // A handler that has begun can store its answer only while its bird exists.
+        let is_live = row.is_some_and(|row| row.status == Status::Live);
+        let begun = if is_live { CallError::OutcomeUnknown } else { CallError::Unfinished };
         let digest = claims::digest(&self.wrapped(Terms::Fresh));
-        Some(claims::first_outcome(&receipt, digest).unwrap_or(Err(CallError::OutcomeUnknown)))
+        Some(claims::first_outcome(&receipt?, digest).unwrap_or(Err(begun)))
     }
 }

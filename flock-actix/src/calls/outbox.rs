@@ -19,6 +19,9 @@ impl<T> Stored<T> {
     /// A message that can't be delivered comes back as [`Undelivered<M>`], which this bird's species
     /// must accept. Nobody would get an answer, so the message's result must be `()`.
     ///
+    /// The message is delivered with the first turn of its handler. Later turns aren't repeated after a
+    /// crash, so the receiver should make its changes without awaiting.
+    ///
     /// # Errors
     /// The outbox is full, or the message can't be stored or returned: see [`OutboxError`]. Nothing has
     /// changed then, so send before you change the state.

@@ -1,8 +1,7 @@
 //! A hash of an encoded value, which tells whether two messages are the same.
 //!
-//! The bytes themselves wouldn't do: equal `HashMap`s write their entries in different orders, and
-//! another build may have a further field that is `None`. Digests are stored, so they must never
-//! change.
+//! The bytes themselves wouldn't do: equal `HashMap`s write their entries in different orders.
+//! Digests are stored, so they must never change.
 
 use std::fmt;
 
@@ -15,7 +14,7 @@ pub(crate) fn digest(payload: &[u8]) -> u64 {
     decode::<Digest>(payload).unwrap_or_else(|_| Digest::of(b'?', payload)).0
 }
 
-#[derive(Clone, Copy, Default, PartialEq)]
+#[derive(Clone, Copy)]
 struct Digest(u64);
 
 impl Digest {
@@ -81,9 +80,7 @@ impl<'de> Visitor<'de> for Digest {
     fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<Self, A::Error> {
         let mut sum = 0_u64;
         while let Some((key, value)) = map.next_entry::<Self, Self>()? {
-            if value != Self::NIL {
-                sum = sum.wrapping_add(key.then(value).0);
-            }
+            sum = sum.wrapping_add(key.then(value).0);
         }
         Ok(Self::of(b'm', &sum.to_le_bytes()))
     }
@@ -103,17 +100,17 @@ mod tests {
     }
 
     #[test]
-    fn the_order_of_a_map_and_fields_without_a_value_do_not_count() {
+    fn the_order_of_a_map_does_not_count() {
         let map = || (0..50).map(|n| (n, n)).collect::<HashMap<u8, u8>>();
         assert_eq!(digest(&map()), digest(&map()));
-        assert_eq!(digest(&json!({"a": 1})), digest(&json!({"a": 1, "b": null})));
     }
 
     #[test]
     fn other_values_have_other_digests() {
         let values = json!([
             null, false, 0, 1, -1, 1.0, "", "1", [], [null], [1, 2], [2, 1], [[1], 2], [[1, 2]], {},
-            {"a": 1}, {"b": 1}, {"a": 1, "b": 2}, {"a": 2, "b": 1}, {"a": {"b": 1}}
+            {"a": 1}, {"b": 1}, {"a": 1, "b": 2}, {"a": 2, "b": 1}, {"a": {"b": 1}},
+            {"a": null}, {"b": null}
         ]);
         let values = values.as_array().unwrap();
         assert_eq!(values.iter().map(digest).collect::<BTreeSet<_>>().len(), values.len());

@@ -57,7 +57,7 @@ pub(crate) fn unwrap(mut call: Box<EncodedCall>, turns: &Turns) -> Option<Unwrap
 fn judge(wrapped: &Wrapped<'_>, reply: &ReplyTo, turns: &Turns) -> Result<Verdict, CallError> {
     let Some(key) = wrapped.terms.receipt_key() else { return Ok(Verdict::Handle(None)) };
     // The sender asks again after this error, which is all that a repeat needs while the handler runs.
-    let Some(Known::Value(receipt)) = turns.receipts().take(&key) else {
+    let Some(Known::Value(receipt)) = turns.receipts().get(&key) else {
         return Err(CallError::Overloaded);
     };
     let counters = &turns.gate().storage().counters;

@@ -77,8 +77,7 @@ impl Courier<'_> {
                 return Round::GivenUp(failure("an earlier attempt has failed for good".into()));
             }
             Err(error) if self.is_hopeless(first, &error) => {
-                let may_run =
-                    !matches!(error, CallError::NoSuchBird | CallError::WrongSpecies { .. });
+                let may_run = error != CallError::NoSuchBird;
                 return self.give_up(first, failure(error.to_string()), may_run).await;
             }
             Err(_) => return Round::Failed,

@@ -6,6 +6,7 @@ use std::collections::VecDeque;
 use flock_proto::{CallId, NestId};
 
 use crate::delivery::envelope::{CallInfo, Envelope};
+use crate::delivery::terms::Wrapped;
 
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct InboxLimits {
@@ -103,7 +104,11 @@ impl Inbox {
 
     /// The position of the first message to take.
     pub(super) fn position(&self, judge: impl Fn(&CallInfo) -> Verdict) -> Option<usize> {
-        let mut verdicts = self.iter().map(|envelope| judge(envelope.info())).enumerate();
+        let unwrapped = |envelope: &Envelope| {
+            let info = *envelope.info();
+            Wrapped::of(envelope).map_or(info, |it| CallInfo { message: it.message, ..info })
+        };
+        let mut verdicts = self.iter().map(|envelope| judge(&unwrapped(envelope))).enumerate();
         let (at, verdict) = verdicts.find(|(_, verdict)| *verdict != Verdict::Skip)?;
         (verdict == Verdict::Take).then_some(at)
     }

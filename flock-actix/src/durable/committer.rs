@@ -107,9 +107,12 @@ impl Committer {
                     results.for_each(|(gate, is_accepted)| gate.on_committed(is_accepted));
                 }
                 Err(error) => {
-                    // The cause may lie in one row, for example on a damaged page. Smaller batches
-                    // let the other rows pass.
-                    if error.kind() == StoreErrorKind::Corrupt {
+                    // The cause may lie in one row, for example on a damaged page, or the batch may
+                    // be too large to commit in time. Smaller batches let the other rows pass.
+                    if matches!(
+                        error.kind(),
+                        StoreErrorKind::Corrupt | StoreErrorKind::OutcomeUnknown
+                    ) {
                         max_rows = (batch.writes.len() / 2).max(1);
                     }
                     batch.gates.0.drain(..).for_each(|gate| gate.on_failed(&error));

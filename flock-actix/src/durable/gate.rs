@@ -61,6 +61,8 @@ struct State {
     task: Option<Waker>,
     /// Whether the bird waits for a commit before it takes the next message.
     is_stalled: bool,
+    /// While the bird has no row: when it looked up the receipt that it has written first.
+    first_look_up: Option<Time>,
 }
 
 /// A commit that the store hasn't accepted yet.
@@ -176,6 +178,13 @@ impl Gate {
         state.is_stalled
     }
 
+    /// Call this when a turn writes a receipt that the bird looked for at this time.
+    pub(super) fn rely_on_look_up(&self, at: Time) {
+        if self.stamp_of(self.last_committed()).is_none() {
+            lock(&self.state).first_look_up.get_or_insert(at);
+        }
+    }
+
     pub(super) fn set_task(&self, task: &Waker) {
         lock(&self.state).task = Some(task.clone());
     }
@@ -227,11 +236,13 @@ impl Gate {
             let (may_have_landed, is_in_doubt) = (false, false);
             state.flight = Some(Flight { number, write, since, may_have_landed, is_in_doubt });
         }
+        let first_look_up = state.first_look_up;
         let flight = state.flight.as_mut()?;
-        // If the first attempt created the row, the bird may have been deleted since, and its marker
-        // may have expired. A repeat would then bring the bird back.
-        let is_too_old = || self.storage.now().since(flight.since) > MARKER_LIFE / 2;
-        if flight.is_in_doubt && flight.write.seen.is_none() && is_too_old() {
+        // A first commit is accepted again once a deletion marker has expired. It would then bring back
+        // a bird that an earlier attempt has created, or replace a receipt that a rival has written.
+        let is_too_old = |since| self.storage.now().since(since) > MARKER_LIFE / 2;
+        let risky_since = first_look_up.or(flight.is_in_doubt.then_some(flight.since));
+        if flight.write.seen.is_none() && risky_since.is_some_and(is_too_old) {
             drop(state);
             self.abandon();
             return None;
@@ -346,5 +357,30 @@ fn superseded() -> String {
 impl std::fmt::Debug for Gate {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("Gate").field("name", &self.name).finish_non_exhaustive()
+    }
+}
+
+#[cfg(all(test, feature = "testing"))]
+mod tests {
+    use crate::durable::gate::*;
+    use crate::runtime::clock::{Clock, SystemClock};
+    use crate::store::memory::MemoryStore;
+
+    #[test]
+    fn a_first_commit_with_a_receipt_is_given_up_before_a_rivals_marker_can_expire() {
+        let system = SystemClock { host: Default::default(), error: Arc::default() };
+        let clocks = (Clock::start(&system), system);
+        let storage = Storage::new("test".into(), Arc::new(MemoryStore::new()), clocks, drop);
+        let is_attempted = |loaded, minutes: u64| {
+            let name = BirdName::new("robin").expect("a name");
+            let gate = Gate::new(storage.clone(), name, "owl".into(), loaded);
+            gate.rely_on_look_up(Time::from_micros(
+                storage.now().as_micros() - minutes * 60_000_000,
+            ));
+            gate.publish(Some(Version::unchanged(None)), []);
+            gate.begin_commit().is_some()
+        };
+        assert!(is_attempted(None, 29) && is_attempted(Some(7), 31));
+        assert!(!is_attempted(None, 31));
     }
 }

@@ -57,8 +57,12 @@ impl Outage {
         }
     }
 
+    pub(super) fn error_of(&self, operation: Operation) -> Option<&(StoreError, Time)> {
+        self.0[operation as usize].error.as_ref()
+    }
+
     /// The last error if the store fails, and when it began to fail.
-    pub(super) fn error(&self) -> Option<&(StoreError, Time)> {
+    fn error(&self) -> Option<&(StoreError, Time)> {
         self.0.iter().filter_map(|lane| lane.error.as_ref()).min_by_key(|(_, since)| *since)
     }
 

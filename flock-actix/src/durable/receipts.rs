@@ -5,6 +5,7 @@ use std::collections::{HashMap, HashSet, VecDeque};
 use std::time::Duration;
 
 use bytes::Bytes;
+use flock_proto::Time;
 
 use crate::error::CallError;
 use crate::store::Receipt;
@@ -101,7 +102,8 @@ fn head(value: &Bytes) -> Result<(u64, u8), CallError> {
 /// this instance's next commit.
 #[derive(Default)]
 pub(crate) struct Receipts {
-    /// The results of the last look-up.
+    /// When the last look-up began, and its results.
+    looked_up: Time,
     found: HashMap<Bytes, Option<Bytes>>,
     /// Receipts that a look-up may not find yet, with the version that commits each.
     written: HashMap<Bytes, (Bytes, u64)>,
@@ -123,21 +125,30 @@ impl Receipts {
 
     /// Forgets the last look-up. A receipt is only looked up if it isn't known after this, so no
     /// result of a look-up can be older than a receipt that this instance has written.
-    pub(crate) fn begin_look_up(&mut self) {
+    pub(crate) fn begin_look_up(&mut self, now: Time) {
+        self.looked_up = now;
+        self.forget_look_up();
+    }
+
+    /// Call this when no message waits, so that no result outlasts its receipt for long.
+    pub(crate) fn forget_look_up(&mut self) {
         self.found = HashMap::new();
+    }
+
+    pub(super) const fn looked_up(&self) -> Time {
+        self.looked_up
     }
 
     pub(crate) fn learn(&mut self, found: impl IntoIterator<Item = (Bytes, Option<Bytes>)>) {
         self.found.extend(found);
     }
 
-    /// A result of a look-up serves once, so that it can't outlast the receipt.
-    pub(crate) fn take(&mut self, key: &[u8]) -> Option<Known> {
+    pub(crate) fn get(&self, key: &[u8]) -> Option<Known> {
         if self.running.contains(key) {
             return Some(Known::Running);
         }
         let written = self.written.get(key).map(|(value, _)| Some(value.clone()));
-        written.or_else(|| self.found.remove(key)).map(Known::Value)
+        written.or_else(|| self.found.get(key).cloned()).map(Known::Value)
     }
 
     pub(crate) fn set_running(&mut self, key: &Bytes, is_running: bool) {

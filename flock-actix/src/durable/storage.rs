@@ -38,7 +38,7 @@ pub(crate) const READ_AGAIN_AFTER: Duration = Duration::from_millis(100);
 const OPERATION_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// How many entries of a map one read returns.
-const ENTRIES_AT_ONCE: usize = 8192;
+const ENTRIES_AT_ONCE: usize = 2048;
 
 pub(crate) struct Storage {
     pub(crate) flock: String,
@@ -146,9 +146,9 @@ impl Storage {
         lock(&self.outage).problem(self.now())
     }
 
-    /// The store's error, if it has been failing for longer than calls wait.
-    pub(crate) fn lasting_error(&self) -> Option<StoreError> {
-        let (error, since) = lock(&self.outage).error()?.clone();
+    /// The store's error, if this operation has been failing for longer than calls wait.
+    pub(crate) fn lasting_error(&self, operation: Operation) -> Option<StoreError> {
+        let (error, since) = lock(&self.outage).error_of(operation)?.clone();
         (self.now().since(since) >= PATIENCE).then_some(error)
     }
 

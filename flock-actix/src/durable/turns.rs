@@ -212,6 +212,11 @@ impl Turns {
         self.version.get() == self.gate.last_committed()
     }
 
+    /// Whether the bird is in the store, or will be with its next commit.
+    pub(crate) fn has_row(&self) -> bool {
+        self.books.borrow().has_row || self.version.get() > 0
+    }
+
     pub(crate) fn status(&self) -> Status {
         self.books.borrow().status
     }
@@ -301,8 +306,7 @@ impl Turns {
     /// Like [`Self::end_poll`], for the poll in which the bird has stopped itself.
     pub(crate) fn end_stopped(&self) {
         self.end_turn();
-        let mut books = self.books.borrow_mut();
-        let has_row = books.has_row || self.version.get() > 0;
+        let (has_row, mut books) = (self.has_row(), self.books.borrow_mut());
         if has_row && books.halt.is_none() && !books.outlives_instance {
             books.status = Status::Stopped;
             self.version.set(self.version.get() + 1);

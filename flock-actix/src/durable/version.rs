@@ -26,12 +26,13 @@ enum Content {
 impl Version {
     /// A bird with this status. Of `record` remains what such a bird keeps.
     pub(crate) fn new(number: u64, status: Status, record: Record) -> Self {
+        let clears_entries = status == Status::Deleted && record.has_map;
         let content = match status {
             Status::Live => Content::Record(record),
             Status::Stopped => Content::Record(record.stopped()),
             Status::Deleted => record.deleted().map_or(Content::MARKER, Content::Record),
         };
-        let changes = Changes { clears_entries: status == Status::Deleted, ..Changes::default() };
+        let changes = Changes { clears_entries, ..Changes::default() };
         Self { number, status, content, changes, weight: 0 }
     }
 

@@ -1,7 +1,8 @@
 //! Delivers the outbox of a bird that can't wake: it was stopped or deleted, is grounded, or can't
 //! hatch. A bird that does wake delivers its own.
 
-use std::sync::Arc;
+use std::collections::BTreeSet;
+use std::sync::{Arc, Mutex};
 
 use flock_proto::BirdName;
 use tokio::task::JoinSet;
@@ -12,7 +13,12 @@ use crate::durable::outbox::{Letter, Outbox};
 use crate::durable::record::Record;
 use crate::durable::storage::Storage;
 use crate::durable::version::Version;
+use crate::runtime::lock;
 use crate::store::Row;
+
+/// The birds whose outboxes this nest is delivering.
+#[derive(Default)]
+pub(super) struct Outboxes(Mutex<BTreeSet<BirdName>>);
 
 /// An attempt at the oldest letters to one receiver.
 struct Attempt {
@@ -21,47 +27,54 @@ struct Attempt {
     round: Round,
 }
 
-/// Goes on for as long as letters leave the outbox. The others stay due, and are tried again later.
-pub(super) async fn deliver(plane: &Arc<DataPlane>, storage: &Arc<Storage>, name: &BirdName) {
-    while let Ok(Some(row)) = storage.load(name).await
-        && let Some(outbox) = Record::decode(&row.record).ok().and_then(|it| it.outbox)
-    {
-        let attempts = attempt_all(plane, storage, &outbox).await;
-        let now = storage.system_time();
-        let settled = storage.replace(name, |row| Ok(settle(row, outbox.id, &attempts, now))).await;
-        if !matches!(settled, Ok(Some(_))) {
-            return;
-        }
-        for Attempt { to, letters, round } in attempts {
-            if let (Round::GivenUp(failure), Some(letter)) = (round, letters.first()) {
-                Courier { plane, storage, outbox: outbox.id, to: &to }
-                    .report(name, letter, failure);
-            }
+impl Outboxes {
+    /// Serves each receiver until an attempt fails. Its letters then stay due, and are tried again later.
+    pub(super) async fn deliver(
+        &self,
+        plane: &Arc<DataPlane>,
+        storage: &Arc<Storage>,
+        name: &BirdName,
+    ) {
+        if lock(&self.0).insert(name.clone()) {
+            deliver(plane, storage, name).await;
+            lock(&self.0).remove(name);
         }
     }
 }
 
-async fn attempt_all(
-    plane: &Arc<DataPlane>,
-    storage: &Arc<Storage>,
-    outbox: &Outbox,
-) -> Vec<Attempt> {
-    let mut attempts = JoinSet::new();
-    for to in outbox.receivers().cloned() {
-        let letters: Vec<_> = outbox.letters_to(&to).take(WINDOW).cloned().collect();
-        let (plane, storage, outbox) = (plane.clone(), storage.clone(), outbox.id);
-        attempts.spawn(async move {
-            let round = Courier { plane: &plane, storage: &storage, outbox, to: &to }
-                .deliver(&letters)
-                .await;
-            Attempt { to, letters, round }
-        });
+async fn deliver(plane: &Arc<DataPlane>, storage: &Arc<Storage>, name: &BirdName) -> Option<()> {
+    let (mut outbox, mut attempts) = (stored(storage, name).await?, JoinSet::new());
+    let (id, mut next) = (outbox.id, outbox.receivers().cloned().collect::<Vec<_>>());
+    loop {
+        for to in next.drain(..) {
+            let letters: Vec<_> = outbox.letters_to(&to).take(WINDOW).cloned().collect();
+            let (plane, storage) = (plane.clone(), storage.clone());
+            attempts.spawn(async move {
+                let courier = Courier { plane: &plane, storage: &storage, outbox: id, to: &to };
+                Attempt { round: courier.deliver(&letters).await, to, letters }
+            });
+        }
+        // All attempts that have ended share one commit, and none waits for a slower one.
+        let mut ended = vec![attempts.join_next().await?.ok()?];
+        ended.extend(std::iter::from_fn(|| attempts.try_join_next()).flatten());
+        ended.retain(|it| !matches!(it.round, Round::Failed));
+        if ended.is_empty() {
+            continue;
+        }
+        let now = storage.system_time();
+        storage.replace(name, |row| Ok(settle(row, id, &ended, now))).await.ok()??;
+        for Attempt { to, letters, round } in ended {
+            if let (Round::GivenUp(failure), Some(letter)) = (round, letters.first()) {
+                Courier { plane, storage, outbox: id, to: &to }.report(name, letter, failure);
+            }
+            next.push(to);
+        }
+        outbox = stored(storage, name).await.filter(|it| it.id == id)?;
     }
-    let mut all = Vec::new();
-    while let Some(attempt) = attempts.join_next().await {
-        all.extend(attempt);
-    }
-    all
+}
+
+async fn stored(storage: &Storage, name: &BirdName) -> Option<Box<Outbox>> {
+    Record::decode(&storage.load(name).await.ok()??.record).ok()?.outbox
 }
 
 /// The row without the letters whose fate is known. `None` if it has none of them any more.

@@ -10,7 +10,7 @@ use tokio::time::{Instant, sleep, sleep_until, timeout};
 use crate::delivery::DataPlane;
 use crate::durable::storage::Storage;
 use crate::error::CallError;
-use crate::sleepers::outboxes;
+use crate::sleepers::outboxes::Outboxes;
 
 /// The time between two wake-ups, on average: 1,000 a second.
 const INTERVAL: Duration = Duration::from_millis(1);
@@ -32,13 +32,20 @@ const YIELD_FOR: Duration = Duration::from_millis(20);
 pub(super) struct Pace {
     pub(super) plane: Arc<DataPlane>,
     pub(super) storage: Arc<Storage>,
+    outboxes: Arc<Outboxes>,
     window: Arc<Semaphore>,
     next: Mutex<Option<Instant>>,
 }
 
 impl Pace {
     pub(super) fn new(plane: Arc<DataPlane>, storage: Arc<Storage>) -> Self {
-        Self { plane, storage, window: Arc::new(Semaphore::new(WINDOW)), next: Mutex::default() }
+        Self {
+            plane,
+            storage,
+            outboxes: Arc::default(),
+            window: Arc::new(Semaphore::new(WINDOW)),
+            next: Mutex::default(),
+        }
     }
 
     /// Begins to wake a bird as soon as the limits allow it. `seen` is this nest's timestamp from
@@ -59,7 +66,7 @@ impl Pace {
         // Under lasting load the reminders must still fire.
         let _ = timeout(YIELD_FOR, room).await;
         let (permit, plane) = (self.window.clone().acquire_owned().await, self.plane.clone());
-        let storage = self.storage.clone();
+        let (storage, outboxes) = (self.storage.clone(), self.outboxes.clone());
         self.plane.spawn(async move {
             let woken = plane.wake(&name, species, seen, WAKE_WITHIN).await;
             drop(permit);
@@ -74,7 +81,7 @@ impl Pace {
                     plane.nest.event(Event::NotWoken { bird: name.clone(), why: error.to_string() })
                 }
             }
-            outboxes::deliver(&plane, &storage, &name).await;
+            outboxes.deliver(&plane, &storage, &name).await;
         });
     }
 }

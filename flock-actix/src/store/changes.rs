@@ -8,6 +8,9 @@ use bytes::Bytes;
 /// What a change weighs apart from its bytes. So a batch of 4 MiB has at most 16,384 changes.
 const WEIGHT_OF_EACH: usize = 256;
 
+/// What it weighs to erase a map of unknown size.
+const WEIGHT_OF_ERASING: usize = 1 << 20;
+
 /// The part of a [`Write`](super::Write) that goes beside the row. The store applies it together
 /// with the row, and only if it accepts the write.
 ///
@@ -56,8 +59,12 @@ impl Changes {
 
     /// An estimate of the work for the store, in bytes.
     pub(crate) fn weight(&self) -> usize {
-        let entries = self.entries.values().map(|value| value.as_ref().map_or(0, Bytes::len));
-        let receipts = self.receipts.values().map(|receipt| receipt.value.len());
-        entries.chain(receipts).map(|bytes| bytes + WEIGHT_OF_EACH).sum()
+        let entries =
+            self.entries.iter().map(|(key, it)| key.len() + it.as_ref().map_or(0, Bytes::len));
+        let receipts = self.receipts.iter().map(|(key, it)| key.len() + it.value.len());
+        // The first entries of a map come with a clearing, too, which usually finds nothing.
+        let erases = self.clears_entries && self.entries.is_empty();
+        let each = entries.chain(receipts).map(|bytes| bytes + WEIGHT_OF_EACH);
+        each.chain(erases.then_some(WEIGHT_OF_ERASING)).sum()
     }
 }

@@ -16,12 +16,14 @@ use flock_proto::Time;
 use tokio::time::{Sleep, sleep};
 
 use crate::delivery::bird_entry::Entry;
+use crate::delivery::effects::fail_all;
 use crate::delivery::envelope::Envelope;
 use crate::delivery::stored_names::CHECK;
 use crate::delivery::terms::{Terms, Wrapped};
-use crate::durable::storage::READ_AGAIN_AFTER;
+use crate::durable::storage::{Operation, READ_AGAIN_AFTER};
 use crate::durable::trust::Epoch;
 use crate::durable::turns::Turns;
+use crate::error::CallError;
 use crate::store::StoreError;
 use crate::supervision::stored_bird::fail_waiting_calls;
 
@@ -37,14 +39,18 @@ pub(super) struct Admission {
     withdrawals: u32,
     /// Whether a check has succeeded in this poll.
     is_fresh: bool,
-    check: Option<Check>,
+    check: Option<(Need, Check)>,
+    has_receipts: bool,
     look: Option<Pin<Box<Sleep>>>,
 }
 
 /// What the bird must read from the store before it goes on.
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Need {
+    /// No message may be handled without it.
     Row,
+    /// Only fresh reads need it.
+    FreshRow,
     Receipts,
 }
 
@@ -59,20 +65,32 @@ enum Finding {
 
 impl Admission {
     pub(super) const fn new(epoch: Option<Epoch>) -> Self {
-        Self { epoch, covered: 0, withdrawals: 0, is_fresh: false, check: None, look: None }
+        Self {
+            epoch,
+            covered: 0,
+            withdrawals: 0,
+            is_fresh: false,
+            check: None,
+            has_receipts: false,
+            look: None,
+        }
     }
 
     /// Whether the bird may read its inbox. If not, its task is woken when that may have changed.
     #[inline]
     pub(super) fn is_open(&mut self, turns: &Turns, entry: &Entry, task: &mut Context<'_>) -> bool {
         self.is_fresh = false;
+        if self.has_receipts {
+            turns.receipts().on_committed(turns.gate().last_committed());
+        }
         (self.check.is_none() && turns.is_committed()) || self.poll(turns, entry, task)
     }
 
     fn poll(&mut self, turns: &Turns, entry: &Entry, task: &mut Context<'_>) -> bool {
-        if let Some(check) = &mut self.check
+        if let Some((need, check)) = &mut self.check
             && let Poll::Ready(finding) = check.as_mut().poll(task)
         {
+            let need = *need;
             self.check = None;
             let goes_on = matches!(finding, Ok(Finding::OwnRow(..) | Finding::Receipts(..)));
             match finding {
@@ -83,18 +101,26 @@ impl Admission {
                 Ok(Finding::Receipts(keys, values)) => {
                     turns.receipts().learn(keys.into_iter().zip(values))
                 }
-                Err(error) => fail_waiting_calls(entry, &error),
+                Err(error) => need.fail_calls(entry, &error),
             }
             if !goes_on {
                 task.waker().wake_by_ref();
                 return false;
             }
         }
-        if self.check.is_none() && (turns.is_committed() || !turns.gate().is_full()) {
+        let storage = turns.gate().storage();
+        if let Some((need, _)) = &self.check
+            && let Some(error) = storage.lasting_error(Operation::Read)
+        {
+            need.fail_calls(entry, &error);
+            self.check.take_if(|(need, _)| *need != Need::Row);
+        }
+        let is_full = !turns.is_committed() && turns.gate().is_full();
+        if self.check.is_none() && !is_full {
             self.look = None;
             return true;
         }
-        if let Some(error) = turns.gate().storage().lasting_error() {
+        if let Some(error) = storage.lasting_error(Operation::Commit).filter(|_| is_full) {
             fail_waiting_calls(entry, &error);
         }
         let look = self.look.take().filter(|look| !look.is_elapsed());
@@ -128,9 +154,20 @@ impl Admission {
             return None;
         }
         // Flock's own messages are always encoded, so typed ones need no look at their ids.
-        let demands_check = terms == Some(Terms::Fresh)
-            || matches!(envelope, Envelope::Encoded(call) if call.info.message == CHECK);
-        (demands_check || !self.is_trusted(turns, now)).then_some(Need::Row)
+        let demands_check =
+            matches!(envelope, Envelope::Encoded(call) if call.info.message == CHECK);
+        if demands_check || !self.is_trusted(turns, now) {
+            return Some(Need::Row);
+        }
+        (terms == Some(Terms::Fresh)).then_some(Need::FreshRow)
+    }
+
+    /// Forgets the receipts that the bird needs no longer.
+    #[inline]
+    pub(super) fn end_poll(&self, turns: &Turns, entry: &Entry) {
+        if self.has_receipts && self.check.is_none() && entry.is_asleep() {
+            turns.receipts().forget_look_up();
+        }
     }
 
     #[cold]
@@ -160,16 +197,18 @@ impl Admission {
         task: &Context<'_>,
     ) {
         let read = match need {
-            Need::Row => self.check_row(turns.clone(), entry),
+            Need::Row | Need::FreshRow => self.check_row(turns.clone(), entry),
             Need::Receipts => look_up_receipts(turns, entry),
         };
-        self.check = Some(Box::pin(async {
+        self.has_receipts |= need == Need::Receipts;
+        let check = Box::pin(async {
             let finding = read.await;
             if finding.is_err() {
                 sleep(READ_AGAIN_AFTER).await;
             }
             finding
-        }));
+        });
+        self.check = Some((need, check));
         task.waker().wake_by_ref();
     }
 
@@ -187,10 +226,22 @@ impl Admission {
     }
 }
 
+impl Need {
+    /// Fails the calls in the inbox that can't be handled without this read.
+    fn fail_calls(self, entry: &Entry, error: &StoreError) {
+        if self == Self::Row {
+            return fail_waiting_calls(entry, error);
+        }
+        let has_terms = |envelope: &Envelope| Wrapped::of(envelope).is_some();
+        let calls = entry.with(|state| state.withdraw(|inbox| inbox.take_if(has_terms)));
+        fail_all(calls, &CallError::NotStored { reason: error.to_string() });
+    }
+}
+
 fn look_up_receipts(turns: &Turns, entry: &Entry) -> Check {
     let key_of = |envelope: &Envelope| Wrapped::of(envelope)?.terms.receipt_key();
     let keys: BTreeSet<_> = entry.with(|state| state.inbox.iter().filter_map(key_of).collect());
-    turns.receipts().begin_look_up();
+    turns.receipts().begin_look_up(entry.home.now());
     let keys: Vec<_> = keys.into_iter().filter(|key| !turns.receipts().knows(key)).collect();
     let gate = turns.gate().clone();
     Box::pin(async move {

@@ -115,7 +115,6 @@ impl Pump {
         let Some(Durable { turns, admission, alarm }) = self.durable.as_deref_mut() else { return };
         // Timers and actor futures may have run since the last message.
         turns.end_turn();
-        turns.receipts().on_committed(turns.gate().last_committed());
         if turns.is_halted() || !admission.is_open(turns, &self.entry, task) {
             self.may_have_waited = true;
             return;
@@ -131,11 +130,10 @@ impl Pump {
         }
         let version = turns.version();
         self.handle_messages(bird, ctx, task);
+        let Some(Durable { turns, admission, alarm }) = self.durable.as_deref_mut() else { return };
+        admission.end_poll(turns, &self.entry);
         // A handler may have set a reminder, which needs a timer.
-        if let Some(Durable { turns, alarm, .. }) = self.durable.as_deref_mut()
-            && turns.version() != version
-            && alarm.is_due(turns, task)
-        {
+        if turns.version() != version && alarm.is_due(turns, task) {
             task.waker().wake_by_ref();
         }
     }

@@ -19,7 +19,7 @@ use crate::delivery::stored_names::WAKE;
 use crate::durable::gate::Gate;
 use crate::durable::record::{Birth, Record, State};
 use crate::durable::reminders::StoredReminder;
-use crate::durable::storage::Storage;
+use crate::durable::storage::{READ_AGAIN_AFTER, Storage};
 use crate::durable::trust::Epoch;
 use crate::durable::turns::{Halt, Turns};
 use crate::error::CallError;
@@ -97,7 +97,7 @@ impl StoredBird {
             loop {
                 match storage.patiently(|| find(&storage, &entry)).await {
                     Ok(Some(found)) => return Ok(found),
-                    Ok(None) => {}
+                    Ok(None) => sleep(READ_AGAIN_AFTER).await,
                     Err(error) => {
                         fail_waiting_calls(&entry, &error);
                         if is_first_hatch {

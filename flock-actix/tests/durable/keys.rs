@@ -189,6 +189,17 @@ async fn a_keyed_call_ends_at_its_deadline_while_the_store_is_away_and_succeeds_
 }
 
 #[actix::test]
+async fn keyed_calls_that_wait_for_the_store_do_not_fail_the_reads_behind_them() {
+    let bench = Bench::new(1).await;
+    let list = bench.list(0, 1);
+    push(&list, 1).await.unwrap();
+    bench.store.memory.set_away(true);
+    let mut keyed = once(&list, "a", [Push(2)]);
+    assert!(is_held(&mut keyed).await);
+    assert_eq!(run(&list, []).await, Ok(vec![1]));
+}
+
+#[actix::test]
 async fn a_test_flock_can_deliver_each_keyed_call_twice() {
     let bench = Bench::new(2).await;
     bench.flock.deliver_twice(true);

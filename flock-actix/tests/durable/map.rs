@@ -71,11 +71,14 @@ async fn a_commit_writes_only_the_entries_that_changed_and_a_large_map_is_loaded
 async fn a_turn_that_exceeds_a_limit_of_the_map_is_undone() {
     let bench = Bench::new(1).await;
     let clerk = bench.clerk(0, 1);
-    tell(&clerk, [Fill(0..60, 1_000_000)]).await;
+    for first in [0, 15, 30, 45] {
+        tell(&clerk, [Fill(first..first + 15, 1_000_000)]).await;
+    }
     for (step, words) in [
         (put(&"k".repeat(512), ""), "a key has 515 bytes"),
         (Fill(0..1, 1 << 20), "a value has"),
         (Fill(100..50_101, 0), "one turn can change 50000 entries"),
+        (Fill(0..17, 1_000_000), "one turn can change 16777216 bytes"),
         (Fill(60..68, 1_000_000), "the limits are 500000 and 67108864"),
     ] {
         let refused = order(&clerk, [Push(1), step]).await;

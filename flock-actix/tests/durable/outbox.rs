@@ -7,6 +7,7 @@ use flock_actix::testing::TestClock;
 use flock_actix::{CallError, Event};
 
 use crate::bench::*;
+use crate::birds::{Deposit, Vault};
 use crate::clerk::Op::*;
 use crate::clerk::*;
 
@@ -246,4 +247,24 @@ async fn both_sides_of_a_partition_deliver_one_outbox_once_and_in_order() {
     }
     is_tidy(&bench, 1).await;
     assert_eq!(numbers(&bench, 2).await, Vec::from_iter(0..100));
+}
+
+#[actix::test]
+async fn a_bird_that_only_reads_under_the_name_of_a_deleted_sender_gets_no_row_and_sleeps() {
+    let bench = Bench::with(1, |nest| nest.idle_after::<Clerk>(Duration::from_secs(5))).await;
+    tell(&bench.clerk(0, 1), [Send(NOBODY, vec![]), Send(2, vec![Push(1)]), Delete]).await;
+    // These reads keep the new bird awake.
+    assert_eq!(settled(&bench.clerk(0, 1)).await, Book::default());
+    let row = bench.store.row("clerk-1").await.unwrap();
+    assert_eq!((row.status, row.wake_at), (Status::Deleted, None));
+    assert_eq!(numbers(&bench, 2).await, [1]);
+}
+
+#[actix::test]
+async fn a_message_to_a_bird_of_another_species_returns_and_does_not_disturb_that_bird() {
+    let bench = Bench::new(1).await;
+    let vault = bench.nest(0).start::<Vault>("clerk-2", "ada".into()).await.unwrap();
+    tell(&bench.clerk(0, 1), pushes(2, 1..2)).await;
+    assert_eq!(settled(&bench.clerk(0, 1)).await.returned, [back(2, vec![Push(1)], false)]);
+    assert_eq!(vault.send(Deposit(1)).await.map(|it| it.1), Ok(1));
 }

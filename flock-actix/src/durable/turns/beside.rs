@@ -51,6 +51,7 @@ impl Turns {
             changes.clears_entries |= !std::mem::replace(&mut books.record.has_map, true);
         }
         for (key, receipt) in &receipts.receipts {
+            self.gate.rely_on_look_up(self.receipts().looked_up());
             self.receipts().on_sealed(key, &receipt.value, self.version.get());
         }
         changes.absorb(receipts);

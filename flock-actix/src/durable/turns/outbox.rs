@@ -52,8 +52,14 @@ impl Turns {
     /// Call this when `hatch` has returned. `start` is then called for each receiver with letters
     /// that has no task.
     pub(crate) fn start_deliveries(&self, start: StartRound) {
-        let Books { record, post, .. } = &mut *self.books.borrow_mut();
-        post.start = Some(start);
+        self.books.borrow_mut().post.start = Some(start);
+        // The letters of an earlier bird of this name must not give this one a row.
+        if self.has_row() {
+            self.serve_all(&mut self.books.borrow_mut());
+        }
+    }
+
+    fn serve_all(&self, Books { record, post, .. }: &mut Books) {
         if let Some(outbox) = &record.outbox {
             outbox.receivers().for_each(|to| post.serve(to));
             self.note_outbox(outbox);
@@ -115,8 +121,7 @@ impl Turns {
         let Some(outbox) = &mut books.record.outbox else { return };
         outbox.remove_through(to, number);
         self.note_outbox(outbox);
-        // The letters of an earlier bird of this name must not give this one a row.
-        books.post.is_untidy = books.has_row || self.version.get() > 0;
+        books.post.is_untidy = true;
     }
 
     /// Replaces a letter by the reminder that returns it, in a turn of its own. Returns whether that
@@ -154,6 +159,9 @@ impl Turns {
 
     pub(super) fn seal_post(&self, books: &mut Books, is_new_version: bool, open: OpenPost) {
         books.post.is_untidy &= !is_new_version;
+        if is_new_version && self.version.get() == 1 {
+            self.serve_all(books);
+        }
         if open.is_empty() {
             return;
         }
