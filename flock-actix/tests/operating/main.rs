@@ -4,6 +4,7 @@
 mod authority;
 #[path = "../common/mod.rs"]
 mod common;
+mod deployment;
 mod fixtures;
 mod settings;
 

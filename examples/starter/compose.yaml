@@ -1,0 +1,46 @@
+# Three nests and PostgreSQL on one machine. README.md shows how to make the secrets in .env.
+
+x-environment: &environment
+  FLOCK_STORE: postgres://starter:${POSTGRES_PASSWORD:?set it in .env}@postgres/starter
+  FLOCK_KEY: ${FLOCK_KEY:?set it in .env}
+  FLOCK_TOKEN: ${FLOCK_TOKEN:?set it in .env}
+
+x-nest: &nest
+  build:
+    context: .
+    additional_contexts: { flock: ../flock }
+  depends_on:
+    postgres: { condition: service_healthy }
+  restart: unless-stopped
+  # 5 s for open requests, 30 s to hand the birds over, and a margin. Docker's default is 10 s.
+  stop_grace_period: 40s
+
+services:
+  nest-1:
+    <<: *nest
+    environment: { <<: *environment, FLOCK_NEST: nest-1 }
+    ports: ["127.0.0.1:8081:8081", "127.0.0.1:9101:9101"]
+  nest-2:
+    <<: *nest
+    environment: { <<: *environment, FLOCK_NEST: nest-2 }
+    ports: ["127.0.0.1:8082:8081", "127.0.0.1:9102:9101"]
+  nest-3:
+    <<: *nest
+    environment: { <<: *environment, FLOCK_NEST: nest-3 }
+    ports: ["127.0.0.1:8083:8081", "127.0.0.1:9103:9101"]
+
+  postgres:
+    image: postgres:15
+    environment:
+      POSTGRES_USER: starter
+      POSTGRES_PASSWORD: ${POSTGRES_PASSWORD:?set it in .env}
+    volumes: ["data:/var/lib/postgresql/data"]
+    restart: unless-stopped
+    healthcheck:
+      # Over TCP, because the server that sets up a new database listens only on its Unix socket.
+      test: [CMD, pg_isready, --host=127.0.0.1, --username=starter]
+      interval: 2s
+      start_period: 1m
+
+volumes:
+  data: {}
