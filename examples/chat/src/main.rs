@@ -1,0 +1,46 @@
+//! Chat rooms with history and presence. Browsers can connect to any nest.
+//!
+//! - `room`: the durable bird.
+//! - `socket`: connects one browser's WebSocket to a room.
+//! - `page`: serves the files in the folder `page`.
+
+mod page;
+mod room;
+mod socket;
+
+use std::env;
+
+use actix_web::{App, HttpServer, web};
+use anyhow::{Context as _, Result, bail};
+use flock_actix::{Flock, Settings};
+
+use crate::room::Room;
+
+#[actix_web::main]
+async fn main() -> Result<()> {
+    tracing_subscriber::fmt().with_max_level(tracing::Level::WARN).init();
+    let args: Vec<_> = env::args().skip(1).collect();
+    let (name, address) = match &args[..] {
+        [] => ("nest-1", "127.0.0.1:8081"),
+        [name, address] => (name.as_str(), address.as_str()),
+        _ => bail!("usage: chat [NEST-NAME HTTP-ADDRESS]"),
+    };
+    let listener = std::net::TcpListener::bind(address)
+        .with_context(|| format!("can't listen on {address}"))?;
+
+    let flock = Flock::builder("chat")
+        .species::<Room>()
+        .name(name)
+        .store("sqlite:chat.db") // nests that share a store find each other through it
+        .settings(Settings::from_env()?) // FLOCK_STORE and the other variables
+        .join()
+        .await?;
+    println!("{name} serves http://{}", listener.local_addr()?);
+
+    let data = web::Data::new(flock.clone());
+    let app = move || App::new().app_data(data.clone()).service(socket::open).service(page::file);
+    // WebSockets don't end by themselves, so don't wait long for them.
+    HttpServer::new(app).listen(listener)?.shutdown_timeout(1).run().await?;
+    flock.leave().await?; // hands the rooms over to the other nests
+    Ok(())
+}

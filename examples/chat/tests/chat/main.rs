@@ -1,0 +1,13 @@
+//! Runs the chat's servers as processes, and uses them through headless Chromium. Screenshots go to
+//! `target/tmp/screenshots`.
+//!
+//! - `conversation`: two people talk while nests are killed and restarted.
+//! - `refusals`: input that the server must refuse.
+//! - `nests`: the server processes. `balancer`: gives a browser one address for changing nests.
+//! - `visitor`: a person with a browser.
+
+mod balancer;
+mod conversation;
+mod nests;
+mod refusals;
+mod visitor;

@@ -1,0 +1,36 @@
+//! Servers of the chat that share one SQLite file.
+
+use std::collections::BTreeMap;
+use std::process::Command;
+
+use flock_browser::Server;
+use harness::TempDir;
+
+pub(crate) struct Nests {
+    servers: BTreeMap<&'static str, Server>,
+    folder: TempDir,
+}
+
+impl Nests {
+    pub(crate) fn of(names: &[&'static str]) -> Self {
+        let mut nests = Self { servers: BTreeMap::new(), folder: TempDir::new().unwrap() };
+        names.iter().for_each(|name| nests.start(name));
+        nests
+    }
+
+    pub(crate) fn start(&mut self, name: &'static str) {
+        let store = format!("sqlite:{}", self.folder.path().join("chat.db").display());
+        let mut command = Command::new(env!("CARGO_BIN_EXE_chat"));
+        command.args([name, "127.0.0.1:0"]).env("FLOCK_STORE", store);
+        self.servers.insert(name, Server::start(command, "serves http://127.0.0.1:"));
+    }
+
+    /// Ends a nest with SIGKILL.
+    pub(crate) fn kill(&mut self, name: &str) {
+        self.servers.remove(name).expect("the nest runs");
+    }
+
+    pub(crate) fn url(&self, name: &str) -> &str {
+        &self.servers[name].url
+    }
+}

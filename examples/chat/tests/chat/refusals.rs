@@ -1,0 +1,77 @@
+//! Input that the page itself never sends, and the limits of a room.
+
+use flock_browser::{fetch, is_installed};
+use serde_json::{Value, json};
+
+use crate::nests::Nests;
+use crate::visitor::Visitor;
+
+#[test]
+fn a_page_of_another_site_gets_no_socket() {
+    let nests = Nests::of(&["nest-1"]);
+    let url = nests.url("nest-1");
+    let status =
+        |origin| fetch(&format!("{url}/socket?room=a&name=b"), &[("origin", origin)], "").0;
+    assert_eq!(status("http://elsewhere.test"), 403);
+    assert_eq!(status(url), 400, "the request is admitted, but isn't a WebSocket handshake");
+}
+
+#[test]
+fn a_room_refuses_bad_input_ignores_repeats_and_keeps_its_last_lines() {
+    if !is_installed("chromedriver") {
+        return;
+    }
+    let nests = Nests::of(&["nest-1"]);
+    let visitor = Visitor::at(nests.url("nest-1"), "chat-refusals");
+    for (query, why) in [
+        ("?room=No/Room&name=Ada", "A room's name has"),
+        (&format!("?room=lobby&name={}", "a".repeat(33)), "A name has"),
+        ("?room=lobby&name=a%0Ab", "A name has"),
+    ] {
+        visitor.open(query);
+        visitor.browser.wait_for("#status", why);
+    }
+
+    visitor.open("?room=lobby&name=__proto__");
+    visitor.sees_people(&["__proto__"]);
+    visitor.open("?room=lobby&name=<i>Ada</i>");
+    visitor.sees_people(&["<i>Ada</i>"]);
+    let line = |id: &str, text: &str| json!({ "id": id, "text": text }).to_string();
+    for (frame, answer) in [
+        ("no JSON".into(), json!(1008)),
+        (line("1", &"a".repeat(20_000)), json!(1008)),
+        (line("1", &"a".repeat(1001)), json!("refused")),
+        (line("1", " "), json!("refused")),
+        (line(&"1".repeat(33), "a"), json!("refused")),
+        (line("1", "once"), json!("stored")),
+        (line("1", "once"), json!("stored")),
+        (line("2", "next"), json!("stored")),
+    ] {
+        assert_eq!(last_answer(&visitor, &[frame.clone()]), answer, "{frame:.50}");
+    }
+    visitor.sees(&[("Bob", "once"), ("Bob", "next")]);
+
+    // The largest lines there are must fit into the room's state.
+    let largest = "🐦".repeat(1000);
+    let frames: Vec<_> = (3..103).map(|id| line(&id.to_string(), &largest)).collect();
+    assert_eq!(last_answer(&visitor, &frames), "stored");
+    visitor.open("?room=lobby&name=Ada");
+    visitor.browser.wait_for("#status", "The room is on");
+    assert_eq!(visitor.all("#lines .text", "[...it.textContent].length"), json!(vec![1000; 100]));
+}
+
+/// Sends frames over a new socket. Returns the type of the last answer, or the close code.
+fn last_answer(visitor: &Visitor, frames: &[String]) -> Value {
+    let script = "
+        const [frames, done] = arguments;
+        const socket = new WebSocket(`ws://${location.host}/socket?room=lobby&name=Bob`);
+        socket.onopen = () => socket.send(frames.shift());
+        socket.onclose = ({ code }) => done(code);
+        socket.onmessage = ({ data }) => {
+            const [type] = Object.keys(JSON.parse(data));
+            if (!['stored', 'refused', 'failed'].includes(type)) return;
+            if (frames.length) socket.send(frames.shift());
+            else done(type);
+        };";
+    visitor.browser.post("execute/async", &json!({ "script": script, "args": [frames] }))
+}
