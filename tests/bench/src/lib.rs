@@ -36,6 +36,7 @@
 //! - `durable`: durable birds, compared with bare SQL and with other birds.
 //! - `durable::faults`: whether durable birds lose an answered call while nests and stores fail.
 //! - `durable::once`: what keys, the outbox and a large map cost.
+//! - `feeds`: feeds and presence, compared with a plain TCP fan-out and with calls.
 //! - `examples`: a million transfers in the bank example, and the latency that the rate limiter
 //!   example adds.
 //! - `watch` (feature `http`): the cost of metric scrapes, bird searches and the live web page.
@@ -47,6 +48,7 @@ mod demand;
 mod deploy;
 mod durable;
 mod examples;
+mod feeds;
 mod figures;
 mod idle;
 mod kill;
@@ -114,6 +116,7 @@ const BENCHES: &[Bench] = &[
     durable::BENCH,
     durable::faults::BENCH,
     durable::once::BENCH,
+    feeds::BENCH,
     examples::BANK,
     examples::LIMITER,
     #[cfg(feature = "http")]
@@ -155,8 +158,14 @@ pub fn main() -> ExitCode {
 /// Runs this program as a bench's child process, such as a nest or an echo server. `word` is the
 /// program's first argument, and selects the kind of child. Returns `None` if `word` is unknown.
 fn play(word: &str) -> Option<anyhow::Result<()>> {
-    let roles =
-        [calls::play, soak::play, demand::nest::play, durable::nest::play, durable::faults::play];
+    let roles = [
+        calls::play,
+        soak::play,
+        demand::nest::play,
+        durable::nest::play,
+        durable::faults::play,
+        feeds::nest::play,
+    ];
     roles.into_iter().find_map(|play| play(word))
 }
 
