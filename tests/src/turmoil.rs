@@ -12,6 +12,7 @@
 //! - `faults`: network faults.
 //! - `post`: a host, and the software that runs on it.
 //! - `birds`: the actors, which log what they handle.
+//! - `followers`: users who follow birds.
 //! - `ledger`: logs requests and calls with their results, and writes the trace.
 //! - `expected_state`: which names must have a bird after all requests.
 //! - `rest`: what must hold once the flock has settled.
@@ -20,6 +21,7 @@
 mod birds;
 mod expected_state;
 mod faults;
+mod followers;
 mod ledger;
 mod panics;
 mod post;
@@ -93,6 +95,16 @@ deeds! {
     kept,
     /// Birds that were absent at the end of a phase, as expected.
     gone,
+    /// Followers that got their first snapshot.
+    follows,
+    /// Events that followers got.
+    events,
+    /// Further snapshots that followers got.
+    snapshots,
+    /// Followers that were told that their feed has ended.
+    feeds_ended,
+    /// Names that were present at the end of a phase, as expected.
+    present,
 }
 
 impl Deeds {

@@ -1,9 +1,9 @@
-//! The birds of the scenarios. They log each call that they handle.
+//! The birds of the scenarios. They log each call that they handle, and publish it.
 
 use std::time::Duration;
 
 use actix::prelude::*;
-use flock_actix::{Bird, BirdRef, Hatching, Hears, Reply, bird};
+use flock_actix::{Bird, BirdRef, Feed, Hatching, Hears, PresenceChange, Publishes, Reply, bird};
 use serde::{Deserialize, Serialize};
 
 use super::ledger;
@@ -51,46 +51,79 @@ pub(super) struct Fall {
     pub(super) call: u64,
 }
 
-/// Tracks one instance of a bird in the log. It is created when the bird has hatched, and dropped
-/// with the actor.
-struct Life {
-    number: u64,
-    count: u64,
+/// Asks for the snapshot with which a follower starts.
+#[derive(Message, Serialize, Deserialize)]
+#[rtype(result = "Position")]
+pub(super) struct Peek;
+
+/// A point in the history of a bird: its instance, and how many events the instance has published.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Position {
+    pub(super) life: u64,
+    pub(super) count: u64,
 }
 
-impl Life {
-    fn begin(hatching: &Hatching) -> Self {
+/// A bird publishes this for each call and cast that it handles.
+#[derive(Serialize, Deserialize)]
+pub(super) struct Handled {
+    pub(super) position: Position,
+    ballast: String,
+}
+
+/// Tracks one instance of a bird in the log. It is created when the bird has hatched, and dropped
+/// with the actor.
+struct Life<B: Publishes> {
+    number: u64,
+    count: u64,
+    feed: Feed<B>,
+}
+
+impl<B: Publishes<Event = Handled>> Life<B> {
+    fn begin(hatching: &Hatching) -> anyhow::Result<Self> {
+        let feed = hatching.feed()?;
         let (name, nest) = (hatching.name().as_str(), hatching.nest().as_str());
         let fence = hatching.fence().now();
         let number = ledger::life_begins(name, nest, hatching.why(), fence);
-        Self { number, count: 0 }
+        Ok(Self { number, count: 0, feed })
+    }
+
+    const fn position(&self) -> Position {
+        Position { life: self.number, count: self.count }
     }
 
     fn handle(&mut self, call: u64) -> Noted {
         self.count += 1;
         let noted = Noted { call, life: self.number, count: self.count };
         ledger::call_handled(noted);
+        // A few events are large, and a few are too large. These must not leave a gap.
+        let bytes = match call % 397 {
+            0 => 1 << 20,
+            1 => 50_000,
+            _ => 0,
+        };
+        ledger::published(self.position());
+        self.feed.publish(&Handled { position: self.position(), ballast: "-".repeat(bytes) });
         noted
     }
 }
 
-impl Drop for Life {
+impl<B: Publishes> Drop for Life<B> {
     fn drop(&mut self) {
         ledger::life_ends(self.number);
     }
 }
 
 /// A bird that hatches immediately.
-pub(super) struct Steady(Life);
+pub(super) struct Steady(Life<Self>);
 
 /// A bird that is slow to hatch. One in four attempts to hatch it fails.
-pub(super) struct Fussy(Life);
+pub(super) struct Fussy(Life<Self>);
 
 impl Bird for Steady {
     type Args = u64;
 
     async fn hatch(_: u64, bird: &Hatching) -> anyhow::Result<Self> {
-        Ok(Self(Life::begin(bird)))
+        Life::begin(bird).map(Self)
     }
 }
 
@@ -103,7 +136,7 @@ impl Bird for Fussy {
             ledger::hatch_fails(bird.name().as_str(), bird.nest().as_str(), bird.why());
             anyhow::bail!("random failure");
         }
-        Ok(Self(Life::begin(bird)))
+        Life::begin(bird).map(Self)
     }
 }
 
@@ -111,6 +144,31 @@ macro_rules! hears_all {
     ($bird:ident as $name:literal) => {
         impl Actor for $bird {
             type Context = Context<Self>;
+            fn started(&mut self, context: &mut Context<Self>) {
+                self.0.feed.report_presence(context.address().recipient());
+                context.run_interval(Duration::from_secs(1), |Self(life), _| {
+                    ledger::bird_sees(life.number, life.feed.present().into_keys().collect());
+                });
+            }
+        }
+
+        impl Publishes for $bird {
+            type Event = Handled;
+            type Presence = ();
+        }
+
+        impl Handler<PresenceChange<()>> for $bird {
+            type Result = ();
+            fn handle(&mut self, change: PresenceChange<()>, _: &mut Context<Self>) {
+                ledger::bird_is_told(self.0.number, &change);
+            }
+        }
+
+        impl Handler<Peek> for $bird {
+            type Result = MessageResult<Peek>;
+            fn handle(&mut self, _: Peek, _: &mut Context<Self>) -> Self::Result {
+                MessageResult(self.0.position())
+            }
         }
 
         impl Handler<Note> for $bird {
@@ -151,7 +209,7 @@ macro_rules! hears_all {
             }
         }
 
-        bird!($bird as $name { Note, Ponder, Brood, Fall });
+        bird!($bird as $name { Note, Ponder, Brood, Fall, Peek });
     };
 }
 

@@ -8,8 +8,10 @@
 //!
 //! - This file: the trace, the instances of birds, and requests (with `expected_state`).
 //! - `calls`: calls and casts.
+//! - `feeds`: followers and presence.
 
 mod calls;
+mod feeds;
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -22,6 +24,10 @@ use super::expected_state::{Requests, Times, Wish};
 use super::{Broken, Deeds};
 use calls::Call;
 pub(super) use calls::{call, call_ended, call_given_up, call_handled, called, open_calls};
+pub(super) use feeds::{
+    bird_is_told, bird_sees, count_present, feed_item, feeds_amiss, follower_begins, follower_ends,
+    followers, followers_gone, published,
+};
 
 /// The maximum number of times that a nest restarts a crashed bird within [`RESTART_WINDOW`].
 const RESTARTS: usize = 5;
@@ -61,6 +67,7 @@ pub(super) struct Ledger {
     /// The fencing token of each bird's latest instance.
     fences: BTreeMap<String, Fence>,
     requests: Requests,
+    feeds: feeds::Feeds,
 }
 
 #[derive(Clone, Debug)]
@@ -88,6 +95,7 @@ impl Ledger {
             retried: BTreeSet::new(),
             fences: BTreeMap::new(),
             requests: Requests::new(),
+            feeds: feeds::Feeds::default(),
         }
     }
 

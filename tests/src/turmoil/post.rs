@@ -269,6 +269,7 @@ impl Users {
                     // Dropping the nest makes its pending calls fail, so their callers get errors.
                     let nest = self.nest.take();
                     drop(nest);
+                    ledger::followers_gone(self.post.name());
                     ledger::note(self.post.name(), "is killed");
                 }
             }

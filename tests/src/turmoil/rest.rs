@@ -41,6 +41,7 @@ impl ScenarioRunner<'_> {
         self.call_everyone(&birds_of(&looks));
         // Check again: the calls above must not have broken any invariant.
         self.until_in_order();
+        ledger::count_present();
     }
 
     fn until_in_order(&mut self) -> Option<BTreeMap<String, Look>> {
@@ -83,7 +84,7 @@ impl ScenarioRunner<'_> {
         let look = |post: &Post| {
             let look = post.looked().ok_or_else(|| format!("{} doesn't report", post.name()))?;
             let waiting = open.iter().filter(|(by, _)| by == post.name()).count() as u64;
-            if look.pending_calls > waiting {
+            if look.pending_calls > waiting && !self.has_followers {
                 let what = format!("{} has {} pending calls", post.name(), look.pending_calls);
                 ledger::broken("I7", format!("{what}, but only {waiting} callers wait"));
             }
@@ -143,7 +144,7 @@ fn birds_of(looks: &BTreeMap<String, Look>) -> Birds {
 
 /// Checks the nests' reports (`looks`), and returns the first violation. All nests must see the
 /// same members and birds. No call or request may be pending. Each bird must run exactly once, on
-/// the nest that owns it.
+/// the nest that owns it, and its followers must be up to date.
 fn amiss(looks: &BTreeMap<String, Look>) -> Option<(&'static str, String)> {
     let Some((first, seen)) = looks.iter().next() else {
         return Some(("L1", "there is no nest".into()));
@@ -168,7 +169,12 @@ fn amiss(looks: &BTreeMap<String, Look>) -> Option<(&'static str, String)> {
     if let Some(request) = ledger::open_request() {
         return Some(("I7", request));
     }
-    misplaced(&seen.birds)
+    // A nest with followers waits for events from each other nest with one call.
+    if let Some((nest, look)) = looks.iter().find(|it| it.1.pending_calls >= looks.len() as u64) {
+        return Some(("I7", format!("{nest} has {} pending calls", look.pending_calls)));
+    }
+    let is_grounded = |bird: &str| seen.birds.get(bird).is_some_and(|it| it.1.is_some());
+    misplaced(&seen.birds).or_else(|| ledger::feeds_amiss(is_grounded))
 }
 
 fn misplaced(birds: &Birds) -> Option<(&'static str, String)> {

@@ -70,6 +70,7 @@ fn run_with(seed: u64, setup: Setup) -> ScenarioResult {
         .udp_capacity(1_000_000);
     let sim = builder.build();
     let mut scenario_runner = ScenarioRunner::new(sim, rng, &setup);
+    scenario_runner.has_followers = !seed.is_multiple_of(3);
     scenario_runner.run_phases();
     let millis = ledger::now();
     // Drop the hosts before closing the log, because their destructors write to it.
@@ -80,7 +81,7 @@ fn run_with(seed: u64, setup: Setup) -> ScenarioResult {
 
 pub(super) struct ScenarioRunner<'a> {
     pub(super) sim: Sim<'a>,
-    rng: Rng,
+    pub(super) rng: Rng,
     pub(super) posts: Vec<Post>,
     /// Whether each host is down.
     pub(super) dark: Vec<bool>,
@@ -95,6 +96,9 @@ pub(super) struct ScenarioRunner<'a> {
     moved: u64,
     /// Whether this phase has only mild faults. Mild faults never make a bird run on two nests.
     gentle: bool,
+    /// Whether users follow birds. Feeds make calls of their own, so only the other scenarios can
+    /// check the exact number of pending calls.
+    pub(super) has_followers: bool,
 }
 
 impl<'a> ScenarioRunner<'a> {
@@ -123,6 +127,7 @@ impl<'a> ScenarioRunner<'a> {
             amiss: 0,
             moved: 0,
             gentle: true,
+            has_followers: false,
         }
     }
 
@@ -174,6 +179,9 @@ impl<'a> ScenarioRunner<'a> {
         let deeds = 20 + self.rng.below(80);
         for _ in 0..deeds {
             self.deed();
+            if self.has_followers {
+                self.follower_deed();
+            }
             let pause = match self.rng.below(10) {
                 0 => 2_500,
                 1..=3 => 300,
@@ -214,12 +222,12 @@ impl<'a> ScenarioRunner<'a> {
         posts.filter(|(_, post)| post.stage() == Stage::Up).map(|(host, _)| host).collect()
     }
 
-    fn some_up(&mut self) -> Option<usize> {
+    pub(super) fn some_up(&mut self) -> Option<usize> {
         let up = self.up();
         self.rng.pick(&up).copied()
     }
 
-    fn some_bird(&mut self) -> String {
+    pub(super) fn some_bird(&mut self) -> String {
         let number = self.rng.below(NAMES);
         let species = if number.is_multiple_of(5) { "fussy" } else { "steady" };
         format!("{species}-{number}")
@@ -446,6 +454,7 @@ impl<'a> ScenarioRunner<'a> {
             self.posts[user].crashed();
             self.dark[user] = true;
             ledger::users_gone(&name);
+            ledger::followers_gone(&name);
         }
     }
 }
