@@ -13,7 +13,7 @@ use crate::calls::bird_ref::BirdRef;
 use crate::calls::following::{Follow, Following};
 use crate::calls::request::why_not_started;
 use crate::delivery::feeds::follower::{Reader, Request};
-use crate::delivery::feeds::wire::{Presence, encode_value};
+use crate::delivery::feeds::wire::{Presence, check_presence_size, encode_value};
 use crate::error::{CallError, FollowError};
 
 impl<B: Publishes> BirdRef<B> {
@@ -92,8 +92,8 @@ impl<B: Publishes + Hears<M>, M: Wire> FollowRequest<B, M> {
         let plane = self.bird.to.home().ok_or(CallError::Unbound)?;
         let presence = self.presence.map(|(name, value)| {
             let value = encode_value(B::SPECIES, &value).map_err(|error| error.to_string())?;
-            let presence = Presence { name, value, since: plane.now().as_micros() };
-            presence.check().map(|()| Box::new(presence))
+            check_presence_size(&name, &value)?;
+            Ok(Box::new(Presence { name, value, since: plane.now().as_micros() }))
         });
         let request = Request {
             bird: self.bird.name().clone(),

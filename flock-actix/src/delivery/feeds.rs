@@ -7,6 +7,7 @@
 //! - `roster`: who is present in a feed.
 //! - `joining`: handles the call with which a follower begins.
 //! - `outlet`: what waits to be pulled by another nest.
+//! - `doubts`: makes followed durable birds check their rows after a partition.
 //!
 //! On the follower's nest:
 //!
@@ -22,10 +23,11 @@
 //! - `record`: an encoded event or change of presence.
 //! - `backlog`: the limits for queues of records.
 //!
-//! Locks are taken in this order: a source, the table of outlets, an outlet. Any of the others may
-//! be taken under a source's lock, but none under another.
+//! Locks are taken in this order: a source, the table of outlets, an outlet. The locks of
+//! the follower's nest may be taken under a source's, but never the other way round.
 
 mod backlog;
+mod doubts;
 mod follow_calls;
 pub(crate) mod follower;
 mod joining;
@@ -45,6 +47,7 @@ use std::time::Duration;
 use flock_proto::{NestId, Time, View};
 
 use crate::delivery::DataPlane;
+use crate::delivery::feeds::doubts::Doubts;
 use crate::delivery::feeds::follow_calls::FollowCalls;
 use crate::delivery::feeds::line::Lines;
 use crate::delivery::feeds::outlet::Outlets;
@@ -60,6 +63,7 @@ const INTRODUCED_WITHIN: Duration = Duration::from_secs(2);
 pub(crate) struct Feeds {
     pub(crate) sources: Sources,
     outlets: Outlets,
+    doubts: Doubts,
     lines: Lines,
     calls: FollowCalls,
     tickets: Tickets,
@@ -98,6 +102,7 @@ impl DataPlane {
         self.feeds.lines.sweep(self, &view, now);
         self.feeds.outlets.sweep(self, &view, now);
         self.feeds.sources.sweep(now);
+        self.feeds.doubts.sweep(self, now);
     }
 
     /// Ends all followers on this nest, because it shuts down.

@@ -87,13 +87,27 @@ async fn both_sides_of_a_partition_get_the_merged_state_after_the_heal() {
 }
 
 #[tokio::test]
-async fn a_follower_is_reached_through_a_third_nest() {
+async fn followers_of_a_durable_bird_that_gets_no_call_see_what_its_rival_has_written() {
+    let flock = flock(2).await;
+    let ledger = bird_on::<Ledger>(&flock, 0);
+    let mut followers = follow_all(&ledger[..1]).await;
+    flock.partition(&[0], &[1]);
+    eventually(async || flock.nest(1).nests().await.len() == 1).await;
+    assert_eq!(ledger[1].send(Add(2, 0)).await, Ok(2));
+    all_read(&mut followers, &["start 2"]).await;
+}
+
+#[tokio::test]
+async fn a_batch_that_is_lost_with_its_link_comes_again_through_a_third_nest() {
     let flock = flock(3).await;
     let board = bird_on::<Board>(&flock, 0);
     let mut followers = follow_all(&board[1..2]).await;
+    // Lets the next pull reach the bird's nest first, so that its answer is what gets lost.
+    eventually(async || metric(flock.nest(1), "flock_pending_calls").await == 1).await;
+    board[1].send(Count).await.unwrap();
     flock.partition(&[0], &[1]);
     board[0].send(Add(500, 0)).await.unwrap();
-    catch_up(&mut followers[0], Some(0), 500).await;
+    assert_eq!(catch_up(&mut followers[0], Some(0), 500).await, 0);
 }
 
 async fn followers_of_a_stopped_bird_are_told<B>(flock: &TestFlock, by_itself: bool)

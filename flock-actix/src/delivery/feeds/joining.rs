@@ -84,9 +84,7 @@ impl DataPlane {
         }
         let source = self.feeds.sources.find(&follow.bird).ok_or(Refusal::NoFeed)?;
         if let Some(presence) = &follow.presence {
-            let decodes = || (source.terms.check_value)(self, &presence.value);
-            let checked = presence.check().and_then(|()| decodes().map_err(|it| it.to_string()));
-            checked.map_err(Refusal::BadPresence)?;
+            source.check_presence(&presence.name, &presence.value).map_err(Refusal::BadPresence)?;
         }
         Ok(source)
     }
@@ -100,9 +98,7 @@ impl DataPlane {
         let within = outer.deadline.since(self.now());
         let mut info = CallInfo::new(self.me(), outer.species, MessageId(follow.message));
         let snapshot = self.pending.add_encoded(&mut info, within)?;
-        let fingerprint = self.view.load().fingerprint();
-        let head = self.head(&info, follow.bird.as_str(), self.me(), fingerprint, within);
-        match self.envelope(None, &head, &follow.body)? {
+        match self.own_envelope(follow.bird.as_str(), &info, &follow.body, within)? {
             Envelope::Encoded(call) => Some((call, snapshot)),
             Envelope::Typed(_) => None,
         }

@@ -101,17 +101,17 @@ impl Roster {
     }
 
     /// Shows those who were present in an earlier feed of the bird, until they have had time to
-    /// return. Skips the values that aren't `valid`. Returns the change, unless it is empty.
+    /// return. Skips the entries that aren't `valid`. Returns the change, unless it is empty.
     pub(super) fn inherit(
         &mut self,
         list: &Record,
-        valid: impl Fn(&[u8]) -> bool,
+        valid: impl Fn(&str, &[u8]) -> bool,
         now: Time,
     ) -> Option<Change> {
         let mut change = Change::default();
         for (name, value) in list.joined() {
             let is_known = self.shown.contains_key(&**name) || self.unsettled.contains_key(&**name);
-            if !is_known && self.shown_weight < MAX_WEIGHT && valid(value) {
+            if !is_known && self.shown_weight < MAX_WEIGHT && valid(name, value) {
                 let name = Arc::from(&**name);
                 self.show(&name, Some(value.clone()), &mut change);
                 self.unsettled.insert(name, Hold::WhileOthersReturn);
@@ -205,7 +205,7 @@ mod tests {
     fn inherited_names_keep_their_values_and_wait_while_others_return() {
         let (mut roster, names) = (Roster::default(), ["ada", "bob", "cy"]);
         let list = Record::list(names.map(|name| (name.to_owned(), Bytes::from("new"))).into());
-        assert_eq!(roster.inherit(&list, |_| true, at(0)).map(|it| it.joined.len()), Some(3));
+        assert_eq!(roster.inherit(&list, |_, _| true, at(0)).map(|it| it.joined.len()), Some(3));
         roster.join(connection("ada", 1), "old".into(), true, at(1500));
         assert_eq!(settled(&mut roster, 3000), "");
         roster.join(connection("ada", 2), "new".into(), true, at(3000));

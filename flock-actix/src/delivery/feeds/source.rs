@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use flock_proto::{BirdName, NestId, Time};
+use flock_proto::{BirdName, NestId, SpeciesId, Time};
 use tokio::sync::oneshot;
 
 use crate::delivery::DataPlane;
@@ -16,7 +16,9 @@ use crate::delivery::feeds::mirror::Mirror;
 use crate::delivery::feeds::outlet::Outlet;
 use crate::delivery::feeds::record::{Change, Content, Record};
 use crate::delivery::feeds::roster::{Connection, Parting, Roster};
-use crate::delivery::feeds::wire::{FeedId, Inherited, Item, Presence, Refusal, Session};
+use crate::delivery::feeds::wire::{
+    FeedId, Inherited, Item, Presence, Refusal, Session, check_presence_size,
+};
 use crate::error::CallError;
 use crate::runtime::lock;
 
@@ -43,7 +45,7 @@ pub(crate) struct Source {
     entry: Arc<Entry>,
     has_handle: AtomicBool,
     id: FeedId,
-    pub(super) terms: Terms,
+    terms: Terms,
     opened: Time,
     state: Mutex<State>,
 }
@@ -159,6 +161,12 @@ impl Source {
         lock(&self.state).roster.list()
     }
 
+    /// Returns why nobody can be present with this name and value.
+    pub(super) fn check_presence(&self, name: &str, value: &[u8]) -> Result<(), String> {
+        check_presence_size(name, value)?;
+        (self.terms.check_value)(self.plane(), value).map_err(|error| error.to_string())
+    }
+
     pub(crate) fn listen(&self, listener: Listener) {
         lock(&self.state).listener = Some(listener);
     }
@@ -239,7 +247,7 @@ impl Source {
         let (plane, now) = (self.plane(), self.plane().now());
         self.close_taps(state, Parting::Returns, |tap| tap.outlet().is_some_and(Outlet::is_closed));
         if let Some((_, list)) = inherited.filter(|(feed, _)| *feed != self.id) {
-            let is_valid = |value: &[u8]| (self.terms.check_value)(plane, value).is_ok();
+            let is_valid = |name: &str, value: &[u8]| self.check_presence(name, value).is_ok();
             if let Some(change) = state.roster.inherit(&list, is_valid, now) {
                 if now.since(self.opened) > SUCCEEDS_WITHIN {
                     state.listener.iter().for_each(|tell| tell(&change));
@@ -385,6 +393,15 @@ impl Sources {
         if let Some(source) = self.of_tap(tap) {
             source.close_taps(&mut lock(&source.state), parting, |it| it.id == tap);
         }
+    }
+
+    pub(super) fn followed_durable_birds(&self) -> Vec<(BirdName, SpeciesId)> {
+        let followed: Vec<_> = lock(&self.by_tap).values().cloned().collect();
+        let durable = followed.iter().filter_map(|source| {
+            let species = source.entry.species().filter(|it| it.rules.durable)?;
+            Some((source.name().clone(), SpeciesId::of(species.name)))
+        });
+        durable.collect::<BTreeMap<_, _>>().into_iter().collect()
     }
 
     fn of_tap(&self, tap: u64) -> Option<Arc<Source>> {

@@ -56,17 +56,15 @@ pub(crate) struct Presence {
     pub(crate) since: u64,
 }
 
-impl Presence {
-    pub(crate) fn check(&self) -> Result<(), String> {
-        match (self.name.len(), self.value.len()) {
-            (name, _) if !(1..=MAX_PRESENCE_NAME).contains(&name) => {
-                Err(format!("its name has {name} bytes, but needs 1 to {MAX_PRESENCE_NAME}"))
-            }
-            (_, value) if value > MAX_PRESENCE_VALUE => {
-                Err(format!("its value has {value} bytes, more than {MAX_PRESENCE_VALUE}"))
-            }
-            _ => Ok(()),
+pub(crate) fn check_presence_size(name: &str, value: &[u8]) -> Result<(), String> {
+    match (name.len(), value.len()) {
+        (name, _) if !(1..=MAX_PRESENCE_NAME).contains(&name) => {
+            Err(format!("its name has {name} bytes, but needs 1 to {MAX_PRESENCE_NAME}"))
         }
+        (_, value) if value > MAX_PRESENCE_VALUE => {
+            Err(format!("its value has {value} bytes, more than {MAX_PRESENCE_VALUE}"))
+        }
+        _ => Ok(()),
     }
 }
 
@@ -139,4 +137,54 @@ pub(crate) fn encode_value<T: Serialize + DeserializeOwned>(
     value: &T,
 ) -> Result<Bytes, CallError> {
     Ok(Bytes::copy_from_slice(&codec::encode_for(species, Format::Extended, value)?.0))
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::delivery::feeds::record::{Change, Content};
+    use crate::delivery::feeds::wire::*;
+
+    /// The message as JSON, which shows the names and the nesting of its MessagePack.
+    fn shown<T: Serialize + DeserializeOwned>(message: &T) -> String {
+        let bytes = encode(message).unwrap();
+        assert!((0..bytes.len()).all(|cut| codec::decode::<T>(&bytes[..cut]).is_err()));
+        serde_json::to_string(&codec::decode::<T>(&bytes).unwrap()).unwrap()
+    }
+
+    #[test]
+    fn the_messages_keep_their_form() {
+        let (session, feed, one) = (Session(NestId(7), 8), (NestId(7), 9), Bytes::from("\x01"));
+        let list = Record::list([("ada".into(), one.clone())].into());
+        let follow = FollowCall {
+            bird: BirdName::new("room").unwrap(),
+            message: 2,
+            body: one.clone(),
+            ticket: 4,
+            replaces: Some(3),
+            presence: Some(Presence { name: "ada".into(), value: one.clone(), since: 5 }),
+            inherited: Some((feed, list.clone())),
+        };
+        let accepted = Accepted { session: Some(session), made: Hlc(6), snapshot: one.clone() };
+        let left = Change { left: ["ada".into()].into(), ..Change::default() };
+        let records = [Content::Event(one), Content::Presence(left)];
+        let [event, change] = records.map(|it| Item::Record(Record::new(it)));
+        let items = vec![Item::Opened(feed, list), Item::Joined(4), event, change, Item::Closed];
+        let messages = [
+            shown(&follow),
+            shown(&FollowAnswer::Ok(accepted)),
+            shown(&FollowAnswer::Err(Refusal::TooManyFollowers(3))),
+            shown(&Pull(session, 0)),
+            shown::<Batch>(&vec![(1, items), (2, vec![Item::Stopped])]),
+            shown(&Unfollow(session, vec![(1, 4)])),
+        ];
+        let expected = [
+            r#"{"bird":"room","message":2,"body":[1],"ticket":4,"replaces":3,"presence":{"name":"ada","value":[1],"since":5},"inherited":[[7,9],{"p":{"joined":{"ada":[1]},"left":[]}}]}"#,
+            r#"{"Ok":{"session":[7,8],"made":6,"snapshot":[1]}}"#,
+            r#"{"Err":{"too_many_followers":3}}"#,
+            "[[7,8],0]",
+            r#"[[1,[{"opened":[[7,9],{"p":{"joined":{"ada":[1]},"left":[]}}]},{"joined":4},{"r":{"e":[1]}},{"r":{"p":{"joined":{},"left":["ada"]}}},"closed"]],[2,["stopped"]]]"#,
+            "[[7,8],[[1,4]]]",
+        ];
+        assert_eq!(messages, expected);
+    }
 }

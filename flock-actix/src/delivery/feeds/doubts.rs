@@ -1,0 +1,70 @@
+//! Makes followed durable birds check their rows when another instance may have written them.
+//!
+//! A durable bird checks before its next message. A followed one may get none, and its followers would
+//! keep an old state. If the check fails, the bird hatches again, which gives them a new snapshot.
+
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use flock_proto::{BirdName, MessageId, SpeciesId, Time};
+
+use crate::delivery::DataPlane;
+use crate::delivery::envelope::CallInfo;
+use crate::delivery::feeds::wire;
+use crate::durable::trust::Epoch;
+use crate::error::CallError;
+use crate::runtime::lock;
+
+/// The pause between two rounds of checks while this nest is in doubt, or the store fails.
+const PAUSE: Duration = Duration::from_secs(2);
+
+const CHECKS_AT_ONCE: usize = 256;
+
+#[derive(Default)]
+pub(super) struct Doubts(Mutex<State>);
+
+#[derive(Default)]
+struct State {
+    /// The epoch of trust in which all followed birds have seen their rows.
+    checked: Option<Epoch>,
+    next_round: Time,
+}
+
+impl Doubts {
+    pub(super) fn sweep(&self, plane: &Arc<DataPlane>, now: Time) {
+        let Some(storage) = plane.storage.get() else { return };
+        let (epoch, mut state) = (storage.trust.epoch(now), lock(&self.0));
+        if (epoch.is_some() && epoch == state.checked) || now < state.next_round {
+            return;
+        }
+        let birds = plane.feeds.sources.followed_durable_birds();
+        if birds.is_empty() {
+            // A follower's own call makes the bird check.
+            state.checked = epoch;
+            return;
+        }
+        state.next_round = Time::NEVER;
+        drop(state);
+        let plane = plane.clone();
+        plane.clone().spawn(async move {
+            let is_done = call_all(&plane, &birds).await;
+            let (checked, next_round) = (epoch.filter(|_| is_done), plane.now() + PAUSE);
+            *lock(&plane.feeds.doubts.0) = State { checked, next_round };
+        });
+    }
+}
+
+/// Sends each bird a `Chirp` that can't start it. Returns whether all that still exist have answered.
+async fn call_all(plane: &Arc<DataPlane>, birds: &[(BirdName, SpeciesId)]) -> bool {
+    let (body, mut is_done) = (wire::encode(&()).unwrap_or_default(), true);
+    for birds in birds.chunks(CHECKS_AT_ONCE) {
+        let calls = birds.iter().map(|(name, species)| {
+            let info = CallInfo::new(plane.me(), *species, MessageId::of("flock.chirp"));
+            plane.call_encoded::<()>(name.as_str(), info, &body, plane.settings.call_deadline)
+        });
+        for call in calls.collect::<Vec<_>>() {
+            is_done &= matches!(call.await, Ok(()) | Err(CallError::NoSuchBird));
+        }
+    }
+    is_done
+}
