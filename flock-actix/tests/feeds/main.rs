@@ -5,13 +5,16 @@
 //! - `recovery`: crashes, moves, kills, partitions and stops.
 //! - `limits`: slow followers, and refusals.
 //! - `presence`: who is there. `actors`: followers that are actors or birds. `topics`: `Topic`.
+//! - `browsers`: followers behind actix-web. `other_builds`: callers that disagree with the bird.
 
 mod actors;
 mod bench;
 mod birds;
+mod browsers;
 mod commits;
 mod limits;
 mod order;
+mod other_builds;
 mod presence;
 mod recovery;
 mod topics;

@@ -2,8 +2,8 @@
 
 use std::time::{Duration, Instant};
 
-use flock_actix::Flock;
 use flock_actix::testing::TestFlock;
+use flock_actix::{Flock, Topic, TopicEvent};
 use flock_browser::Browser;
 use serde_json::json;
 
@@ -73,6 +73,34 @@ async fn the_page_shows_sleeping_birds_and_birds_without_an_eligible_nest() {
     let metrics = nest.metrics().await;
     assert!(metrics.contains("flock_idle_ends_total 1\n"), "{metrics}");
     assert!(metrics.contains(r#"state="asleep"} 1"#), "{metrics}");
+}
+
+#[derive(serde::Serialize, serde::Deserialize)]
+struct News;
+
+impl TopicEvent for News {
+    const PREFIX: &str = "news/";
+}
+
+#[tokio::test]
+async fn the_page_shows_the_followers_on_each_nest_and_of_each_bird() {
+    if !is_installed("chromedriver") {
+        return;
+    }
+    let flock = TestFlock::with(2, |nest| watched(nest).species::<Topic<News>>()).await;
+    let (browser, mut followers) = (start_browser("followers"), Vec::new());
+    for nest in [[0; 321].as_slice(), &[1; 456]].concat() {
+        followers.push(flock.nest(nest).topic::<News>("sport").unwrap().subscribe().await.unwrap());
+    }
+    browser.emulate(DESKTOP, "light");
+    visit(&browser, flock.nest(0));
+    browser.wait_for("#totals", "777");
+    browser.wait_for("#nests", "Followers");
+    browser.wait_for("#nests", "456");
+    browser.screenshot("followers");
+    browser.evaluate("location.hash = 'bird?name=news/sport'");
+    browser.wait_for("#bird-view", "Followers");
+    browser.wait_for("#bird-view", "777");
 }
 
 #[tokio::test]

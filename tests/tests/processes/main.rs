@@ -9,6 +9,7 @@ mod fence;
 mod frozen;
 mod killed;
 mod many;
+mod mixed_feeds;
 mod mixed_flock;
 mod moving;
 mod networks;
