@@ -12,6 +12,7 @@ pages! {
     CrateReadme "../README.md"
     Durable "../../docs/durable.md"
     ExactlyOnce "../../docs/exactly-once.md"
+    #[cfg(feature = "http")] Feeds "../../docs/feeds.md"
     OnDemand "../../docs/on-demand.md"
     Placement "../../docs/placement.md"
     Reminders "../../docs/reminders.md"

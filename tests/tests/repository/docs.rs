@@ -186,6 +186,8 @@ fn every_error_has_its_row() {
         "TlsError",
         "PlanError",
         "CheckpointError",
+        "FollowError",
+        "PublishError",
         "OutboxError",
         "NameError",
     ] {
