@@ -94,7 +94,8 @@ pub struct Counters {
     /// The callers get [`CallError::Overloaded`](crate::CallError::Overloaded) or
     /// [`CallError::OutcomeUnknown`](crate::CallError::OutcomeUnknown) instead.
     pub lost_answers: u64,
-    /// Calls made on this nest that are still waiting for an answer.
+    /// Calls made on this nest that are still waiting for an answer. While this nest
+    /// [follows](crate::BirdRef::follow) birds of another nest, one call waits for their events.
     pub pending_calls: u64,
     /// Birds that hatched on this nest. Restarts after a crash don't count.
     pub hatches: u64,

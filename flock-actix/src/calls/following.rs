@@ -14,7 +14,7 @@ use serde::{Serialize, Serializer};
 
 use crate::bird::PresenceChange;
 use crate::delivery::DataPlane;
-use crate::delivery::feeds::follower::{Read, Reader, Start};
+use crate::delivery::feeds::follower::{Read, Reader};
 use crate::delivery::feeds::record::Content;
 use crate::error::{CallError, FollowError};
 
@@ -88,24 +88,26 @@ where
         poll_fn(|cx| Pin::new(&mut *self).poll_next(cx)).await
     }
 
-    fn decode(plane: &Arc<DataPlane>, read: Read) -> Result<Follow<S, E, V>, CallError> {
+    fn decode(plane: &Arc<DataPlane>, read: Read<E>) -> Result<Follow<S, E, V>, CallError> {
         Ok(match read {
+            Read::Event(event) => Follow::Event(event),
             Read::Record(record) => match record.content() {
                 Content::Event(event) => Follow::Event(record.decoded(|| plane.decode(event))?),
                 Content::Presence(change) => {
                     Follow::Presence(record.decoded(|| PresenceChange::decode(plane, change))?)
                 }
             },
-            Read::Start(Start { snapshot, present }) => Follow::Start {
-                snapshot: plane.decode(&snapshot)?,
-                present: present.decoded(|| {
-                    present
+            Read::Start(start) => Follow::Start {
+                snapshot: plane.decode(&start.snapshot)?,
+                present: start.present.decoded(|| {
+                    start
+                        .present
                         .joined()
                         .map(|(name, it)| Ok((name.clone(), plane.decode(it)?)))
                         .collect()
                 })?,
             },
-            Read::End(error) => Follow::End(error),
+            Read::End(error) => Follow::End(*error),
         })
     }
 }
@@ -123,7 +125,10 @@ where
             return Poll::Ready(Some(*first));
         }
         let Some(reader) = &mut self.reader else { return Poll::Ready(None) };
-        let read = ready!(reader.poll(cx.waker()));
+        let read = match ready!(reader.poll(cx.waker())) {
+            Read::Event(event) => return Poll::Ready(Some(Follow::Event(event))),
+            read => read,
+        };
         let item = Self::decode(reader.plane(), read).unwrap_or_else(|it| Follow::End(it.into()));
         if matches!(item, Follow::End(_)) {
             self.reader = None;

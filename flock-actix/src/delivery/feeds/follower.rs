@@ -134,10 +134,12 @@ pub(crate) struct Reader {
     is_over: bool,
 }
 
-pub(crate) enum Read {
-    Start(Start),
+pub(crate) enum Read<E> {
+    /// An event that another follower has decoded. This is the usual case, so the others are boxed.
+    Event(Arc<E>),
     Record(Record),
-    End(FollowError),
+    Start(Box<Start>),
+    End(Box<FollowError>),
 }
 
 impl Reader {
@@ -159,10 +161,13 @@ impl Reader {
         &self.follower.request.bird
     }
 
-    pub(crate) fn poll(&mut self, waker: &Waker) -> Poll<Read> {
+    #[inline]
+    pub(crate) fn poll<E: Send + Sync + 'static>(&mut self, waker: &Waker) -> Poll<Read<E>> {
+        let take =
+            |it: &Record| it.decoded_event().map_or_else(|| Read::Record(it.clone()), Read::Event);
         if let Some(seat) = self.seat.as_mut().filter(|_| !self.is_over) {
-            let over = match ready!(seat.poll(waker)) {
-                Ok(record) => return Poll::Ready(Read::Record(record)),
+            let over = match ready!(seat.poll(waker, take)) {
+                Ok(read) => return Poll::Ready(read),
                 Err(over) => over,
             };
             self.is_over = true;
@@ -177,10 +182,10 @@ impl Reader {
             drop(state);
             let (seat, start) = *start;
             (self.seat, self.is_over) = (Some(seat), false);
-            return Poll::Ready(Read::Start(start));
+            return Poll::Ready(Read::Start(Box::new(start)));
         }
         if let Some(error) = &state.end {
-            return Poll::Ready(Read::End(FollowError::clone(error)));
+            return Poll::Ready(Read::End(error.clone()));
         }
         state.waker = Some(waker.clone());
         Poll::Pending

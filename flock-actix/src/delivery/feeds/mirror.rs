@@ -60,6 +60,7 @@ impl Ring {
     }
 
     /// The number of followers at this position. `None` if its record is gone.
+    #[inline]
     fn readers(&mut self, position: u64) -> Option<&mut u32> {
         let at = usize::try_from(position.checked_sub(self.first)?).ok()?;
         Some(self.records.get_mut(at).map_or(&mut self.at_end, |(_, readers)| readers))
@@ -218,21 +219,27 @@ impl Seat {
         lock(&self.mirror.state).is_stopped
     }
 
-    pub(super) fn poll(&mut self, waker: &Waker) -> Poll<Result<Record, Over>> {
+    /// Returns what `take` makes of the next record. `take` runs under the mirror's lock.
+    #[inline]
+    pub(super) fn poll<T>(
+        &mut self,
+        waker: &Waker,
+        take: impl FnOnce(&Record) -> T,
+    ) -> Poll<Result<T, Over>> {
         let state = &mut *lock(&self.mirror.state);
         let ring = &mut state.ring;
         let Some(at) = self.position.checked_sub(ring.first) else {
             return Poll::Ready(Err(Over::Lagged));
         };
         if let Some((record, readers)) = ring.records.get_mut(at as usize) {
-            let record = record.clone();
+            let taken = take(record);
             *readers -= 1;
             self.position += 1;
             ring.readers(self.position).into_iter().for_each(|readers| *readers += 1);
             if at == 0 {
                 ring.trim();
             }
-            return Poll::Ready(Ok(record));
+            return Poll::Ready(Ok(taken));
         }
         if state.is_closed {
             return Poll::Ready(Err(Over::Closed));

@@ -76,6 +76,13 @@ impl Record {
         self.0.weight
     }
 
+    /// Returns the event if a follower has decoded it as a `T`.
+    #[inline]
+    pub(super) fn decoded_event<T: Send + Sync + 'static>(&self) -> Option<Arc<T>> {
+        let Content::Event(_) = self.0.content else { return None };
+        self.0.decoded.get()?.clone()?.downcast().ok()
+    }
+
     /// Returns the decoded value. Only the first caller runs `decode`, unless that fails.
     pub(crate) fn decoded<T: Send + Sync + 'static>(
         &self,
