@@ -4,7 +4,7 @@
 //! - `routes`: the paths, and the handlers that only read.
 //! - `access`: who may read and who may act.
 //! - `hosts`: under which names the page may be opened.
-//! - `actions`: stop, revive, drain and rebalance.
+//! - `actions`: the requests that change the flock.
 //! - `event_stream`: events as server-sent events.
 //! - `server`: the nest's own HTTP server.
 //! - `page/`: the files of the live page.

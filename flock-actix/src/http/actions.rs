@@ -11,7 +11,8 @@ use crate::error::RequestError;
 use crate::http::{Context, access, error};
 use crate::inspector::{Absent, Inspector, Query};
 
-pub(super) const NAMES: [&str; 5] = ["stop", "revive", "drain", "undrain", "rebalance"];
+pub(super) const NAMES: [&str; 7] =
+    ["stop", "revive", "delete", "drain", "undrain", "forget", "rebalance"];
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -71,6 +72,8 @@ async fn act(inspector: &Inspector, action: &str, name: &str) -> Outcome {
     let done = match action {
         "stop" => stop(inspector, name).await,
         "revive" => inspector.flock.revive(name).await.map(|()| DONE),
+        "delete" => inspector.flock.delete(name).await.map(|()| DONE),
+        "forget" => inspector.flock.forget(name).await.map(|()| DONE),
         "rebalance" => inspector.flock.rebalance().await.map(|_| DONE),
         "drain" => return weigh(inspector, name, Query::Drain).await,
         "undrain" => return weigh(inspector, name, Query::Undrain).await,
@@ -81,11 +84,13 @@ async fn act(inspector: &Inspector, action: &str, name: &str) -> Outcome {
     done.map_err(|error| {
         let status = match error {
             RequestError::BadName(_) => StatusCode::BAD_REQUEST,
-            RequestError::NoSuchBird => StatusCode::NOT_FOUND,
-            RequestError::TimedOut => StatusCode::GATEWAY_TIMEOUT,
+            RequestError::NoSuchBird | RequestError::NoSuchNest => StatusCode::NOT_FOUND,
+            // After both, the action may have taken effect.
+            RequestError::TimedOut | RequestError::Store(_) => StatusCode::GATEWAY_TIMEOUT,
             _ => StatusCode::CONFLICT,
         };
-        (status, error.to_string())
+        let cause = std::error::Error::source(&error).map(|cause| format!(": {cause}"));
+        (status, format!("{error}{}", cause.unwrap_or_default()))
     })
 }
 

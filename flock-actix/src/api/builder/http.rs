@@ -31,7 +31,7 @@ impl Builder {
     }
 
     /// Protects the live page and its API with a token of at least 16 characters. Whoever has the
-    /// token can also stop and revive birds, and drain nests.
+    /// token can also stop, revive and delete birds, and drain and forget nests.
     pub fn http_token(mut self, token: impl AsRef<str>) -> Self {
         self.chosen.token = Some(token.as_ref().trim_start_matches('\u{feff}').trim().to_owned());
         self
