@@ -2,7 +2,7 @@
 #
 #     docker build --build-context flock=../flock --tag starter:0.1.0 .
 #
-# If Cargo.toml names Flock by a git URL, remove the mount of `flock`.
+# If Cargo.toml names Flock by a git URL, remove the mounts of `flock`, and install flockctl from that URL.
 
 FROM rust:1.95-bookworm AS build
 WORKDIR /src/service
@@ -11,13 +11,16 @@ RUN --mount=type=bind,from=flock,target=/src/flock \
     --mount=type=cache,target=/usr/local/cargo/registry \
     --mount=type=cache,target=/src/service/target \
     cargo build --release && install -D target/release/starter /out/starter
+RUN --mount=type=bind,from=flock,target=/src/flock \
+    --mount=type=cache,target=/usr/local/cargo/registry \
+    cargo install --locked --features ctl --path /src/flock/flock-actix --target-dir /tmp/ctl --root /ctl
 
 FROM debian:bookworm-slim
 # The authorities are for `sslrootcert=system`, and curl is for the health check.
 RUN apt-get update \
     && apt-get install --yes --no-install-recommends ca-certificates curl \
     && rm -rf /var/lib/apt/lists/*
-COPY --from=build /out/ /usr/local/bin/
+COPY --from=build /out/ /ctl/bin/ /usr/local/bin/
 USER 10001:10001
 # The nest finds the container's address by itself. You must set FLOCK_STORE and FLOCK_KEY.
 ENV WEB=0.0.0.0:8081

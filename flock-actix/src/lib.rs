@@ -92,6 +92,7 @@
 //! - `postgres`: a [store] in PostgreSQL, for nests on several machines.
 //! - `metrics`: metrics for Prometheus, `Flock::metrics`.
 //! - `http`: health probes, metrics and a live page over HTTP, `Builder::http`.
+//! - `ctl`: the program `flockctl`, for `cargo install`. It adds nothing to the library.
 //! - `otel`: OpenTelemetry traces continue from a caller's nest to the bird's nest.
 //! - `testing`: `testing::TestFlock`.
 //! - `turmoil`: nests on simulated hosts, for this project's own tests. It may change at any time.

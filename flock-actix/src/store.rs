@@ -13,12 +13,15 @@
 // - `sqlite`: the store in one file.
 // - `postgres`: the store in a PostgreSQL database.
 // - `sql`: what the SQL stores have in common.
+// - `transfer`, `items`: read or fill a whole store, for `flockctl`.
 // - `conformance`: checks a store.
 
 mod changes;
 #[cfg(feature = "testing")]
 pub mod conformance;
 mod error;
+#[cfg(feature = "ctl")]
+mod items;
 #[cfg(feature = "testing")]
 pub(crate) mod memory;
 #[cfg(feature = "postgres")]
@@ -29,6 +32,9 @@ mod source;
 mod sql;
 #[cfg(feature = "sqlite-system")]
 mod sqlite;
+#[cfg(feature = "ctl")]
+#[doc(hidden)]
+pub mod transfer;
 
 use std::fmt::Debug;
 use std::pin::Pin;

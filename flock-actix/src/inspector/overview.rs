@@ -23,7 +23,7 @@ const RECOUNT_EVERY: Duration = Duration::from_secs(10);
 /// The number of evenly spaced positions at which `ring` reports the owner.
 const RING_SLOTS: u64 = 720;
 
-const DOWN: &str = "this nest is down; restart it, or call `Flock::forget` if it is gone for good";
+const DOWN: &str = "this nest is down; restart it, or run `flockctl forget` if it is gone for good";
 
 #[derive(Default)]
 pub(super) struct Reports {

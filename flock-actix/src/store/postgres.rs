@@ -10,6 +10,7 @@
 //! - `schema`: creates the tables, and checks their format.
 //! - `queries`: calls the function of each operation, which is in `schema.sql` or `schema-2.sql`.
 //! - `changes`: the arguments for the entries and receipts of a commit.
+//! - `transfer`: one long transaction that reads or fills all tables. Nests don't use it.
 //! - `failure`: says what an error of PostgreSQL means.
 
 mod changes;
@@ -20,6 +21,8 @@ mod pool;
 mod queries;
 mod schema;
 mod tls;
+#[cfg(feature = "ctl")]
+pub(super) mod transfer;
 mod url;
 
 use std::time::Duration;

@@ -48,6 +48,12 @@ impl Row {
         Self::slot_of(&self.name)
     }
 
+    /// Whether the row is a deletion marker that may expire.
+    #[cfg(any(feature = "postgres", feature = "sqlite-system"))]
+    pub(super) fn is_spent_marker(&self) -> bool {
+        self.status == Status::Deleted && self.wake_at.is_none()
+    }
+
     pub(crate) fn slot_of(name: &BirdName) -> u16 {
         (name.hash64() >> 56) as u16
     }
@@ -88,12 +94,6 @@ impl Write {
     /// Makes a write of a row alone.
     pub fn new(seen: Option<i64>, row: Row) -> Self {
         Self { seen, row, changes: Changes::default() }
-    }
-
-    /// Whether the row is a deletion marker that may expire.
-    #[cfg(any(feature = "postgres", feature = "sqlite-system"))]
-    pub(super) fn is_spent_marker(&self) -> bool {
-        self.row.status == Status::Deleted && self.row.wake_at.is_none()
     }
 }
 

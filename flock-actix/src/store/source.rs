@@ -31,41 +31,72 @@ impl StoreSource {
     pub fn into_store(self) -> Result<Arc<dyn Store>, StoreError> {
         match self.0 {
             Source::Store(store) => Ok(store),
-            Source::Url(url) => from_url(&url),
+            Source::Url(url) => Database::parse(&url)?.into_store(),
             #[cfg(feature = "sqlite-system")]
             Source::SqliteFile(path) => Ok(Arc::new(super::sqlite::SqliteStore::at(&path)?)),
+        }
+    }
+
+    #[cfg(feature = "ctl")]
+    pub(super) fn database(&self) -> Result<Database<'_>, StoreError> {
+        match &self.0 {
+            Source::Url(url) => Database::parse(url),
+            _ => Err(StoreError::misconfigured("this store has no URL")),
+        }
+    }
+}
+
+/// The kind of database that a URL names, with the rest of the URL.
+pub(super) enum Database<'a> {
+    Sqlite(&'a str),
+    Postgres(&'a str),
+}
+
+impl<'a> Database<'a> {
+    fn parse(url: &'a str) -> Result<Self, StoreError> {
+        let url = unwrapped(url);
+        if url.is_empty() {
+            return refuse(
+                "is empty. Write `sqlite:PATH` or `postgres://USER:PASSWORD@HOST/DATABASE`",
+            );
+        }
+        if url.contains(char::is_control) {
+            return refuse(
+                "contains a line break or another control character. Write it on one line",
+            );
+        }
+        let (scheme, rest) = url.split_once(':').unwrap_or_default();
+        match (scheme.to_ascii_lowercase().as_str(), rest.strip_prefix("//")) {
+            ("sqlite", _) => Ok(Self::Sqlite(rest)),
+            ("postgres" | "postgresql", Some(rest)) => Ok(Self::Postgres(rest)),
+            _ if url.starts_with(QUOTES) => {
+                refuse("begins with a quote that isn't closed. Remove it")
+            }
+            _ => refuse("must begin with `sqlite:` or `postgres://`"),
+        }
+    }
+
+    fn into_store(self) -> Result<Arc<dyn Store>, StoreError> {
+        match self {
+            #[cfg(feature = "sqlite-system")]
+            Self::Sqlite(rest) => Ok(Arc::new(super::sqlite::SqliteStore::new(rest)?)),
+            #[cfg(not(feature = "sqlite-system"))]
+            Self::Sqlite(_rest) => {
+                refuse("needs the feature `sqlite` of flock-actix. Add it in Cargo.toml")
+            }
+            #[cfg(feature = "postgres")]
+            Self::Postgres(rest) => Ok(Arc::new(super::postgres::PostgresStore::new(rest)?)),
+            #[cfg(not(feature = "postgres"))]
+            Self::Postgres(_rest) => {
+                refuse("needs the feature `postgres` of flock-actix. Add it in Cargo.toml")
+            }
         }
     }
 }
 
 /// No error repeats the URL, because it may contain a password.
-fn from_url(url: &str) -> Result<Arc<dyn Store>, StoreError> {
-    let url = unwrapped(url);
-    let refuse =
-        |mistake: &str| Err(StoreError::misconfigured(format!("the store's URL {mistake}")));
-    if url.is_empty() {
-        return refuse("is empty. Write `sqlite:PATH` or `postgres://USER:PASSWORD@HOST/DATABASE`");
-    }
-    if url.contains(char::is_control) {
-        return refuse("contains a line break or another control character. Write it on one line");
-    }
-    let (scheme, rest) = url.split_once(':').unwrap_or_default();
-    match (scheme.to_ascii_lowercase().as_str(), rest.strip_prefix("//")) {
-        #[cfg(feature = "sqlite-system")]
-        ("sqlite", _) => Ok(Arc::new(super::sqlite::SqliteStore::new(rest)?)),
-        #[cfg(not(feature = "sqlite-system"))]
-        ("sqlite", _) => refuse("needs the feature `sqlite` of flock-actix. Add it in Cargo.toml"),
-        #[cfg(feature = "postgres")]
-        ("postgres" | "postgresql", Some(rest)) => {
-            Ok(Arc::new(super::postgres::PostgresStore::new(rest)?))
-        }
-        #[cfg(not(feature = "postgres"))]
-        ("postgres" | "postgresql", Some(_)) => {
-            refuse("needs the feature `postgres` of flock-actix. Add it in Cargo.toml")
-        }
-        _ if url.starts_with(QUOTES) => refuse("begins with a quote that isn't closed. Remove it"),
-        _ => refuse("must begin with `sqlite:` or `postgres://`"),
-    }
+fn refuse<T>(mistake: &str) -> Result<T, StoreError> {
+    Err(StoreError::misconfigured(format!("the store's URL {mistake}")))
 }
 
 const QUOTES: [char; 2] = ['"', '\''];

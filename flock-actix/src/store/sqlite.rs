@@ -4,6 +4,7 @@
 //! - `worker`: a thread that runs jobs on one connection.
 //! - `database`: opens a connection, creates the tables, and runs transactions.
 //! - `queries`: the SQL of each operation. `changes`: the SQL for entries and receipts.
+//! - `transfer`: one long transaction that reads or fills the whole file.
 //! - `failure`: says what an error of SQLite means.
 
 mod changes;
@@ -11,6 +12,8 @@ mod database;
 mod failure;
 mod location;
 mod queries;
+#[cfg(feature = "ctl")]
+pub(super) mod transfer;
 mod worker;
 
 use std::time::Duration;

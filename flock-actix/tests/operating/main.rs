@@ -6,6 +6,7 @@ mod authority;
 mod common;
 mod deployment;
 mod fixtures;
+mod flockctl;
 mod settings;
 
 use flock_actix::Tls;

@@ -26,7 +26,7 @@ impl<'a> Columns<'a> {
         let mut all = Self::default();
         for (place, write) in (1..).zip(writes) {
             let (bird, changes) = ((place, write.row.name.as_str()), &write.changes);
-            let is_kept = write.row.status == Status::Deleted && !write.is_spent_marker();
+            let is_kept = write.row.status == Status::Deleted && !write.row.is_spent_marker();
             all.kept.extend(is_kept.then_some(bird));
             all.cleared.extend(changes.clears_entries.then_some(bird));
             for (key, value) in &changes.entries {

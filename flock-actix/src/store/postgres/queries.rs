@@ -14,7 +14,7 @@ use crate::store::sql::{
 };
 use crate::store::{DueQuery, ListedBird, ListedNest, NestRow, Row, WakeUp, Write};
 
-type Values<'a> = [(&'a (dyn ToSql + Sync), Type)];
+pub(super) type Values<'a> = [(&'a (dyn ToSql + Sync), Type)];
 
 /// No row is older than this, and the time this long ago is still within `timestamptz`.
 const A_THOUSAND_YEARS: Duration = Duration::from_secs(1000 * 365 * 24 * 3600);
@@ -205,7 +205,7 @@ pub(super) async fn expire(
     Ok(removed.try_into().unwrap_or(0))
 }
 
-async fn select<T>(
+pub(super) async fn select<T>(
     db: &Client,
     sql: &str,
     values: &Values<'_>,

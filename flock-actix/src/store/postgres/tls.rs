@@ -50,6 +50,10 @@ pub(super) struct TlsSettings {
 
 impl TlsSettings {
     pub(super) fn connector(&self) -> Result<Connector, StoreError> {
+        #[allow(
+            deprecated,
+            reason = "ring lacks post-quantum key exchange, but is simple to build"
+        )]
         let provider = Arc::new(crypto::ring::default_provider());
         let is_used = self.mode != Mode::Disable;
         let verifier = Verifier {

@@ -84,6 +84,24 @@ impl Database {
     }
 }
 
+/// The steps of a transaction that outlasts one call. Closing the connection rolls it back.
+#[cfg(feature = "ctl")]
+impl Database {
+    pub(super) fn begin(&self) -> Result<(), StoreError> {
+        let begin = if self.role == Role::Reader { "BEGIN" } else { "BEGIN IMMEDIATE" };
+        self.execute(begin).map_err(Failure::before_commit)
+    }
+
+    pub(super) const fn connection(&self) -> &Connection {
+        &self.connection
+    }
+
+    pub(super) fn commit(&self) -> Result<(), StoreError> {
+        self.identity.check()?;
+        self.execute("COMMIT").map_err(Failure::in_commit)
+    }
+}
+
 fn connect(location: &Location, role: Role) -> Result<Connection, Failure> {
     let mut flags = OpenFlags::SQLITE_OPEN_READ_WRITE | OpenFlags::SQLITE_OPEN_NO_MUTEX;
     flags.set(OpenFlags::SQLITE_OPEN_CREATE, role == Role::Writer);

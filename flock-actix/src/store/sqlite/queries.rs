@@ -26,7 +26,7 @@ const UPDATE_ROW: &str = "
     SET stamp = ?4, species = ?5, status = ?6, wake_at = ?7, record = ?8, deleted_at = ?9
     WHERE flock = ?1 AND name = ?2 AND stamp IN (?3, ?4)";
 
-const INSERT: &str = "
+pub(super) const INSERT: &str = "
     INSERT INTO flock_birds (flock, name, slot, stamp, species, status, wake_at, record, deleted_at)
     VALUES (?1, ?2, ?3, ?4, ?5, ?6, ?7, ?8, ?9) ON CONFLICT DO NOTHING";
 
@@ -39,7 +39,7 @@ pub(super) fn commit(db: &Connection, flock: &str, writes: &[Write]) -> Result<V
         let Write { seen, row, changes } = write;
         let Row { stamp, species, wake_at, .. } = row;
         let (name, status, record) = (row.name.as_str(), status_text(row.status), &row.record[..]);
-        let deleted_at = write.is_spent_marker().then_some(now);
+        let deleted_at = write.row.is_spent_marker().then_some(now);
         let values = |third: Option<i64>| {
             (flock, name, third, stamp, species, status, wake_at, record, deleted_at)
         };
@@ -137,7 +137,7 @@ pub(super) fn expire(db: &Connection, flock: &str, older_than: Duration) -> Resu
     Ok(db.execute(sql, (flock, before, EXPIRED_AT_ONCE))?.max(changes::expire(db, flock, now())?))
 }
 
-fn select<T>(
+pub(super) fn select<T>(
     db: &Connection,
     sql: &str,
     values: impl Params,

@@ -1,0 +1,160 @@
+//! The command line. The comments on the fields are the program's help.
+
+use std::path::PathBuf;
+
+use clap::{Args, Parser, Subcommand, ValueEnum, value_parser};
+
+const AFTER_HELP: &str = "\
+The token comes from FLOCK_TOKEN, FLOCK_TOKEN_FILE or --token-file.
+
+Exit codes:
+  0 done       3 not found     6 timed out, or the outcome is unknown
+  1 refused    4 unreachable   7 the flock has problems (status)
+  2 bad usage  5 no access     8 not confirmed";
+
+/// Shows and operates a flock, through the JSON API of any of its nests
+#[derive(Parser)]
+#[command(name = "flockctl", version, after_help = AFTER_HELP, max_term_width = 100)]
+pub(crate) struct Arguments {
+    #[command(subcommand)]
+    pub(crate) command: Command,
+    /// The URL of a nest's live page [default: FLOCK_URL, FLOCK_PAGE, or http://127.0.0.1:9101]
+    #[arg(long, global = true, display_order = 100)]
+    pub(crate) url: Option<String>,
+    /// A file that holds the token
+    #[arg(long, global = true, value_name = "FILE", display_order = 101)]
+    pub(crate) token_file: Option<PathBuf>,
+    /// Print JSON
+    #[arg(long, global = true, display_order = 102)]
+    pub(crate) json: bool,
+}
+
+#[derive(Subcommand)]
+pub(crate) enum Command {
+    /// Sum up the flock and its problems
+    Status,
+    /// List the nests
+    Nests,
+    /// List birds, in the order of their names
+    Birds(Search),
+    /// Show a bird with its reminders and recent events
+    Bird {
+        /// The bird's name
+        name: String,
+    },
+    /// Show the recent events of all nests
+    Events(Events),
+    /// Stop a bird and delete its reminders; a stored state stays
+    Stop(Confirmed),
+    /// Restart a bird that has crashed too often
+    Revive {
+        /// The bird's name
+        name: String,
+    },
+    /// Stop a bird and erase its stored state
+    Delete(Confirmed),
+    /// Move all birds away from a nest
+    Drain(Drain),
+    /// Give a drained nest its birds back
+    Undrain {
+        /// The nest's name
+        name: String,
+    },
+    /// Declare a dead nest gone for good, so that no quorum counts it
+    Forget(Confirmed),
+    /// Let waiting nests take their share of the birds
+    Rebalance,
+    /// Export or import the durable birds of a store
+    #[command(subcommand)]
+    Store(Store),
+    /// Print a new key for FLOCK_KEY
+    Key,
+    /// Print a script that completes commands in a shell
+    Completions {
+        /// The shell
+        shell: clap_complete::Shell,
+    },
+}
+
+#[derive(Args)]
+pub(crate) struct Search {
+    /// Only names that contain this, in upper or lower case
+    pub(crate) part: Option<String>,
+    /// Only birds of this species
+    #[arg(long)]
+    pub(crate) species: Option<String>,
+    /// Only birds of this nest
+    #[arg(long)]
+    pub(crate) nest: Option<String>,
+    /// Only birds in this state, such as running, asleep, retrying or grounded
+    #[arg(long)]
+    pub(crate) state: Option<String>,
+    /// The most birds to list, up to 1000000
+    #[arg(long, default_value_t = 50, value_parser = value_parser!(u32).range(1..=1_000_000))]
+    pub(crate) limit: u32,
+}
+
+#[derive(Args)]
+pub(crate) struct Events {
+    /// Go on with new events, until Ctrl-C
+    #[arg(long, short)]
+    pub(crate) follow: bool,
+    /// Only events of this level or a higher one
+    #[arg(long, default_value = "info", ignore_case = true)]
+    pub(crate) level: Level,
+    /// Only events of this bird
+    #[arg(long, value_name = "NAME")]
+    pub(crate) bird: Option<String>,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, ValueEnum)]
+pub(crate) enum Level {
+    Debug,
+    Info,
+    Warn,
+    Error,
+}
+
+#[derive(Args)]
+pub(crate) struct Confirmed {
+    /// Its name
+    pub(crate) name: String,
+    /// Don't ask for confirmation
+    #[arg(long, short)]
+    pub(crate) yes: bool,
+}
+
+#[derive(Args)]
+pub(crate) struct Drain {
+    /// The nest's name
+    pub(crate) name: String,
+    /// Wait until the nest has no birds
+    #[arg(long)]
+    pub(crate) wait: bool,
+    /// The longest wait, such as 90s
+    #[arg(long, default_value = "5m", requires = "wait", value_name = "TIME")]
+    pub(crate) timeout: humantime::Duration,
+}
+
+#[derive(Subcommand)]
+pub(crate) enum Store {
+    /// Write a snapshot of a store as JSON Lines
+    Export {
+        /// A new file, or - for standard output
+        file: PathBuf,
+        /// The store's URL [default: FLOCK_STORE or FLOCK_STORE_FILE]
+        #[arg(long, value_name = "URL")]
+        store: Option<String>,
+        /// Only the flock of this name [default: all in the store]
+        #[arg(long, value_name = "NAME")]
+        flock: Option<String>,
+    },
+    /// Add the flocks of an export to a store: all of it, or nothing
+    Import {
+        /// The export, or - for standard input
+        file: PathBuf,
+        /// The store's URL [default: FLOCK_STORE or FLOCK_STORE_FILE]
+        #[arg(long, value_name = "URL")]
+        store: Option<String>,
+    },
+}

@@ -1,0 +1,65 @@
+//! What each command does.
+//!
+//! - `status`, `nests`, `birds`, `events`: the commands that only read.
+//! - `actions`: the commands that change a bird or a nest with one request.
+//! - `drain`: drains a nest, and waits for that.
+//! - `store`: exports and imports a store.
+
+mod actions;
+mod birds;
+mod drain;
+mod events;
+mod nests;
+mod status;
+mod store;
+
+use clap::CommandFactory;
+use flock_actix::ClusterKey;
+use serde_json::json;
+
+use crate::arguments::{Arguments, Command};
+use crate::client::Client;
+use crate::environment;
+use crate::failure::{Code, Result};
+use crate::output::{self, Output};
+
+const NO_SUCH_BIRD: &str = "`flockctl birds PART` searches by a part of the name. A durable bird is \
+                            shown only while it is awake";
+
+const NO_SUCH_NEST: &str = "`flockctl nests` lists their names";
+
+pub(crate) fn run(arguments: Arguments, output: &Output) -> Result {
+    let Arguments { command, url, token_file, .. } = arguments;
+    let client = || -> Result<_> {
+        Ok(Client::new(environment::url(url)?, environment::token(token_file.as_deref())?))
+    };
+    match command {
+        Command::Status => status::run(&client()?, output),
+        Command::Nests => nests::run(&client()?, output),
+        Command::Birds(search) => birds::list(&client()?, output, &search),
+        Command::Bird { name } => birds::show(&client()?, output, &name),
+        Command::Events(wanted) => events::run(&client()?, output, &wanted),
+        Command::Stop(bird) => actions::stop(&client()?, output, &bird),
+        Command::Revive { name } => actions::revive(&client()?, output, &name),
+        Command::Delete(bird) => actions::delete(&client()?, output, &bird),
+        Command::Drain(nest) => drain::run(&client()?, output, &nest),
+        Command::Undrain { name } => actions::undrain(&client()?, output, &name),
+        Command::Forget(nest) => actions::forget(&client()?, output, &nest),
+        Command::Rebalance => actions::rebalance(&client()?, output),
+        Command::Store(command) => store::run(output, command),
+        Command::Key => {
+            let key = ClusterKey::generate().map_err(|why| Code::Refused.because(why))?.reveal();
+            output.result(&json!({ "key": key }), &key)
+        }
+        Command::Completions { shell } => {
+            let mut script = Vec::new();
+            clap_complete::generate(shell, &mut Arguments::command(), "flockctl", &mut script);
+            let script = String::from_utf8_lossy(&script);
+            if output.is_json {
+                output.json(&json!({ "script": script }))
+            } else {
+                output::write(&script)
+            }
+        }
+    }
+}

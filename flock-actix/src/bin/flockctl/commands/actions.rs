@@ -1,0 +1,65 @@
+//! The commands that change a bird or a nest with one request.
+
+use crate::arguments::Confirmed;
+use crate::client::Client;
+use crate::commands::{NO_SUCH_BIRD, NO_SUCH_NEST};
+use crate::failure::{Code, Result};
+use crate::output::Output;
+
+pub(super) fn stop(
+    client: &Client,
+    output: &Output,
+    Confirmed { name, yes }: &Confirmed,
+) -> Result {
+    if !yes {
+        output.confirm(format!("Stop {name}? Its reminders and its state in memory are lost."))?;
+    }
+    let done = client.post("stop", name).map_err(|it| it.hint_for(Code::NotFound, NO_SUCH_BIRD))?;
+    let reminders = match client.read::<Option<Vec<String>>>(&done["deleted_reminders"])? {
+        Some(names) if !names.is_empty() => format!("; deleted reminders: {}", names.join(", ")),
+        _ => String::new(),
+    };
+    output.result(&done, format!("stopped {name}{reminders}"))
+}
+
+pub(super) fn revive(client: &Client, output: &Output, name: &str) -> Result {
+    let done = client.post("revive", name).map_err(|failure| {
+        let hint = "`flockctl bird NAME` shows its state and its last crashes";
+        failure.hint_for(Code::NotFound, NO_SUCH_BIRD).hint_for(Code::Refused, hint)
+    });
+    output.result(&done?, format!("revived {name}"))
+}
+
+pub(super) fn delete(
+    client: &Client,
+    output: &Output,
+    Confirmed { name, yes }: &Confirmed,
+) -> Result {
+    if !yes {
+        output.confirm(format!("Delete {name}? Its stored state is erased for good."))?;
+    }
+    let hint = "check the name: the store has nothing under it either";
+    let done = client.post("delete", name).map_err(|it| it.hint_for(Code::NotFound, hint))?;
+    output.result(&done, format!("deleted {name}"))
+}
+
+pub(super) fn undrain(client: &Client, output: &Output, name: &str) -> Result {
+    let done = client.post("undrain", name).map_err(|it| it.hint_for(Code::NotFound, NO_SUCH_NEST));
+    output.result(&done?, format!("{name} takes birds again"))
+}
+
+pub(super) fn forget(
+    client: &Client,
+    output: &Output,
+    Confirmed { name, yes }: &Confirmed,
+) -> Result {
+    if !yes {
+        output.confirm(format!("Forget {name}? If it still runs, its birds may run twice."))?;
+    }
+    let done = client.post("forget", name).map_err(|it| it.hint_for(Code::NotFound, NO_SUCH_NEST));
+    output.result(&done?, format!("forgot {name}"))
+}
+
+pub(super) fn rebalance(client: &Client, output: &Output) -> Result {
+    output.result(&client.post("rebalance", "")?, "all waiting nests take their share")
+}

@@ -1,0 +1,97 @@
+//! `events`: reads the server-sent events of a nest, and resumes the stream when it ends.
+
+use std::io::{BufRead, Read};
+use std::thread::sleep;
+use std::time::{Duration, Instant};
+
+use clap::ValueEnum;
+use serde::Deserialize;
+use serde_json::Value;
+
+use crate::arguments::{Events, Level};
+use crate::client::Client;
+use crate::failure::{Code, Result};
+use crate::output::{Output, count, time};
+
+/// How long `--follow` tries to reach a nest again, which is enough for its restart.
+const PATIENCE: Duration = Duration::from_secs(120);
+
+const PAUSE: Duration = Duration::from_millis(500);
+
+/// The most bytes between two positions in the stream.
+const MAX_BATCH: u64 = 64 << 20;
+
+#[derive(Deserialize)]
+pub(super) struct Event {
+    pub(super) time_ms: u64,
+    pub(super) nest: String,
+    pub(super) text: String,
+    level: String,
+    bird: Option<String>,
+}
+
+/// The messages up to a position, from which another stream can go on.
+struct Batch {
+    messages: Vec<Value>,
+    position: String,
+}
+
+pub(super) fn run(client: &Client, output: &Output, wanted: &Events) -> Result {
+    let (mut stream, mut position) = (client.events("")?, String::new());
+    loop {
+        while let Some(batch) = read_batch(&mut stream) {
+            batch.messages.iter().try_for_each(|it| print(client, output, wanted, it))?;
+            position = batch.position;
+            if !wanted.follow {
+                return Ok(());
+            }
+        }
+        if !wanted.follow {
+            return Err(Code::Unreachable
+                .because("the stream of events broke off")
+                .hint("try again"));
+        }
+        let (lost, mut has_told) = (Instant::now(), false);
+        stream = loop {
+            sleep(PAUSE);
+            match client.events(&position) {
+                Err(it) if it.code == Code::Unreachable && lost.elapsed() < PATIENCE => {
+                    if !std::mem::replace(&mut has_told, true) {
+                        output.note(format!("{}; trying for two minutes", it.text));
+                    }
+                }
+                opened => break opened?,
+            }
+        };
+    }
+}
+
+/// Returns `None` if the stream ends first. The next stream then repeats the messages.
+fn read_batch(stream: &mut impl BufRead) -> Option<Batch> {
+    let (mut stream, mut messages) = (stream.take(MAX_BATCH), Vec::new());
+    loop {
+        let mut line = String::new();
+        stream.read_line(&mut line).ok()?;
+        match line.strip_suffix('\n')?.split_once(": ") {
+            Some(("data", json)) => messages.push(serde_json::from_str(json).ok()?),
+            Some(("id", position)) => return Some(Batch { messages, position: position.into() }),
+            _ => {}
+        }
+    }
+}
+
+fn print(client: &Client, output: &Output, wanted: &Events, message: &Value) -> Result {
+    if let (Some(nest), Some(dropped)) = (message["nest"].as_str(), message["count"].as_u64()) {
+        output.note(format!("{nest} has skipped {}", count(dropped, "event")));
+        return Ok(());
+    }
+    let Event { time_ms, nest, text, level, bird } = client.read(message)?;
+    let is_minor = Level::from_str(&level, true).is_ok_and(|level| level < wanted.level);
+    if is_minor || (wanted.bird.is_some() && wanted.bird != bird) {
+        Ok(())
+    } else if output.is_json {
+        output.json(message)
+    } else {
+        output.log(&level, format!("{} {level:5} {nest}: {text}", time(time_ms)))
+    }
+}

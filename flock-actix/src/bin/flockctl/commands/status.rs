@@ -1,0 +1,80 @@
+//! `status`: the flock in a few lines.
+
+use std::collections::BTreeMap;
+
+use serde::Deserialize;
+use serde_json::json;
+
+use crate::client::Client;
+use crate::commands::nests::Nest;
+use crate::failure::{Code, Result};
+use crate::output::{Field, Output};
+
+#[derive(Deserialize)]
+struct Cluster {
+    nest: String,
+    species: Vec<String>,
+    problems: Vec<Problem>,
+    busiest: Vec<Busy>,
+}
+
+#[derive(Deserialize)]
+struct Problem {
+    nest: String,
+    text: String,
+}
+
+#[derive(Deserialize)]
+struct Busy {
+    name: String,
+    nest: String,
+    handled_per_second: f64,
+    queued: u64,
+}
+
+pub(super) fn run(client: &Client, output: &Output) -> Result {
+    let mut document = client.get("cluster", &[])?;
+    let cluster: Cluster = client.read(&document)?;
+    let flock: String = client.read(&client.get("config", &[])?["flock"])?;
+    let nests: Vec<Nest> = client.read(&client.get("nests", &[])?)?;
+
+    let (mut nest_states, mut bird_states) = (BTreeMap::new(), BTreeMap::new());
+    for nest in &nests {
+        *nest_states.entry(nest.state.as_str()).or_default() += 1;
+    }
+    let figures = nests.iter().filter_map(Nest::fresh_figures);
+    for (state, birds) in figures.clone().flat_map(|it| &it.birds) {
+        *bird_states.entry(state.as_str()).or_default() += birds;
+    }
+    let moving: u64 = figures.map(|it| it.moving + it.waiting_to_move).sum();
+
+    if output.is_json {
+        (document["flock"], document["moving"]) = (json!(flock), json!(moving));
+        (document["nest_states"], document["bird_states"]) =
+            (json!(nest_states), json!(bird_states));
+        output.json(&document)?;
+    } else {
+        output.facts([
+            ("flock", Field::text(format!("{flock}, as {} sees it", cluster.nest))),
+            ("nests", Field::text(tally(&nest_states))),
+            ("birds", Field::text(tally(&bird_states))),
+            ("moving", Field::text(if moving > 0 { moving.to_string() } else { String::new() })),
+            ("species", Field::text(cluster.species.join(", "))),
+            ("problems", Field::text(if cluster.problems.is_empty() { "none" } else { "" })),
+        ])?;
+        let problem = |it: &Problem| vec![Field::text(&it.nest), Field::text(&it.text)];
+        output.section("Problems", &[], cluster.problems.iter().map(problem).collect())?;
+        let busiest = cluster.busiest.iter().map(|it| {
+            let rate = Field::number(format!("{:.1}", it.handled_per_second));
+            vec![Field::text(&it.name), Field::text(&it.nest), rate, Field::number(it.queued)]
+        });
+        let heads = ["NAME", "NEST", "HANDLED/S", "QUEUED"];
+        output.section("Busiest birds", &heads, busiest.collect())?;
+    }
+    if cluster.problems.is_empty() { Ok(()) } else { Err(Code::Problems.because("")) }
+}
+
+fn tally(states: &BTreeMap<&str, u64>) -> String {
+    let parts: Vec<_> = states.iter().map(|(state, count)| format!("{count} {state}")).collect();
+    if parts.is_empty() { "none".into() } else { parts.join(", ") }
+}

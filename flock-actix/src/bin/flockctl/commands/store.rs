@@ -1,0 +1,48 @@
+//! `store export` and `store import`, which work on the database and need no nest.
+//!
+//! - `export`, `import`: the two commands.
+//! - `lines`: the format of an export.
+
+mod export;
+mod import;
+mod lines;
+
+use std::path::Path;
+
+use flock_actix::store::{StoreError, StoreErrorKind};
+
+use crate::arguments::Store;
+use crate::environment;
+use crate::failure::{Code, Failure, Result};
+use crate::output::Output;
+
+pub(super) fn run(output: &Output, command: Store) -> Result {
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
+    runtime.map_err(|why| Code::Refused.because(why))?.block_on(async {
+        match command {
+            Store::Export { file, store, flock } => {
+                export::run(output, environment::store(store)?, flock, named(&file)).await
+            }
+            Store::Import { file, store } => {
+                import::run(output, environment::store(store)?, named(&file)).await
+            }
+        }
+    })
+}
+
+/// `None` stands for standard input or output.
+fn named(file: &Path) -> Option<&Path> {
+    (file != "-").then_some(file)
+}
+
+impl From<StoreError> for Failure {
+    fn from(error: StoreError) -> Self {
+        match error.kind() {
+            StoreErrorKind::Unavailable => Code::Unreachable.because(error),
+            StoreErrorKind::OutcomeUnknown => Code::Unknown
+                .because(error)
+                .hint("repeat the import: it is refused if this one has taken effect"),
+            _ => Code::Refused.because(error),
+        }
+    }
+}

@@ -1,0 +1,108 @@
+//! `store export`: writes one snapshot of a store.
+
+use std::fs::{self, File};
+use std::io::{self, BufWriter, Write};
+use std::os::unix::fs::OpenOptionsExt;
+use std::path::{Path, PathBuf};
+
+use flock_actix::store::StoreSource;
+use flock_actix::store::transfer::{Session, Table};
+use serde_json::json;
+
+use crate::commands::store::lines::{FORMAT, Header, Line};
+use crate::failure::{Code, Failure, Result};
+use crate::output::{Output, json_line};
+
+pub(super) async fn run(
+    output: &Output,
+    store: StoreSource,
+    only: Option<String>,
+    file: Option<&Path>,
+) -> Result {
+    let session = Session::for_reading(&store).await?;
+    let header = header(&session, only).await?;
+    for flock in header.flocks.keys() {
+        if session.has_nests(flock).await? {
+            output.note(format!(
+                "nests of {flock} are running: the export lacks what they change now"
+            ));
+        }
+    }
+    let summary = format!("exported {}", header.summary());
+    let Some(path) = file else {
+        write(output, &session, &header, io::stdout().lock()).await?;
+        output.note(summary);
+        return Ok(());
+    };
+    let partial = PartialFile::create(path)?;
+    write(output, &session, &header, &partial.file).await?;
+    partial.complete().map_err(cant_write)?;
+    output.result(&json!({ "done": true, "flocks": header.flocks }), summary)
+}
+
+async fn header(session: &Session, only: Option<String>) -> Result<Header> {
+    let mut flocks = session.flocks().await?;
+    let names = flocks.keys().cloned().collect::<Vec<_>>().join(", ");
+    flocks.retain(|name, _| only.as_ref().is_none_or(|only| only == name));
+    match (flocks.is_empty(), names.is_empty()) {
+        (false, _) => Ok(Header { flock_export: FORMAT, flocks }),
+        (true, true) => Err(Code::NotFound.because("the store has no birds").hint("check its URL")),
+        (true, false) => {
+            let failure = Code::NotFound.because("the store has no birds of this flock");
+            Err(failure.hint(format!("its flocks are: {names}")))
+        }
+    }
+}
+
+async fn write(output: &Output, session: &Session, header: &Header, to: impl Write) -> Result {
+    let (mut to, bar) = (BufWriter::new(to), output.progress("exporting", header.total()));
+    writeln!(to, "{}", json_line(header)).map_err(cant_write)?;
+    for (flock, counts) in &header.flocks {
+        // A store of the first format lacks two of the tables, which count as empty.
+        for table in Table::ALL.into_iter().filter(|table| counts.of(*table) > 0) {
+            let mut page = session.read(flock, table, None).await?;
+            while let Some(last) = page.last().cloned() {
+                bar.inc(page.len() as u64);
+                for item in page {
+                    writeln!(to, "{}", json_line(&Line::new(flock, item))).map_err(cant_write)?;
+                }
+                page = session.read(flock, table, Some(&last)).await?;
+            }
+        }
+    }
+    to.flush().map_err(cant_write)
+}
+
+fn cant_write(error: io::Error) -> Failure {
+    Code::Refused.because(format!("can't write the export: {error}"))
+}
+
+/// A file that gets its name only when it is complete. Only its owner can read it.
+struct PartialFile {
+    file: File,
+    partial: PathBuf,
+    path: PathBuf,
+}
+
+impl PartialFile {
+    fn create(path: &Path) -> Result<Self> {
+        let partial = path.with_added_extension("partial");
+        if let Some(taken) = [path, &partial].into_iter().find(|it| it.symlink_metadata().is_ok()) {
+            let failure = Code::Refused.because(format!("{} exists", taken.display()));
+            return Err(failure.hint("remove it, or choose another name"));
+        }
+        let file = File::options().write(true).create_new(true).mode(0o600).open(&partial);
+        Ok(Self { file: file.map_err(cant_write)?, partial, path: path.into() })
+    }
+
+    fn complete(self) -> io::Result<()> {
+        self.file.sync_all()?;
+        fs::rename(&self.partial, &self.path)
+    }
+}
+
+impl Drop for PartialFile {
+    fn drop(&mut self) {
+        let _ = fs::remove_file(&self.partial);
+    }
+}

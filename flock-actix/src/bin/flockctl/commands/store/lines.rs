@@ -1,0 +1,142 @@
+//! The format of an export: a header, and then one line of JSON for each row of the store.
+//! `docs/flockctl.md` specifies it.
+
+use std::collections::BTreeMap;
+
+use data_encoding::BASE64;
+use flock_actix::BirdName;
+use flock_actix::store::transfer::{Counts, Item, Piece};
+use flock_actix::store::{Bytes, Row, Status};
+use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
+
+use crate::output::count;
+
+/// A later format may add tables or fields, which an import must not drop. So it refuses all that
+/// it doesn't know.
+pub(super) const FORMAT: u32 = 1;
+
+/// The longest key of an entry or a receipt that a store takes.
+const MAX_KEY: usize = 512;
+
+/// The end of the year 9999, in microseconds since 1970.
+const LAST_TIME: i64 = 253_402_300_799_999_999;
+
+/// The first line. Its numbers show whether the export is complete.
+#[derive(Serialize, Deserialize)]
+pub(super) struct Header {
+    pub(super) flock_export: u32,
+    pub(super) flocks: BTreeMap<String, Counts>,
+}
+
+#[derive(Serialize, Deserialize)]
+#[serde(tag = "type", rename_all = "lowercase", deny_unknown_fields)]
+pub(super) enum Line {
+    Bird {
+        flock: String,
+        name: BirdName,
+        species: String,
+        #[serde(with = "StatusName")]
+        status: Status,
+        /// A text, because many tools round large numbers.
+        stamp: String,
+        #[serde(deserialize_with = "Option::deserialize")]
+        wake_at: Option<i64>,
+        record: Base64,
+    },
+    Entry {
+        flock: String,
+        name: BirdName,
+        key: Base64,
+        value: Base64,
+    },
+    Receipt {
+        flock: String,
+        name: BirdName,
+        key: Base64,
+        expires_at: i64,
+        value: Base64,
+    },
+}
+
+#[derive(Serialize, Deserialize)]
+#[serde(remote = "Status", rename_all = "lowercase")]
+enum StatusName {
+    Live,
+    Stopped,
+    Deleted,
+}
+
+pub(super) struct Base64(Bytes);
+
+impl Header {
+    pub(super) fn total(&self) -> u64 {
+        self.flocks.values().fold(0, |sum, it| sum.saturating_add(it.total()))
+    }
+
+    /// For example: `hotel (3 birds, 0 entries, 1 receipt)`.
+    pub(super) fn summary(&self) -> String {
+        let flocks =
+            self.flocks.iter().map(|(name, counts)| format!("{name} ({})", sum_up(counts)));
+        flocks.collect::<Vec<_>>().join(", ")
+    }
+}
+
+pub(super) fn sum_up(Counts { birds, entries, receipts }: &Counts) -> String {
+    [count(*birds, "bird"), count(*entries, "entry"), count(*receipts, "receipt")].join(", ")
+}
+
+impl Line {
+    pub(super) fn new(flock: &str, item: Item) -> Self {
+        let flock = flock.to_owned();
+        match item {
+            Item::Bird(Row { name, species, stamp, status, wake_at, record, .. }) => {
+                let (stamp, record) = (stamp.to_string(), Base64(record));
+                Self::Bird { flock, name, species, status, stamp, wake_at, record }
+            }
+            Item::Entry(Piece { name, key, value }) => {
+                Self::Entry { flock, name, key: Base64(key), value: Base64(value) }
+            }
+            Item::Receipt(Piece { name, key, value }, expires_at) => {
+                Self::Receipt { flock, name, key: Base64(key), expires_at, value: Base64(value) }
+            }
+        }
+    }
+
+    /// Returns the flock's name and the row, or what is wrong with the line.
+    pub(super) fn into_item(self) -> Result<(String, Item), &'static str> {
+        let piece = |name, Base64(key), Base64(value)| {
+            let fits = (1..=MAX_KEY).contains(&key.len());
+            fits.then_some(Piece { name, key, value }).ok_or("a key must have 1 to 512 bytes")
+        };
+        Ok(match self {
+            Self::Bird { flock, name, species, status, stamp, wake_at, record } => {
+                let stamp = stamp.parse().map_err(|_| "the stamp isn't a number of 64 bits")?;
+                (flock, Item::Bird(Row::new(name, species, stamp, status, wake_at, record.0)))
+            }
+            Self::Entry { flock, name, key, value } => {
+                (flock, Item::Entry(piece(name, key, value)?))
+            }
+            Self::Receipt { expires_at: ..0 | LAST_TIME.., .. } => {
+                return Err("`expires_at` must lie between the years 1970 and 9999");
+            }
+            Self::Receipt { flock, name, key, expires_at, value } => {
+                (flock, Item::Receipt(piece(name, key, value)?, expires_at))
+            }
+        })
+    }
+}
+
+impl Serialize for Base64 {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.serialize_str(&BASE64.encode(&self.0))
+    }
+}
+
+impl<'de> Deserialize<'de> for Base64 {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        let bytes = BASE64.decode(String::deserialize(deserializer)?.as_bytes());
+        bytes
+            .map(|it| Self(it.into()))
+            .map_err(|why| de::Error::custom(format!("bad base64: {why}")))
+    }
+}

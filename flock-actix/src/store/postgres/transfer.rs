@@ -1,0 +1,208 @@
+//! One long transaction that reads or fills all tables.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use tokio_postgres::types::Type;
+
+use crate::store::items::{Item, PAGE, Piece, RUNNING_FOR, Table};
+use crate::store::postgres::connection::{Connection, Dialer};
+use crate::store::postgres::failure::Failure;
+use crate::store::postgres::queries::{Values, select};
+use crate::store::postgres::schema;
+use crate::store::postgres::url::Settings;
+use crate::store::sql::{parse_name, parse_status, status_text};
+use crate::store::{Row, StoreError};
+
+/// How long one statement may take. Counting the rows of a large store takes minutes.
+const STEP_LIMIT: Duration = Duration::from_secs(600);
+
+/// Without `enable_sort`, each page comes from the primary key, whatever the statistics say.
+const BEGIN_READING: &str = "
+    BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY;
+    SET LOCAL lock_timeout = 3000; SET LOCAL enable_sort = off; SET LOCAL jit = off";
+
+const BEGIN_WRITING: &str = "
+    BEGIN ISOLATION LEVEL READ COMMITTED;
+    SET LOCAL lock_timeout = 3000;
+    SELECT set_config('synchronous_commit', 'on', true) WHERE current_setting('synchronous_commit') = 'off'";
+
+#[derive(Debug)]
+pub(in crate::store) struct Transaction {
+    connection: Connection,
+    dialer: Dialer,
+}
+
+impl Transaction {
+    pub(in crate::store) async fn begin(url: &str, writes: bool) -> Result<Self, StoreError> {
+        let dialer = Dialer::new(Settings::parse(url)?);
+        let connection = dialer.connect().await.map_err(|error| error.of(dialer.settings()))?;
+        let (db, this) = (connection.client(), Self { connection, dialer });
+        let begin = async {
+            if writes {
+                schema::open(&db).await?;
+            }
+            Ok(db.batch_execute(if writes { BEGIN_WRITING } else { BEGIN_READING }).await?)
+        };
+        this.run(begin).await.map(|()| this)
+    }
+
+    pub(in crate::store) async fn count(
+        &self,
+        table: Table,
+    ) -> Result<Vec<(String, i64)>, StoreError> {
+        let db = self.connection.client();
+        self.run(async {
+            let exists = format!("SELECT to_regclass('{}') IS NOT NULL", table.name());
+            if !db.query_typed_one(&exists, &[]).await?.try_get::<_, bool>(0)? {
+                return Ok(Vec::new());
+            }
+            let sql = format!("SELECT flock, count(*) FROM {} GROUP BY flock", table.name());
+            select(&db, &sql, &[], |row| Ok((row.try_get(0)?, row.try_get(1)?))).await
+        })
+        .await
+    }
+
+    pub(in crate::store) async fn has_nests(&self, flock: &str) -> Result<bool, StoreError> {
+        let sql = "SELECT EXISTS (SELECT FROM flock_nests
+                   WHERE flock = $1 AND announced_at > now() - make_interval(secs => $2))";
+        let values: &Values<'_> =
+            &[(&flock, Type::TEXT), (&RUNNING_FOR.as_secs_f64(), Type::FLOAT8)];
+        let db = self.connection.client();
+        self.run(async { Ok(db.query_typed_one(sql, values).await?.try_get(0)?) }).await
+    }
+
+    pub(in crate::store) async fn read(
+        &self,
+        flock: &str,
+        table: Table,
+        (name, key): (&str, &[u8]),
+    ) -> Result<Vec<Item>, StoreError> {
+        let sql = match table {
+            Table::Birds => {
+                "SELECT name, record, species, stamp, status, wake_at FROM flock_birds
+                 WHERE flock = $1 AND name > $2 ORDER BY name LIMIT $4"
+            }
+            Table::Entries => {
+                "SELECT name, value, key FROM flock_entries
+                 WHERE flock = $1 AND (name, key) > ($2, $3) ORDER BY name, key LIMIT $4"
+            }
+            Table::Receipts => {
+                "SELECT name, value, key, (extract(epoch FROM expires_at) * 1000000)::bigint
+                 FROM flock_receipts
+                 WHERE flock = $1 AND (name, key) > ($2, $3) ORDER BY name, key LIMIT $4"
+            }
+        };
+        let values: &Values<'_> =
+            &[(&flock, Type::TEXT), (&name, Type::TEXT), (&key, Type::BYTEA), (&PAGE, Type::INT8)];
+        self.run(select(&self.connection.client(), sql, values, |row| item(table, row))).await
+    }
+
+    /// Returns how many of the rows were new.
+    pub(in crate::store) async fn write(
+        &self,
+        flock: &str,
+        items: &[Item],
+    ) -> Result<u64, StoreError> {
+        let (mut birds, mut entries, mut receipts) = (Vec::new(), Vec::new(), Vec::new());
+        for item in items {
+            match item {
+                Item::Bird(row) => birds.push(row),
+                Item::Entry(piece) => entries.push((piece, 0)),
+                Item::Receipt(piece, expires_at) => receipts.push((piece, *expires_at)),
+            }
+        }
+        let add_entries = "
+            INSERT INTO flock_entries (flock, name, key, value)
+            SELECT $1, * FROM unnest($2, $3, $4) ON CONFLICT DO NOTHING";
+        let add_receipts = "
+            INSERT INTO flock_receipts (flock, name, key, value, expires_at)
+            SELECT $1, name, key, value, timestamptz 'epoch' + micros * interval '1 microsecond'
+            FROM unnest($2, $3, $4, $5) AS u (name, key, value, micros) ON CONFLICT DO NOTHING";
+        self.run(async {
+            Ok(self.add_birds(flock, &birds).await?
+                + self.add_pieces(add_entries, flock, &entries).await?
+                + self.add_pieces(add_receipts, flock, &receipts).await?)
+        })
+        .await
+    }
+
+    async fn add_birds(&self, flock: &str, rows: &[&Row]) -> Result<u64, Failure> {
+        let sql = "
+            INSERT INTO flock_birds (flock, name, species, stamp, status, slot, wake_at, record, deleted_at)
+            SELECT $1, name, species, stamp, status, slot, wake_at, record, CASE WHEN expires THEN now() END
+            FROM unnest($2, $3, $4, $5, $6, $7, $8, $9)
+                AS u (name, species, stamp, status, slot, wake_at, record, expires)
+            ON CONFLICT DO NOTHING";
+        let values: &Values<'_> = &[
+            (&flock, Type::TEXT),
+            (&column(rows, |it| it.name.as_str()), Type::TEXT_ARRAY),
+            (&column(rows, |it| &it.species), Type::TEXT_ARRAY),
+            (&column(rows, |it| it.stamp), Type::INT8_ARRAY),
+            (&column(rows, |it| status_text(it.status)), Type::TEXT_ARRAY),
+            (&column(rows, |it| it.slot().cast_signed()), Type::INT2_ARRAY),
+            (&column(rows, |it| it.wake_at), Type::INT8_ARRAY),
+            (&column(rows, |it| &it.record[..]), Type::BYTEA_ARRAY),
+            (&column(rows, |it| it.is_spent_marker()), Type::BOOL_ARRAY),
+        ];
+        Ok(self.connection.client().execute_typed(sql, values).await?)
+    }
+
+    async fn add_pieces(
+        &self,
+        sql: &str,
+        flock: &str,
+        rows: &[(&Piece, i64)],
+    ) -> Result<u64, Failure> {
+        let values: &Values<'_> = &[
+            (&flock, Type::TEXT),
+            (&column(rows, |(it, _)| it.name.as_str()), Type::TEXT_ARRAY),
+            (&column(rows, |(it, _)| &it.key[..]), Type::BYTEA_ARRAY),
+            (&column(rows, |(it, _)| &it.value[..]), Type::BYTEA_ARRAY),
+            (&column(rows, |(_, expires_at)| *expires_at), Type::INT8_ARRAY),
+        ];
+        Ok(self.connection.client().execute_typed(sql, values).await?)
+    }
+
+    pub(in crate::store) async fn commit(self) -> Result<(), StoreError> {
+        let db = self.connection.client();
+        let committed = in_time(async { Ok(db.batch_execute("COMMIT").await?) }).await;
+        committed.map_err(|failure| failure.in_write().of(self.dialer.settings()))
+    }
+
+    async fn run<T>(
+        &self,
+        step: impl Future<Output = Result<T, Failure>>,
+    ) -> Result<T, StoreError> {
+        in_time(step).await.map_err(|failure| failure.without_effect().of(self.dialer.settings()))
+    }
+}
+
+async fn in_time<T>(step: impl Future<Output = Result<T, Failure>>) -> Result<T, Failure> {
+    tokio::time::timeout(STEP_LIMIT, step).await.unwrap_or(Err(Failure::TimedOut))
+}
+
+fn column<'a, R, T>(rows: &'a [R], field: impl Fn(&'a R) -> T) -> Vec<T> {
+    rows.iter().map(field).collect()
+}
+
+fn item(table: Table, row: &tokio_postgres::Row) -> Result<Item, Failure> {
+    let (name, value) = (parse_name(row.try_get(0)?)?, Bytes::copy_from_slice(row.try_get(1)?));
+    if table == Table::Birds {
+        let (species, status) = (row.try_get(2)?, parse_status(row.try_get(4)?)?);
+        return Ok(Item::Bird(Row::new(
+            name,
+            species,
+            row.try_get(3)?,
+            status,
+            row.try_get(5)?,
+            value,
+        )));
+    }
+    let piece = Piece { name, key: Bytes::copy_from_slice(row.try_get(2)?), value };
+    Ok(if table == Table::Entries {
+        Item::Entry(piece)
+    } else {
+        Item::Receipt(piece, row.try_get(3)?)
+    })
+}

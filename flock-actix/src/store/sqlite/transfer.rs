@@ -1,0 +1,138 @@
+//! One long transaction that reads or fills the whole file.
+
+use std::fs::File;
+
+use rusqlite::{Connection, params};
+
+use crate::store::items::{Item, PAGE, Piece, RUNNING_FOR, Table};
+use crate::store::sql::{integer, parse_name, parse_status, status_text};
+use crate::store::sqlite::database::{Database, Role};
+use crate::store::sqlite::failure::Failure;
+use crate::store::sqlite::location::{Location, refusal};
+use crate::store::sqlite::queries::{INSERT, now, select};
+use crate::store::{Row, StoreError};
+
+#[derive(Debug)]
+pub(in crate::store) struct Transaction {
+    database: Database,
+    location: Location,
+    /// The writers' lock. It is released after the connection has closed.
+    _lock: Option<File>,
+}
+
+impl Transaction {
+    pub(in crate::store) fn begin(url: &str, writes: bool) -> Result<Self, StoreError> {
+        let location = Location::parse(url)?;
+        let (database, _lock) = open(&location, writes).map_err(|error| error.of(&location))?;
+        Ok(Self { database, location, _lock })
+    }
+
+    pub(in crate::store) fn count(&self, table: Table) -> Result<Vec<(String, i64)>, StoreError> {
+        self.run(|db| {
+            let exists = "SELECT EXISTS (SELECT 1 FROM sqlite_schema WHERE name = ?1)";
+            if !db.query_row(exists, [table.name()], |row| row.get(0))? {
+                return Ok(Vec::new());
+            }
+            let sql = format!("SELECT flock, count(*) FROM {} GROUP BY flock", table.name());
+            select(db, &sql, [], |row| Ok((row.get(0)?, row.get(1)?)))
+        })
+    }
+
+    pub(in crate::store) fn has_nests(&self, flock: &str) -> Result<bool, StoreError> {
+        let sql =
+            "SELECT EXISTS (SELECT 1 FROM flock_nests WHERE flock = ?1 AND announced_at > ?2)";
+        let since = now() - integer(RUNNING_FOR.as_micros());
+        self.run(|db| Ok(db.query_row(sql, (flock, since), |row| row.get(0))?))
+    }
+
+    pub(in crate::store) fn read(
+        &self,
+        flock: &str,
+        table: Table,
+        (name, key): (&str, &[u8]),
+    ) -> Result<Vec<Item>, StoreError> {
+        let sql = match table {
+            Table::Birds => {
+                "SELECT name, record, species, stamp, status, wake_at FROM flock_birds
+                 WHERE flock = ?1 AND name > ?2 ORDER BY name LIMIT ?4"
+            }
+            Table::Entries => {
+                "SELECT name, value, key FROM flock_entries
+                 WHERE flock = ?1 AND (name, key) > (?2, ?3) ORDER BY name, key LIMIT ?4"
+            }
+            Table::Receipts => {
+                "SELECT name, value, key, expires_at FROM flock_receipts
+                 WHERE flock = ?1 AND (name, key) > (?2, ?3) ORDER BY name, key LIMIT ?4"
+            }
+        };
+        self.run(|db| select(db, sql, (flock, name, key, PAGE), |row| item(table, row)))
+    }
+
+    /// Returns how many of the rows were new.
+    pub(in crate::store) fn write(&self, flock: &str, items: &[Item]) -> Result<u64, StoreError> {
+        self.run(|db| items.iter().map(|item| Ok(insert(db, flock, item)? as u64)).sum())
+    }
+
+    pub(in crate::store) fn commit(self) -> Result<(), StoreError> {
+        self.database.commit().map_err(|error| error.of(&self.location))
+    }
+
+    fn run<T>(
+        &self,
+        query: impl FnOnce(&Connection) -> Result<T, Failure>,
+    ) -> Result<T, StoreError> {
+        query(self.database.connection()).map_err(|it| it.before_commit().of(&self.location))
+    }
+}
+
+fn open(location: &Location, writes: bool) -> Result<(Database, Option<File>), StoreError> {
+    if !writes && !location.path().is_file() {
+        return Err(StoreError::misconfigured("it doesn't exist. Correct the path"));
+    }
+    let lock = writes.then(|| location.open_lock()).transpose()?;
+    if let Some(lock) = &lock {
+        lock.lock().map_err(|why| refusal("lock the file beside it", &why))?;
+    }
+    let database = Database::open(location, if writes { Role::Writer } else { Role::Reader })?;
+    database.begin()?;
+    Ok((database, lock))
+}
+
+fn item(table: Table, row: &rusqlite::Row<'_>) -> Result<Item, Failure> {
+    let (name, value) = (parse_name(&row.get::<_, String>(0)?)?, row.get::<_, Vec<u8>>(1)?);
+    if table == Table::Birds {
+        let status = parse_status(&row.get::<_, String>(4)?)?;
+        return Ok(Item::Bird(Row::new(
+            name,
+            row.get(2)?,
+            row.get(3)?,
+            status,
+            row.get(5)?,
+            value,
+        )));
+    }
+    let piece = Piece { name, key: row.get::<_, Vec<u8>>(2)?.into(), value: value.into() };
+    Ok(if table == Table::Entries { Item::Entry(piece) } else { Item::Receipt(piece, row.get(3)?) })
+}
+
+fn insert(db: &Connection, flock: &str, item: &Item) -> rusqlite::Result<usize> {
+    let (name, key) = item.key();
+    match item {
+        Item::Bird(row @ Row { stamp, species, wake_at, record, .. }) => {
+            let (status, deleted_at) = (status_text(row.status), row.is_spent_marker().then(now));
+            let values =
+                (flock, name, row.slot(), stamp, species, status, wake_at, &record[..], deleted_at);
+            db.prepare_cached(INSERT)?.execute(values)
+        }
+        Item::Entry(Piece { value, .. }) => {
+            let sql = "INSERT INTO flock_entries (flock, name, key, value)
+                       VALUES (?1, ?2, ?3, ?4) ON CONFLICT DO NOTHING";
+            db.prepare_cached(sql)?.execute(params![flock, name, key, &value[..]])
+        }
+        Item::Receipt(Piece { value, .. }, expires_at) => {
+            let sql = "INSERT INTO flock_receipts (flock, name, key, value, expires_at)
+                       VALUES (?1, ?2, ?3, ?4, ?5) ON CONFLICT DO NOTHING";
+            db.prepare_cached(sql)?.execute(params![flock, name, key, &value[..], expires_at])
+        }
+    }
+}

@@ -1,0 +1,13 @@
+//! The program `flockctl`, against real nests and stores.
+//!
+//! - `program`: runs it, with pipes or in a terminal. `diary`: a durable bird.
+//! - `looking`, `acting`: the commands that use the API.
+//! - `failures`: what it says if it can't reach or use a nest.
+//! - `stores`: exports and imports.
+
+mod acting;
+mod diary;
+mod failures;
+mod looking;
+mod program;
+mod stores;

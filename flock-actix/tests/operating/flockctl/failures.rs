@@ -1,0 +1,68 @@
+//! How the program finds its nest, and what it says if it can't reach or use it.
+
+use std::io::{BufRead, BufReader, Write};
+use std::net::TcpListener;
+
+use harness::TempDir;
+use serde_json::Value;
+
+use crate::common::lone;
+use crate::fixtures::{TOKEN, file};
+use crate::flockctl::program::Ctl;
+
+/// A server that gives one request this answer, and hangs up.
+fn server(answer: &'static str) -> Ctl {
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let ctl = Ctl::default().with("FLOCK_URL", listener.local_addr().unwrap());
+    std::thread::spawn(move || {
+        let (mut socket, _) = listener.accept().unwrap();
+        BufReader::new(&socket).lines().find(|line| line.as_ref().is_ok_and(String::is_empty));
+        socket.write_all(answer.as_bytes()).unwrap();
+    });
+    ctl
+}
+
+#[tokio::test]
+async fn the_variables_of_a_nest_lead_to_that_nest() {
+    let (nest, folder) = (
+        lone("own").http("127.0.0.1:0").http_token(TOKEN).local().await.unwrap(),
+        TempDir::new().unwrap(),
+    );
+    let (port, token) = (nest.http_address().unwrap().port(), file(&folder, "token", 0o400, TOKEN));
+    let inside = Ctl::default().with("FLOCK_PAGE", format!("0.0.0.0:{port}")).with("FLOCK_SEED", 1);
+
+    inside.fails("nests", 5, &format!("http://127.0.0.1:{port} needs a token"));
+    inside.with("FLOCK_TOKEN_FILE", &token).ok("nests");
+    let wrong = inside.with("FLOCK_TOKEN", "fedcba9876543210");
+    wrong.fails("nests", 5, "refuses the token");
+    wrong.ok(&format!("nests --token-file {token} --url http://localhost:{port}/#birds"));
+    wrong.fails("nests --token-file /nowhere", 2, "--token-file: can't read the file");
+}
+
+#[tokio::test]
+async fn each_failure_has_its_exit_code_and_a_hint() {
+    let nest = lone("open").http("127.0.0.1:0").local().await.unwrap();
+    let (url, ctl) = (nest.http_address().unwrap(), Ctl::of(&nest));
+    ctl.fails("rebalance", 5, "hint: start the nest with FLOCK_TOKEN");
+    ctl.fails(&format!("nests --url {url}/flock"), 4, "isn't that of a nest");
+    ctl.fails("nests --url 127.0.0.1:0", 4, "hint: set --url or FLOCK_URL");
+    ctl.fails("rebalance --url 127.0.0.1:0", 4, "can't reach");
+    let refusal = ctl.fails(&format!("nests --url http://ada:hunter2@{url}"), 2, "FLOCK_TOKEN");
+    assert!(!refusal.contains("hunter2"), "{refusal}");
+
+    server("HTTP/1.1 200 OK\r\ncontent-length: 6\r\n\r\n<html>").fails("nests", 4, "isn't JSON");
+    server("HTTP/1.1 200 OK\r\ncontent-length: 2\r\n\r\n{}").fails("status", 4, "missing field");
+    server("HTTP/1.1 302 Found\r\nlocation: /login\r\n\r\n").fails("nests", 4, "302 Found");
+    server("").fails("rebalance", 6, "hint: it may take effect");
+
+    let error: Value = serde_json::from_str(&ctl.fails("bird nobody --json", 3, "")).unwrap();
+    assert!(error["code"] == 3 && error["error"].is_string() && error["hint"].is_string());
+}
+
+#[test]
+fn a_reader_that_has_gone_ends_the_program_quietly() {
+    let (reader, writer) = std::io::pipe().unwrap();
+    drop(reader);
+    let output = Ctl::default().command("completions bash").stdout(writer).output().unwrap();
+    assert!(output.status.success() && output.stderr.is_empty(), "{output:?}");
+}
