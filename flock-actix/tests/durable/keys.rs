@@ -213,4 +213,5 @@ fn a_keyed_call_is_repeated_on_a_runtime_without_timers() {
     let bench = system.block_on(Bench::new(1));
     let runtime = tokio::runtime::Builder::new_current_thread().build().unwrap();
     assert_eq!(runtime.block_on(once(&bench.list(0, 1), "a", [Panic])), Err(CallError::Crashed));
+    assert_eq!(bench.diary.lines("Panic").len(), 3);
 }
