@@ -423,6 +423,7 @@ impl Builder {
 
     async fn start(mut self, networked: bool) -> Result<Flock, StartError> {
         self.apply_settings();
+        crate::runtime::panics::note_places();
         self.check_seeds()?;
         self.check_keys()?;
         self.prepare_hosting()?;

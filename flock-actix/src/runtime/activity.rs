@@ -102,3 +102,9 @@ pub(crate) fn handling<R>(message: MessageId, run: impl FnOnce() -> R) -> R {
         result
     })
 }
+
+/// The message whose handler has panicked, until [`RunningBird::run`] returns.
+pub(crate) fn interrupted_message() -> Option<MessageId> {
+    let message = ACTIVITY.with(|activity| Some(activity.get()?.message.load(Relaxed)));
+    message.filter(|id| *id != 0).map(MessageId)
+}

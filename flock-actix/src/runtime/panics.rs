@@ -1,7 +1,47 @@
 //! Runs user code, such as handlers and `Serialize` implementations, and catches its panics.
 
 use std::any::Any;
-use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::cell::Cell;
+use std::panic::{self, AssertUnwindSafe, catch_unwind};
+use std::sync::Once;
+
+thread_local! {
+    /// The text and the place of the last panic on this thread.
+    static LAST: Cell<Option<(String, String)>> = const { Cell::new(None) };
+}
+
+const NO_TEXT: &str = "(no text)";
+
+/// Makes [`explained`] know the places of panics, which only a panic hook is told. The hook that the
+/// process had goes on working.
+pub(crate) fn note_places() {
+    static HOOK: Once = Once::new();
+    if std::thread::panicking() {
+        return;
+    }
+    HOOK.call_once(|| {
+        let previous = panic::take_hook();
+        panic::set_hook(Box::new(move |info| {
+            let text = format!("panicked: {}", info.payload_as_str().unwrap_or(NO_TEXT));
+            let last = info.location().map(|place| (text, place.to_string()));
+            let _ = LAST.try_with(|it| it.set(last));
+            previous(info);
+        }));
+    });
+}
+
+/// Adds to the error of [`caught`] which message was being handled, and where the panic was.
+#[cold]
+pub(crate) fn explained(panic: String, message: Option<&str>) -> String {
+    // `resume_unwind` skips the hook, so the last place may be that of another panic.
+    let place = LAST.take().filter(|(text, _)| *text == panic).map(|(_, place)| place);
+    match (message, place) {
+        (Some(message), Some(place)) => format!("{panic} (handling {message}, at {place})"),
+        (Some(message), None) => format!("{panic} (handling {message})"),
+        (None, Some(place)) => format!("{panic} (at {place})"),
+        (None, None) => panic,
+    }
+}
 
 /// Runs user code. If it panics, returns the panic message as the error.
 #[inline]
@@ -15,7 +55,7 @@ fn text_of(panic: Box<dyn Any + Send>) -> String {
         .downcast_ref::<&str>()
         .copied()
         .or_else(|| panic.downcast_ref::<String>().map(String::as_str));
-    let text = format!("panicked: {}", text.unwrap_or("(no text)"));
+    let text = format!("panicked: {}", text.unwrap_or(NO_TEXT));
     // A panic's payload can be of any type, so dropping it may panic again. If it does, leak the
     // payload of the new panic, because dropping that could panic a third time.
     if let Err(another) = catch_unwind(AssertUnwindSafe(|| drop(panic))) {

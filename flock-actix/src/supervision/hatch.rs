@@ -13,7 +13,7 @@ use flock_proto::Event;
 use crate::bird::{Bird, FenceHandle, Gone, HatchWhy, Hatching};
 use crate::delivery::effects::InstanceEnd;
 use crate::durable::turns::Turns;
-use crate::runtime::panics::caught;
+use crate::runtime::panics::{caught, explained};
 use crate::spans;
 use crate::supervision::bird_task::Restarter;
 use crate::supervision::watchdog::RunningBird;
@@ -121,7 +121,7 @@ impl<B> Future for Hatch<B> {
         let hatched = match polled {
             Ok(Poll::Pending) => return Poll::Pending,
             Ok(Poll::Ready(hatched)) => hatched,
-            Err(panic) => Err(InstanceEnd::Crashed(panic)),
+            Err(panic) => Err(InstanceEnd::Crashed(explained(panic, None))),
         };
         if !span.is_disabled() {
             spans::finish(span, hatched.is_err().then_some("failed"));

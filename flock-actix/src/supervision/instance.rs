@@ -19,7 +19,8 @@ use crate::delivery::bird_entry::Entry;
 use crate::delivery::effects::InstanceEnd;
 use crate::delivery::unanswered_calls::{InFlight, LazyInFlight};
 use crate::durable::turns::{Halt, Turns};
-use crate::runtime::panics::caught;
+use crate::runtime::activity;
+use crate::runtime::panics::{caught, explained};
 use crate::supervision::checkpointer::Checkpointer;
 use crate::supervision::postman;
 use crate::supervision::pump::Pump;
@@ -35,6 +36,15 @@ pub(super) enum Fault {
     Panic(String),
     /// The instance of a durable bird no longer matches its row.
     Outdated,
+}
+
+impl Fault {
+    #[cold]
+    fn of_panic<B: Bird>(panic: String) -> Self {
+        let message = activity::interrupted_message();
+        let handler = B::HANDLERS.iter().find(|handler| Some(handler.id()) == message);
+        Self::Panic(explained(panic, handler.map(|handler| handler.name())))
+    }
 }
 
 impl From<Fault> for InstanceEnd {
@@ -169,7 +179,7 @@ impl<B: Bird> Instance<B> {
             let mut ended = match caught(|| Pin::new(&mut *context).poll(cx)) {
                 Ok(Poll::Pending) => return Poll::Pending,
                 Ok(Poll::Ready(())) => Ok(()),
-                Err(panic) => Err(Fault::Panic(panic)),
+                Err(panic) => Err(Fault::of_panic::<B>(panic)),
             };
             // The actor has already stopped, so a panic in `stopped()` doesn't count as a crash and
             // must not restart the bird.

@@ -218,7 +218,7 @@ async fn a_crash_event_has_the_text_of_the_panic() {
             _ => None,
         })
         .await;
-    assert_eq!(words, "panicked: boom");
+    assert!(words.starts_with("panicked: boom ("), "{words}");
 }
 
 #[actix::test]

@@ -154,5 +154,9 @@ async fn followers_of_a_grounded_bird_are_told() {
     let board = bird_on::<Board>(&flock, 0);
     let mut followers = follow_all(&board).await;
     board[1].send(AddAnd::Panic).await.unwrap_err();
-    all_read(&mut followers, &["1", r#"Call(Grounded { reason: "panicked: as ordered" })"#]).await;
+    all_read(&mut followers, &["1"]).await;
+    for follower in &mut followers {
+        let end = next(follower).await;
+        assert!(end.starts_with(r#"Call(Grounded { reason: "panicked: as ordered"#), "{end}");
+    }
 }
