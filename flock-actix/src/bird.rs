@@ -173,6 +173,10 @@ pub trait Bird: Actor<Context = Context<Self>> + SpeciesInfo {
     /// The [labels](crate::Builder::label) that a nest needs to run birds of this species.
     const NEST_LABELS: &'static [&'static str] = &[];
 
+    /// Whether the live page, its API and `flockctl bird` show the state and the map of a
+    /// [durable](crate::Stored) bird to those who have the token. Set it to `false` for secrets.
+    const SHOWS_STATE: bool = true;
+
     /// Builds the actor for a new instance: the first one, or a later one after a crash or a move.
     ///
     /// It runs on the bird's own thread, so the future need not be `Send`. If the bird is stopped

@@ -153,6 +153,8 @@ pub(crate) struct Settings {
     pub(crate) delivers_twice: Arc<AtomicBool>,
     /// Whether the nest reports ready without any peer, even if its seed list names other nests.
     pub(crate) ready_when_alone: bool,
+    /// The version of the application, for operators.
+    pub(crate) app_version: Option<String>,
     /// The values that birds can read when they hatch.
     pub(crate) data: Vec<Arc<dyn std::any::Any + Send + Sync>>,
     /// Whether to encode messages even for local birds. This lets tests catch messages that
@@ -181,6 +183,7 @@ impl Default for Settings {
             #[cfg(feature = "testing")]
             delivers_twice: Arc::default(),
             ready_when_alone: true,
+            app_version: None,
             data: Vec::new(),
             #[cfg(feature = "testing")]
             encodes_all: false,

@@ -6,11 +6,18 @@
 //! - `overview`: combines the reports of all nests.
 //! - `birds`: searches birds, and describes one bird.
 //! - `reminders`: lists the reminders of one bird.
+//! - `stored`: what the store keeps about one bird. `as_json` shows its state.
+//! - `species`: the figures of each species and message.
+//! - `rates`: turns counters into rates.
 
+mod as_json;
 pub(crate) mod birds;
 pub(crate) mod overview;
+mod rates;
 pub(crate) mod reminders;
 mod report;
+mod species;
+mod stored;
 
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicU32, AtomicU64, Ordering::Relaxed};
@@ -54,6 +61,11 @@ pub(crate) enum Query {
     Bird(BirdName),
     /// Only for nests that have a store.
     StoredReminders(BirdName),
+    /// Only for nests that have a store.
+    Stored {
+        name: BirdName,
+        with_state: bool,
+    },
     Events {
         after: u64,
     },
@@ -204,6 +216,9 @@ impl Inspector {
             }
             Query::Bird(name) => json!(birds::describe(flock, name, for_peer).await?),
             Query::StoredReminders(name) => json!(reminders::stored(flock, &name).await?),
+            Query::Stored { name, with_state } => {
+                json!(stored::read(flock, name, with_state).await?)
+            }
             Query::Events { after } => json!(flock.core()?.events.journal.read(after, for_peer)),
             Query::Drain => {
                 if weight > 0 {

@@ -7,6 +7,8 @@ pub(crate) mod host;
 pub(crate) mod log_interest;
 pub(crate) mod panics;
 pub(crate) mod persistent_actor;
+#[cfg(feature = "metrics")]
+pub(crate) mod process;
 pub(crate) mod signals;
 pub(crate) mod sockets;
 pub(crate) mod threads;

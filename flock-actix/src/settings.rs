@@ -70,6 +70,8 @@ settings! {
     pub struct Settings {
         /// The nest's name: see [`Builder::name`](crate::Builder::name).
         nest: String as kinds::Name,
+        /// See [`Builder::app_version`](crate::Builder::app_version).
+        app_version: String as kinds::Name,
         /// The address to listen on: see [`Builder::bind`](crate::Builder::bind).
         bind: String as kinds::Listen,
         /// The address that others dial: see [`Builder::advertise`](crate::Builder::advertise).

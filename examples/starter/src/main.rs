@@ -41,6 +41,7 @@ async fn main() -> anyhow::Result<()> {
     let flock = Flock::builder("starter")
         .species::<Room>()
         // Nests that share a store find each other through it.
+        .app_version(env!("CARGO_PKG_VERSION"))
         .store("sqlite:starter.db")
         .bind("127.0.0.1:7101")
         .http("127.0.0.1:9101")

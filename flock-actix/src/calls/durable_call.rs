@@ -10,7 +10,7 @@ use flock_proto::{Hlc, MessageId};
 use serde::de::DeserializeOwned;
 
 use crate::bird::{Durable, Hears, Wire};
-use crate::calls::request::{Attempt, CalledSpecies, Deferred, Outgoing, Reply, Unsent};
+use crate::calls::request::{Attempt, Callee, Deferred, Outgoing, Reply, Unsent};
 use crate::codec::{self, Format};
 use crate::delivery::courier::ATTEMPTS_THAT_CRASH;
 use crate::delivery::envelope::CallInfo;
@@ -80,16 +80,8 @@ impl<B: Hears<M> + Durable, M: Wire> Outgoing<B, M> {
             return DurableCall(State::Ready(Err(CallError::Interrupted)));
         };
         let call = codec::encode_for(B::SPECIES, Format::Extended, &message).map(|payload| {
-            let (callee, payload) = (&const { CalledSpecies::of::<B>() }, payload.0.clone());
-            Box::new(Call {
-                to: to.to,
-                callee,
-                message: (B::ID, B::NAME),
-                payload,
-                key,
-                deadline,
-                wait,
-            })
+            let (callee, payload) = (&const { Callee::of::<B, M>() }, payload.0.clone());
+            Box::new(Call { to: to.to, callee, message: B::ID, payload, key, deadline, wait })
         });
         DurableCall(State::Ready(call))
     }
@@ -107,8 +99,8 @@ enum State<R> {
 
 struct Call {
     to: Target,
-    callee: &'static CalledSpecies,
-    message: (MessageId, &'static str),
+    callee: &'static Callee,
+    message: MessageId,
     payload: Vec<u8>,
     /// `None` for a fresh read.
     key: Option<Box<[u8]>>,
@@ -220,14 +212,14 @@ impl Call {
         made: Hlc,
         within: Duration,
     ) -> Reply<R> {
-        let Self { to, callee, message: (_, name), wait, .. } = self;
+        let Self { to, callee, wait, .. } = self;
         let info = CallInfo { made, ..CallInfo::new(plane.me(), callee.id, TERMS) };
         let body = &self.wrapped(terms).write();
-        Reply::of_attempt(plane, Attempt { to, callee, name, info, body, within, wait: *wait })
+        Reply::of_attempt(plane, Attempt { to, callee, info, body, within, wait: *wait })
     }
 
     fn wrapped<'a>(&'a self, terms: Terms<'a>) -> Wrapped<'a> {
-        Wrapped { terms, message: self.message.0, payload: &self.payload }
+        Wrapped { terms, message: self.message, payload: &self.payload }
     }
 
     /// Looks for the key in this nest's store. The bird may have handled the call before it ended.

@@ -6,7 +6,7 @@ use tracing::Span;
 
 use crate::delivery::DataPlane;
 use crate::delivery::send::Target;
-use crate::delivery::stats::CallRoute;
+use crate::delivery::stats::{CallKind, CallRoute, CallStats};
 use crate::error::CallError;
 use crate::runtime::lock;
 use crate::spans;
@@ -29,12 +29,11 @@ impl Measurement {
     pub(super) fn finish(
         &self,
         plane: &DataPlane,
-        id: CallId,
+        stats: &CallStats,
         route: CallRoute,
         failure: Option<&str>,
     ) {
-        let shard = &plane.stats.calls[id.slot as usize % plane.stats.calls.len()];
-        lock(&shard.times)[route as usize].add(plane.now().since(self.begun), self.weight.into());
+        lock(&stats.times)[route as usize].add(plane.now().since(self.begun), self.weight.into());
         if let Some(span) = &self.span {
             spans::finish(span, failure);
         }
@@ -51,23 +50,24 @@ pub(super) fn route_of(plane: &DataPlane, to: &Target) -> CallRoute {
 #[cold]
 pub(super) fn failed(
     to: &Target,
+    kind: &CallKind,
     id: CallId,
     outcome: &'static str,
     measurement: Option<Box<Measurement>>,
 ) {
     let Some(plane) = to.home() else { return };
-    let route = route_of(plane, to);
-    plane.stats.count_failure(id, route, outcome);
+    let (route, stats) = (route_of(plane, to), plane.stats.calls.of(kind, id));
+    *lock(&stats.failed).entry((route, outcome)).or_default() += 1;
     if let Some(measurement) = measurement {
-        measurement.finish(plane, id, route, Some(outcome));
+        measurement.finish(plane, stats, route, Some(outcome));
     }
 }
 
 /// Records a call that wasn't sent because too many calls are waiting.
 #[cold]
-pub(super) fn rejected(to: &Target) {
+pub(super) fn rejected(to: &Target, kind: &CallKind) {
     if let Some(plane) = to.home() {
         plane.stats.overloaded.fetch_add(1, std::sync::atomic::Ordering::Relaxed);
     }
-    failed(to, CallId::default(), CallError::Overloaded.label(), None);
+    failed(to, kind, CallId::default(), CallError::Overloaded.label(), None);
 }

@@ -24,7 +24,7 @@ use crate::delivery::first_calls::NEVER_STARTS;
 use crate::delivery::missing_labels::Need;
 use crate::delivery::pending_calls::Completion;
 use crate::delivery::send::{Full, NoRoom, Target};
-use crate::delivery::stats::CallRoute;
+use crate::delivery::stats::{CallKind, CallRoute};
 use crate::error::CallError;
 use crate::spans::{self, Parent};
 
@@ -256,6 +256,7 @@ impl<B: Hears<M>, M: Wire> Unsent<B, M> {
         let Self { to: BirdRef { to, .. }, message, deadline, wait } = self;
         let Some(plane) = to.home() else { return Reply::failed(CallError::Unbound) };
         let within = deadline.unwrap_or(plane.settings.call_deadline);
+        let callee = &const { Callee::of::<B, M>() };
         let mut info = info::<B, M>(plane, plane.hlc());
         let call = if TRACED {
             // Skip the fast path (`to.call`): only an `Envelope` can carry the call's span.
@@ -264,7 +265,7 @@ impl<B: Hears<M>, M: Wire> Unsent<B, M> {
             to.call(plane, &mut info, within, waker, (B::SPECIES, &message))
         };
         let Some((completion, sent)) = call else {
-            measurement::rejected(&to);
+            measurement::rejected(&to, &callee.kind);
             return Reply::failed(CallError::Overloaded);
         };
         let measurement = (TRACED || info.weight > 0).then(|| {
@@ -294,7 +295,7 @@ impl<B: Hears<M>, M: Wire> Unsent<B, M> {
             }
             Err(error) => {
                 plane.pending_calls().remove(info.id);
-                measurement::failed(&to, info.id, error.label(), measurement);
+                measurement::failed(&to, &callee.kind, info.id, error.label(), measurement);
                 return Reply::failed(error);
             }
         };
@@ -303,7 +304,7 @@ impl<B: Hears<M>, M: Wire> Unsent<B, M> {
             completion,
             id: info.id,
             room,
-            callee: &const { CalledSpecies::of::<B>() },
+            callee,
             route: CallRoute::Remote,
             measurement,
             #[cfg(feature = "testing")]
@@ -356,7 +357,7 @@ pub struct Reply<R> {
     /// `None` once the outcome has been returned. Until then, dropping the reply cancels the call.
     to: Option<Target>,
     completion: Arc<Completion<R>>,
-    callee: &'static CalledSpecies,
+    callee: &'static Callee,
     id: CallId,
     /// How the call counts if its answer arrives encoded.
     route: CallRoute,
@@ -366,17 +367,25 @@ pub struct Reply<R> {
     as_sent: fn(&Arc<DataPlane>, R) -> Result<R, CallError>,
 }
 
-pub(super) struct CalledSpecies {
+/// What a call knows about its species and its message.
+pub(super) struct Callee {
     pub(super) id: SpeciesId,
-    name: &'static str,
+    pub(super) kind: CallKind,
     labels: &'static [&'static str],
     on_demand: bool,
 }
 
-impl CalledSpecies {
-    pub(super) const fn of<B: Bird>() -> Self {
-        let on_demand = B::DEMAND.is_some() || B::DURABLE;
-        Self { id: SpeciesId::of(B::SPECIES), name: B::SPECIES, labels: B::NEST_LABELS, on_demand }
+impl Callee {
+    const NONE: Self =
+        Self { id: SpeciesId(0), kind: CallKind::OTHER, labels: &[], on_demand: false };
+
+    pub(super) const fn of<B: Hears<M>, M: Wire>() -> Self {
+        Self {
+            id: SpeciesId::of(B::SPECIES),
+            kind: CallKind::new(B::SPECIES, B::NAME),
+            labels: B::NEST_LABELS,
+            on_demand: B::DEMAND.is_some() || B::DURABLE,
+        }
     }
 }
 
@@ -400,7 +409,7 @@ impl<R> Reply<R> {
             to: None,
             completion: Completion::failed(error),
             id: CallId::default(),
-            callee: &CalledSpecies { id: SpeciesId(0), name: "", labels: &[], on_demand: false },
+            callee: &Callee::NONE,
             route: CallRoute::Remote,
             room: None,
             measurement: None,
@@ -413,9 +422,7 @@ impl<R> Reply<R> {
 /// An attempt at a call whose message is already encoded.
 pub(super) struct Attempt<'a> {
     pub(super) to: &'a Target,
-    pub(super) callee: &'static CalledSpecies,
-    /// The wire name of the message, for traces.
-    pub(super) name: &'static str,
+    pub(super) callee: &'static Callee,
     pub(super) info: CallInfo,
     pub(super) body: &'a [u8],
     pub(super) within: Duration,
@@ -424,12 +431,13 @@ pub(super) struct Attempt<'a> {
 
 impl<R: serde::de::DeserializeOwned + Send + 'static> Reply<R> {
     pub(super) fn of_attempt(plane: &Arc<DataPlane>, attempt: Attempt<'_>) -> Self {
-        let Attempt { to, callee, name, mut info, body, within, wait } = attempt;
+        let Attempt { to, callee, mut info, body, within, wait } = attempt;
         let Some(completion) = plane.pending_calls().add(&mut info, within, None, None) else {
-            measurement::rejected(to);
+            measurement::rejected(to, &callee.kind);
             return Self::failed(CallError::Overloaded);
         };
-        let span = spans::are_on().then(|| spans::call(to.name(), callee.name, name));
+        let CallKind { species, message, .. } = callee.kind;
+        let span = spans::are_on().then(|| spans::call(to.name(), species, message));
         let measurement = (span.is_some() || info.weight > 0)
             .then(|| Measurement::begin(plane, info.weight, span.clone()));
         let envelope = plane.own_envelope(to.name().as_str(), &info, body, within);
@@ -489,19 +497,25 @@ impl<R> Future for Reply<R> {
                 *error = why_not_started(plane, to.hash(), self.callee.id);
             }
             if matches!(error, CallError::NoEligibleNest) {
-                plane.check_labels(Need::new(self.callee.name, self.callee.labels, &[]));
+                plane.check_labels(Need::new(self.callee.kind.species, self.callee.labels, &[]));
             }
             if matches!(error, CallError::TimedOut)
                 && let Some(reason) = plane.why_retrying(to.name())
             {
                 *error = CallError::NotHatched { reason };
             }
-            measurement::failed(&to, self.id, error.label(), self.measurement.take());
+            measurement::failed(
+                &to,
+                &self.callee.kind,
+                self.id,
+                error.label(),
+                self.measurement.take(),
+            );
         } else {
-            let shard = &plane.stats.calls[self.id.slot as usize % plane.stats.calls.len()];
-            shard.answered[route as usize].fetch_add(1, Ordering::Relaxed);
+            let stats = plane.stats.calls.of(&self.callee.kind, self.id);
+            stats.answered[route as usize].fetch_add(1, Ordering::Relaxed);
             if let Some(measurement) = self.measurement.take() {
-                measurement.finish(plane, self.id, route, None);
+                measurement.finish(plane, stats, route, None);
             }
         }
         Poll::Ready(outcome)
@@ -512,7 +526,7 @@ impl<R> Drop for Reply<R> {
     fn drop(&mut self) {
         let Some(to) = self.to.take() else { return };
         self.completion.abandon();
-        measurement::failed(&to, self.id, "cancelled", self.measurement.take());
+        measurement::failed(&to, &self.callee.kind, self.id, "cancelled", self.measurement.take());
         if self.completion.is_pending_call()
             && let Some(plane) = to.home()
         {

@@ -15,6 +15,7 @@ use tracing::Span;
 use crate::bird::{Hears, Wire};
 use crate::calls::bird_ref::BirdRef;
 use crate::calls::request::Reply;
+use crate::delivery::stats::CallKind;
 use crate::error::CallError;
 use crate::runtime::panics::caught;
 use crate::spans;
@@ -57,7 +58,7 @@ impl<B: Hears<M>, M: Wire> Handler<Call<B, M>> for Router {
                 Reply::failed(CallError::OutcomeUnknown)
             }),
             None => {
-                super::measurement::rejected(&to.to);
+                super::measurement::rejected(&to.to, &CallKind::new(B::SPECIES, B::NAME));
                 Reply::failed(CallError::Overloaded)
             }
         };

@@ -31,6 +31,8 @@ pub(crate) struct Species {
     pub(crate) fenced: bool,
     /// Whether a bird hatches again whenever another instance of it may have run.
     pub(crate) rehatches: bool,
+    #[cfg(feature = "http")]
+    pub(crate) shows_state: bool,
     pub(crate) args_of_name: Option<ArgsOfName>,
     /// The message id of `Reminder`, if the species handles reminders.
     pub(crate) reminder: Option<MessageId>,

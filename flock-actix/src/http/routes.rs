@@ -31,6 +31,8 @@ const FILES: &[(&str, &str, &str)] = files! {
     "/dom.js" "text/javascript",
     "/format.js" "text/javascript",
     "/overview.js" "text/javascript",
+    "/species.js" "text/javascript",
+    "/stored.js" "text/javascript",
     "/ring.js" "text/javascript",
     "/charts.js" "text/javascript",
     "/birds.js" "text/javascript",
@@ -40,8 +42,8 @@ const FILES: &[(&str, &str, &str)] = files! {
     "/uplot/LICENSE" "text/plain",
 };
 
-const DOCUMENTS: [&str; 8] =
-    ["cluster", "nests", "ring", "birds", "bird", "moves", "config", "events"];
+const DOCUMENTS: [&str; 9] =
+    ["cluster", "nests", "species", "ring", "birds", "bird", "moves", "config", "events"];
 
 /// The name under which a scope at the root captures its own paths.
 const OWN_PATH: &str = "flock_path";
@@ -170,6 +172,7 @@ async fn document(state: State, request: HttpRequest) -> HttpResponse {
     json(match request.match_info().query("document") {
         "cluster" => state.inspector.cluster().await,
         "nests" => state.inspector.nests().await,
+        "species" => state.inspector.species().await,
         "moves" => state.inspector.moves().await,
         "ring" => Some(state.inspector.ring()),
         "config" => Some(state.site.config.clone()),
@@ -193,13 +196,18 @@ struct Named {
 }
 
 async fn bird(state: State, Query(Named { name }): Query<Named>) -> HttpResponse {
-    let bird = tokio::time::timeout(Duration::from_secs(3), state.inspector.bird(name));
+    let with_state = state.site.access.token.is_some();
+    let bird = tokio::time::timeout(Duration::from_secs(3), state.inspector.bird(name, with_state));
     let Ok(bird) = bird.await else { return json(None) };
     match bird {
-        None if !state.inspector.flock.plane().is_closed() => {
+        Ok(None) if !state.inspector.flock.plane().is_closed() => {
             error(StatusCode::NOT_FOUND, "no bird of this name exists")
         }
-        bird => json(bird),
+        Ok(bird) => json(bird),
+        Err(why) => {
+            let why = format!("no bird of this name is awake, and the store can't be read: {why}");
+            error(StatusCode::SERVICE_UNAVAILABLE, why)
+        }
     }
 }
 

@@ -12,6 +12,7 @@ use crate::control::events::journal::Line;
 use crate::delivery::DataPlane;
 use crate::delivery::bird_entry::Phase;
 use crate::flock::Flock;
+use crate::inspector::stored::Kept;
 use crate::inspector::{Inspector, Query};
 use crate::monitor::census;
 
@@ -220,17 +221,45 @@ impl Inspector {
         Some(json!({ "total": all.total, "birds": all.birds, "next": next }))
     }
 
-    /// Describes a bird. Returns `None` if there is no bird of this name.
-    pub(crate) async fn bird(&self, name: BirdName) -> Option<Value> {
-        let (view, mut bird) =
-            (self.flock.plane().view(), self.flock.whereis(name.as_str()).await.ok()??);
+    /// Describes a bird. Returns `Ok(None)` if there is no bird of this name, and an error if only the
+    /// store could tell. `with_state` says whether the client may see the bird's state.
+    pub(crate) async fn bird(
+        &self,
+        name: BirdName,
+        with_state: bool,
+    ) -> Result<Option<Value>, String> {
+        let Ok(known) = self.flock.whereis(name.as_str()).await else { return Ok(None) };
+        let view = self.flock.plane().view();
+        let (answers, stored, listing) = tokio::join!(
+            self.ask_all::<Details>(&view, |_| Query::Bird(name.clone())),
+            self.stored(&name, with_state),
+            self.reminders(&name),
+        );
+        let Some(listing) = listing else { return Ok(None) };
+        let is_its =
+            |kept: &Kept| listing.species.is_none_or(|it| it == SpeciesId::of(&kept.species));
+        let stored = match stored {
+            // The row may be that of an earlier bird of another species.
+            Ok(kept) => Ok(kept.filter(is_its)),
+            Err(_) if !listing.is_durable => Ok(None),
+            failed => failed,
+        };
+        let mut state = match (&known, &stored) {
+            (Some(bird), _) if bird.grounded.is_some() => "grounded",
+            (Some(bird), _) if bird.nest.is_some() => "pending",
+            (Some(_), _) => "unplaced",
+            (None, Ok(Some(kept))) if kept.stopped => "stopped",
+            (None, Ok(Some(_))) => "asleep",
+            (None, Ok(None)) => return Ok(None),
+            (None, Err(why)) => return Err(why.clone()),
+        };
+        let (nest, mut species, labels, grounded) =
+            known.map(|it| (it.nest, it.species, it.labels, it.grounded)).unwrap_or_default();
         let (mut instances, mut waits_for, mut events) = (Vec::new(), Vec::new(), Vec::new());
-        let mut state = if bird.nest.is_some() { "pending" } else { "unplaced" };
-        for (member, answer) in self.ask_all::<Details>(&view, |_| Query::Bird(name.clone())).await
-        {
+        for (member, answer) in answers {
             match answer {
                 Ok(details) => {
-                    bird.species = bird.species.or(details.species);
+                    species = species.or(details.species);
                     instances.extend(details.instance);
                     if details.asleep {
                         state = "asleep";
@@ -243,27 +272,29 @@ impl Inspector {
                             .map(|line| Reported { nest: &member.name, line }),
                     );
                 }
-                Err(_) if bird.nest.as_ref() == Some(&member.name) => state = "unknown",
+                Err(_) if nest.as_ref() == Some(&member.name) => state = "unknown",
                 Err(_) => {}
             }
         }
-        let listing = self.reminders(&name).await?;
         events.sort_by_key(|event| event.line.time_ms);
         let state = instances.first().map_or(state, |instance| &instance.state);
-        Some(json!({
+        let kept = stored.as_ref().ok().and_then(Option::as_ref);
+        Ok(Some(json!({
             "name": name,
-            "species": bird.species,
-            "nest": bird.nest,
-            "state": if bird.grounded.is_some() { "grounded" } else { state },
-            "grounded": bird.grounded,
-            "labels": bird.labels,
+            "species": species.as_ref().or(kept.map(|it| &it.species)),
+            "nest": nest,
+            "state": if grounded.is_some() { "grounded" } else { state },
+            "grounded": grounded,
+            "labels": labels,
+            "stored": kept,
+            "store_error": stored.as_ref().err(),
             "durable": listing.is_durable,
             "reminders": listing.reminders,
             "reminders_complete": listing.is_complete,
             "instances": instances,
             "waits_for": waits_for,
             "events": events,
-        }))
+        })))
     }
 }
 

@@ -1,5 +1,5 @@
-//! Combines the reports of all nests into the JSON API's responses for `cluster`, `nests`, `moves`
-//! and `ring`.
+//! Combines the reports of all nests into the JSON API's responses for `cluster`, `nests`,
+//! `species`, `moves` and `ring`.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
@@ -9,6 +9,7 @@ use serde_json::{Value, json};
 use tokio::sync::MutexGuard;
 
 use crate::inspector::report::{Figures, LISTED, Report};
+use crate::inspector::species::AllSpecies;
 use crate::inspector::{Absent, Inspector, Query};
 use crate::monitor::census;
 use crate::runtime::lock;
@@ -169,6 +170,12 @@ impl Inspector {
             })
         });
         Some(nests.collect())
+    }
+
+    pub(crate) async fn species(&self) -> Option<Value> {
+        let mut all = AllSpecies::default();
+        self.reports().await?.fresh().for_each(|(_, report)| all.merge(&report.by_species));
+        Some(all.document())
     }
 
     pub(crate) async fn moves(&self) -> Option<Value> {

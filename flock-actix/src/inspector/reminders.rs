@@ -2,7 +2,7 @@
 
 use std::time::{Duration, SystemTime};
 
-use flock_proto::{BirdName, Member, Nest};
+use flock_proto::{BirdName, Member, Nest, SpeciesId};
 use serde::{Deserialize, Serialize};
 
 use crate::delivery::reminders::Reminder;
@@ -27,6 +27,8 @@ impl From<Reminder> for Listed {
 /// The reminders of a bird, the earliest first.
 pub(crate) struct Listing {
     pub(crate) reminders: Vec<Listed>,
+    /// `None` if the registry lacks the name.
+    pub(super) species: Option<SpeciesId>,
     /// Whether the bird is durable. A name that the registry lacks may be that of a sleeping
     /// durable bird, and counts as durable if the flock has such species.
     pub(crate) is_durable: bool,
@@ -55,7 +57,12 @@ impl Inspector {
         let is_complete = stored.is_some();
         reminders.extend(stored.into_iter().flatten());
         reminders.sort_by_key(|reminder| reminder.due_ms);
-        Some(Listing { reminders, is_durable: keeper.is_some(), is_complete })
+        Some(Listing {
+            reminders,
+            species: bird.map(|it| it.species),
+            is_durable: keeper.is_some(),
+            is_complete,
+        })
     }
 }
 

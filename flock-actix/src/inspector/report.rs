@@ -1,14 +1,18 @@
 //! The figures that a nest reports about itself. Rates are computed from consecutive reports.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::BTreeMap;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::{Duration, Instant};
 
-use flock_proto::{BirdName, Histogram, Nest, NestName};
+use flock_proto::{BirdName, Nest, NestName};
 use serde::{Deserialize, Serialize};
 
+use crate::durable::storage::{Operation, Storage};
 use crate::flock::Flock;
+use crate::inspector::rates::{Tally, WINDOW, Window};
+use crate::inspector::species::{self, AllSpecies};
 use crate::monitor::census::{Calls, Census};
+use crate::runtime::{lock, process};
 
 /// The minimum time for which a report is cached, regardless of the number of requests.
 const REUSED_FOR: Duration = Duration::from_millis(800);
@@ -16,9 +20,6 @@ const REUSED_FOR: Duration = Duration::from_millis(800);
 /// A report is cached for this many times as long as it took to compute, up to [`WINDOW`]. This
 /// limits the cost on nests with very many birds.
 const REUSED_FOR_TIMES: u32 = 100;
-
-/// The time window for computing the p99 call latency.
-const WINDOW: Duration = Duration::from_secs(10);
 
 /// The maximum length of the lists `busiest` and `moves` in a report.
 pub(super) const LISTED: usize = 10;
@@ -31,6 +32,7 @@ pub(super) struct Report {
     pub(super) view: u64,
     pub(super) owned: usize,
     pub(super) species: Vec<String>,
+    pub(super) by_species: AllSpecies,
     pub(super) problems: Vec<String>,
     pub(super) busiest: Vec<Busy>,
     pub(super) moves: Vec<Move>,
@@ -41,6 +43,12 @@ pub(super) struct Report {
 #[serde(default)]
 pub(super) struct Figures {
     version: String,
+    app_version: Option<String>,
+    /// How many cores the process has kept busy since the previous report.
+    cpu_cores: Option<f64>,
+    memory_bytes: Option<usize>,
+    /// `None` if the nest has no store.
+    store: Option<StoreFigures>,
     birds: BTreeMap<String, usize>,
     calls_per_second: Option<f64>,
     failures_per_second: Option<f64>,
@@ -55,6 +63,34 @@ pub(super) struct Figures {
     pub(super) waiting_to_move: usize,
     pub(super) moved: u64,
     pub(super) merged: u64,
+}
+
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+struct StoreFigures {
+    problem: Option<String>,
+    commits_per_second: Option<f64>,
+    commit_p99_seconds: Option<f64>,
+    /// Failed reads and commits since the nest began.
+    errors: u64,
+    backlog: usize,
+    outbox_messages: usize,
+}
+
+impl StoreFigures {
+    fn of(storage: &Storage, now: Instant, commits: &mut Window) -> Self {
+        let (counters, times) = (&storage.counters, *lock(&storage.counters.commit_times));
+        let rates = commits.add(now, Tally { count: times.count(), failures: 0, times });
+        let errors = [Operation::Read, Operation::Commit].map(|it| &counters.errors[it as usize]);
+        Self {
+            problem: storage.problem(),
+            commits_per_second: rates.as_ref().map(|it| it.per_second),
+            commit_p99_seconds: rates.and_then(|it| it.p99_seconds),
+            errors: errors.iter().map(|count| count.load(Relaxed)).sum(),
+            backlog: storage.backlog(),
+            outbox_messages: storage.outboxes.sum().0,
+        }
+    }
 }
 
 impl Figures {
@@ -84,15 +120,11 @@ pub(super) struct Move {
 pub(super) struct Reporter {
     /// The last report, and when it expires.
     last: Option<(Report, Instant)>,
-    samples: VecDeque<Sample>,
-}
-
-/// The counters of calls at the time of one report.
-struct Sample {
-    at: Instant,
-    calls: u64,
-    failures: u64,
-    times: Histogram,
+    calls: Window,
+    kinds: species::Windows,
+    commits: Window,
+    /// The CPU time of the process at the previous report.
+    cpu_time: Option<Duration>,
 }
 
 impl Reporter {
@@ -130,7 +162,9 @@ impl Reporter {
                 ));
             }
         })?;
-        let mut report = Report { owned: census.owned, ..Report::default() };
+        let (now, kinds) = (Instant::now(), Calls::by_kind(plane));
+        let by_species = self.kinds.add(now, plane, &census, &kinds);
+        let mut report = Report { owned: census.owned, by_species, ..Report::default() };
         report.species = plane.all_species().map(|it| it.name.to_owned()).collect();
         let figures = &mut report.figures;
         (figures.version, figures.queued) = (env!("CARGO_PKG_VERSION").to_owned(), census.queued);
@@ -141,7 +175,17 @@ impl Reporter {
         for ((_, state), count) in census.birds {
             *figures.birds.entry(state.to_owned()).or_default() += count;
         }
-        if let Some(seconds) = self.add_rates(figures, &Calls::of(plane)) {
+        figures.app_version = plane.settings.app_version.clone();
+        figures.memory_bytes = process::memory();
+        figures.store = plane.storage.get().map(|it| StoreFigures::of(it, now, &mut self.commits));
+        let cpu_before = std::mem::replace(&mut self.cpu_time, process::cpu_time());
+        if let Some(rates) = self.calls.add(now, Tally::of(&Calls::sum(kinds.values()))) {
+            let (seconds, cpu_times) = (rates.seconds, self.cpu_time.zip(cpu_before));
+            figures.cpu_cores =
+                cpu_times.map(|(now, before)| now.saturating_sub(before).as_secs_f64() / seconds);
+            figures.calls_per_second = Some(rates.per_second);
+            figures.failures_per_second = Some(rates.failures_per_second);
+            figures.p99_seconds = rates.p99_seconds;
             let handled = busy.iter().map(|it| u64::from(it.0)).sum::<u64>();
             figures.handled_per_second = Some(handled as f64 / seconds);
             busy.sort_unstable_by_key(|(handled, queued, _)| {
@@ -156,34 +200,6 @@ impl Reporter {
             report.busiest = busiest.collect();
         }
         Some(report)
-    }
-
-    /// Computes the call rates. Returns the age of the previous report in seconds, or `None` if
-    /// there is no recent report.
-    fn add_rates(&mut self, figures: &mut Figures, calls: &Calls) -> Option<f64> {
-        let [mut times, remote] = calls.times;
-        times.merge(&remote);
-        let failures = calls
-            .outcomes
-            .iter()
-            .filter(|((_, how), _)| !matches!(*how, "ok" | "cancelled"))
-            .map(|it| it.1)
-            .sum();
-        let now =
-            Sample { at: Instant::now(), calls: calls.outcomes.values().sum(), failures, times };
-        let previous = self.samples.pop_back().filter(|it| now.at - it.at < 2 * WINDOW);
-        self.samples.retain(|it| now.at - it.at < WINDOW);
-        let seconds = previous.map(|previous| {
-            let seconds = (now.at - previous.at).as_secs_f64().max(0.001);
-            figures.calls_per_second = Some((now.calls - previous.calls) as f64 / seconds);
-            figures.failures_per_second = Some((now.failures - previous.failures) as f64 / seconds);
-            let oldest = self.samples.front().unwrap_or(&previous);
-            figures.p99_seconds = times.since(&oldest.times).quantile(0.99);
-            self.samples.push_back(previous);
-            seconds
-        });
-        self.samples.push_back(now);
-        seconds
     }
 }
 

@@ -8,7 +8,7 @@ use flock_proto::{BirdSummary, Histogram, NestId, SpeciesId, View};
 
 use crate::delivery::DataPlane;
 use crate::delivery::bird_entry::{Entry, Phase, State};
-use crate::delivery::stats::CallRoute;
+use crate::delivery::stats::{CallRoute, CallStats};
 use crate::error::CallError;
 use crate::flock::Flock;
 use crate::runtime::lock;
@@ -101,24 +101,60 @@ pub(crate) struct Calls {
     pub(crate) times: [Histogram; 2],
 }
 
+/// The wire names of a species and of a message.
+pub(crate) type Kind = [&'static str; 2];
+
 impl Calls {
-    pub(crate) fn of(plane: &DataPlane) -> Self {
+    /// The calls of each kind that has occurred.
+    pub(crate) fn by_kind(plane: &DataPlane) -> BTreeMap<Kind, Self> {
+        let kinds = plane.stats.calls.all().map(|stats| {
+            let mut calls = Self::default();
+            stats.shards.iter().for_each(|shard| calls.add_shard(shard));
+            ([stats.kind.species, stats.kind.message], calls)
+        });
+        kinds.collect()
+    }
+
+    pub(crate) fn sum<'a>(parts: impl IntoIterator<Item = &'a Self>) -> Self {
         let mut all = Self::default();
         // Each count begins at 0, because Prometheus sees no increase in the first sample.
-        for outcome in CallError::labels().chain(["cancelled"]) {
+        for outcome in CallError::labels().chain(["ok", "cancelled"]) {
             all.outcomes.extend([CallRoute::Local, CallRoute::Remote].map(|it| ((it, outcome), 0)));
         }
-        for shard in &plane.stats.calls {
-            for route in [CallRoute::Local, CallRoute::Remote] {
-                let answered = shard.answered[route as usize].load(Ordering::Relaxed);
-                *all.outcomes.entry((route, "ok")).or_default() += answered;
-                all.times[route as usize].merge(&lock(&shard.times)[route as usize]);
-            }
-            for (key, count) in lock(&shard.failed).iter() {
-                *all.outcomes.entry(*key).or_default() += count;
-            }
-        }
+        parts.into_iter().for_each(|part| all.add(&part.outcomes, &part.times));
         all
+    }
+
+    fn add_shard(&mut self, shard: &CallStats) {
+        for route in [CallRoute::Local, CallRoute::Remote] {
+            let answered = shard.answered[route as usize].load(Ordering::Relaxed);
+            *self.outcomes.entry((route, "ok")).or_default() += answered;
+        }
+        let times = *lock(&shard.times);
+        self.add(&lock(&shard.failed), &times);
+    }
+
+    fn add(&mut self, outcomes: &BTreeMap<(CallRoute, &'static str), u64>, times: &[Histogram; 2]) {
+        for (key, count) in outcomes {
+            *self.outcomes.entry(*key).or_default() += count;
+        }
+        self.times.iter_mut().zip(times).for_each(|(sum, times)| sum.merge(times));
+    }
+
+    /// The counts by outcome, over both routes.
+    pub(crate) fn by_outcome(&self) -> BTreeMap<&'static str, u64> {
+        let mut counts = BTreeMap::new();
+        for ((_, outcome), count) in &self.outcomes {
+            *counts.entry(*outcome).or_default() += count;
+        }
+        counts
+    }
+
+    /// The durations over both routes.
+    pub(crate) fn all_times(&self) -> Histogram {
+        let [mut times, remote] = self.times;
+        times.merge(&remote);
+        times
     }
 }
 

@@ -21,7 +21,7 @@ use crate::flock::Flock;
 use crate::monitor::census::{Calls, Census};
 use crate::monitor::health::Problem;
 use crate::monitor::metrics::writer::Writer;
-use crate::runtime::lock;
+use crate::runtime::{lock, process};
 use crate::transport::Links;
 use crate::transport::hello::LinkKind;
 
@@ -70,6 +70,7 @@ impl Collector for NestCollector {
         let (flock, out) = (&self.0, &mut Writer(encoder));
         let plane = flock.plane();
         health(out, flock)?;
+        process(out, plane)?;
         calls(out, plane)?;
         feeds(out, &plane.feeds.counts)?;
         plane.storage.get().map_or(Ok(()), |storage| store(out, storage))?;
@@ -116,13 +117,31 @@ fn health(out: &mut Writer<'_>, flock: &Flock) -> fmt::Result {
     out.histograms("thread_lag_seconds", "How long a task waits for its thread.", ["thread"], lag)
 }
 
+fn process(out: &mut Writer<'_>, plane: &DataPlane) -> fmt::Result {
+    let rows = plane.settings.app_version.as_deref().map(|version| ([version], 1));
+    out.gauges("app_info", "The version of the application.", ["version"], rows)?;
+    let rows = process::cpu_time().map(|time| ([], time.as_secs_f64()));
+    out.counters("process_cpu_seconds", "CPU time of the whole process.", [], rows)?;
+    let rows = process::memory().map(|bytes| ([], bytes));
+    out.gauges("process_memory_bytes", "Resident memory of the whole process.", [], rows)
+}
+
 fn calls(out: &mut Writer<'_>, plane: &DataPlane) -> fmt::Result {
     const ROUTES: [&str; 2] = ["local", "remote"];
-    let Calls { outcomes, times } = Calls::of(plane);
+    let kinds = Calls::by_kind(plane);
+    let Calls { outcomes, times } = Calls::sum(kinds.values());
     let rows = outcomes.into_iter().map(|((route, how), n)| ([ROUTES[route as usize], how], n));
     out.counters("calls", "Calls made on this nest.", ["route", "outcome"], rows)?;
     let rows = ROUTES.into_iter().map(|route| [route]).zip(times);
     out.histograms("call_seconds", "Durations of calls, sampled.", ["route"], rows)?;
+    let rows = kinds.iter().flat_map(|(&[species, message], calls)| {
+        calls.by_outcome().into_iter().map(move |(how, count)| ([species, message, how], count))
+    });
+    let labels = ["species", "message", "outcome"];
+    out.counters("message_calls", "Calls made on this nest, for each message.", labels, rows)?;
+    let rows = kinds.iter().map(|(kind, calls)| (*kind, calls.all_times()));
+    let help = "Durations of calls for each message, sampled.";
+    out.coarse_histograms("message_seconds", help, ["species", "message"], rows)?;
     out.gauge("pending_calls", "Calls that wait for an answer.", plane.pending_calls().len())?;
     let overloaded = plane.stats.overloaded.load(Relaxed);
     out.counter("overloaded", "Messages rejected by a full queue.", overloaded)?;

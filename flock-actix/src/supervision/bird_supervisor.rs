@@ -52,6 +52,8 @@ pub(crate) fn species<B: Bird>() -> Species {
         name: B::SPECIES,
         fenced: B::FENCED,
         rehatches: B::REHATCHES,
+        #[cfg(feature = "http")]
+        shows_state: B::SHOWS_STATE,
         rules: flock_proto::SpeciesRules {
             labels: B::NEST_LABELS,
             on_demand: B::DEMAND.is_some(),

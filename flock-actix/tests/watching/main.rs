@@ -2,6 +2,8 @@
 
 mod alerts;
 mod api;
+mod api_page;
+mod application;
 mod birds;
 mod board;
 mod client;
@@ -13,3 +15,4 @@ mod metrics;
 mod page;
 mod problems;
 mod proxy;
+mod shop;

@@ -9,8 +9,9 @@ use serde_json::json;
 
 use crate::birds::{Plan, Room};
 use crate::client::{TOKEN, is_installed, poll, url};
-use crate::common::{Add, Counter, Ponder, counter, owner, seed};
+use crate::common::{Add, Boom, Counter, Ponder, counter, owner, seed};
 use crate::fixtures::{Troubled, flock_with, ground, start_browser, watched};
+use crate::shop::{Cart, Put, Ship, Vault, shop};
 
 const DESKTOP: (u32, u32) = (1280, 920);
 const HOSTILE: &str = "<img src=x onerror=alert(1)>";
@@ -122,6 +123,56 @@ async fn stop_names_the_reminders_that_it_deletes() {
     browser.post("alert/accept", &json!({}));
     browser.wait_for("#notice", &format!("done; deleted reminders: {HOSTILE}"));
     browser.screenshot("stopped");
+}
+
+#[tokio::test]
+async fn an_operator_finds_the_message_that_fails_and_reads_the_state_of_its_bird() {
+    if !is_installed("chromedriver") {
+        return;
+    }
+    let flock = TestFlock::with(3, |nest| shop(nest).species::<Vault>()).await;
+    let (browser, nest) = (start_browser("application"), flock.nest(0));
+    browser.emulate(DESKTOP, "light");
+    visit(&browser, nest);
+    let carts: Vec<_> = (1..=50).map(|id| nest.by_id::<Cart>(id).unwrap()).collect();
+    let cart = nest.by_id::<Cart>(0).unwrap();
+    nest.arbiters()[0].spawn(async move {
+        for cart in carts.iter().cycle() {
+            let _ = cart.send(Put("eggs".into())).await;
+            tokio::time::sleep(Duration::from_millis(10)).await;
+        }
+    });
+    for item in ["milk", HOSTILE] {
+        cart.send(Put(item.into())).await.unwrap();
+    }
+    cart.send(Ship(0)).await.unwrap();
+    for _ in 0..2 {
+        cart.send(Boom).await.unwrap_err();
+    }
+    browser.wait_for("#species .message", "crashed");
+    browser.wait_for("#species", "1 grounded");
+    browser.wait_for("#nests", "2.7.1");
+    browser.wait_for("#nests", "MiB");
+    browser.wait_for("#store", "works");
+    let looks =
+        [("phone", (390, 1400), "light"), ("dark", DESKTOP, "dark"), ("light", DESKTOP, "light")];
+    let look = |view: &str| {
+        for (name, size, scheme) in looks {
+            browser.emulate(size, scheme);
+            let fits = || browser.evaluate("document.documentElement.scrollWidth <= innerWidth");
+            poll(fits, |fits| *fits == true);
+            browser.screenshot(&format!("{view}-{name}"));
+        }
+    };
+    look("application");
+    browser.click("#species a[href*=grounded]");
+    browser.click("#found td a");
+    browser.wait_for("#bird-view", "(handling Boom, at ");
+    browser.wait_for("#bird-view pre", &format!(r#""last": "{HOSTILE}""#));
+    browser.wait_for("#bird-view", r#""milk""#);
+    browser.wait_for("#bird-view", "Outbox: 1 on the way");
+    look("state");
+    assert_eq!(browser.post("se/log", &json!({ "type": "browser" })), json!([]));
 }
 
 fn visit(browser: &Browser, nest: &Flock) {

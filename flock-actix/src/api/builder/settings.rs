@@ -30,6 +30,14 @@ impl Builder {
         self
     }
 
+    /// Sets the version of your application, such as `env!("CARGO_PKG_VERSION")` or a commit. The live
+    /// page and the metric `flock_app_info` show it, so that one can follow a rolling deploy. They show
+    /// its first 255 characters.
+    pub fn app_version(mut self, version: impl Into<String>) -> Self {
+        self.chosen.app_version = Some(version.into());
+        self
+    }
+
     /// Gives the core and the data plane the chosen values, and fills in their defaults for the
     /// others. Afterwards `self.chosen` describes the nest.
     pub(super) fn apply_settings(&mut self) {
@@ -43,6 +51,7 @@ impl Builder {
         limit(&mut chosen.keep_keys_for, MAX_KEY_DAYS);
         limit(&mut chosen.deliver_within, MAX_DELIVERY_DAYS);
         chosen.insecure.get_or_insert(false);
+        plane.app_version = chosen.app_version.as_ref().map(|it| it.chars().take(255).collect());
 
         settle(&mut chosen.form_after, &mut core.form_after);
         settle(&mut chosen.wait_for_name, &mut core.wait_for_name);

@@ -4,6 +4,7 @@ import { actionButton, request } from "./api.js";
 import { byId, facts, html, remark, show, table } from "./dom.js";
 import { eventItem } from "./events.js";
 import { birdLink, link, nestLink, number, state } from "./format.js";
+import { storedParts } from "./stored.js";
 
 const STATES = ["running", "asleep", "hatching", "retrying", "ending", "pending", "grounded", "unplaced", "unknown"];
 
@@ -30,7 +31,7 @@ export function showFilters({ cluster, nests }, parameters) {
   }
 }
 
-export async function searchView(parameters) {
+export async function searchView(parameters, hasStore) {
   const path = `birds?${parameters}`;
   // Only one search runs at a time. Searches that further typing has outdated are skipped.
   const hash = location.hash;
@@ -47,7 +48,13 @@ export async function searchView(parameters) {
   const page = (after, text) => link("birds", { ...Object.fromEntries(parameters), after }, text);
   const pages = [parameters.get("after") && page("", "First page"), next && page(next, "Next page")];
   const count = html("p", { role: "status" }, `${number(total)} ${total === 1 ? "bird" : "birds"}`);
-  return [html("div", { class: "heading" }, count, html("p", {}, pages)), birds.length > 0 && table(columns, birds)];
+  const name = parameters.get("name");
+  const mayBeStored = hasStore && name && !birds.some((it) => it.name === name);
+  return [
+    html("div", { class: "heading" }, count, html("p", {}, pages)),
+    birds.length > 0 && table(columns, birds),
+    mayBeStored && remark(["Durable birds that sleep aren't listed. Look in the store for ", birdLink(name), "."]),
+  ];
 }
 
 function consequenceOfStop({ durable, reminders, reminders_complete }) {
@@ -79,11 +86,12 @@ export async function birdView(name, config) {
   ];
   const actions = [
     bird.state === "grounded" && actionButton("Revive", name, "The bird hatches again."),
-    actionButton("Stop", name, consequenceOfStop(bird)),
+    bird.state !== "stopped" && actionButton("Stop", name, consequenceOfStop(bird)),
   ];
   return [
     html("div", { class: "heading" }, html("h2", {}, name), html("span", {}, !config.read_only && actions)),
     facts(pairs.filter(([, value]) => value)),
+    ...storedParts(bird),
     html("h2", {}, "Last events"),
     bird.events.length ? html("ol", { class: "events" }, bird.events.reverse().map(eventItem)) : remark("No recent events."),
   ];

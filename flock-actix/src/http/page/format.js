@@ -14,9 +14,15 @@ export function duration(seconds) {
   return `${number(seconds / size)} ${unit}`;
 }
 
+export function size(bytes) {
+  if (bytes == null) return "–";
+  const power = Math.min(3, Math.floor(Math.log2(bytes || 1) / 10));
+  return `${number(bytes / 1024 ** power)} ${["B", "KiB", "MiB", "GiB"][power]}`;
+}
+
 export function state(name) {
-  const isGood = name === "up" || name === "running";
-  const isBad = ["down", "grounded", "retrying", "unplaced"].includes(name);
+  const isGood = ["up", "running", "works"].includes(name);
+  const isBad = ["down", "fails", "grounded", "retrying", "unplaced"].includes(name);
   const [kind, symbol] = isGood ? ["good", "✓"] : isBad ? ["bad", "✕"] : ["warn", "◐"];
   return html("span", { class: `state ${kind}` }, html("span", { "aria-hidden": true }, `${symbol} `), name);
 }

@@ -7,8 +7,9 @@ import { byId, facts, html, show } from "./dom.js";
 import { followEvents } from "./events.js";
 import { colour } from "./format.js";
 import { showOverview } from "./overview.js";
+import { showSpecies } from "./species.js";
 
-const VIEWS = ["overview", "birds", "bird", "events", "settings"];
+const VIEWS = ["overview", "species", "birds", "bird", "events", "settings"];
 const MAX_BANNERS = 5;
 
 /** The latest documents of the API. */
@@ -27,9 +28,11 @@ async function showView() {
   if (view === "overview") {
     showOverview(flock);
     showCharts();
+  } else if (view === "species") {
+    showSpecies("all-species", flock.species, Infinity);
   } else if (view === "birds") {
     showFilters(flock, parameters);
-    await showIfCurrent("found", searchView(parameters));
+    await showIfCurrent("found", searchView(parameters, flock.species.some((it) => it.durable)));
   } else if (view === "bird") {
     await showIfCurrent("bird-view", birdView(parameters.get("name") ?? "", flock.config));
   } else if (view === "settings") {
@@ -54,10 +57,10 @@ function showBanners(problems) {
 }
 
 async function load() {
-  const [cluster, nests, moves] = await Promise.all(["cluster", "nests", "moves"].map((path) => request(path)));
+  const [cluster, nests, species, moves] = await Promise.all(["cluster", "nests", "species", "moves"].map((path) => request(path)));
   const isSame = flock?.cluster.view === cluster.view && flock.cluster.nest === cluster.nest;
   const [ring, config] = isSame ? [flock.ring, flock.config] : await Promise.all([request("ring"), request("config")]);
-  flock = { cluster, nests, moves, ring, config, time: new Date() };
+  flock = { cluster, nests, species, moves, ring, config, time: new Date() };
   nests.forEach((nest) => colour(nest.name));
   document.title = `${cluster.problems.length ? "⚠ " : ""}${config.flock} · Flock`;
   show(byId("flock"), config.flock);

@@ -1,14 +1,17 @@
-// The totals, the table of nests, the busiest birds and the moves.
+// The totals, the table of nests, the store, the busiest birds and the moves.
 
 import { actionButton } from "./api.js";
 import { byId, html, remark, show, table } from "./dom.js";
-import { birdLink, duration, link, nestLink, number, percent, state } from "./format.js";
+import { birdLink, duration, link, nestLink, number, percent, size, state } from "./format.js";
 import { showRing } from "./ring.js";
+import { showSpecies } from "./species.js";
 
 export function showOverview(flock) {
   showRing(flock);
   showTotals(flock);
+  showSpecies("species", flock.species);
   showNests(flock);
+  showStore(flock.nests.filter((nest) => !nest.stale && nest.figures.store));
   showBusiest(flock.cluster.busiest.slice(0, 5));
   showMoves(flock.moves);
 }
@@ -43,6 +46,11 @@ function nestState(nest) {
   return [state(nest.state), notes.map((note) => html("small", { title: nest.stale_reason ?? "" }, note))];
 }
 
+function version({ figures }) {
+  if (!figures) return "–";
+  return [figures.app_version, html("small", {}, `Flock ${figures.version}`)];
+}
+
 function drainButton(nest) {
   if (nest.stale) return "";
   return nest.weight || nest.pending_weight
@@ -61,7 +69,9 @@ function showNests({ nests, config }) {
     ["Handled/s", (it) => number(it.figures?.handled_per_second), "number"],
     ["Queue", (it) => number(it.figures?.queued), "number"],
     ["Restarts", (it) => number(it.figures?.restarts), "number"],
-    ["Version", (it) => it.figures?.version ?? "–", "number"],
+    ["CPU", (it) => (it.figures?.cpu_cores == null ? "–" : percent(it.figures.cpu_cores)), "number"],
+    ["Memory", (it) => size(it.figures?.memory_bytes), "number"],
+    ["Version", version, "number"],
   ];
   if (nests.some((nest) => nest.figures?.followers)) {
     columns.splice(4, 0, ["Followers", (it) => number(it.figures?.followers), "number"]);
@@ -70,6 +80,18 @@ function showNests({ nests, config }) {
   show(byId("nests"), table(columns, nests, (it) => `${it.state} ${it.stale ? "stale" : ""}`));
   const mayRebalance = !config.read_only && nests.some((nest) => nest.pending_weight);
   show(byId("rebalance"), mayRebalance && actionButton("Rebalance", "", "Waiting nests take their shares."));
+}
+
+function showStore(nests) {
+  const columns = [
+    ["Nest", (it) => [nestLink(it.name), html("small", {}, state(it.figures.store.problem ? "fails" : "works"))]],
+    ["Commits/s", (it) => number(it.figures.store.commits_per_second), "number"],
+    ["p99", (it) => duration(it.figures.store.commit_p99_seconds), "number"],
+    ["Errors", (it) => number(it.figures.store.errors), "number"],
+    ["Outbox", (it) => number(it.figures.store.outbox_messages), "number"],
+  ];
+  byId("store").parentNode.hidden = !nests.length;
+  show(byId("store"), table(columns, nests));
 }
 
 function showBusiest(birds) {

@@ -4,7 +4,9 @@
 use std::fmt;
 
 use flock_proto::Histogram;
-use prometheus_client::encoding::{DescriptorEncoder, EncodeGaugeValue, MetricEncoder, NoLabelSet};
+use prometheus_client::encoding::{
+    DescriptorEncoder, EncodeCounterValue, EncodeGaugeValue, MetricEncoder, NoLabelSet,
+};
 use prometheus_client::metrics::MetricType;
 
 pub(super) struct Writer<'a>(pub(super) DescriptorEncoder<'a>);
@@ -38,7 +40,7 @@ impl Writer<'_> {
         name: &str,
         help: &str,
         labels: [&str; N],
-        rows: impl IntoIterator<Item = ([&'a str; N], u64)>,
+        rows: impl IntoIterator<Item = ([&'a str; N], impl EncodeCounterValue)>,
     ) -> fmt::Result {
         self.family((name, help, MetricType::Counter), labels, rows, |to, count| {
             to.encode_counter::<NoLabelSet, _, u64>(&count, None)
@@ -54,6 +56,27 @@ impl Writer<'_> {
     ) -> fmt::Result {
         self.family((name, help, MetricType::Histogram), labels, rows, |to, times| {
             let (sum, buckets) = (times.sum().as_secs_f64(), times.buckets().collect::<Vec<_>>());
+            to.encode_histogram::<NoLabelSet>(sum, times.count(), &buckets, None)
+        })
+    }
+
+    /// Like [`Self::histograms`], with a fifth of the buckets, for a metric with many rows.
+    pub(super) fn coarse_histograms<'a, const N: usize>(
+        &mut self,
+        name: &str,
+        help: &str,
+        labels: [&str; N],
+        rows: impl IntoIterator<Item = ([&'a str; N], Histogram)>,
+    ) -> fmt::Result {
+        self.family((name, help, MetricType::Histogram), labels, rows, |to, times| {
+            let (mut buckets, mut count) = (Vec::new(), 0);
+            for (at, (bound, more)) in times.buckets().enumerate() {
+                count += more;
+                if at % 5 == 0 || bound.is_infinite() {
+                    buckets.push((bound, std::mem::take(&mut count)));
+                }
+            }
+            let sum = times.sum().as_secs_f64();
             to.encode_histogram::<NoLabelSet>(sum, times.count(), &buckets, None)
         })
     }

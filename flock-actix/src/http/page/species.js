@@ -1,0 +1,53 @@
+// The table of species. Below each species are the messages with which its birds are called.
+
+import { byId, html, remark, show, table } from "./dom.js";
+import { duration, link, number } from "./format.js";
+
+/** The overview shows this many messages of a species: those that fail, and then the busiest. */
+const MAX_MESSAGES = 4;
+
+const failures = (calls) => Object.values(calls.failures).reduce((sum, count) => sum + count, 0);
+
+function failed(calls) {
+  const causes = Object.entries(calls.failures).sort(([, a], [, b]) => b - a);
+  const title = causes.map(([cause, count]) => `${cause}: ${number(count)}`).join(", ");
+  const cause = causes.length > 0 && !calls.messages && html("small", {}, causes[0][0] + (causes.length > 1 ? ", …" : ""));
+  return [html("span", { title }, number(failures(calls))), cause];
+}
+
+function birds({ name, birds }) {
+  const trouble = (state) =>
+    birds[state] && html("small", {}, link("birds", { species: name, state }, html("span", { class: "bad" }, `${number(birds[state])} ${state}`)));
+  return [number(birds.running ?? 0), trouble("grounded"), trouble("retrying")];
+}
+
+function title(row) {
+  if (row.more) return link("species", {}, `${row.more} more`);
+  return row.messages ? [link("birds", { species: row.name }, row.name), row.durable && html("span", { class: "muted" }, " durable")] : row.name;
+}
+
+const ofSpecies = (cell) => (row) => row.messages && cell(row);
+const ofCalls = (cell) => (row) => !row.more && cell(row);
+
+const COLUMNS = [
+  ["Species, message", title],
+  ["Running", ofSpecies(birds), "number"],
+  ["Restarts", ofSpecies((it) => number(it.restarts)), "number"],
+  ["Calls/s", ofCalls((it) => number(it.calls_per_second)), "number"],
+  ["Failed/s", ofCalls((it) => html("span", { class: it.failures_per_second ? "bad" : "" }, number(it.failures_per_second))), "number"],
+  ["p99", ofCalls((it) => duration(it.p99_seconds)), "number"],
+  ["Calls", ofCalls((it) => number(it.calls)), "number"],
+  ["Failed", ofCalls(failed), "number"],
+];
+
+function rows(species, most) {
+  const ranked = species.messages.toSorted((a, b) => (failures(b) > 0) - (failures(a) > 0) || b.calls - a.calls);
+  const shown = species.messages.filter((message) => ranked.indexOf(message) < most);
+  const more = species.messages.length - shown.length;
+  return [species, ...shown, ...(more ? [{ more }] : [])];
+}
+
+export function showSpecies(id, all, most = MAX_MESSAGES) {
+  const content = table(COLUMNS, all.flatMap((species) => rows(species, most)), (row) => (row.messages ? "" : "message"));
+  show(byId(id), all.length ? content : remark("No nest has a species."));
+}

@@ -1,0 +1,30 @@
+// What the store keeps about a bird: its state, its map and its outbox.
+
+import { html, remark, table } from "./dom.js";
+import { birdLink, number, size } from "./format.js";
+
+const json = (value) => html("pre", { tabindex: 0 }, JSON.stringify(value, null, 2));
+
+export function storedParts({ stored, store_error }) {
+  if (store_error) return [html("h2", {}, "Stored state"), remark(`It can't be read: ${store_error}.`)];
+  if (!stored) return [];
+  const hasState = stored.state_version !== null;
+  const entries = [
+    ["Key", (it) => html("code", {}, JSON.stringify(it.key))],
+    ["Value", (it) => html("code", {}, JSON.stringify(it.value))],
+  ];
+  const outbox = [
+    ["To", (it) => birdLink(it.to)],
+    ["Messages", (it) => number(it.messages), "number"],
+    ["Oldest", (it) => `${it.oldest}, ${new Date(it.sent_ms).toLocaleString()}`],
+  ];
+  return [
+    (hasState || stored.withheld) && html("h2", {}, "Stored state"),
+    hasState && remark(`Version ${stored.state_version}, ${size(stored.state_bytes)}`),
+    stored.withheld ? remark(`It isn't shown: ${stored.withheld}.`) : hasState && json(stored.state),
+    stored.entries && html("h2", {}, stored.more_entries ? `Map: ${stored.entries.length} of its entries` : "Map"),
+    stored.entries && (stored.entries.length ? table(entries, stored.entries) : remark("It is empty.")),
+    stored.outbox_messages > 0 && html("h2", {}, `Outbox: ${number(stored.outbox_messages)} on the way`),
+    stored.outbox_messages > 0 && table(outbox, stored.outbox),
+  ];
+}

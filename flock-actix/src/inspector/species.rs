@@ -1,0 +1,145 @@
+//! The figures of each species and of its messages: those of one nest, and their sum over the flock.
+
+use std::collections::BTreeMap;
+use std::ops::Add;
+use std::sync::atomic::Ordering::Relaxed;
+use std::time::Instant;
+
+use flock_proto::SpeciesId;
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+
+use crate::delivery::DataPlane;
+use crate::inspector::rates::{Tally, Window, is_failure};
+use crate::monitor::census::{Calls, Census, Kind};
+
+/// The figures by the wire name of each species.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub(super) struct AllSpecies(BTreeMap<String, Species>);
+
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+struct Species {
+    durable: bool,
+    birds: BTreeMap<String, u64>,
+    restarts: u64,
+    messages: BTreeMap<String, CallFigures>,
+}
+
+/// The calls with one message, or with all messages of a species.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+struct CallFigures {
+    calls: u64,
+    /// The failed calls, by their outcome.
+    failures: BTreeMap<String, u64>,
+    calls_per_second: Option<f64>,
+    failures_per_second: Option<f64>,
+    p99_seconds: Option<f64>,
+}
+
+/// The recent tallies of each kind of call.
+#[derive(Default)]
+pub(super) struct Windows(BTreeMap<Kind, Window>);
+
+impl Windows {
+    /// The figures of this nest.
+    pub(super) fn add(
+        &mut self,
+        now: Instant,
+        plane: &DataPlane,
+        census: &Census,
+        kinds: &BTreeMap<Kind, Calls>,
+    ) -> AllSpecies {
+        let mut all = BTreeMap::<String, Species>::new();
+        for species in plane.all_species() {
+            let id = SpeciesId::of(species.name);
+            let birds = census.birds.iter().filter(|((its, _), _)| *its == id);
+            let figures = Species {
+                durable: species.rules.durable,
+                birds: birds.map(|((_, state), count)| ((*state).into(), *count as u64)).collect(),
+                restarts: species.restarts.iter().map(|count| count.load(Relaxed)).sum(),
+                messages: BTreeMap::new(),
+            };
+            all.insert(species.name.into(), figures);
+        }
+        for (&[species, message], calls) in kinds {
+            let tally = Tally::of(calls);
+            let failures = calls.by_outcome().into_iter().filter(|(how, _)| is_failure(how));
+            let (calls, rates) =
+                (tally.count, self.0.entry([species, message]).or_default().add(now, tally));
+            let figures = CallFigures {
+                calls,
+                failures: failures.map(|(how, count)| (how.into(), count)).collect(),
+                calls_per_second: rates.as_ref().map(|it| it.per_second),
+                failures_per_second: rates.as_ref().map(|it| it.failures_per_second),
+                p99_seconds: rates.and_then(|it| it.p99_seconds),
+            };
+            all.entry(species.into()).or_default().messages.insert(message.into(), figures);
+        }
+        AllSpecies(all)
+    }
+}
+
+impl AllSpecies {
+    /// Adds the figures of another nest.
+    pub(super) fn merge(&mut self, other: &Self) {
+        for (name, more) in &other.0 {
+            let species = self.0.entry(name.clone()).or_default();
+            species.durable |= more.durable;
+            species.restarts = species.restarts.saturating_add(more.restarts);
+            merge_counts(&mut species.birds, &more.birds);
+            for (message, calls) in &more.messages {
+                species.messages.entry(message.clone()).or_default().merge(calls);
+            }
+        }
+    }
+
+    /// The answer to `/api/species`.
+    pub(super) fn document(&self) -> Value {
+        let species =
+            self.0.iter().map(|(name, Species { durable, birds, restarts, messages })| {
+                let mut all = CallFigures::default();
+                messages.values().for_each(|calls| all.merge(calls));
+                let messages =
+                    messages.iter().map(|(name, calls)| calls.with(json!({ "name": name })));
+                all.with(json!({
+                    "name": name,
+                    "durable": durable,
+                    "birds": birds,
+                    "restarts": restarts,
+                    "messages": messages.collect::<Value>(),
+                }))
+            });
+        species.collect()
+    }
+}
+
+impl CallFigures {
+    /// Quantiles can't be added, so the p99 is that of the slower side.
+    fn merge(&mut self, more: &Self) {
+        let both =
+            |a: Option<f64>, b, join: fn(f64, f64) -> f64| a.into_iter().chain(b).reduce(join);
+        self.calls = self.calls.saturating_add(more.calls);
+        merge_counts(&mut self.failures, &more.failures);
+        self.calls_per_second = both(self.calls_per_second, more.calls_per_second, f64::add);
+        self.failures_per_second =
+            both(self.failures_per_second, more.failures_per_second, f64::add);
+        self.p99_seconds = both(self.p99_seconds, more.p99_seconds, f64::max);
+    }
+
+    /// Adds these figures to the fields of an object.
+    fn with(&self, mut object: Value) -> Value {
+        if let (Some(fields), Value::Object(figures)) = (object.as_object_mut(), json!(self)) {
+            fields.extend(figures);
+        }
+        object
+    }
+}
+
+fn merge_counts(sums: &mut BTreeMap<String, u64>, more: &BTreeMap<String, u64>) {
+    for (key, count) in more {
+        let sum = sums.entry(key.clone()).or_default();
+        *sum = sum.saturating_add(*count);
+    }
+}

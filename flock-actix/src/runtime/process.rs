@@ -1,0 +1,20 @@
+//! What the whole process uses of the machine.
+
+use std::time::Duration;
+
+/// The CPU time of all threads since the process began. `None` except on Linux and macOS.
+pub(crate) fn cpu_time() -> Option<Duration> {
+    #[cfg(any(target_os = "linux", target_os = "macos"))]
+    return rustix::time::clock_gettime(rustix::time::ClockId::ProcessCPUTime).try_into().ok();
+    #[cfg(not(any(target_os = "linux", target_os = "macos")))]
+    None
+}
+
+/// The resident memory in bytes. `None` except on Linux.
+pub(crate) fn memory() -> Option<usize> {
+    // The file also has the program's name, which needn't be UTF-8.
+    let status = std::fs::read("/proc/self/status").ok()?;
+    let status = String::from_utf8_lossy(&status);
+    let size = status.lines().find_map(|line| line.strip_prefix("VmRSS:"))?;
+    size.trim().strip_suffix(" kB")?.parse::<usize>().ok()?.checked_mul(1024)
+}
