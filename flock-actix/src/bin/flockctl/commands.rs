@@ -10,8 +10,10 @@ mod birds;
 mod drain;
 mod events;
 mod nests;
+mod species;
 mod status;
 mod store;
+mod stored;
 
 use clap::CommandFactory;
 use flock_actix::ClusterKey;
@@ -23,8 +25,8 @@ use crate::environment;
 use crate::failure::{Code, Result};
 use crate::output::{self, Output};
 
-const NO_SUCH_BIRD: &str = "`flockctl birds PART` searches by a part of the name. A durable bird is \
-                            shown only while it is awake";
+const NO_SUCH_BIRD: &str = "`flockctl birds PART` searches by a part of the name. It finds a durable \
+                            bird only while that is awake";
 
 const NO_SUCH_NEST: &str = "`flockctl nests` lists their names";
 

@@ -74,8 +74,12 @@ impl Output {
         if rows.is_empty() {
             return Ok(());
         }
-        write(&format!("\n{}\n", style(title).bold()))?;
+        self.title(title)?;
         self.table(heads, rows)
+    }
+
+    pub(crate) fn title(&self, title: &str) -> Result {
+        write(&format!("\n{}\n", style(title).bold()))
     }
 
     /// Prints names with their values, and leaves out those without one.

@@ -80,7 +80,7 @@ pub(super) async fn scream(nest: &Flock, id: &str, text: &str) {
 /// A nest with a page, on which a bird is grounded at its first crash.
 pub(super) fn operated(nest: Builder) -> Builder {
     let nest = nest.species::<Counter>().species::<Diary>().restarts(0, PATIENCE);
-    nest.http("127.0.0.1:0").http_token(TOKEN)
+    nest.http("127.0.0.1:0").http_token(TOKEN).app_version("4.2")
 }
 
 /// Three nests with the counters `user-0`, `user-1`, …

@@ -24,7 +24,8 @@ async fn status_nests_and_birds_describe_the_whole_flock() {
     assert_eq!(ctl.json("status")["nest_states"], json!({ "up": 3 }));
 
     let (address, birds) = (flock.nest(2).address().unwrap(), flock.nest(2).local_birds().await);
-    let expected = format!("nest-2 up {address} 1 {} 0 {}", birds.len(), env!("CARGO_PKG_VERSION"));
+    let expected =
+        format!("nest-2 up {address} 1 {} 0 {} 4.2", birds.len(), env!("CARGO_PKG_VERSION"));
     assert_eq!(row(&ctl.ok("nests"), "nest-2").join(" "), expected);
     assert_eq!(ctl.json("birds --nest nest-2")["total"], birds.len());
 
@@ -47,12 +48,18 @@ async fn a_bird_that_fails_can_be_found_looked_at_and_revived() {
 
     let status = ctl.until("status", |run| run.code == 7);
     assert!(status.out.contains("grounded birds: 1") && status.err.is_empty(), "{status:?}");
+    let status = ctl.until("status", |run| run.out.contains("Scream")).out;
+    assert_eq!(row(&status, "diary "), ["diary", "Scream", "1", "1", "crashed"]);
     let found = ctl.until("birds --state grounded", |run| run.out.lines().count() == 2).out;
     assert_eq!(row(&found, "diary-a&b=ü")[1], "diary");
     let bird = ctl.until("bird diary-a&b=ü", |run| run.out.contains("last crash")).out;
     assert_eq!(row(&bird, "state"), ["state", "grounded"]);
     assert!(row(&bird, "last crash").join(" ").contains("out of ink"), "{bird}");
     assert!(bird.contains("Z  look back\n"), "{bird}");
+    assert!(
+        bird.contains("Stored state, version 1\n1\n") && bird.contains("\"dear diary\""),
+        "{bird}"
+    );
 
     assert_eq!(ctl.ok("revive diary-a&b=ü"), "revived diary-a&b=ü\n");
     assert_eq!(note(nest, "a&b=ü", "again").await, ["dear diary", "again"]);
@@ -63,7 +70,7 @@ async fn a_bird_that_fails_can_be_found_looked_at_and_revived() {
 async fn a_birds_text_stays_text_and_tables_fit_the_terminal() {
     let flock = three_nests(3).await;
     let (id, ctl) = ("名前".repeat(30), Ctl::of(flock.nest(0)));
-    note(flock.nest(0), &id, "").await;
+    note(flock.nest(0), &id, "\x1b[2J \u{9b}2J \u{202e}").await;
     note(flock.nest(0), "\u{202e}x", "").await;
     scream(flock.nest(0), &id, &"\x1b]0;title\x07 \u{9b}2J \u{202e}word\n".repeat(9)).await;
     let bird = format!("bird diary-{id}");

@@ -7,6 +7,7 @@ use crate::arguments::Search;
 use crate::client::Client;
 use crate::commands::NO_SUCH_BIRD;
 use crate::commands::events::Event;
+use crate::commands::stored::Stored;
 use crate::failure::{Code, Result};
 use crate::output::{Field, Output, time};
 
@@ -54,6 +55,7 @@ struct Instance {
     queued: u64,
     restarts: u64,
     last_restart: String,
+    followers: Option<u64>,
 }
 
 pub(super) fn list(client: &Client, output: &Output, search: &Search) -> Result {
@@ -105,6 +107,7 @@ pub(super) fn show(client: &Client, output: &Output, name: &str) -> Result {
     if output.is_json {
         return output.json(&document);
     }
+    let followers = instances.iter().find_map(|it| it.followers);
     output.facts([
         ("name", Field::text(&bird.name)),
         ("species", Field::text(bird.species.as_deref().unwrap_or_default())),
@@ -114,6 +117,7 @@ pub(super) fn show(client: &Client, output: &Output, name: &str) -> Result {
         ("last crash", Field::text(grounded.as_deref().unwrap_or_default())),
         ("waits for", Field::text(waits_for.join("; "))),
         ("labels", Field::text(labels.join(", "))),
+        ("followers", Field::text(followers.map(|it| it.to_string()).unwrap_or_default())),
     ])?;
     let instances = instances.iter().map(|it| {
         let [queued, restarts] = [it.queued, it.restarts].map(Field::number);
@@ -125,11 +129,15 @@ pub(super) fn show(client: &Client, output: &Output, name: &str) -> Result {
     let reminders =
         reminders.iter().map(|it| vec![Field::text(time(it.due_ms)), Field::text(&it.name)]);
     output.section("Reminders", &["DUE", "NAME"], reminders.collect())?;
+    let stored: Option<Stored> = client.read(&document["stored"])?;
+    stored.map_or(Ok(()), |stored| stored.show(output))?;
     let events = events.iter().map(|it| {
         vec![Field::text(time(it.time_ms)), Field::text(&it.nest), Field::text(&it.text)]
     });
     output.section("Events", &[], events.collect())?;
-    if document["reminders_complete"] == false {
+    if let Some(why) = document["store_error"].as_str() {
+        output.note(format!("the stored state and reminders can't be read: {why}"));
+    } else if document["reminders_complete"] == false {
         output.note("the store didn't answer in time, so reminders may be missing");
     }
     Ok(())

@@ -31,6 +31,7 @@ pub(super) struct Figures {
     pub(super) moving: u64,
     pub(super) waiting_to_move: u64,
     version: String,
+    app_version: Option<String>,
     queued: u64,
 }
 
@@ -68,9 +69,12 @@ pub(super) fn run(client: &Client, output: &Output) -> Result {
             Field::number(nest.birds),
             Field::number(nest.fresh_figures().map(|it| it.queued.to_string()).unwrap_or_default()),
             Field::text(nest.figures.as_ref().map_or("", |it| &it.version)),
+            Field::text(
+                nest.figures.as_ref().and_then(|it| it.app_version.as_deref()).unwrap_or(""),
+            ),
         ]
     };
-    let heads = ["NAME", "STATE", "ADDRESS", "WEIGHT", "BIRDS", "QUEUED", "VERSION"];
+    let heads = ["NAME", "STATE", "ADDRESS", "WEIGHT", "BIRDS", "QUEUED", "FLOCK", "APP"];
     output.table(&heads, nests.iter().map(row).collect())?;
     let remarks = nests.iter().map(|nest| (nest, nest.remarks())).filter(|(_, it)| !it.is_empty());
     let rows = remarks.map(|(nest, it)| vec![Field::text(&nest.name), Field::text(it.join("; "))]);

@@ -7,6 +7,7 @@ use serde_json::json;
 
 use crate::client::Client;
 use crate::commands::nests::Nest;
+use crate::commands::species::{self, Species};
 use crate::failure::{Code, Result};
 use crate::output::{Field, Output};
 
@@ -38,6 +39,13 @@ pub(super) fn run(client: &Client, output: &Output) -> Result {
     let flock: String = client.read(&client.get("config", &[])?["flock"])?;
     let nests: Vec<Nest> = client.read(&client.get("nests", &[])?)?;
 
+    // Older nests lack this route.
+    let calls = match client.get("species", &[]) {
+        Err(failure) if failure.code == Code::NotFound => json!([]),
+        calls => calls?,
+    };
+    let all_species: Vec<Species> = client.read(&calls)?;
+
     let (mut nest_states, mut bird_states) = (BTreeMap::new(), BTreeMap::new());
     for nest in &nests {
         *nest_states.entry(nest.state.as_str()).or_default() += 1;
@@ -52,6 +60,7 @@ pub(super) fn run(client: &Client, output: &Output) -> Result {
         (document["flock"], document["moving"]) = (json!(flock), json!(moving));
         (document["nest_states"], document["bird_states"]) =
             (json!(nest_states), json!(bird_states));
+        document["calls"] = calls;
         output.json(&document)?;
     } else {
         output.facts([
@@ -64,6 +73,7 @@ pub(super) fn run(client: &Client, output: &Output) -> Result {
         ])?;
         let problem = |it: &Problem| vec![Field::text(&it.nest), Field::text(&it.text)];
         output.section("Problems", &[], cluster.problems.iter().map(problem).collect())?;
+        species::show_failures(output, &all_species)?;
         let busiest = cluster.busiest.iter().map(|it| {
             let rate = Field::number(format!("{:.1}", it.handled_per_second));
             vec![Field::text(&it.name), Field::text(&it.nest), rate, Field::number(it.queued)]

@@ -1,0 +1,58 @@
+//! The part of `bird` that shows what the store keeps: the state, the map and the outbox.
+
+use serde::Deserialize;
+use serde_json::Value;
+
+use crate::failure::Result;
+use crate::output::{Field, Output, json_line, time};
+
+#[derive(Deserialize)]
+pub(super) struct Stored {
+    state_version: Option<u32>,
+    state: Value,
+    entries: Option<Vec<Entry>>,
+    more_entries: bool,
+    withheld: Option<String>,
+    outbox_messages: u64,
+    outbox: Vec<Receiver>,
+}
+
+#[derive(Deserialize)]
+struct Entry {
+    key: Value,
+    value: Value,
+}
+
+#[derive(Deserialize)]
+struct Receiver {
+    to: String,
+    messages: u64,
+    oldest: String,
+    sent_ms: u64,
+}
+
+impl Stored {
+    pub(super) fn show(&self, output: &Output) -> Result {
+        match (&self.withheld, self.state_version) {
+            (Some(why), _) => {
+                output.title("Stored state")?;
+                output.line(format!("not shown: {why}"))?;
+            }
+            (None, Some(version)) => {
+                output.title(&format!("Stored state, version {version}"))?;
+                format!("{:#}", self.state).lines().try_for_each(|line| output.line(line))?;
+            }
+            (None, None) => {}
+        }
+        let entries = self.entries.iter().flatten();
+        let rows = entries.map(|it| [&it.key, &it.value].map(json_line).map(Field::text).into());
+        let title = if self.more_entries { "Map, in part" } else { "Map" };
+        output.section(title, &["KEY", "VALUE"], rows.collect())?;
+        let rows = self.outbox.iter().map(|it| {
+            let [to, oldest, sent] = [&it.to, &it.oldest, &time(it.sent_ms)].map(Field::text);
+            vec![to, Field::number(it.messages), oldest, sent]
+        });
+        let title = format!("Outbox, {} on the way", self.outbox_messages);
+        output.section(&title, &["TO", "MESSAGES", "OLDEST", "SENT"], rows.collect())
+    }
+}
