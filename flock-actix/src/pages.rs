@@ -10,6 +10,7 @@ pages! {
     #[cfg(feature = "noise")] Readme "../../README.md"
     Errors "../../docs/errors.md"
     CrateReadme "../README.md"
+    Birds "../../docs/birds.md"
     Durable "../../docs/durable.md"
     ExactlyOnce "../../docs/exactly-once.md"
     #[cfg(feature = "http")] Feeds "../../docs/feeds.md"
