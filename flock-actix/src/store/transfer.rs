@@ -15,7 +15,7 @@ pub struct Session(Connection);
 
 #[derive(Debug)]
 enum Connection {
-    Sqlite(sqlite::transfer::Transaction),
+    Sqlite(Box<sqlite::transfer::Transaction>),
     Postgres(Box<postgres::transfer::Transaction>),
 }
 
@@ -33,7 +33,7 @@ impl Session {
     async fn begin(store: &StoreSource, writes: bool) -> Result<Self, StoreError> {
         Ok(Self(match store.database()? {
             Database::Sqlite(url) => {
-                Connection::Sqlite(sqlite::transfer::Transaction::begin(url, writes)?)
+                Connection::Sqlite(sqlite::transfer::Transaction::begin(url, writes)?.into())
             }
             Database::Postgres(url) => Connection::Postgres(
                 postgres::transfer::Transaction::begin(url, writes).await?.into(),
