@@ -17,6 +17,8 @@ pub struct Counted;
 
 /// Whether allocations are counted. Disabled during timing runs, because counting adds overhead.
 static COUNTS: AtomicBool = AtomicBool::new(false);
+/// Whether anything was ever counted. `BYTES` can't tell, because other threads free memory, too.
+static HAS_COUNTED: AtomicBool = AtomicBool::new(false);
 static BYTES: AtomicI64 = AtomicI64::new(0);
 /// The maximum of `BYTES` since [`peak`] last reset it.
 static PEAK: AtomicI64 = AtomicI64::new(0);
@@ -25,6 +27,7 @@ static TURN: Mutex<()> = Mutex::new(());
 
 fn count(bytes: i64) {
     if COUNTS.load(Ordering::Relaxed) {
+        HAS_COUNTED.store(true, Ordering::Relaxed);
         let now = BYTES.fetch_add(bytes, Ordering::Relaxed) + bytes;
         PEAK.fetch_max(now, Ordering::Relaxed);
     }
@@ -65,10 +68,8 @@ unsafe impl GlobalAlloc for Counted {
 pub fn growth<T>(work: impl FnOnce() -> T) -> (T, i64) {
     let turn = TURN.lock().unwrap_or_else(std::sync::PoisonError::into_inner);
     COUNTS.store(true, Ordering::Relaxed);
-    let before = BYTES.load(Ordering::Relaxed);
-    let probe = std::hint::black_box(Box::new([0_u8; 64]));
-    assert!(BYTES.load(Ordering::Relaxed) > before, "the allocator doesn't count");
-    drop(probe);
+    drop(std::hint::black_box(Box::new([0_u8; 64])));
+    assert!(HAS_COUNTED.load(Ordering::Relaxed), "the allocator doesn't count");
     let before = BYTES.load(Ordering::Relaxed);
     let done = work();
     let bytes = BYTES.load(Ordering::Relaxed) - before;
