@@ -47,7 +47,7 @@ fn a_room_refuses_bad_input_ignores_repeats_and_keeps_its_last_lines() {
         (line("1", "once"), json!("stored")),
         (line("2", "next"), json!("stored")),
     ] {
-        assert_eq!(last_answer(&visitor, &[frame.clone()]), answer, "{frame:.50}");
+        assert_eq!(last_answer(&visitor, std::slice::from_ref(&frame)), answer, "{frame:.50}");
     }
     visitor.sees(&[("Bob", "once"), ("Bob", "next")]);
 
