@@ -27,10 +27,12 @@ pub(super) trait Id: Clone + Ord + Send + Sync + 'static {
 
 type Reader<I> = oneshot::Sender<Result<Option<<I as Id>::Found>, StoreError>>;
 
+type Queue<I> = VecDeque<(I, Reader<I>)>;
+
 pub(super) struct Loader<I: Id> {
     /// Each reader is a task or a message that waits, so the queue needs no limit of its own. `None`
     /// once the nest shuts down.
-    queue: Mutex<Option<VecDeque<(I, Reader<I>)>>>,
+    queue: Mutex<Option<Queue<I>>>,
     news: Notify,
 }
 
