@@ -32,6 +32,11 @@ pub(crate) struct CountLate;
 #[rtype(result = "ByteBuf")]
 pub(crate) struct Ballast(pub(crate) usize);
 
+/// Makes the bird take no message for a second.
+#[derive(Message, Serialize, Deserialize)]
+#[rtype(result = "()")]
+pub(crate) struct Pause;
+
 /// Counts once, and then panics or stops.
 #[derive(Message, Serialize, Deserialize)]
 #[rtype(result = "()")]
@@ -66,7 +71,7 @@ pub(crate) struct Board {
     feed: Feed<Self>,
 }
 
-bird!(Board as "board", migrates { Add, Count, CountLate, Ballast, AddAnd, Look });
+bird!(Board as "board", migrates { Add, Count, CountLate, Ballast, AddAnd, Look, Pause });
 
 impl Board {
     fn new(count: u64, bird: &Hatching) -> anyhow::Result<Self> {
@@ -148,6 +153,14 @@ impl Handler<CountLate> for Board {
     fn handle(&mut self, _: CountLate, _: &mut Context<Self>) -> Self::Result {
         let (count, mut counts) = (self.count(), self.count.subscribe());
         Box::pin(async move { counts.changed().await.map_or(0, |()| count) })
+    }
+}
+
+impl Handler<Pause> for Board {
+    type Result = ();
+
+    fn handle(&mut self, _: Pause, ctx: &mut Context<Self>) {
+        ctx.wait(fut::wrap_future(tokio::time::sleep(std::time::Duration::from_secs(1))));
     }
 }
 

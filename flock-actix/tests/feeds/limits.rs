@@ -7,7 +7,7 @@ use flock_actix::{
 };
 
 use crate::bench::{bird_on, catch_up, eventually, flock, metric, next, soon};
-use crate::birds::{Add, Ballast, Board, Count, Ledger, Look};
+use crate::birds::{Add, AddAnd, Ballast, Board, Count, Ledger, Look, Pause};
 
 const MIB: usize = 1 << 20;
 
@@ -51,6 +51,7 @@ async fn a_nest_that_falls_behind_gets_new_snapshots_and_calls_go_on() {
 async fn more_followers_than_an_inbox_holds_begin_at_once_without_overloading_it() {
     let flock = flock(2).await;
     let board = bird_on::<Board>(&flock, 0);
+    board[1].send(Pause).await.unwrap();
     let requests: Vec<_> = (0..3000).map(|_| board[1].follow(Count).into_future()).collect();
     let mut followers = Vec::new();
     for request in requests {
@@ -143,4 +144,25 @@ async fn only_a_bird_with_one_feed_can_be_followed() {
     assert_eq!(missing.unwrap_err(), CallError::NoSuchBird.into());
     let other = soon(nest.bird::<Board>("none").unwrap().follow(Count)).await;
     assert!(matches!(other, Err(FollowError::Call(CallError::WrongSpecies { .. }))));
+}
+
+#[tokio::test]
+async fn only_so_many_followers_recover_at_a_time_and_all_do_in_the_end() {
+    let flock = flock(1).await;
+    let (nest, mut followers) = (flock.nest(0), Vec::new());
+    let ledgers: Vec<_> = (0..2100).map(|id| nest.by_id::<Ledger>(id).unwrap()).collect();
+    for ledger in &ledgers {
+        followers.push(soon(ledger.follow(Count)).await.unwrap());
+        next(followers.last_mut().unwrap()).await;
+    }
+    // The next instances can't hatch, so their followers' calls stay pending.
+    flock.store().set_away(true);
+    ledgers.iter().for_each(|ledger| ledger.do_send(AddAnd::Panic));
+    eventually(async || metric(nest, r#"flock_followers{state="waiting"}"#).await == 2100).await;
+    eventually(async || nest.counters().await.pending_calls >= 2000).await;
+    assert!(nest.counters().await.pending_calls <= 2048);
+    flock.store().set_away(false);
+    for follower in &mut followers {
+        assert_eq!(next(follower).await, "start 0");
+    }
 }

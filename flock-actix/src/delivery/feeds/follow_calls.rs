@@ -9,6 +9,7 @@ use std::sync::{Arc, Mutex, Weak};
 use std::time::Duration;
 
 use flock_proto::{BirdName, Hlc, SpeciesId, Time};
+use tokio::sync::Semaphore;
 use tokio::time::{sleep, timeout};
 
 use crate::delivery::DataPlane;
@@ -22,14 +23,26 @@ use crate::runtime::lock;
 /// How many calls this nest makes to one bird at a time. They leave room in the bird's inbox.
 const CALLS_PER_BIRD: usize = 32;
 
+/// How many calls this nest repeats at a time. After the death of another nest they all wait for a
+/// route or a hatch, and must leave room in those queues.
+const RETURNS_AT_ONCE: usize = 2048;
+
 /// The pause after a failed call doubles from the first to the last of these.
 const FIRST_PAUSE: Duration = Duration::from_millis(10);
 const LAST_PAUSE: Duration = Duration::from_secs(1);
 
 type Key = (BirdName, SpeciesId);
 
-#[derive(Default)]
-pub(super) struct FollowCalls(Mutex<BTreeMap<Key, Queue>>);
+pub(super) struct FollowCalls {
+    queues: Mutex<BTreeMap<Key, Queue>>,
+    returns: Semaphore,
+}
+
+impl Default for FollowCalls {
+    fn default() -> Self {
+        Self { queues: Mutex::default(), returns: Semaphore::new(RETURNS_AT_ONCE) }
+    }
+}
 
 /// Exists while it has tasks.
 #[derive(Default)]
@@ -105,7 +118,7 @@ impl FollowCalls {
 
     /// Changes a bird's queue, and starts another task if that is useful then.
     fn change(&self, plane: &Arc<DataPlane>, key: &Key, change: impl FnOnce(&mut Queue)) {
-        let mut queues = lock(&self.0);
+        let mut queues = lock(&self.queues);
         if plane.is_closed() {
             drop(queues);
             return drop(change);
@@ -121,7 +134,7 @@ impl FollowCalls {
 
     /// Returns a task's next follower. After `None`, the task must end.
     fn next(&self, key: &Key) -> Option<(Waiting, Option<Inherited>)> {
-        let mut queues = lock(&self.0);
+        let mut queues = lock(&self.queues);
         let queue = queues.get_mut(key)?;
         if let Some(new) = queue.new.pop_front() {
             return Some((new, None));
@@ -141,7 +154,7 @@ impl FollowCalls {
     /// Keeps a presence list that hasn't reached the bird for the next call.
     fn give_back(&self, key: &Key, inherited: Option<Inherited>) {
         if let Some(inherited) = inherited
-            && let Some(queue) = lock(&self.0).get_mut(key)
+            && let Some(queue) = lock(&self.queues).get_mut(key)
         {
             queue.inherited.get_or_insert(inherited);
         }
@@ -157,7 +170,7 @@ impl FollowCalls {
         error: &CallError,
     ) -> Duration {
         tracing::debug!(bird = %key.0, "can't follow the bird at the moment: {error}");
-        let (now, mut failed, mut queues) = (plane.now(), Vec::new(), lock(&self.0));
+        let (now, mut failed, mut queues) = (plane.now(), Vec::new(), lock(&self.queues));
         let Some(queue) = queues.get_mut(key) else { return Duration::ZERO };
         (queue.is_answering, queue.failures) = (false, queue.failures.saturating_add(1));
         let pause = match waiting.until {
@@ -177,7 +190,7 @@ impl FollowCalls {
     }
 
     pub(super) fn close(&self) {
-        let queues = std::mem::take(&mut *lock(&self.0));
+        let queues = std::mem::take(&mut *lock(&self.queues));
         drop(queues);
     }
 }
@@ -189,11 +202,16 @@ fn key(request: &Request) -> Key {
 async fn work(plane: Arc<DataPlane>, key: Key) {
     let calls = &plane.feeds.calls;
     while let Some((waiting, inherited)) = calls.next(&key) {
+        let permit = match waiting.until {
+            None => calls.returns.acquire().await.ok(),
+            Some(_) => None,
+        };
         let Some(follower) = waiting.follower.upgrade().filter(|it| !it.has_ended()) else {
             calls.give_back(&key, inherited);
             continue;
         };
         let outcome = call(&plane, &follower, inherited.clone()).await;
+        drop(permit);
         calls.give_back(&key, inherited.filter(|_| outcome.is_err()));
         if let Err(FollowError::Call(error)) = &outcome
             && is_passing(error)
