@@ -146,7 +146,7 @@ mod tests {
     use crate::inspector::as_json::*;
 
     fn shown(value: impl Serialize) -> Value {
-        of(&encode(Format::Extended, &value).unwrap().0).unwrap()
+        of(&encode(Format::Extended, &value).unwrap()).unwrap()
     }
 
     #[test]

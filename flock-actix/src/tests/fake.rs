@@ -149,6 +149,8 @@ fn plane(me: NestId, nests: &[NestId], net: &Arc<MemNet>, settings: Settings) ->
     let mut species = SpeciesTable::default();
     birds::add_all(&mut species);
     let never_begins = Species {
+        #[cfg(feature = "http")]
+        shows_state: true,
         restarts: Default::default(),
         name: NEVER_BEGINS,
         fenced: false,
