@@ -13,8 +13,8 @@ use flock_proto::{Hlc, Needs};
 use tokio::time::timeout;
 
 use crate::bird::message_handler::typed;
-use crate::bird::{Bird, Hears, Wire};
 use crate::bird::{Chirp, KeepAwake};
+use crate::bird::{Hears, Wire};
 use crate::calls::bird_ref::BirdRef;
 use crate::calls::measurement::{self, Measurement};
 use crate::delivery::DataPlane;
@@ -341,7 +341,7 @@ fn envelope<B: Hears<M>, M: Wire>(
 /// Round-trips a local message or answer through the codec. `TestFlock` enables this so that even
 /// single-nest tests catch values that can't be sent to another nest.
 #[cfg(feature = "testing")]
-fn as_sent<B: Bird, T: serde::Serialize + serde::de::DeserializeOwned>(
+fn as_sent<B: crate::bird::Bird, T: serde::Serialize + serde::de::DeserializeOwned>(
     plane: &Arc<DataPlane>,
     value: T,
 ) -> Result<T, CallError> {

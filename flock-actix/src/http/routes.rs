@@ -74,6 +74,7 @@ async fn rewind(
     let prefix = path.get(OWN_PATH).and_then(|own| path.as_str().len().checked_sub(own.len() + 1));
     if let Some(Ok(prefix)) = prefix.map(u16::try_from) {
         path.reset();
+        #[allow(deprecated, reason = "older versions of actix-web lack `skip_bytes`")]
         path.skip(prefix);
     }
     next.call(request).await
