@@ -26,8 +26,9 @@ async fn join(
         Ok(users) => Ok(users.join(", ") + "\n"),
         Err(error @ CallError::NoSuchBird) => Err(ErrorNotFound(error)),
         Err(error) => {
+            // The error is for the log. It may quote a panic, and with it another user's input.
             tracing::warn!(room = id, %error, "a join has failed");
-            Err(ErrorServiceUnavailable(error))
+            Err(ErrorServiceUnavailable("the room isn't available; try again\n"))
         }
     }
 }
@@ -40,8 +41,8 @@ async fn main() -> anyhow::Result<()> {
 
     let flock = Flock::builder("starter")
         .species::<Room>()
-        // Nests that share a store find each other through it.
         .app_version(env!("CARGO_PKG_VERSION"))
+        // Nests that share a store find each other through it.
         .store("sqlite:starter.db")
         .bind("127.0.0.1:7101")
         .http("127.0.0.1:9101")
