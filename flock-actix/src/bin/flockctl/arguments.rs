@@ -37,7 +37,7 @@ pub(crate) enum Command {
     Nests,
     /// List birds, in the order of their names
     Birds(Search),
-    /// Show a bird with its reminders and recent events
+    /// Show a bird with its last crash, stored state, reminders and events
     Bird {
         /// The bird's name
         name: String,

@@ -116,17 +116,36 @@ impl Output {
 
     /// Prints a line of a log, in the colour of its level.
     pub(crate) fn log(&self, level: &str, text: impl Display) -> Result {
+        let line = style(self.wrapped(&shown(text), 0));
         let line = match level {
-            "error" => style(shown(text)).red(),
-            "warn" => style(shown(text)).yellow(),
-            _ => style(shown(text)),
+            "error" => line.red(),
+            "warn" => line.yellow(),
+            _ => line,
         };
         write(&format!("{line}\n"))
     }
 
+    /// Breaks a text between words to fit the terminal, and indents the further lines. The first line
+    /// has `used` columns before it.
+    fn wrapped(&self, text: &str, mut used: usize) -> String {
+        let Some(width) = self.width else { return text.to_owned() };
+        let mut lines = String::new();
+        for word in text.split(' ') {
+            let size = console::measure_text_width(word);
+            if !lines.is_empty() {
+                let gap = if used + 1 + size > usize::from(width) { "\n    " } else { " " };
+                used = if gap == " " { used + 1 } else { 4 };
+                lines += gap;
+            }
+            lines += word;
+            used += size;
+        }
+        lines
+    }
+
     /// Prints a remark on standard error, where it doesn't disturb a pipe.
     pub(crate) fn note(&self, text: impl Display) {
-        let _ = writeln!(io::stderr(), "{}", shown(text));
+        let _ = writeln!(io::stderr(), "{}", self.wrapped(&shown(text), 0));
     }
 
     pub(crate) fn failure(&self, Failure { code, text, hint }: &Failure) {
@@ -137,8 +156,9 @@ impl Output {
             json_line(&json!({ "error": text, "hint": hint, "code": *code as u8 }))
         } else {
             let label = |label| style(label).for_stderr().bold();
-            let hint = hint.as_ref().map(|hint| format!("\n{} {}", label("hint:"), shown(hint)));
-            format!("{} {}{}", label("error:").red(), shown(text), hint.unwrap_or_default())
+            let after_label = |text| self.wrapped(&shown(text), "error: ".len());
+            let hint = hint.as_ref().map(|it| format!("\n{} {}", label("hint:"), after_label(it)));
+            format!("{} {}{}", label("error:").red(), after_label(text), hint.unwrap_or_default())
         };
         let _ = writeln!(io::stderr(), "{text}");
     }

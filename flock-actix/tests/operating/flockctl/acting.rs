@@ -46,7 +46,13 @@ async fn drain_waits_until_the_birds_have_gone_and_undrain_brings_them_back() {
     assert!(drained.local_birds().await.len() > 8);
 
     ctl.fails("drain nest-2 --wait --timeout 0s", 6, "hint: the drain goes on");
-    assert_eq!(ctl.ok("drain nest-2 --wait"), "nest-2 has no birds\n");
+    assert_eq!(ctl.ok("drain nest-2 --wait"), "nest-2 has handed all its birds over\n");
+    assert!(
+        ctl.run("status")
+            .out
+            .lines()
+            .any(|it| it.starts_with("weight 0") && it.ends_with(" nest-2"))
+    );
     assert_eq!(drained.local_birds().await.len(), 0);
 
     assert_eq!(ctl.ok("undrain nest-2"), "nest-2 takes birds again\n");

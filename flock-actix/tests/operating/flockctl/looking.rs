@@ -50,6 +50,9 @@ async fn a_bird_that_fails_can_be_found_looked_at_and_revived() {
     assert!(status.out.contains("grounded birds: 1") && status.err.is_empty(), "{status:?}");
     let status = ctl.until("status", |run| run.out.contains("Scream")).out;
     assert_eq!(row(&status, "diary "), ["diary", "Scream", "1", "1", "crashed"]);
+    ctl.until("status", |run| {
+        run.out.split_once("have crashed").is_some_and(|(_, it)| it.contains("diary-a&b=ü"))
+    });
     let found = ctl.until("birds --state grounded", |run| run.out.lines().count() == 2).out;
     assert_eq!(row(&found, "diary-a&b=ü")[1], "diary");
     let bird = ctl.until("bird diary-a&b=ü", |run| run.out.contains("last crash")).out;
@@ -84,8 +87,9 @@ async fn a_birds_text_stays_text_and_tables_fit_the_terminal() {
         }
         let (_, screen) = ctl.in_terminal(command, "");
         assert!(!screen.contains(['\x07', '\u{9b}', '\u{202e}']), "{command}: {screen:?}");
-        let widest = screen.lines().map(console::measure_text_width).max();
-        assert!(widest <= Some(80) || command.starts_with("events"), "{command}:\n{screen}");
+        // A log doesn't break a word that is wider than the terminal.
+        let lines = screen.lines().filter(|line| line.trim().contains(' '));
+        assert!(lines.map(console::measure_text_width).max() <= Some(80), "{command}:\n{screen}");
     }
     assert!(ctl.json(&bird)["grounded"].as_str().unwrap().contains("title"));
     assert_eq!(ctl.json("birds x")["birds"][0]["name"], "diary-\u{202e}x");

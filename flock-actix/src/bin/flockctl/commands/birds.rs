@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use crate::arguments::Search;
 use crate::client::Client;
 use crate::commands::NO_SUCH_BIRD;
-use crate::commands::events::Event;
+use crate::commands::events::{Event, folded};
 use crate::commands::stored::Stored;
 use crate::failure::{Code, Result};
 use crate::output::{Field, Output, time};
@@ -131,8 +131,9 @@ pub(super) fn show(client: &Client, output: &Output, name: &str) -> Result {
     output.section("Reminders", &["DUE", "NAME"], reminders.collect())?;
     let stored: Option<Stored> = client.read(&document["stored"])?;
     stored.map_or(Ok(()), |stored| stored.show(output))?;
-    let events = events.iter().map(|it| {
-        vec![Field::text(time(it.time_ms)), Field::text(&it.nest), Field::text(&it.text)]
+    let events = folded(events, |it| (&it.nest, &it.text)).into_iter().map(|(it, count)| {
+        let times = if count > 1 { format!(" ({count} times)") } else { String::new() };
+        [time(it.time_ms), it.nest.clone(), it.text.clone() + &times].map(Field::text).into()
     });
     output.section("Events", &[], events.collect())?;
     if let Some(why) = document["store_error"].as_str() {

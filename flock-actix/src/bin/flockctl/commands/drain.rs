@@ -22,7 +22,10 @@ pub(super) fn run(client: &Client, output: &Output, drain: &Drain) -> Result {
         return output.result(&done, format!("{name} is handing its birds over"));
     }
     wait(client, output, drain)?;
-    output.result(&json!({ "done": true, "drained": true }), format!("{name} has no birds"))
+    output.result(
+        &json!({ "done": true, "drained": true }),
+        format!("{name} has handed all its birds over"),
+    )
 }
 
 fn wait(client: &Client, output: &Output, Drain { name, timeout, .. }: &Drain) -> Result {

@@ -26,8 +26,9 @@ pub(super) struct Event {
     pub(super) time_ms: u64,
     pub(super) nest: String,
     pub(super) text: String,
+    pub(super) kind: String,
     level: String,
-    bird: Option<String>,
+    pub(super) bird: Option<String>,
 }
 
 /// The messages up to a position, from which another stream can go on.
@@ -66,6 +67,26 @@ pub(super) fn run(client: &Client, output: &Output, wanted: &Events) -> Result {
     }
 }
 
+/// The events with which a stream begins, oldest first.
+pub(super) fn recent(client: &Client) -> Result<Vec<Event>> {
+    let messages = read_batch(&mut client.events("")?).into_iter().flat_map(|it| it.messages);
+    Ok(messages.filter_map(|message| serde_json::from_value(message).ok()).collect())
+}
+
+/// Keeps the last of the events that have the same key, with their number.
+pub(super) fn folded<'a, K: PartialEq>(
+    events: impl IntoIterator<Item = &'a Event>,
+    key: impl Fn(&'a Event) -> K,
+) -> Vec<(&'a Event, u64)> {
+    let mut folded: Vec<(&Event, u64)> = Vec::new();
+    for event in events {
+        let earlier = folded.iter().position(|(it, _)| key(it) == key(event));
+        let count = earlier.map_or(0, |at| folded.remove(at).1);
+        folded.push((event, count + 1));
+    }
+    folded
+}
+
 /// Returns `None` if the stream ends first. The next stream then repeats the messages.
 fn read_batch(stream: &mut impl BufRead) -> Option<Batch> {
     let (mut stream, mut messages) = (stream.take(MAX_BATCH), Vec::new());
@@ -85,7 +106,7 @@ fn print(client: &Client, output: &Output, wanted: &Events, message: &Value) -> 
         output.note(format!("{nest} has skipped {}", count(dropped, "event")));
         return Ok(());
     }
-    let Event { time_ms, nest, text, level, bird } = client.read(message)?;
+    let Event { time_ms, nest, text, level, bird, .. } = client.read(message)?;
     let is_minor = Level::from_str(&level, true).is_ok_and(|level| level < wanted.level);
     if is_minor || (wanted.bird.is_some() && wanted.bird != bird) {
         Ok(())

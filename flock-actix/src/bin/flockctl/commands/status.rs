@@ -6,10 +6,14 @@ use serde::Deserialize;
 use serde_json::json;
 
 use crate::client::Client;
+use crate::commands::events::{self, folded};
 use crate::commands::nests::Nest;
 use crate::commands::species::{self, Species};
 use crate::failure::{Code, Result};
-use crate::output::{Field, Output};
+use crate::output::{Field, Output, time};
+
+/// How many of the birds that have crashed last are listed.
+const MAX_CRASHES: usize = 5;
 
 #[derive(Deserialize)]
 struct Cluster {
@@ -56,6 +60,9 @@ pub(super) fn run(client: &Client, output: &Output) -> Result {
     }
     let moving: u64 = figures.map(|it| it.moving + it.waiting_to_move).sum();
 
+    let drained = nests.iter().filter(|it| it.state == "up" && it.weight == 0);
+    let drained: Vec<_> = drained.map(|it| it.name.as_str()).collect();
+
     if output.is_json {
         (document["flock"], document["moving"]) = (json!(flock), json!(moving));
         (document["nest_states"], document["bird_states"]) =
@@ -66,7 +73,15 @@ pub(super) fn run(client: &Client, output: &Output) -> Result {
         output.facts([
             ("flock", Field::text(format!("{flock}, as {} sees it", cluster.nest))),
             ("nests", Field::text(tally(&nest_states))),
-            ("birds", Field::text(tally(&bird_states))),
+            ("weight 0", Field::text(drained.join(", "))),
+            (
+                "birds",
+                Field::text(if bird_states.is_empty() {
+                    "none awake".into()
+                } else {
+                    tally(&bird_states)
+                }),
+            ),
             ("moving", Field::text(if moving > 0 { moving.to_string() } else { String::new() })),
             ("species", Field::text(cluster.species.join(", "))),
             ("problems", Field::text(if cluster.problems.is_empty() { "none" } else { "" })),
@@ -74,6 +89,7 @@ pub(super) fn run(client: &Client, output: &Output) -> Result {
         let problem = |it: &Problem| vec![Field::text(&it.nest), Field::text(&it.text)];
         output.section("Problems", &[], cluster.problems.iter().map(problem).collect())?;
         species::show_failures(output, &all_species)?;
+        show_crashes(client, output)?;
         let busiest = cluster.busiest.iter().map(|it| {
             let rate = Field::number(format!("{:.1}", it.handled_per_second));
             vec![Field::text(&it.name), Field::text(&it.nest), rate, Field::number(it.queued)]
@@ -84,7 +100,19 @@ pub(super) fn run(client: &Client, output: &Output) -> Result {
     if cluster.problems.is_empty() { Ok(()) } else { Err(Code::Problems.because("")) }
 }
 
+fn show_crashes(client: &Client, output: &Output) -> Result {
+    let events = events::recent(client)?;
+    let crashes = events.iter().filter(|it| matches!(&*it.kind, "Crashed" | "Grounded"));
+    let birds = folded(crashes, |it| &it.bird).into_iter().rev().take(MAX_CRASHES);
+    let rows = birds.map(|(last, _)| {
+        let name = last.bird.clone().unwrap_or_default();
+        [name, last.nest.clone(), time(last.time_ms)].map(Field::text).into()
+    });
+    let title = "Birds that have crashed (`flockctl bird NAME` says why)";
+    output.section(title, &["NAME", "NEST", "LAST TIME"], rows.collect())
+}
+
 fn tally(states: &BTreeMap<&str, u64>) -> String {
     let parts: Vec<_> = states.iter().map(|(state, count)| format!("{count} {state}")).collect();
-    if parts.is_empty() { "none".into() } else { parts.join(", ") }
+    parts.join(", ")
 }
