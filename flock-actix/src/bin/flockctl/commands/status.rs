@@ -101,7 +101,11 @@ pub(super) fn run(client: &Client, output: &Output) -> Result {
 }
 
 fn show_crashes(client: &Client, output: &Output) -> Result {
-    let events = events::recent(client)?;
+    // A nest serves only so many streams of events, and the rest of the status needs none.
+    let events = events::recent(client).unwrap_or_else(|failure| {
+        output.note(format!("recent crashes are missing: {}", failure.text));
+        Vec::new()
+    });
     let crashes = events.iter().filter(|it| matches!(&*it.kind, "Crashed" | "Grounded"));
     let birds = folded(crashes, |it| &it.bird).into_iter().rev().take(MAX_CRASHES);
     let rows = birds.map(|(last, _)| {
