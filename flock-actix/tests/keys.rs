@@ -209,7 +209,7 @@ async fn no_debug_output_of_a_nest_contains_its_key() {
     let builder = lone("quiet").key(key.clone());
     let shown = format!("{builder:?}");
     let shown = format!("{shown} {:?}", builder.join().await.expect("up"));
-    assert!(shown.contains("ClusterKey(..)"));
+    assert!(shown.contains(r#"key: "(hidden)""#), "{shown}");
     assert!(!shown.contains(&key.reveal()) && !shown.contains(&key.reveal()[..8]));
 }
 
