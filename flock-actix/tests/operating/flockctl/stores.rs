@@ -139,6 +139,19 @@ fn a_store_of_the_first_format_goes_through_a_pipe_and_stays_unchanged() {
     assert!(fs::read(source).unwrap() == old);
 }
 
+/// The export was made from the store when the export's format was new. Neither file ever changes.
+#[test]
+fn an_export_of_the_first_format_imports_whole() {
+    let folder = TempDir::new().unwrap();
+    let source =
+        file(&folder, "old.db", 0o600, include_bytes!("../../stores/fixtures/format-2.sqlite"));
+    let export =
+        file(&folder, "export", 0o600, include_bytes!("../../stores/fixtures/export-1.jsonl"));
+    let target = on(&sqlite(&folder, "new.db"));
+    target.ok(&format!("store import {export}"));
+    assert_eq!(target.ok("store export -"), on(&format!("sqlite:{source}")).ok("store export -"));
+}
+
 #[test]
 fn wrong_files_and_stores_are_refused_and_leave_nothing_behind() {
     let folder = TempDir::new().unwrap();
