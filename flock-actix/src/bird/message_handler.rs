@@ -200,9 +200,7 @@ fn follow<B: Bird>(
 ) {
     let hears = |message| B::HANDLERS.iter().any(|handler| handler.id == message);
     DataPlane::on_follow(call, hears, &mut |inner| {
-        if let Some(handler) = B::HANDLERS.iter().find(|it| it.id == inner.info.message) {
-            (handler.run)(bird, ctx, in_flight, inner);
-        }
+        run_encoded(inner.info.message, inner, bird, ctx, in_flight);
     });
 }
 

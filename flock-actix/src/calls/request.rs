@@ -284,15 +284,8 @@ impl<B: Hears<M>, M: Wire> Unsent<B, M> {
             Err(error) => Err(error),
         };
         let room = match delivered {
-            Ok(Err(no_room)) if wait => {
-                Some(Box::pin(wait_for_room(plane.clone(), to.name().clone(), no_room)) as Room)
-            }
-            Ok(sent) => {
-                if let Err(no_room) = sent {
-                    plane.lose(no_room.envelope);
-                }
-                None
-            }
+            Ok(Ok(())) => None,
+            Ok(Err(no_room)) => wait_or_lose(plane, &to, no_room, wait),
             Err(error) => {
                 plane.pending_calls().remove(info.id);
                 measurement::failed(&to, &callee.kind, info.id, error.label(), measurement);
@@ -341,7 +334,7 @@ fn envelope<B: Hears<M>, M: Wire>(
 /// Round-trips a local message or answer through the codec. `TestFlock` enables this so that even
 /// single-nest tests catch values that can't be sent to another nest.
 #[cfg(feature = "testing")]
-fn as_sent<B: crate::bird::Bird, T: serde::Serialize + serde::de::DeserializeOwned>(
+fn as_sent<B: crate::Bird, T: serde::Serialize + serde::de::DeserializeOwned>(
     plane: &Arc<DataPlane>,
     value: T,
 ) -> Result<T, CallError> {
@@ -443,15 +436,8 @@ impl<R: serde::de::DeserializeOwned + Send + 'static> Reply<R> {
         let envelope = plane.own_envelope(to.name().as_str(), &info, body, within);
         let envelope =
             envelope.map(|it| span.map(Parent::Local).into_iter().fold(it, Envelope::traced));
-        let room = match envelope.and_then(|it| to.dispatch(plane, it).err()) {
-            Some(no_room) if wait => {
-                Some(Box::pin(wait_for_room(plane.clone(), to.name().clone(), no_room)) as Room)
-            }
-            no_room => {
-                no_room.into_iter().for_each(|it| plane.lose(it.envelope));
-                None
-            }
-        };
+        let no_room = envelope.and_then(|it| to.dispatch(plane, it).err());
+        let room = no_room.and_then(|it| wait_or_lose(plane, to, it, wait));
         Self {
             to: Some(to.clone()),
             completion,
@@ -539,6 +525,17 @@ impl<R> fmt::Debug for Reply<R> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Reply").finish_non_exhaustive()
     }
+}
+
+/// Handles a call that a full queue rejected. Returns the future that retries it if the caller wants
+/// to `wait`, and otherwise fails the call.
+#[cold]
+fn wait_or_lose(plane: &Arc<DataPlane>, to: &Target, no_room: NoRoom, wait: bool) -> Option<Room> {
+    if !wait {
+        plane.lose(no_room.envelope);
+        return None;
+    }
+    Some(Box::pin(wait_for_room(plane.clone(), to.name().clone(), no_room)))
 }
 
 /// Retries a message that a full queue rejected, until it is sent or its call ends.

@@ -245,7 +245,6 @@ impl Inspector {
             failed => failed,
         };
         let mut state = match (&known, &stored) {
-            (Some(bird), _) if bird.grounded.is_some() => "grounded",
             (Some(bird), _) if bird.nest.is_some() => "pending",
             (Some(_), _) => "unplaced",
             (None, Ok(Some(kept))) if kept.stopped => "stopped",

@@ -2,7 +2,7 @@
 
 use std::time::{Duration, SystemTime};
 
-use flock_proto::{BirdName, Member, Nest, SpeciesId};
+use flock_proto::{BirdName, Nest, SpeciesId};
 use serde::{Deserialize, Serialize};
 
 use crate::delivery::reminders::Reminder;
@@ -44,11 +44,8 @@ impl Inspector {
         let (bird, in_memory) = self.flock.inspect(read).await?;
         let mut reminders: Vec<Listed> =
             in_memory.iter().map(|it| Reminder::of(it).into()).collect();
-        let keeps_it = |member: &&Member| {
-            let mut durable = member.profile.iter().flat_map(|it| &it.durable);
-            durable.any(|&species| bird.as_ref().is_none_or(|bird| bird.species == species))
-        };
-        let keeper = plane.view().members().iter().find(keeps_it).map(|member| member.id);
+        let species = bird.map(|it| it.species);
+        let keeper = self.keeper(species);
         let stored = match keeper {
             None => Some(Vec::new()),
             Some(_) if plane.storage.get().is_some() => stored(&self.flock, name).await,
@@ -57,12 +54,7 @@ impl Inspector {
         let is_complete = stored.is_some();
         reminders.extend(stored.into_iter().flatten());
         reminders.sort_by_key(|reminder| reminder.due_ms);
-        Some(Listing {
-            reminders,
-            species: bird.map(|it| it.species),
-            is_durable: keeper.is_some(),
-            is_complete,
-        })
+        Some(Listing { reminders, species, is_durable: keeper.is_some(), is_complete })
     }
 }
 

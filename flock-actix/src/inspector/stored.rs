@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use flock_proto::{BirdName, SpeciesId};
+use flock_proto::{BirdName, NestId, SpeciesId};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use tokio::sync::oneshot;
@@ -46,26 +46,28 @@ pub(super) struct Kept {
 pub(super) type Lookup = Result<Option<Kept>, String>;
 
 impl Inspector {
+    /// Finds a nest that has this durable species, or any durable species for `None`. Prefers this
+    /// nest.
+    pub(super) fn keeper(&self, species: Option<SpeciesId>) -> Option<NestId> {
+        let view = self.flock.plane().view();
+        let keepers = view.members().iter().filter(|member| {
+            let mut durable = member.profile.iter().flat_map(|it| &it.durable);
+            durable.any(|&its| species.is_none_or(|species| its == species))
+        });
+        keepers.map(|member| member.id).min_by_key(|&id| id != view.me())
+    }
+
     /// `with_state` says whether the client may see the state.
     pub(super) async fn stored(&self, name: &BirdName, with_state: bool) -> Lookup {
-        let (plane, view) = (self.flock.plane(), self.flock.plane().view());
-        // A nest that has this durable species, or any. This nest comes first.
-        let keeper = |species: Option<SpeciesId>| {
-            let keepers = view.members().iter().filter(|member| {
-                let mut durable = member.profile.iter().flat_map(|it| &it.durable);
-                durable.any(|&its| species.is_none_or(|species| its == species))
-            });
-            keepers.min_by_key(|member| member.id != plane.me()).map(|member| member.id)
-        };
         let ask = async |nest| {
             let query = Query::Stored { name: name.clone(), with_state };
             let answer = self.ask::<Lookup>(nest, query).await;
             answer.map_err(|why| format!("a nest with the store {why}"))?
         };
-        let Some(first) = keeper(None) else { return Ok(None) };
+        let Some(first) = self.keeper(None) else { return Ok(None) };
         let Some(kept) = ask(first).await? else { return Ok(None) };
         // Only a nest that has the species knows whether it hides its state.
-        match keeper(Some(SpeciesId::of(&kept.species))) {
+        match self.keeper(Some(SpeciesId::of(&kept.species))) {
             Some(second) if second != first && with_state => ask(second).await,
             _ => Ok(Some(kept)),
         }

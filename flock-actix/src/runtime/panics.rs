@@ -10,8 +10,6 @@ thread_local! {
     static LAST: Cell<Option<(String, String)>> = const { Cell::new(None) };
 }
 
-const NO_TEXT: &str = "(no text)";
-
 /// Makes [`explained`] know the places of panics, which only a panic hook is told. The hook that the
 /// process had goes on working.
 pub(crate) fn note_places() {
@@ -22,7 +20,7 @@ pub(crate) fn note_places() {
     HOOK.call_once(|| {
         let previous = panic::take_hook();
         panic::set_hook(Box::new(move |info| {
-            let text = format!("panicked: {}", info.payload_as_str().unwrap_or(NO_TEXT));
+            let text = describe(info.payload());
             let last = info.location().map(|place| (text, place.to_string()));
             let _ = LAST.try_with(|it| it.set(last));
             previous(info);
@@ -51,15 +49,19 @@ pub(crate) fn caught<R>(run: impl FnOnce() -> R) -> Result<R, String> {
 
 #[cold]
 fn text_of(panic: Box<dyn Any + Send>) -> String {
-    let text = panic
-        .downcast_ref::<&str>()
-        .copied()
-        .or_else(|| panic.downcast_ref::<String>().map(String::as_str));
-    let text = format!("panicked: {}", text.unwrap_or(NO_TEXT));
+    let text = describe(&*panic);
     // A panic's payload can be of any type, so dropping it may panic again. If it does, leak the
     // payload of the new panic, because dropping that could panic a third time.
     if let Err(another) = catch_unwind(AssertUnwindSafe(|| drop(panic))) {
         std::mem::forget(another);
     }
     text
+}
+
+fn describe(payload: &(dyn Any + Send)) -> String {
+    let text = payload
+        .downcast_ref::<&str>()
+        .copied()
+        .or_else(|| payload.downcast_ref::<String>().map(String::as_str));
+    format!("panicked: {}", text.unwrap_or("(no text)"))
 }

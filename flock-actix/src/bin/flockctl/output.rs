@@ -1,6 +1,7 @@
 //! Prints text, tables and JSON, and asks for confirmation. Nothing else writes to the terminal, so
 //! this is where the texts of users and nests lose their control characters.
 
+use std::collections::BTreeMap;
 use std::fmt::Display;
 use std::io::{self, ErrorKind, IsTerminal, Write};
 use std::time::{Duration, UNIX_EPOCH};
@@ -38,13 +39,13 @@ impl Field {
         Self(Self::text(number).0.set_alignment(CellAlignment::Right))
     }
 
-    /// The state of a bird or a nest, or the level of an event, in its colour.
+    /// The state of a bird or a nest, in its colour.
     pub(crate) fn state(state: &str) -> Self {
         let cell = Self::text(state).0;
         Self(match state {
             "up" | "running" => cell.fg(Color::Green),
-            "down" | "grounded" | "retrying" | "unplaced" | "error" => cell.fg(Color::Red),
-            "asleep" | "info" | "debug" => cell,
+            "down" | "grounded" | "retrying" | "unplaced" => cell.fg(Color::Red),
+            "asleep" => cell,
             _ => cell.fg(Color::Yellow),
         })
     }
@@ -223,4 +224,10 @@ pub(crate) fn count(number: u64, noun: &str) -> String {
         Some(stem) => format!("{number} {stem}ies"),
         None => format!("{number} {noun}s"),
     }
+}
+
+/// Writes each count before its name: `2 running, 1 asleep`.
+pub(crate) fn tally(counts: &BTreeMap<impl Display, u64>) -> String {
+    let parts: Vec<_> = counts.iter().map(|(name, count)| format!("{count} {name}")).collect();
+    parts.join(", ")
 }

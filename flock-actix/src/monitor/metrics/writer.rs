@@ -54,10 +54,7 @@ impl Writer<'_> {
         labels: [&str; N],
         rows: impl IntoIterator<Item = ([&'a str; N], Histogram)>,
     ) -> fmt::Result {
-        self.family((name, help, MetricType::Histogram), labels, rows, |to, times| {
-            let (sum, buckets) = (times.sum().as_secs_f64(), times.buckets().collect::<Vec<_>>());
-            to.encode_histogram::<NoLabelSet>(sum, times.count(), &buckets, None)
-        })
+        self.family((name, help, MetricType::Histogram), labels, rows, histogram::<1>)
     }
 
     /// Like [`Self::histograms`], with a fifth of the buckets, for a metric with many rows.
@@ -68,17 +65,7 @@ impl Writer<'_> {
         labels: [&str; N],
         rows: impl IntoIterator<Item = ([&'a str; N], Histogram)>,
     ) -> fmt::Result {
-        self.family((name, help, MetricType::Histogram), labels, rows, |to, times| {
-            let (mut buckets, mut count) = (Vec::new(), 0);
-            for (at, (bound, more)) in times.buckets().enumerate() {
-                count += more;
-                if at % 5 == 0 || bound.is_infinite() {
-                    buckets.push((bound, std::mem::take(&mut count)));
-                }
-            }
-            let sum = times.sum().as_secs_f64();
-            to.encode_histogram::<NoLabelSet>(sum, times.count(), &buckets, None)
-        })
+        self.family((name, help, MetricType::Histogram), labels, rows, histogram::<5>)
     }
 
     fn family<'a, T, const N: usize>(
@@ -98,4 +85,16 @@ impl Writer<'_> {
             write(&mut family.encode_family(&labels)?, value)
         })
     }
+}
+
+/// Writes every `STEP`th bucket and the last one. Each includes the skipped buckets below it.
+fn histogram<const STEP: usize>(to: &mut MetricEncoder<'_>, times: Histogram) -> fmt::Result {
+    let (mut buckets, mut count) = (Vec::new(), 0);
+    for (at, (bound, more)) in times.buckets().enumerate() {
+        count += more;
+        if at % STEP == 0 || bound.is_infinite() {
+            buckets.push((bound, std::mem::take(&mut count)));
+        }
+    }
+    to.encode_histogram::<NoLabelSet>(times.sum().as_secs_f64(), times.count(), &buckets, None)
 }

@@ -36,14 +36,14 @@ pub(super) async fn commit(
     sorted.sort_unstable_by_key(|(_, write)| &write.row.name);
     let values: &Values<'_> = &[
         (&flock, Type::TEXT),
-        (&column(&sorted, |it| it.row.name.as_str()), Type::TEXT_ARRAY),
-        (&column(&sorted, |it| &it.row.species), Type::TEXT_ARRAY),
-        (&column(&sorted, |it| it.seen), Type::INT8_ARRAY),
-        (&column(&sorted, |it| it.row.stamp), Type::INT8_ARRAY),
-        (&column(&sorted, |it| status_text(it.row.status)), Type::TEXT_ARRAY),
-        (&column(&sorted, |it| it.row.slot().cast_signed()), Type::INT2_ARRAY),
-        (&column(&sorted, |it| it.row.wake_at), Type::INT8_ARRAY),
-        (&column(&sorted, |it| &it.row.record[..]), Type::BYTEA_ARRAY),
+        (&column(&sorted, |(_, it)| it.row.name.as_str()), Type::TEXT_ARRAY),
+        (&column(&sorted, |(_, it)| &it.row.species), Type::TEXT_ARRAY),
+        (&column(&sorted, |(_, it)| it.seen), Type::INT8_ARRAY),
+        (&column(&sorted, |(_, it)| it.row.stamp), Type::INT8_ARRAY),
+        (&column(&sorted, |(_, it)| status_text(it.row.status)), Type::TEXT_ARRAY),
+        (&column(&sorted, |(_, it)| it.row.slot().cast_signed()), Type::INT2_ARRAY),
+        (&column(&sorted, |(_, it)| it.row.wake_at), Type::INT8_ARRAY),
+        (&column(&sorted, |(_, it)| &it.row.record[..]), Type::BYTEA_ARRAY),
     ];
     let changes = Columns::of(sorted.iter().map(|(_, write)| *write));
     let values: Vec<_> =
@@ -60,8 +60,9 @@ pub(super) async fn commit(
     Ok(accepted)
 }
 
-fn column<'a, T>(writes: &[(usize, &'a Write)], field: impl Fn(&'a Write) -> T) -> Vec<T> {
-    writes.iter().map(|(_, write)| field(write)).collect()
+/// Collects one field of each row, as an array parameter for `unnest`.
+pub(super) fn column<'a, R, T>(rows: &'a [R], field: impl Fn(&'a R) -> T) -> Vec<T> {
+    rows.iter().map(field).collect()
 }
 
 pub(super) async fn load(

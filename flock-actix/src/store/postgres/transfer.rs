@@ -8,7 +8,7 @@ use tokio_postgres::types::Type;
 use crate::store::items::{Item, PAGE, Piece, RUNNING_FOR, Table};
 use crate::store::postgres::connection::{Connection, Dialer};
 use crate::store::postgres::failure::Failure;
-use crate::store::postgres::queries::{Values, select};
+use crate::store::postgres::queries::{Values, column, select};
 use crate::store::postgres::schema;
 use crate::store::postgres::url::Settings;
 use crate::store::sql::{parse_name, parse_status, status_text};
@@ -180,10 +180,6 @@ impl Transaction {
 
 async fn in_time<T>(step: impl Future<Output = Result<T, Failure>>) -> Result<T, Failure> {
     tokio::time::timeout(STEP_LIMIT, step).await.unwrap_or(Err(Failure::TimedOut))
-}
-
-fn column<'a, R, T>(rows: &'a [R], field: impl Fn(&'a R) -> T) -> Vec<T> {
-    rows.iter().map(field).collect()
 }
 
 fn item(table: Table, row: &tokio_postgres::Row) -> Result<Item, Failure> {

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use serde::Deserialize;
 
 use crate::failure::Result;
-use crate::output::{Field, Output};
+use crate::output::{Field, Output, tally};
 
 #[derive(Deserialize)]
 pub(super) struct Species {
@@ -24,10 +24,8 @@ pub(super) fn show_failures(output: &Output, all: &[Species]) -> Result {
     let messages =
         all.iter().flat_map(|species| species.messages.iter().map(move |it| (species, it)));
     let rows = messages.filter(|(_, it)| !it.failures.is_empty()).map(|(species, message)| {
-        let failures: Vec<_> =
-            message.failures.iter().map(|(how, n)| format!("{n} {how}")).collect();
         let [species, name, failures] =
-            [&species.name, &message.name, &failures.join(", ")].map(Field::text);
+            [&species.name, &message.name, &tally(&message.failures)].map(Field::text);
         vec![species, name, Field::number(message.calls), failures]
     });
     let heads = ["SPECIES", "MESSAGE", "CALLS", "FAILED"];

@@ -10,7 +10,7 @@ use crate::commands::events::{self, folded};
 use crate::commands::nests::Nest;
 use crate::commands::species::{self, Species};
 use crate::failure::{Code, Result};
-use crate::output::{Field, Output, time};
+use crate::output::{Field, Output, tally, time};
 
 /// How many of the birds that have crashed last are listed.
 const MAX_CRASHES: usize = 5;
@@ -114,9 +114,4 @@ fn show_crashes(client: &Client, output: &Output) -> Result {
     });
     let title = "Birds that have crashed (`flockctl bird NAME` says why)";
     output.section(title, &["NAME", "NEST", "LAST TIME"], rows.collect())
-}
-
-fn tally(states: &BTreeMap<&str, u64>) -> String {
-    let parts: Vec<_> = states.iter().map(|(state, count)| format!("{count} {state}")).collect();
-    parts.join(", ")
 }
