@@ -74,7 +74,7 @@ fn run(options: &Options, progress: &Progress) -> anyhow::Result<Report> {
     }
     let run = Run {
         rounds: options.get::<std::num::NonZero<usize>>("--rounds")?.get(),
-        span: span(options)?,
+        span: options.seconds("--seconds")?,
         birds: options.get("--birds")?,
         calls: options.get("--calls")?,
         sleepers: options.get("--sleepers")?,
@@ -91,11 +91,6 @@ fn run(options: &Options, progress: &Progress) -> anyhow::Result<Report> {
         }
     }
     Ok(figures.into_report())
-}
-
-fn span(options: &Options) -> Result<Duration, Misuse> {
-    Duration::try_from_secs_f64(options.get("--seconds")?)
-        .map_err(|why| Misuse(format!("--seconds: {why}")))
 }
 
 fn stores(options: &Options) -> Result<Vec<Store>, Misuse> {

@@ -62,8 +62,7 @@ fn run(options: &Options, progress: &Progress) -> anyhow::Result<Report> {
     };
     let run = Run {
         rounds: options.get::<NonZero<usize>>("--rounds")?.get(),
-        span: Duration::try_from_secs_f64(options.get("--seconds")?)
-            .map_err(|why| Misuse(format!("--seconds: {why}")))?,
+        span: options.seconds("--seconds")?,
         followers: at_least("--followers", 3)?,
         birds: at_least("--birds", 1)?,
         present: at_least("--present", 30)?,

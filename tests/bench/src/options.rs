@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::fmt;
 use std::str::FromStr;
+use std::time::Duration;
 
 /// What is wrong with a command line, as a message for the user.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -88,6 +89,11 @@ impl Options {
     {
         let text = self.text(name);
         text.parse().map_err(|e| Misuse(format!("{name} {text}: {e}")))
+    }
+
+    /// Parses an option that is a number of seconds.
+    pub(super) fn seconds(&self, name: &str) -> Result<Duration, Misuse> {
+        Duration::try_from_secs_f64(self.get(name)?).map_err(|why| Misuse(format!("{name}: {why}")))
     }
 }
 

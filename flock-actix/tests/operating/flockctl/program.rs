@@ -3,14 +3,12 @@
 use std::fs::File;
 use std::io::{Read, Write};
 use std::process::{Command, Stdio};
-use std::time::{Duration, Instant};
 
 use flock_actix::Flock;
 use rustix::pty::{self, OpenptFlags};
 use rustix::termios::{Winsize, tcsetwinsize};
 use serde_json::Value;
 
-use crate::common::PATIENCE;
 use crate::fixtures::TOKEN;
 
 /// The program with its environment.
@@ -70,15 +68,7 @@ impl Ctl {
     /// Repeats a command until its result is `wanted`.
     #[track_caller]
     pub(super) fn until(&self, arguments: &str, wanted: impl Fn(&Run) -> bool) -> Run {
-        let begun = Instant::now();
-        loop {
-            let run = self.run(arguments);
-            if wanted(&run) {
-                return run;
-            }
-            assert!(begun.elapsed() < PATIENCE, "{arguments}: still {run:?}");
-            std::thread::sleep(Duration::from_millis(100));
-        }
+        flock_browser::poll(|| self.run(arguments), wanted)
     }
 
     /// Runs in a terminal of 80 columns, in which somebody has typed `typed`. Returns the exit code

@@ -19,7 +19,7 @@ use self::birds::{Account, Arrivals, Insert, Pay, Remove};
 use super::bare::{Bare, FUNCTION};
 use super::birds::Add;
 use super::database::Database;
-use super::{Figures, Run, median, name_of, span, stores};
+use super::{Figures, Run, median, name_of, stores};
 use crate::{Bench, Misuse, Options, Progress, Report, examples};
 
 pub(crate) const BENCH: Bench = Bench {
@@ -49,7 +49,8 @@ struct Nest {
 
 fn run(options: &Options, progress: &Progress) -> Result<Report> {
     let rounds = options.get::<std::num::NonZero<usize>>("--rounds")?.get();
-    let (birds, span) = (options.get::<std::num::NonZero<u64>>("--birds")?.get(), span(options)?);
+    let (birds, span) =
+        (options.get::<std::num::NonZero<u64>>("--birds")?.get(), options.seconds("--seconds")?);
     let run = Run { rounds, span, birds, calls: 0, sleepers: 0, progress };
     let mut figures = Figures::default();
     for part in options.text("--only").split(',') {
