@@ -218,7 +218,7 @@ async fn a_crash_event_has_the_text_of_the_panic() {
             _ => None,
         })
         .await;
-    assert!(words.starts_with("panicked: boom ("), "{words}");
+    assert!(words.starts_with("panicked: boom (at flock-actix/src/tests/birds.rs:"), "{words}");
 }
 
 #[actix::test]

@@ -157,6 +157,7 @@ async fn followers_of_a_grounded_bird_are_told() {
     all_read(&mut followers, &["1"]).await;
     for follower in &mut followers {
         let end = next(follower).await;
-        assert!(end.starts_with(r#"Call(Grounded { reason: "panicked: as ordered"#), "{end}");
+        let reason = "panicked: as ordered (handling AddAnd, at flock-actix/tests/feeds/birds.rs:";
+        assert!(end.starts_with(&format!(r#"Call(Grounded {{ reason: "{reason}"#)), "{end}");
     }
 }
