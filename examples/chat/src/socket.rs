@@ -50,7 +50,7 @@ enum Notice {
     },
 }
 
-/// Each part of a connection runs until it has a reason to close the socket.
+/// The result of a loop that serves a connection. The loop ends only with a reason to close it.
 type Ended = Result<Infallible, CloseReason>;
 
 #[get("/socket")]

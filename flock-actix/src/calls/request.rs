@@ -352,7 +352,7 @@ pub struct Reply<R> {
     completion: Arc<Completion<R>>,
     callee: &'static Callee,
     id: CallId,
-    /// How the call counts if its answer arrives encoded.
+    /// The `route` label under which the metrics count this call if its answer arrives encoded.
     route: CallRoute,
     room: Option<Room>,
     measurement: Option<Box<Measurement>>,

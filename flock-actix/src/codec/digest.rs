@@ -1,6 +1,6 @@
 //! A hash of an encoded value, which tells whether two messages are the same.
 //!
-//! The bytes themselves wouldn't do: equal `HashMap`s write their entries in different orders.
+//! It doesn't hash the raw bytes, because equal `HashMap`s encode their entries in different orders.
 //! Digests are stored, so they must never change.
 
 use std::fmt;

@@ -6,8 +6,9 @@ use flock_proto::BirdName;
 
 use crate::store::{DueQuery, Status, StoreError, StoreErrorKind};
 
-/// The oldest format that a build must know to use the tables. A store with another number is
-/// refused. Format 2 only adds tables, so it has left this at 1.
+/// The number in the store's format table: the oldest format that a build must understand to use
+/// the store. A store with a different number is refused. It is 1 for stores of format 2 as well,
+/// because that format only adds tables, which older builds can ignore.
 pub(super) const FORMAT: i32 = 1;
 
 /// How long an operation may take, including every wait for a lock or a connection.

@@ -1,7 +1,7 @@
 //! Reads or fills a whole store in one transaction, for `flockctl`. Not part of the public API.
 //!
-//! The [`Store`](super::Store) trait won't do for this: it can't list flocks or receipts, and each
-//! of its operations is a transaction of its own.
+//! This bypasses the [`Store`](super::Store) trait, because the trait can't list flocks or receipts,
+//! and runs each operation in a separate transaction.
 
 use std::collections::BTreeMap;
 

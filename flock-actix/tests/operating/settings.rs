@@ -240,7 +240,7 @@ async fn what_is_set_later_wins_and_reaches_the_nest() {
     let me = &api(&nest, "nests")[0];
     let expected = json!(["from-variable", ["b"], "kept", 2]);
     assert_eq!(json!([me["name"], me["labels"], me["zone"], me["weight"]]), expected);
-    // These fields come from the parts of the nest that use them.
+    // `config` reads these fields from the running nest, so they show that the values took effect.
     let config = api(&nest, "config");
     let used = ["policy", "leave_timeout_seconds", "restart_window_seconds", "inbox_bytes"];
     assert_eq!(json!(used.map(|it| &config[it])), json!(["Majority", 60.0, 2.0, 1024]));

@@ -81,7 +81,7 @@ fn limit(time: &mut Option<Duration>, days: u64) {
     *time = time.map(|it| it.min(Duration::from_hours(24 * days)));
 }
 
-/// Makes both equal. The chosen value wins over the default.
+/// Overwrites `default` with `chosen` if that is set, and otherwise fills `chosen` from `default`.
 fn settle<T: Copy>(chosen: &mut Option<T>, default: &mut T) {
     *default = *chosen.get_or_insert(*default);
 }

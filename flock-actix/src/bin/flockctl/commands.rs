@@ -1,6 +1,7 @@
 //! What each command does.
 //!
 //! - `status`, `nests`, `birds`, `events`: the commands that only read.
+//! - `species`, `stored`: sections of the output of `status` and `bird`.
 //! - `actions`: the commands that change a bird or a nest with one request.
 //! - `drain`: drains a nest, and waits for that.
 //! - `store`: exports and imports a store.

@@ -40,7 +40,8 @@ pub(crate) fn url(given: Option<String>) -> Result<String> {
     Ok(url)
 }
 
-/// Where a nest of this machine can be reached that serves its page at this address.
+/// Turns the address that a local nest listens on into one to connect to: `0.0.0.0` and `::` become
+/// the loopback address.
 fn own_page(address: String) -> String {
     let Ok(mut address) = address.parse::<SocketAddr>() else { return address };
     if address.ip().is_unspecified() {

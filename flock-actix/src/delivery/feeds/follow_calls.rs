@@ -247,7 +247,7 @@ const fn is_passing(error: &CallError) -> bool {
     )
 }
 
-/// Whether the error says nothing about the bird. Even a new follower repeats such a call.
+/// Whether the error is transient. The call is then retried, even if it is a follower's first.
 const fn is_on_the_way(error: &CallError) -> bool {
     matches!(
         error,

@@ -22,7 +22,7 @@ pub(super) const PULL: MessageId = MessageId::of("flock.pull");
 /// An [`Unfollow`], answered by `()`.
 pub(super) const UNFOLLOW: MessageId = MessageId::of("flock.unfollow");
 
-/// Maximum sizes of what users hand to a feed, in encoded bytes.
+// Size limits in bytes. Events, snapshots and presence values are measured after encoding.
 pub(crate) const MAX_EVENT: usize = 1 << 20;
 pub(super) const MAX_SNAPSHOT: usize = 4 << 20;
 const MAX_PRESENCE_NAME: usize = 255;

@@ -11,7 +11,8 @@ use crate::durable::turns::{Books, Turns};
 use crate::error::OutboxError;
 use crate::store::Status;
 
-/// Starts a task that delivers the letters to one receiver. It must not use the turns at once.
+/// Starts a task that delivers the letters to one receiver. It is called while `Turns` is borrowed,
+/// so only the task may use `Turns`.
 type StartRound = Box<dyn Fn(BirdName)>;
 
 /// The deliveries of an instance.
