@@ -7,6 +7,6 @@ mod swim;
 
 #[cfg(feature = "sim")]
 pub(crate) use crate::membership::packet::reread;
-pub(crate) use crate::membership::packet::{Ping, asks_for_a_ping, ping_in};
+pub(crate) use crate::membership::packet::{Ping, ping_in};
 pub(crate) use crate::membership::roster::Roster;
 pub(crate) use crate::membership::swim::Swim;

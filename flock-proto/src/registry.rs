@@ -406,10 +406,7 @@ impl Registry {
         // Unless `grounded` changes, the new record is a mere copy. A nest that removes the original
         // at the same time must remove the copy too.
         let anew = winner.is_original_or_copy() && winner.grounded == grounded;
-        let mut record = Record { dot: self.next_dot(), hlc, grounded, anew, ..winner };
-        if planted(Bug::NewBirth) {
-            record.birth = record.dot;
-        }
+        let record = Record { dot: self.next_dot(), hlc, grounded, anew, ..winner };
         Some(self.write(name, name.hash64(), &record.entry(), |_| true))
     }
 
@@ -514,9 +511,8 @@ impl Registry {
             self.note_late(hash, entry);
         }
         let removal = if let Op::Remove(removal) = op { Some(removal) } else { None };
-        let is_ignored = planted(Bug::DroppedRemove) && removal.is_some() && dot.origin != self.me;
         let how = removal.map_or(RecordEvent::Overwritten, RecordEvent::Removed);
-        for &covered in covers.iter().filter(|_| !is_ignored) {
+        for &covered in &covers {
             self.kill(hash, covered, how, touched);
         }
         if let Op::Add(entry) = &op {

@@ -1,81 +1,62 @@
-//! Checks that random simulations detect planted bugs. A planted bug is a deliberately wrong
-//! protocol rule. These tests cover only the bugs that are found quickly.
-//! `bench simulate --bug all` covers all bugs.
+//! Proves that the check of each invariant can fail: a planted bug must violate it in a random
+//! scenario that passes without the bug.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
-use flock_proto::sim::{Kind, Script, Story, Told, perform, plan};
+use flock_proto::sim::{Broken, Kind, Story, perform, plan};
 use flock_proto::{Bug, plant};
 
-fn script_of(seed: u64) -> Script {
-    let kind = if seed.is_multiple_of(2) { Kind::Rough } else { Kind::Smooth };
-    plan(Story { seed, kind, nests: 5, names: 24, seconds: 60 })
-}
+/// Each bug, the invariant that it violates, and the kind of scenario that shows it soonest.
+const BUGS: [(Bug, &str, Kind); 23] = [
+    (Bug::StoppedClocks, "I1", Kind::Rough),
+    (Bug::CountedRing, "I2", Kind::Restless),
+    (Bug::SelfishRing, "I3", Kind::Restless),
+    (Bug::DroppedLoser, "I4", Kind::Rough),
+    (Bug::EarlyEnds, "I5", Kind::Restless),
+    (Bug::OneHolder, "I6", Kind::Restless),
+    (Bug::ForgottenCalls, "I7", Kind::Rough),
+    (Bug::ReusedCallIds, "I8", Kind::Restless),
+    (Bug::LowFences, "I11", Kind::Rough),
+    (Bug::ForgottenCrashes, "I12", Kind::Restless),
+    (Bug::NoHopLimit, "I13", Kind::Restless),
+    (Bug::UnansweredSuspicion, "I14", Kind::Restless),
+    (Bug::EarlyDeparts, "I15", Kind::Restless),
+    (Bug::UnheldJoiner, "I16", Kind::Restless),
+    (Bug::ForgottenStates, "I17", Kind::Restless),
+    (Bug::HastyShares, "I18", Kind::Restless),
+    (Bug::NoQuorum, "I19", Kind::Rough),
+    (Bug::IgnoredLabels, "I20", Kind::Restless),
+    (Bug::OlderIncarnations, "L1", Kind::Rough),
+    (Bug::LivingLosers, "L3", Kind::Rough),
+    (Bug::DeafLinks, "L4", Kind::Smooth),
+    (Bug::DeafShares, "L6", Kind::Restless),
+    (Bug::IdleDeletes, "L7", Kind::Demand),
+];
 
-fn run(script: &Script, bug: Option<Bug>) -> Told {
+fn violation(seed: u64, kind: Kind, bug: Option<Bug>) -> Option<Broken> {
+    let seconds = if kind == Kind::Restless { 30 } else { 60 };
+    let script = plan(Story { seed, kind, nests: 5, names: 24, seconds });
     plant(bug);
-    let told = perform(script, Some(Duration::from_secs(60)));
+    let told = perform(&script, Some(Duration::from_secs(seconds.into())));
     plant(None);
-    told
-}
-
-/// Whether the script, run with `bug`, violates the invariant that `bug` is meant to violate.
-fn detects(script: &Script, bug: Bug) -> bool {
-    run(script, Some(bug)).broken.is_some_and(|broken| broken.invariant == bug.invariant())
+    told.broken
 }
 
 #[test]
-fn planted_bugs_break_the_invariants_that_they_name() {
-    let soon = [
-        Bug::DroppedLoser,
-        Bug::ForeignSeals,
-        Bug::EarlyDeparts,
-        Bug::IgnoredListings,
-        Bug::OneHolder,
-        Bug::EarlyStopped,
-        Bug::OlderIncarnations,
-        Bug::SelfishRing,
-        Bug::CountedRing,
-        Bug::HastyShares,
-        Bug::StoppedClocks,
-        Bug::DeafLinks,
-    ];
-    for bug in soon {
-        let seed = (1..=30).find(|seed| detects(&script_of(*seed), bug));
-        let seed = seed.unwrap_or_else(|| panic!("{} was not noticed", bug.name()));
-        let told = run(&script_of(seed), None);
-        assert!(told.broken.is_none(), "seed {seed} without {}: {:?}", bug.name(), told.broken);
-    }
-}
-
-#[test]
-fn planted_bugs_of_placement_break_the_invariants_that_they_name() {
-    let story = |seed: u64| Story {
-        seed,
-        kind: Kind::Restless,
-        nests: 2 + seed as u32 % 4,
-        names: 24,
-        seconds: 60,
+fn each_planted_bug_violates_its_invariant() {
+    let is_found = |&(bug, invariant, kind): &(Bug, &str, Kind)| {
+        (1..=500).any(|seed| {
+            violation(seed, kind, Some(bug)).is_some_and(|it| it.invariant == invariant)
+                && violation(seed, kind, None).is_none()
+        })
     };
-    for bug in [
-        Bug::IgnoredLabels,
-        Bug::SharedZones,
-        Bug::RingGainsOnly,
-        Bug::OneStepStops,
-        Bug::EarlyRestarts,
-        Bug::DroppedUnplaced,
-    ] {
-        let mut scripts = (1..=300).map(story).map(plan).filter(|script| script.mixed);
-        let script = scripts.find(|script| detects(script, bug));
-        let script = script.unwrap_or_else(|| panic!("{} was not noticed", bug.name()));
-        let told = run(&script, None);
-        assert!(told.broken.is_none(), "without {}: {:?}", bug.name(), told.broken);
-    }
+    let unnoticed: Vec<_> = BUGS.iter().filter(|bug| !is_found(bug)).collect();
+    assert!(unnoticed.is_empty(), "no scenario noticed {unnoticed:?}");
 }
 
 #[test]
-fn every_planted_bug_has_a_unique_name() {
-    for &bug in Bug::ALL {
-        assert_eq!(Bug::named(bug.name()), Some(bug));
-    }
+fn no_invariant_has_two_planted_bugs() {
+    let invariants: BTreeSet<_> = BUGS.iter().map(|(_, invariant, _)| invariant).collect();
+    assert_eq!(invariants.len(), BUGS.len());
 }

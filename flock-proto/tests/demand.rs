@@ -1,13 +1,13 @@
 //! Birds that start on their first call, shut down when idle, and set reminders.
 //!
 //! Each scenario runs in two flocks: one of identical nests, and one in which a nest lacks the
-//! bird's species. A scenario must fail when one of its planted bugs (`Bug`) is switched on.
+//! bird's species.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
 
 use flock_proto::sim::{Build, CallEnd, World};
-use flock_proto::{Answer, BirdName, Bug, MAX_REMINDERS, ReminderWish, ReqId, Rng, plant};
+use flock_proto::{Answer, BirdName, MAX_REMINDERS, ReminderWish, ReqId, Rng};
 
 use crate::common::{flock_on, names};
 
@@ -36,11 +36,11 @@ fn name(text: &str) -> BirdName {
     BirdName::new(text).expect("a name")
 }
 
-fn tell(bugs: &[Bug], story: fn(&mut Scene) -> Outcome) {
-    tell_often(24, bugs, story);
+fn tell(story: fn(&mut Scene) -> Outcome) {
+    tell_often(24, story);
 }
 
-fn tell_often(times: u64, bugs: &[Bug], story: fn(&mut Scene) -> Outcome) {
+fn tell_often(times: u64, story: fn(&mut Scene) -> Outcome) {
     let run = |seed: u64| {
         let mut world = World::new(seed);
         world.set_on_demand();
@@ -58,10 +58,6 @@ fn tell_often(times: u64, bugs: &[Bug], story: fn(&mut Scene) -> Outcome) {
     let seeds = number("FLOCK_SIM_SEED").map_or(first..=last, |it| it..=it);
     let failed: Vec<_> = seeds.filter_map(|seed| Some((seed, run(seed).err()?))).collect();
     assert_eq!(failed, []);
-    for &bug in bugs {
-        plant(Some(bug));
-        assert!((1..=times).any(|seed| run(seed).is_err()), "{} was not noticed", bug.name());
-    }
 }
 
 impl Scene {
@@ -117,7 +113,7 @@ impl Scene {
 
 #[test]
 fn first_calls_from_all_nests_start_one_bird_even_during_a_join() {
-    tell(&[], |it| {
+    tell(|it| {
         let newcomer = it.world.add_host();
         // Delay frames to nests 1 and 2, so that they are slow to learn that the new nest has taken
         // over some of their names.
@@ -136,7 +132,7 @@ fn first_calls_from_all_nests_start_one_bird_even_during_a_join() {
 
 #[test]
 fn two_births_across_a_cut_become_one_bird_with_all_reminders_and_no_conflict() {
-    tell(&[], |it| {
+    tell(|it| {
         it.isolate(0);
         it.world.run(12 * SECOND);
         for (from, key) in [(0, "left"), (1, "right")] {
@@ -153,7 +149,7 @@ fn two_births_across_a_cut_become_one_bird_with_all_reminders_and_no_conflict() 
 
 #[test]
 fn a_call_from_before_a_stop_starts_no_bird_even_if_its_clock_is_ahead() {
-    tell(&[Bug::ForgottenStops], |it| {
+    tell(|it| {
         it.world.set_build(4, Build { lacks_species: true, ..Build::default() });
         let caller = it.world.add_host_with_skew(5_000_000);
         it.world.run(3 * SECOND);
@@ -168,7 +164,7 @@ fn a_call_from_before_a_stop_starts_no_bird_even_if_its_clock_is_ahead() {
 
 #[test]
 fn a_call_after_a_stop_starts_a_new_bird_even_over_a_slow_link() {
-    tell(&[Bug::NoStopBarriers], |it| {
+    tell(|it| {
         let host = it.call(0)?;
         let caller = (host + 1) % 4;
         it.world.slow(host, caller, 80 * MS);
@@ -179,7 +175,7 @@ fn a_call_after_a_stop_starts_a_new_bird_even_over_a_slow_link() {
 
 #[test]
 fn the_next_instance_answers_a_call_that_meets_an_idle_end() {
-    tell(&[Bug::LostWakeUps], |it| {
+    tell(|it| {
         let mut host = it.call(0)?;
         for pause in 0..30 {
             it.world.idle(host, &it.bird);
@@ -195,7 +191,7 @@ fn the_next_instance_answers_a_call_that_meets_an_idle_end() {
 
 #[test]
 fn a_first_hatch_that_fails_frees_the_name() {
-    tell(&[], |it| {
+    tell(|it| {
         it.world.take_store_away(3 * SECOND);
         for from in 0..4 {
             let call = it.world.call(from, &it.bird);
@@ -210,7 +206,7 @@ fn a_first_hatch_that_fails_frees_the_name() {
 #[test]
 fn a_state_that_meets_an_idle_end_is_merged_by_the_next_instance() {
     // Only about one run in twelve delivers the state at the right moment.
-    tell_often(80, &[Bug::LateMerges], |it| {
+    tell_often(80, |it| {
         let owner = it.call(0)?;
         it.world.run(SECOND);
         it.isolate(owner);
@@ -232,7 +228,7 @@ fn a_state_that_meets_an_idle_end_is_merged_by_the_next_instance() {
 
 #[test]
 fn an_idle_end_deletes_the_checkpoint_even_if_a_link_breaks() {
-    tell(&[Bug::StaleCopies], |it| {
+    tell(|it| {
         let holder = |it: &Scene| {
             (0..4).find(|&at| it.world.nest(at).is_some_and(|nest| nest.copies().0 > 0))
         };
@@ -254,7 +250,7 @@ fn an_idle_end_deletes_the_checkpoint_even_if_a_link_breaks() {
 
 #[test]
 fn a_reminder_wakes_its_bird() {
-    tell(&[Bug::IdleDeletes], |it| {
+    tell(|it| {
         let host = it.call(0)?;
         it.remind(host, "rent", 3 * SECOND, ONCE)?;
         it.world.idle(host, &it.bird);
@@ -266,7 +262,7 @@ fn a_reminder_wakes_its_bird() {
 
 #[test]
 fn a_reminder_is_confirmed_when_two_nests_have_it_and_deleted_after_its_handler() {
-    tell(&[Bug::UnconfirmedReminders, Bug::EarlyDeletions], |it| {
+    tell(|it| {
         let host = it.call(0)?;
         let due = it.world.elapsed() + 2 * SECOND;
         it.remind(host, "rent", 2 * SECOND, ONCE)?;
@@ -286,7 +282,7 @@ fn a_reminder_is_confirmed_when_two_nests_have_it_and_deleted_after_its_handler(
 
 #[test]
 fn reminders_survive_the_replacement_of_all_nests() {
-    tell(&[Bug::UnsyncedReminders], |it| {
+    tell(|it| {
         let host = it.call(0)?;
         it.remind(host, "rent", 60 * SECOND, ONCE)?;
         it.world.idle(host, &it.bird);
@@ -300,7 +296,7 @@ fn reminders_survive_the_replacement_of_all_nests() {
 
 #[test]
 fn missed_periods_fire_once() {
-    tell(&[Bug::CaughtUpPeriods], |it| {
+    tell(|it| {
         let host = it.call(0)?;
         it.remind(host, "tick", SECOND, SECOND)?;
         it.world.freeze_hard(host, 3200 * MS);
@@ -312,7 +308,7 @@ fn missed_periods_fire_once() {
 
 #[test]
 fn a_stop_or_an_own_end_deletes_all_reminders_and_a_bird_has_a_limit() {
-    tell(&[], |it| {
+    tell(|it| {
         for stops in [true, false] {
             let host = it.call(0)?;
             (0..MAX_REMINDERS)
@@ -332,7 +328,7 @@ fn a_stop_or_an_own_end_deletes_all_reminders_and_a_bird_has_a_limit() {
 
 #[test]
 fn a_stop_or_a_cancellation_across_a_cut_ends_a_periodic_reminder() {
-    tell(&[Bug::InheritedReminders], |it| {
+    tell(|it| {
         let host = it.call(0)?;
         it.remind(host, "tick", SECOND, SECOND)?;
         it.world.run(SECOND);
@@ -361,7 +357,7 @@ fn a_stop_or_a_cancellation_across_a_cut_ends_a_periodic_reminder() {
 
 #[test]
 fn a_reminder_stays_cancelled_if_a_long_cut_heals_over_slow_links() {
-    tell(&[Bug::HastyTombstones], |it| {
+    tell(|it| {
         let host = it.call(0)?;
         it.remind(host, "tick", SECOND, SECOND)?;
         it.isolate(host);
@@ -382,7 +378,7 @@ fn a_reminder_stays_cancelled_if_a_long_cut_heals_over_slow_links() {
 
 #[test]
 fn an_idle_end_across_a_cut_deletes_no_reminder() {
-    tell(&[], |it| {
+    tell(|it| {
         let host = it.call(0)?;
         it.world.run(SECOND);
         it.isolate(host);
@@ -400,7 +396,7 @@ fn an_idle_end_across_a_cut_deletes_no_reminder() {
 
 #[test]
 fn with_an_old_nest_no_call_starts_a_bird_and_no_reminder_is_set() {
-    tell(&[], |it| {
+    tell(|it| {
         it.call(0)?;
         it.world.set_build(4, Build { old: true, ..Build::default() });
         it.world.leave(3);
@@ -420,7 +416,7 @@ fn with_an_old_nest_no_call_starts_a_bird_and_no_reminder_is_set() {
 fn no_confirmed_reminder_is_lost_among_random_idle_ends_joins_leaves_crashes_and_cuts() {
     // Many runs are needed: only about one in a hundred shuts down an idle bird just as a partition
     // heals.
-    tell_often(200, &[], |it| {
+    tell_often(200, |it| {
         let (birds, mut set) = (names(12), Vec::new());
         for _ in 0..4 {
             let (fault, victim) = (it.rng.below(5), 1 + it.rng.below(3) as usize);

@@ -1,41 +1,28 @@
-//! Rules that Flock adds to SWIM. Each test runs its scenario twice: it must succeed with the rule,
-//! and fail when a planted bug disables the rule.
+//! Rules that Flock adds to SWIM.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
 
 use flock_proto::sim::World;
-use flock_proto::{Answer, Bug, Config, plant};
+use flock_proto::{Answer, Config};
 
 use crate::common::{flock, names};
 
-/// The result of a scenario: success, or the condition that failed.
-type Shown = Result<(), &'static str>;
-
-/// Runs a scenario with several seeds. Without the planted bug every run must succeed; with the bug
-/// at least one must fail.
-fn without(bug: Bug, seeds: std::ops::RangeInclusive<u64>, story: impl Fn(u64) -> bool) {
-    let tell = |seed, bug: Option<Bug>| -> Shown {
-        plant(bug);
-        let good = story(seed);
-        plant(None);
-        if good {
-            Ok(())
-        } else {
-            Err(bug.map_or("the scenario failed without a planted bug", Bug::invariant))
-        }
-    };
-    for seed in seeds.clone() {
-        assert_eq!(tell(seed, None), Ok(()), "seed {seed}: {}", bug.invariant());
+/// Asserts that a scenario succeeds with each of these seeds.
+#[track_caller]
+fn holds(seeds: std::ops::RangeInclusive<u64>, scenario: impl Fn(u64) -> bool) {
+    for seed in seeds {
+        assert!(scenario(seed), "seed {seed}");
     }
-    let mut shown = seeds.map(|seed| tell(seed, Some(bug)));
-    assert!(shown.any(|shown| shown == Err(bug.invariant())), "{} goes unnoticed", bug.name());
 }
 
 /// A flock of this many nests that start at the same time. On average, one in `stalls` frames is
 /// delayed. 0 disables these delays.
 fn crowd(seed: u64, nests: usize, stalls: u64) -> World {
-    let mut world = World::new(seed);
+    crowd_on(World::new(seed), nests, stalls)
+}
+
+fn crowd_on(mut world: World, nests: usize, stalls: u64) -> World {
     world.set_stalls(stalls);
     for _ in 0..nests {
         world.add_empty_host(0);
@@ -45,10 +32,7 @@ fn crowd(seed: u64, nests: usize, stalls: u64) -> World {
         world.boot(host);
     }
     let all = |world: &World| sees_all(world, nests);
-    assert!(
-        world.run_until(Duration::from_secs(20), all),
-        "seed {seed}: some nests haven't joined"
-    );
+    assert!(world.run_until(Duration::from_secs(20), all), "some nests haven't joined");
     world
 }
 
@@ -76,7 +60,7 @@ const ROSTER: u8 = 12;
 
 #[test]
 fn probes_of_closed_links_detect_a_death_within_a_second() {
-    without(Bug::NoProbes, 1..=5, |seed| {
+    holds(1..=5, |seed| {
         let mut world = flock(seed, 5, &[]);
         world.kill(4);
         world.run_until(Duration::from_secs(1), |world| know(world, 4, 4))
@@ -85,7 +69,7 @@ fn probes_of_closed_links_detect_a_death_within_a_second() {
 
 #[test]
 fn a_goodbye_announces_a_leave_at_once() {
-    without(Bug::NoGoodbye, 1..=5, |seed| {
+    holds(1..=5, |seed| {
         let mut world = flock(seed, 8, &[]);
         let req = world.leave(7);
         let left = |world: &World| matches!(world.answers.get(&req), Some(Answer::Left { .. }));
@@ -105,27 +89,26 @@ fn a_goodbye_announces_a_leave_at_once() {
 fn joins_close_together_change_the_ring_only_a_few_times() {
     // Counts the `Seal` messages sent while ten nests join one after the other. Every ring change
     // causes a round of these messages.
-    let seals = |bug| {
-        let mut world = crowd(1, 20, 0);
+    let seals = |coalesce_joins| {
+        let mut world =
+            crowd_on(World::with(1, Config { coalesce_joins, ..Config::default() }), 20, 0);
         world.run(Duration::from_secs(5));
         let before = frames(&world, SEAL).0;
-        plant(bug);
         for _ in 0..10 {
             world.add_host();
             world.run(Duration::from_millis(40));
         }
         let joined = world.run_until(Duration::from_secs(10), |world| sees_all(world, 30));
-        plant(None);
         assert!(joined, "some nests haven't joined");
         frames(&world, SEAL).0 - before
     };
-    let (gathered, single) = (seals(None), seals(Some(Bug::SingleJoins)));
+    let (gathered, single) = (seals(Config::default().coalesce_joins), seals(Duration::ZERO));
     assert!(gathered * 3 < single * 2, "{gathered} seals, {single} without the rule");
 }
 
 #[test]
 fn all_nests_notice_a_silent_host_within_seven_seconds() {
-    without(Bug::FewTransmissions, 1..=3, |seed| {
+    holds(1..=3, |seed| {
         let mut world = crowd(seed, 60, 100);
         world.run(Duration::from_secs(10));
         let others: Vec<usize> = (0..59).collect();
@@ -136,7 +119,7 @@ fn all_nests_notice_a_silent_host_within_seven_seconds() {
 
 #[test]
 fn a_nest_that_others_can_reach_is_not_suspected() {
-    without(Bug::NoIndirectPings, 1..=5, |seed| {
+    holds(1..=5, |seed| {
         let mut world = flock(seed, 5, &[]);
         world.cut_pair(0, 1);
         let suspected = |world: &World| {
@@ -148,7 +131,7 @@ fn a_nest_that_others_can_reach_is_not_suspected() {
 
 #[test]
 fn the_traffic_of_an_idle_nest_does_not_grow_with_the_flock() {
-    without(Bug::BusyHeartbeats, 1..=1, |seed| {
+    holds(1..=1, |seed| {
         [3, 5, 20, 40].into_iter().all(|nests| {
             let mut world = crowd(seed, nests, 100);
             world.run(Duration::from_secs(10));
@@ -162,7 +145,7 @@ fn the_traffic_of_an_idle_nest_does_not_grow_with_the_flock() {
 
 #[test]
 fn a_mass_join_sends_each_nest_a_bounded_number_of_member_updates() {
-    without(Bug::FloodedCards, 1..=2, |seed| {
+    holds(1..=2, |seed| {
         let world = crowd(seed, 40, 0);
         frames(&world, ROSTER).0 < 40 * 39 * 5
     });
@@ -199,7 +182,7 @@ fn a_joining_nest_whose_first_link_breaks_forms_no_second_flock() {
 
 #[test]
 fn a_joining_nest_receives_old_cards_too() {
-    without(Bug::NoFullExchange, 1..=3, |seed| {
+    holds(1..=3, |seed| {
         let mut world = flock(seed, 5, &[]);
         world.kill(4);
         world.run(Duration::from_secs(3));
@@ -237,14 +220,12 @@ fn an_unstable_connection_between_two_nests_moves_no_bird() {
 
 #[test]
 fn a_nest_that_refuses_only_one_other_is_not_declared_dead() {
-    without(Bug::HastyVerdicts, 1..=5, |seed| {
-        flaps(seed, |world| world.wall_pair(0, 1), Duration::from_secs(3))
-    });
+    holds(1..=5, |seed| flaps(seed, |world| world.wall_pair(0, 1), Duration::from_secs(3)));
 }
 
 #[test]
 fn nests_dial_lost_members_until_a_long_partition_ends() {
-    without(Bug::LostNests, 1..=3, |seed| {
+    holds(1..=3, |seed| {
         let mut world = flock(seed, 5, &[]);
         world.cut(&[3, 4], &[0, 1, 2]);
         world.run(Duration::from_secs(60));
@@ -255,7 +236,7 @@ fn nests_dial_lost_members_until_a_long_partition_ends() {
 
 #[test]
 fn a_restarted_nest_replaces_its_previous_incarnation_at_once() {
-    without(Bug::OlderIncarnations, 1..=5, |seed| {
+    holds(1..=5, |seed| {
         let mut world = flock(seed, 4, &[]);
         // The host loses power, so the other nests don't notice that its links closed.
         world.cut(&[3], &[0, 1, 2]);
@@ -303,13 +284,6 @@ fn a_heal_moves_no_bird_twice() {
     }
 }
 
-#[test]
-fn every_planted_bug_of_membership_has_a_unique_name() {
-    for &bug in Bug::MEMBERSHIP {
-        assert_eq!(Bug::named(bug.name()), Some(bug));
-    }
-}
-
 /// A flock of three nests with up to 40 birds. A leaving nest gets `leave_for` to hand over its
 /// birds.
 fn slow_leaver(seed: u64, leave_for: Duration) -> World {
@@ -331,7 +305,7 @@ fn slow_leaver(seed: u64, leave_for: Duration) -> World {
 
 #[test]
 fn a_bird_that_could_not_be_handed_over_ends_before_it_hatches_elsewhere() {
-    without(Bug::LivingLeavers, 1..=5, |seed| {
+    holds(1..=5, |seed| {
         let mut world = slow_leaver(seed, Duration::from_millis(1));
         let lives = world.hosts_by_bird().len();
         world.leave(2);
@@ -343,7 +317,7 @@ fn a_bird_that_could_not_be_handed_over_ends_before_it_hatches_elsewhere() {
 
 #[test]
 fn one_of_several_nests_with_the_same_name_joins_after_the_previous_one_left() {
-    without(Bug::ImpatientSuccessors, 1..=5, |seed| {
+    holds(1..=5, |seed| {
         let mut world = slow_leaver(seed, Duration::from_secs(30));
         // Freeze nest 1, so that no bird can move and nest 2 is slow to leave. Leaving then takes
         // longer than a joining nest normally searches for a flock.
@@ -360,7 +334,7 @@ fn one_of_several_nests_with_the_same_name_joins_after_the_previous_one_left() {
 
 #[test]
 fn nests_that_wait_for_their_names_form_no_second_flock() {
-    without(Bug::ImpatientSuccessors, 1..=5, |seed| {
+    holds(1..=5, |seed| {
         let mut world = slow_leaver(seed, Duration::from_secs(30));
         world.freeze_hard(0, Duration::from_secs(5));
         let successors = [1, 2].map(|host| {

@@ -2,8 +2,6 @@
 
 use std::time::Duration;
 
-use flock_proto::{Bug, plant};
-
 use crate::common::{flock, names};
 
 const BIRDS: usize = 40;
@@ -26,8 +24,4 @@ fn an_unavailable_database_costs_no_bird() {
     for seed in 1..=5 {
         assert_eq!(outage(seed), (BIRDS, false), "seed {seed}");
     }
-    plant(Some(Bug::ForgottenHatches));
-    let noticed = (1..=5).any(|seed| outage(seed) != (BIRDS, false));
-    plant(None);
-    assert!(noticed, "{} goes unnoticed", Bug::ForgottenHatches.name());
 }

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use flock_proto::sim::{Build, CallEnd, World};
-use flock_proto::{Bug, Config, NestId, NestName, Rebalancing, Ring, Rule, hash64, plant};
+use flock_proto::{Config, NestId, NestName, Rebalancing, Ring, Rule, hash64};
 
 use crate::common::{flock_on, names};
 
@@ -101,48 +101,37 @@ fn upgraded(config: Config) -> World {
 
 #[test]
 fn passive_nests_change_the_rule_only_at_a_rebalance_and_within_the_move_limit() {
-    let is_right = |bug| {
-        plant(bug);
-        let config = Config {
-            rebalancing: Rebalancing::Passive,
-            moves_per_second: Some(5),
-            ..Config::default()
-        };
-        let mut world = upgraded(config);
-        (0..2).for_each(|host| redeploy(&mut world, host, Build::default()));
-        world.rebalance(0);
-        let (waited, before) = (
-            world.nest(1).is_some_and(|it| it.view().ring().rule() == Rule::Plain),
-            world.events["moved"],
-        );
-        world.run(2 * SECOND);
-        let moved = world.events["moved"] - before;
-        world.come_to_rest(SECOND);
-        plant(None);
-        waited
-            && (1..=33).contains(&moved)
-            && follows(&world, Rule::Balanced)
-            && world.broken().is_none()
+    let config = Config {
+        rebalancing: Rebalancing::Passive,
+        moves_per_second: Some(5),
+        ..Config::default()
     };
-    assert!(is_right(None));
-    assert!(!is_right(Some(Bug::HastyRule)));
+    let mut world = upgraded(config);
+    (0..2).for_each(|host| redeploy(&mut world, host, Build::default()));
+    world.rebalance(0);
+    let (waited, before) = (
+        world.nest(1).is_some_and(|it| it.view().ring().rule() == Rule::Plain),
+        world.events["moved"],
+    );
+    world.run(2 * SECOND);
+    let moved = world.events["moved"] - before;
+    world.come_to_rest(SECOND);
+    assert!(waited && follows(&world, Rule::Balanced));
+    assert!((1..=33).contains(&moved), "{moved} moves");
+    assert_eq!(world.broken(), None);
 }
 
 #[test]
 fn a_change_of_the_rule_alone_is_a_new_view() {
-    let changes_after_the_cool_down = |bug| {
-        plant(bug);
-        let mut world = World::with(7, Config { cool_down: 10 * SECOND, ..Config::default() });
-        world.set_build(2, Build { old: true, ..Build::default() });
-        let mut world = flock_on(world, 3, &names(30));
-        world.leave(2);
-        world.run(5 * SECOND);
-        let waited = follows(&world, Rule::Plain);
-        world.run(10 * SECOND);
-        (waited && follows(&world, Rule::Balanced)).then_some(world)
-    };
-    assert!(changes_after_the_cool_down(Some(Bug::UnsealedRule)).is_none());
-    rest(&mut changes_after_the_cool_down(None).expect("the rule changed too early, or never"));
+    let mut world = World::with(7, Config { cool_down: 10 * SECOND, ..Config::default() });
+    world.set_build(2, Build { old: true, ..Build::default() });
+    let mut world = flock_on(world, 3, &names(30));
+    world.leave(2);
+    world.run(5 * SECOND);
+    assert!(follows(&world, Rule::Plain), "the rule changed too early");
+    world.run(10 * SECOND);
+    assert!(follows(&world, Rule::Balanced));
+    rest(&mut world);
 }
 
 #[test]
@@ -155,21 +144,16 @@ fn a_nest_that_comes_back_in_an_old_version_restores_the_plain_ring() {
 
 #[test]
 fn a_call_to_a_stopped_bird_with_a_label_follows_no_cached_route() {
-    let all_calls_find_no_bird = |bug| {
-        plant(bug);
-        let (mut world, birds) = (World::new(3), names(30));
-        world.set_build(2, Build { gpu: true, ..Build::default() });
-        world.require_gpu();
-        let mut world = flock_on(world, 3, &birds);
-        rest(&mut world);
-        world.stop_many(0, &birds);
-        world.run(2 * SECOND);
-        let calls: Vec<_> = birds.iter().map(|name| world.call(0, name)).collect();
-        world.run(2 * SECOND);
-        calls.iter().all(|call| world.ended.get(call) == Some(&CallEnd::NoSuchBird))
-    };
-    assert!(!all_calls_find_no_bird(Some(Bug::StaleRoutes)));
-    assert!(all_calls_find_no_bird(None));
+    let (mut world, birds) = (World::new(3), names(30));
+    world.set_build(2, Build { gpu: true, ..Build::default() });
+    world.require_gpu();
+    let mut world = flock_on(world, 3, &birds);
+    rest(&mut world);
+    world.stop_many(0, &birds);
+    world.run(2 * SECOND);
+    let calls: Vec<_> = birds.iter().map(|name| world.call(0, name)).collect();
+    world.run(2 * SECOND);
+    assert!(calls.iter().all(|call| world.ended.get(call) == Some(&CallEnd::NoSuchBird)));
 }
 
 #[test]

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use flock_proto::sim::World;
-use flock_proto::{Answer, BirdName, Bug, Config, RegistryConfig, ReqId, plant};
+use flock_proto::{Answer, BirdName, Config, RegistryConfig, ReqId};
 
 const BIRDS: usize = 3000;
 
@@ -43,10 +43,9 @@ fn done(world: &World, asked: &[(ReqId, BirdName)]) -> BTreeSet<BirdName> {
     asked.iter().filter(|(req, _)| is_done(req)).map(|(_, name)| name.clone()).collect()
 }
 
-/// Adds a third nest to a flock with many birds, while users start and stop birds. `bug`, if given,
-/// is switched on when the nest joins. Returns an error if the registries or birds are wrong at the
-/// end.
-fn tell(seed: u64, bug: Option<Bug>) -> Result<(), String> {
+/// Adds a third nest to a flock with many birds, while users start and stop birds. Returns an error
+/// if the registries or birds are wrong at the end.
+fn tell(seed: u64) -> Result<(), String> {
     let mut world = World::with(seed, slow_streams());
     for _ in 0..2 {
         world.add_host();
@@ -61,7 +60,6 @@ fn tell(seed: u64, bug: Option<Bug>) -> Result<(), String> {
     let before = known(&world, 0);
     assert!(before.len() > BIRDS * 9 / 10, "only some first hatches fail");
 
-    plant(bug);
     let fresh = world.add_host();
     let (mut starts, mut stops) = (Vec::new(), Vec::new());
     let (mut amid, mut old) = (0, before.iter().cloned());
@@ -79,7 +77,6 @@ fn tell(seed: u64, bug: Option<Bug>) -> Result<(), String> {
         }
     }
     world.run(Duration::from_secs(20));
-    plant(None);
     if let Some(broken) = world.broken() {
         return Err(format!("{broken:?}"));
     }
@@ -110,15 +107,6 @@ fn tell(seed: u64, bug: Option<Bug>) -> Result<(), String> {
 #[test]
 fn a_new_nest_receives_a_registry_that_changes_meanwhile() {
     for seed in 1..=5 {
-        assert_eq!(tell(seed, None), Ok(()), "seed {seed}");
-    }
-}
-
-#[test]
-fn planted_bugs_in_the_transfer_are_detected() {
-    for bug in [Bug::EarlyVector, Bug::DroppedRemove] {
-        let told = tell(1, Some(bug));
-        assert!(told.is_err(), "{} was not noticed", bug.name());
-        println!("{}: {told:?}", bug.name());
+        assert_eq!(tell(seed), Ok(()), "seed {seed}");
     }
 }

@@ -53,11 +53,6 @@ pub(super) fn read(
     Some((header, (0..count).map_while(move |_| member(&mut packet))))
 }
 
-/// Whether the packet is a SWIM `PingReq`, a request for an indirect ping.
-pub(crate) fn asks_for_a_ping(packet: &[u8]) -> bool {
-    read(packet).is_some_and(|(header, _)| matches!(header.message, Message::PingReq { .. }))
-}
-
 /// A direct ping or its answer, with the ping's sequence number.
 pub(crate) enum Ping {
     Request(u8),

@@ -238,8 +238,7 @@ fn for_foca(ours: &SwimConfig, size: u32) -> foca::Config {
     // nests.
     let tenfolds = f64::from(size.get()).log10();
     config.suspect_to_down_after = ours.suspect_for.max(ours.suspect_for_tenfold.mul_f64(tenfolds));
-    let transmissions = if planted(Bug::FewTransmissions) { 2 } else { ours.transmissions };
-    config.max_transmissions = NonZeroU8::new(transmissions).unwrap_or(NonZeroU8::MIN);
+    config.max_transmissions = NonZeroU8::new(ours.transmissions).unwrap_or(NonZeroU8::MIN);
     config.max_packet_size = NonZeroUsize::new(MAX_PACKET).unwrap_or(NonZeroUsize::MIN);
     config.notify_down_members = true;
     let frequency: Duration = ours.announce_every.max(ours.announce_for_each * size.get());

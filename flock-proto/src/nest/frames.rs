@@ -75,9 +75,7 @@ impl Nest {
             self.on_declared_dead();
         }
         for (to, packet) in out.packets {
-            if !planted(Bug::NoIndirectPings) || !membership::asks_for_a_ping(&packet) {
-                self.send_swim(to, packet);
-            }
+            self.send_swim(to, packet);
         }
         result
     }
@@ -183,7 +181,7 @@ impl Nest {
     }
 
     fn pass_on(&mut self, from: NestId, dest: NestId, bytes: &[u8]) {
-        if dest == from || !self.connections.is_linked(dest) || planted(Bug::NoRelays) {
+        if dest == from || !self.connections.is_linked(dest) {
             self.counters.undeliverable_frames += 1;
             return;
         }

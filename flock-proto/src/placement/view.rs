@@ -239,12 +239,10 @@ pub(crate) fn fingerprint(members: &[Member]) -> Fingerprint {
         hash.update(&[0]);
         // Without profiles, the result must equal that of version 0.1.0.
         if let (Some(rule), Some(profile)) = (rule, &member.profile) {
-            if !planted(Bug::UnsealedRule) {
-                hash.update(&[rule as u8]);
-                // Hash the profile's version too. Otherwise an old fingerprint would recur if
-                // `rule` changed and then changed back.
-                hash.update(&profile.version.to_le_bytes());
-            }
+            hash.update(&[rule as u8]);
+            // Hash the profile's version too. Otherwise an old fingerprint would recur if
+            // `rule` changed and then changed back.
+            hash.update(&profile.version.to_le_bytes());
             hash.update(&[u8::from(weight(member) == 0 && member.due > 0)]);
             profile.hash_into(&mut hash);
         }

@@ -28,7 +28,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 
-use crate::bugs::{Bug, planted};
 use crate::registry::changes::{RecordEvent, Touched};
 use crate::registry::codec::{Blob, Item, Items, MAX_SEQ, Writer};
 use crate::registry::digest::Sum;
@@ -187,9 +186,6 @@ impl Registry {
                 }
                 _ => {}
             }
-        }
-        if planted(Bug::EarlyVector) {
-            self.finish_comparison(&comparison);
         }
         if comparison.open.is_empty() {
             self.finish_comparison(&comparison);

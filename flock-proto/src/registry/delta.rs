@@ -7,7 +7,6 @@ use bytes::Bytes;
 use foldhash::fast::RandomState;
 use serde::{Deserialize, Serialize};
 
-use crate::bugs::{Bug, planted};
 use crate::registry::changes::{Changes, Touched};
 use crate::registry::codec::{Blob, Item, MORE, Op, Removal, Span, Writer};
 use crate::registry::{DecodeError, Registry, Vector};
@@ -140,9 +139,6 @@ impl Registry {
             Ok(blob) => blob,
             Err(error) => return Joined::Bad(error),
         };
-        if planted(Bug::NoMergeGuard) {
-            self.adopt(blob.spans.iter().map(|span| span.from));
-        }
         if blob.spans.iter().any(|span| !self.covers(span.from)) {
             return Joined::Gap;
         }

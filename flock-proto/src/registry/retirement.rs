@@ -13,7 +13,6 @@
 
 use std::collections::BTreeMap;
 
-use crate::bugs::{Bug, planted};
 use crate::registry::changes::{RecordEvent, Touched};
 use crate::registry::codec::{Entry, Op, Removal};
 use crate::registry::delta::Logged;
@@ -108,7 +107,7 @@ impl Registry {
     /// Resolves a race: one nest copied a dead nest's record while another nest removed the
     /// original. Removes the copy too, because it would keep a stopped bird alive.
     pub fn remove_outdone(&mut self) -> Vec<Change> {
-        if self.outdone.is_empty() || planted(Bug::OutdoneRemovals) {
+        if self.outdone.is_empty() {
             return Vec::new();
         }
         let mut outdone = std::mem::take(&mut self.outdone);
@@ -159,7 +158,7 @@ impl Registry {
     /// greatest retired ID) to `horizon`. Returns `false` and changes nothing if one of these nests
     /// wrote a live record, has an ID above `horizon`, or is this nest.
     pub fn retire(&mut self, horizon: NestId, gone: &[NestId]) -> bool {
-        let none = |id| self.live_of(id) == 0 || planted(Bug::UnwrittenHorizon);
+        let none = |id| self.live_of(id) == 0;
         let may = gone.iter().all(|&id| none(id) && id <= horizon && id != self.me);
         if may {
             self.revision += 1;

@@ -58,17 +58,6 @@ impl Options {
         self.json
     }
 
-    /// The given options as command-line arguments, to pass them on to another program.
-    pub fn words(&self) -> Vec<String> {
-        let json = self.json.then(|| "--json".to_owned());
-        let given = self.given.iter().flat_map(|(name, value)| {
-            let is_switch = self.values.get(name).is_some_and(String::is_empty);
-            let value = (!is_switch).then(|| value.clone());
-            [Some((*name).to_owned()), value]
-        });
-        json.into_iter().chain(given.flatten()).collect()
-    }
-
     /// Whether the option was given on the command line.
     pub fn is_given(&self, name: &str) -> bool {
         self.given.contains_key(name)
@@ -105,12 +94,6 @@ mod tests {
 
     fn parse(words: &str) -> Result<Options, Misuse> {
         Options::parse(KNOWN, words.split_whitespace().map(str::to_owned))
-    }
-
-    #[test]
-    fn options_are_passed_on_to_another_program() {
-        let options = parse("--keep --nests 7 --json").expect("the options are valid");
-        assert_eq!(options.words(), ["--json", "--keep", "--nests", "7"]);
     }
 
     #[test]

@@ -1,7 +1,5 @@
 //! Runs random scenarios for simulated nests, and checks all invariants.
 
-mod bugs;
-
 use std::num::NonZero;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -14,7 +12,7 @@ use super::{Bench, Misuse, Options, Progress, Report, thousands};
 
 pub(super) const BENCH: Bench = Bench {
     name: "simulate",
-    what: "random scenarios for simulated nests: invariants that fail; --bug NAME plants a bug that must be found",
+    what: "random scenarios for simulated nests: invariants that fail",
     options: &[
         ("--seeds", "300"),
         ("--first", "1"),
@@ -23,7 +21,6 @@ pub(super) const BENCH: Bench = Bench {
         ("--seconds", "120"),
         ("--kind", "mixed"),
         ("--shrink", ""),
-        ("--bug", "none"),
     ],
     run,
 };
@@ -132,9 +129,6 @@ impl Sum {
 }
 
 fn run(options: &Options, progress: &Progress) -> anyhow::Result<Report> {
-    if options.is_given("--bug") {
-        return bugs::run(options, progress);
-    }
     let plot = Plot::read(options)?;
     let (first, seeds): (u64, u64) = (options.get("--first")?, options.get("--seeds")?);
     let begun = Instant::now();

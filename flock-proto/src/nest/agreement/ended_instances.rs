@@ -16,8 +16,8 @@ impl Nest {
         // Notify former owners too, because they may still be waiting for this instance to end.
         // Removing the bird's record may have changed the owner a moment ago.
         let mut waiting = self.ownership.unlist_except(&name, owner);
-        waiting.retain(|_| !planted(Bug::UntoldFormerOwners));
-        if (owner.is_none() && waiting.is_empty()) || planted(Bug::UntoldEnds) {
+
+        if owner.is_none() && waiting.is_empty() {
             return;
         }
         // Send this nest's registry operations first. One of them says why the bird ended, and the

@@ -4,7 +4,6 @@
 use std::sync::Arc;
 
 use crate::View;
-use crate::bugs::{Bug, planted};
 use crate::nest::ownership::owners::owner_in;
 use crate::placement::ring;
 use crate::{BirdName, Registry};
@@ -25,7 +24,7 @@ pub(crate) struct Gained {
 
 impl Gained {
     pub(super) fn add(&mut self, before: &Arc<View>, view: &View) {
-        let is_uniform = before.is_uniform() && view.is_uniform() || planted(Bug::RingGainsOnly);
+        let is_uniform = before.is_uniform() && view.is_uniform();
         self.anywhere |= !is_uniform;
         if !is_uniform || view.ring().may_gain(before.ring(), view.me()) {
             self.since.push(before.clone());

@@ -118,9 +118,7 @@ impl Nest {
                 // This nest has regained its quorum. The nests that are still unreachable may have
                 // had a quorum until just now, so their birds may still be running. Wait before
                 // hatching those birds here.
-                if !planted(Bug::HastyReturn) {
-                    self.note_absent();
-                }
+                self.note_absent();
                 if std::mem::take(&mut self.agreement.quorum.stopped) {
                     self.report(Event::QuorumFound);
                 }

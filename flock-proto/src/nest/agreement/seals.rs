@@ -20,7 +20,6 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use crate::bugs::{Bug, planted};
 use crate::collections::nest_map::NestMap;
 use crate::nest::Nest;
 use crate::nest::ownership::owners::owner_in;
@@ -78,9 +77,7 @@ impl Nest {
             before.member(*id).is_none_or(|member| member.state == NestState::Joining)
                 || self.agreement.newcomers.contains(id)
         };
-        let newcomers: BTreeSet<NestId> = self.sealing().filter(is_new).collect();
-        self.agreement.newcomers =
-            if planted(Bug::UnsealedNewcomers) { BTreeSet::new() } else { newcomers };
+        self.agreement.newcomers = self.sealing().filter(is_new).collect();
         if !self.agreement.newcomers.is_empty() {
             let strangers = self.agreement.strangers.len();
             self.agreement.strangers.retain(|id| !self.agreement.newcomers.contains(id));
@@ -101,10 +98,8 @@ impl Nest {
         //
         // The `Seal` messages below request new `Ready` messages. A delayed old `Ready` is
         // recognized by its sequence number and ignored.
-        if !planted(Bug::StaleReady) {
-            self.agreement.ready.clear();
-            self.agreement.entered = self.agreement.seal_seq;
-        }
+        self.agreement.ready.clear();
+        self.agreement.entered = self.agreement.seal_seq;
         for id in self.sealing().collect::<Vec<_>>() {
             self.send_seal(id);
         }
@@ -134,7 +129,7 @@ impl Nest {
         self.send_reminders_digest(to, true);
         self.agreement.seal_seq += 1;
         let known = self.registry.vector_digest();
-        let same = self.agreement.knowledge.get(&to) == Some(&known) || planted(Bug::BelievedSeals);
+        let same = self.agreement.knowledge.get(&to) == Some(&known);
         // Send a long list in parts, because it doesn't fit into one frame. If nest `to` has just
         // joined, it may own the names of half a million birds that run here.
         let most = self.config.listed_at_once.max(1);
@@ -165,7 +160,7 @@ impl Nest {
         for name in self.ownership.away(to) {
             let bird = self.ownership.bird(name).map(|bird| (bird.birth, bird.fence));
             let snap = self.ownership.snap(name).map(|snap| (snap.birth, snap.fence));
-            let life = if planted(Bug::UnlistedSnaps) { bird } else { bird.or(snap) };
+            let life = bird.or(snap);
             listing.extend(life.map(|(birth, fence)| Listed { name: name.clone(), birth, fence }));
         }
         listing
@@ -221,9 +216,6 @@ impl Nest {
     fn whole_listing(&mut self, from: NestId, seal: &mut Seal) -> Option<Vec<Listed>> {
         let parts = self.agreement.parts.remove(&from).filter(|parts| parts.seal == seal.seq);
         let parts = parts.unwrap_or_default();
-        if planted(Bug::LostListings) {
-            return Some(std::mem::take(&mut seal.listing));
-        }
         let mut listing = parts.listing;
         listing.append(&mut seal.listing);
         (parts.parts == seal.parts).then_some(listing)
@@ -239,7 +231,7 @@ impl Nest {
             return;
         };
         self.agreement.knowledge.insert(from, seal.known);
-        let same = seal.known == self.registry.vector_digest() || planted(Bug::BelievedSeals);
+        let same = seal.known == self.registry.vector_digest();
         if !same && seal.vector.is_none() {
             // The sender sent only a digest, because it assumed that both version vectors are
             // equal. They aren't, so request another `Seal` message with the full vector.
@@ -282,7 +274,7 @@ impl Nest {
         self.agreement.early_ends.retain(|(by, ended)| *by != from || ended.left.is_some());
         // If nests have different species or labels, also keep birds that this nest doesn't own. A
         // registry record still in transit may make this nest their owner.
-        let may_own = !self.view.is_uniform() && !planted(Bug::FilteredListings);
+        let may_own = !self.view.is_uniform();
         listing.retain(|entry| {
             (may_own || self.owns_name(&entry.name))
                 && !self.was_accepted(&entry.name, from, entry.fence)
@@ -336,8 +328,7 @@ impl Nest {
     /// owned birds can't be hatched or stopped.
     fn is_waited_for(&self, id: NestId) -> bool {
         self.agreement.seals.get(&id).is_none_or(|seal| {
-            (!seal.is_current && !planted(Bug::ForeignSeals))
-                || (!self.knows_all(seal) && !planted(Bug::BlindSettling))
+            !seal.is_current || !self.knows_all(seal)
                 // This nest has pruned dead nests from its version vector, but nest `id` hasn't
                 // yet. Wait until `id` has pruned them too and has rewritten their registry
                 // records.

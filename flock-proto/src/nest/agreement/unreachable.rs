@@ -14,7 +14,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::BirdName;
-use crate::bugs::{Bug, planted};
 use crate::nest::Nest;
 use crate::nest::ownership::owners::owner_in;
 use crate::{Member, NestId, NestName, NestState, Policy, SpeciesId, Time, View};
@@ -99,7 +98,7 @@ impl Nest {
 
     /// Whether a missing nest owned this name, and may still run its bird.
     pub(crate) fn may_run_on_missing_nest(&self, name: &BirdName) -> bool {
-        !planted(Bug::HastyTakeOver) && self.is_owned_by_missing_nest(name, false)
+        self.is_owned_by_missing_nest(name, false)
     }
 
     /// Whether an unreachable nest may have issued a greater fencing token for this bird than this

@@ -103,7 +103,7 @@ impl Nest {
         self.go_on_comparing(id);
         self.send_held(id);
         let seals = self.view.member(id).is_some_and(|m| m.state != NestState::Joining);
-        if seals && !planted(Bug::UnsealedLinks) {
+        if seals {
             self.send_seal(id);
         }
         self.resend_departs(id);
@@ -138,7 +138,7 @@ impl Nest {
         let Some(link) = self.connections.links.remove(&id) else { return };
         self.membership.note_change();
         self.forget_features(id);
-        if self.swim.alive().contains(&id) && !planted(Bug::NoProbes) {
+        if self.swim.alive().contains(&id) {
             let (since, next) = (self.now, self.now + self.config.probe_every);
             let death = Death { since, next, refusals: 0, witnesses: BTreeSet::new() };
             self.connections.broken.insert(id, death);
@@ -179,7 +179,7 @@ impl Nest {
         let witnesses = self.some_of(witnesses, self.config.witnesses);
         let Some(death) = self.connections.broken.get_mut(&id) else { return };
         death.refusals += 1;
-        if witnesses.is_empty() || planted(Bug::HastyVerdicts) {
+        if witnesses.is_empty() {
             if death.refusals >= self.config.lone_refusals {
                 self.declare_down(id);
             }
@@ -258,15 +258,13 @@ impl Nest {
         }
         let seeds = self.me.seeds.iter().filter(|seed| !self.is_seed_linked(seed));
         let seeds: Vec<Arc<str>> = seeds.map(|seed| seed.as_str().into()).collect();
-        if !planted(Bug::LostNests) {
-            if self.state == NestState::Joining {
-                // A joining nest dials all seeds. If it dialled only a random one, it could miss an
-                // existing flock and form a second one.
-                wanted.extend(seeds.iter().cloned());
-            }
-            missing.extend(seeds);
-            wanted.extend((0..2).filter_map(|_| self.rng.pick(&missing).cloned()));
+        if self.state == NestState::Joining {
+            // A joining nest dials all seeds. If it dialled only a random one, it could miss an
+            // existing flock and form a second one.
+            wanted.extend(seeds.iter().cloned());
         }
+        missing.extend(seeds);
+        wanted.extend((0..2).filter_map(|_| self.rng.pick(&missing).cloned()));
         for address in wanted {
             self.dial(&address);
         }
@@ -342,7 +340,6 @@ impl Nest {
     /// widely.
     fn heartbeat_times(&self) -> (Duration, Duration) {
         let nests = self.connections.links.len().max(self.swim.alive().len()) as u32;
-        let nests = if planted(Bug::BusyHeartbeats) { nests.min(1) } else { nests };
         let (every, silence) = self.config.heartbeat_times(nests);
         (every, if planted(Bug::DeafLinks) { Duration::from_secs(1 << 30) } else { silence })
     }

@@ -8,7 +8,6 @@
 
 use std::time::Duration;
 
-use crate::bugs::{Bug, planted};
 use crate::wire::Frame;
 use crate::{BirdName, FirstCall, Hlc, Needs, Nest, Origin, Record, Route};
 
@@ -59,7 +58,7 @@ impl Nest {
         if self.is_stop_unanswered(name) && self.view.is_uniform() {
             return Some(Hlc(u64::MAX));
         }
-        self.demand.stopped.get(name).filter(|_| !planted(Bug::ForgottenStops)).map(|(at, _)| *at)
+        self.demand.stopped.get(name).map(|(at, _)| *at)
     }
 
     /// The error for a call that can't start its bird on demand. `None` if the call may proceed.

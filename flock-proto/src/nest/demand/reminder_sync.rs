@@ -4,7 +4,6 @@
 
 use std::collections::BTreeSet;
 
-use crate::bugs::{Bug, planted};
 use crate::collections::nest_map::NestMap;
 use crate::nest::demand::reminder_digests::{BUCKETS, Id};
 use crate::nest::demand::reminder_pages::{fitting, page};
@@ -134,10 +133,7 @@ impl Nest {
     }
 
     pub(crate) fn send_reminders_digest(&mut self, to: NestId, urgent: bool) {
-        if !self.demand.map.is_empty()
-            && self.profile_of(to).is_some()
-            && !planted(Bug::UnsyncedReminders)
-        {
+        if !self.demand.map.is_empty() && self.profile_of(to).is_some() {
             let (map, features) = (&self.demand.map, self.config.features);
             let digest = map.digests(false).total;
             let with_values =

@@ -3,7 +3,6 @@
 //! A reminder belongs to one bird, identified by the operation that started it. Every nest deletes
 //! the reminder when that bird's record is removed, so no reminder can bring a stopped bird back.
 
-use crate::bugs::{Bug, planted};
 use crate::collections::name_sets::NameSet;
 use crate::nest::demand::reminder_pages::{PAGE, fitting};
 use crate::nest::ownership::bird_lifecycle::Phase;
@@ -141,7 +140,7 @@ impl Nest {
             let holders = self.reminder_holders(changes.iter().any(|it| it.entry.value.is_some()));
             self.demand.requests.frames += 1;
             let number = self.demand.requests.frames;
-            let holder = self.rng.pick(&holders).filter(|_| !planted(Bug::UnconfirmedReminders));
+            let holder = self.rng.pick(&holders);
             if let Some(&to) = holder {
                 let with_values = self.supports_values(to);
                 let entries = changes.iter().map(|it| it.entry.for_peer(with_values)).collect();
@@ -223,9 +222,6 @@ impl Nest {
         for entry in due {
             self.demand.map.postpone(&entry, Time::NEVER);
             self.demand.wake_ups.on_fired(entry.species, name, self.now);
-            if planted(Bug::EarlyDeletions) {
-                self.on_reminded(entry.clone(), Firing::Handled);
-            }
             self.out.push(Effect::Remind(Box::new(entry)));
         }
     }
@@ -270,7 +266,7 @@ impl Nest {
                 continue;
             }
             self.demand.map.remove(&entry);
-            let passes = ended != Some(entry.birth) || planted(Bug::InheritedReminders);
+            let passes = ended != Some(entry.birth);
             if let Some(heir) =
                 self.registry.winner(name).filter(|it| passes && it.species == entry.species)
             {
@@ -289,8 +285,7 @@ impl Nest {
         if self.may_any_come_back() {
             self.demand.rejoined_by = now + self.config.aftermath;
         }
-        let is_missing = now < self.demand.rejoined_by
-            && (self.may_any_come_back() || !planted(Bug::HastyTombstones));
+        let is_missing = now < self.demand.rejoined_by;
         let kept = if is_missing { self.config.retire_after } else { self.config.aftermath };
         self.demand.map.drop_tombstones(|arrived| arrived + kept <= now);
         self.report_members_without_values();
@@ -304,8 +299,7 @@ impl Nest {
 
 /// The entry that follows a handled reminder: its next period, or its tombstone.
 fn after_firing(fired: ReminderEntry, now: Time) -> ReminderEntry {
-    let late =
-        if planted(Bug::CaughtUpPeriods) { 0 } else { now.as_micros().saturating_sub(fired.due) };
+    let late = now.as_micros().saturating_sub(fired.due);
     let due = late.checked_div(fired.every).map_or(ReminderEntry::DELETED, |missed| {
         fired.due.saturating_add(fired.every.saturating_mul(missed + 1))
     });

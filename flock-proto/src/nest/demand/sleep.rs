@@ -36,7 +36,7 @@ impl Nest {
         self.counters.idle_ends += 1;
         // These states were queued for merging after the instance had saved its own state. Store
         // them, which wakes the bird again to merge them.
-        while let Some(state) = bird.lineage.dequeue().filter(|_| !planted(Bug::LateMerges)) {
+        while let Some(state) = bird.lineage.dequeue() {
             self.add_leftover(&name, state);
         }
         self.repeat_forgets(&name);
@@ -50,7 +50,7 @@ impl Nest {
             past.extend(bird.lineage.past());
             *until = self.now + self.config.aftermath;
         }
-        if called && !planted(Bug::LostWakeUps) {
+        if called {
             self.ownership.add_callers(&name);
         }
         let sleeper =

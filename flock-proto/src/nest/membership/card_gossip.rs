@@ -7,7 +7,6 @@
 
 use std::time::Duration;
 
-use crate::bugs::{Bug, planted};
 use crate::nest::Nest;
 use crate::wire::{Card, Frame, Heartbeat, Roster};
 use crate::{NestId, Time};
@@ -29,9 +28,6 @@ impl Nest {
             let all: Vec<_> = self.connections.linked().collect();
             self.send_to_all(all, &Frame::Roster(Roster { cards: vec![card] }));
         }
-        if planted(Bug::FloodedCards) {
-            self.pass_news_on();
-        }
         if self.roster.has_news() {
             self.timers.news = self.timers.news.min(self.now + self.config.pass_cards_after);
         }
@@ -50,8 +46,7 @@ impl Nest {
         }
         let is_missed = |id: &NestId| cards.iter().any(|card| card.unlinked.contains(id));
         let (missed, others): (Vec<_>, Vec<_>) = self.connections.linked().partition(is_missed);
-        let flood = planted(Bug::FloodedCards);
-        let count = if flood { usize::MAX } else { self.config.pass_cards_to };
+        let count = self.config.pass_cards_to;
         let mut to = self.some_of(missed, count);
         to.extend(self.some_of(others, count));
         self.send_to_all(to, &Frame::Roster(Roster { cards }));
@@ -133,7 +128,7 @@ impl Nest {
     }
 
     pub(crate) fn on_heartbeat(&mut self, from: NestId, heartbeat: Heartbeat) {
-        let differs = heartbeat.cards != self.roster.digest() && !planted(Bug::NoFullExchange);
+        let differs = heartbeat.cards != self.roster.digest();
         let Some(link) = self.connections.link_mut(from).filter(|_| differs) else { return };
         let (now, free_at) = (self.now, self.membership.cards_free_at);
         // Skip the full metadata exchange if it would exceed a rate limit. A later heartbeat

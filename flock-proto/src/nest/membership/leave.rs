@@ -7,7 +7,6 @@
 
 use std::collections::BTreeSet;
 
-use crate::bugs::{Bug, planted};
 use crate::membership::Swim;
 use crate::nest::Nest;
 use crate::registry::Vector;
@@ -88,9 +87,7 @@ impl Nest {
         self.tell_news();
         self.with_swim(Swim::leave);
         let all: Vec<_> = self.connections.linked().collect();
-        if !planted(Bug::NoGoodbye) {
-            self.send_to_all(all, &Frame::Goodbye(()));
-        }
+        self.send_to_all(all, &Frame::Goodbye(()));
         let left_behind = left_behind.into_iter().collect();
         self.out.push(Effect::Answer { req, answer: Answer::Left { left_behind } });
     }
@@ -100,7 +97,7 @@ impl Nest {
     fn cut_short(&mut self) -> bool {
         let names: BTreeSet<BirdName> =
             self.ownership.birds().map(|(name, _)| name.clone()).collect();
-        if names.is_empty() || planted(Bug::LivingLeavers) {
+        if names.is_empty() {
             return true;
         }
         for name in &names {
@@ -144,7 +141,6 @@ impl Nest {
         let idle = self.ownership.is_empty()
             && self.requests.is_idle()
             && self.lacking_reminders().is_empty();
-        let idle = idle || planted(Bug::HastyLeave);
         if !idle || self.registry.last_dot().seq > self.sync.pushed() {
             return false;
         }
@@ -170,6 +166,6 @@ impl Nest {
             }
             self.timers.sync = again;
         }
-        behind.is_empty() || planted(Bug::UntoldLeave)
+        behind.is_empty()
     }
 }

@@ -6,7 +6,6 @@
 
 use std::time::Duration;
 
-use crate::bugs::{Bug, planted};
 use crate::nest::Nest;
 use crate::wire::Card;
 use crate::{Effect, NestState, Time};
@@ -93,7 +92,7 @@ impl Nest {
     /// Until this time this nest must not form a flock of its own. It was rejected recently because
     /// its name is taken, so a flock probably exists.
     pub(crate) fn refused_until(&self) -> Time {
-        let wait = self.joining.name_wait.as_ref().filter(|_| !planted(Bug::ImpatientSuccessors));
+        let wait = self.joining.name_wait.as_ref();
         wait.map(|wait| wait.until).unwrap_or_default()
     }
 

@@ -7,7 +7,6 @@
 
 use std::sync::Arc;
 
-use crate::bugs::{Bug, planted};
 use crate::wire::Frame;
 use crate::{Config, Event, Features, Me, Nest, NestId, Profile};
 
@@ -90,7 +89,7 @@ impl Nest {
 
     fn keep_plain_ring(&mut self, keeps: bool) {
         let Some(profile) = &mut self.membership.profile else { return };
-        if profile.keeps_plain_ring == keeps || planted(Bug::HastyRule) {
+        if profile.keeps_plain_ring == keeps {
             return;
         }
         let profile = Arc::make_mut(profile);

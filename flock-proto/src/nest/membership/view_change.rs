@@ -4,7 +4,6 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::bugs::{Bug, planted};
 use crate::nest::Nest;
 use crate::placement::view::fingerprint;
 use crate::wire::Card;
@@ -47,7 +46,6 @@ impl Nest {
         if self.now < self.membership.ring_change_at
             && fingerprint(&next) != self.view.fingerprint()
             && self.are_joins_of_others(&next)
-            && !planted(Bug::SingleJoins)
         {
             ring_change_at =
                 self.membership.ring_change_at.min(self.now + self.config.coalesce_joins);

@@ -55,7 +55,7 @@ impl Bird {
 
     /// True if the bird was started but has never hatched on any nest.
     pub(crate) fn is_unhatched(&self) -> bool {
-        !self.born && (self.first || planted(Bug::ForgottenHatches))
+        !self.born && self.first
     }
 
     pub(crate) fn needs(&self) -> crate::Needs<'_> {

@@ -11,7 +11,6 @@
 
 use std::time::Duration;
 
-use crate::bugs::{Bug, planted};
 use crate::collections::name_map::NameMap;
 use crate::nest::Nest;
 use crate::wire::{Life, LifeId, Snapshot};
@@ -192,7 +191,7 @@ impl Nest {
     /// `other`, and every token recorded for this name.
     pub(crate) fn raise_fence(&mut self, name: &BirdName, other: Fence) {
         let bird = self.ownership.bird(name).filter(|bird| bird.is_alive());
-        let Some(old) = bird.map(|bird| bird.fence).filter(|_| !planted(Bug::EqualFences)) else {
+        let Some(old) = bird.map(|bird| bird.fence) else {
             return;
         };
         let new = self.next_fence(name, old.max(other));

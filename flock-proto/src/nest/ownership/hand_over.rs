@@ -84,16 +84,13 @@ impl Nest {
         }
         // Offer the bird only to an owner with the same view. Otherwise the two nests could send
         // the bird back and forth.
-        if self.may_offer_to(owner) || planted(Bug::EagerOffers) {
+        if self.may_offer_to(owner) {
             if self.is_too_much(name, owner) {
                 self.ownership.held_back.entry(owner).or_default().insert(name.clone());
                 return;
             }
             self.ownership.snaps.offer(name, owner);
             self.send_depart(name, owner);
-            if planted(Bug::ForgottenSnaps) {
-                self.drop_snap(name, Route::To(owner), Vec::new());
-            }
         }
     }
 
@@ -155,9 +152,7 @@ impl Nest {
     /// Drops a bird's hand-over data, because the bird continues elsewhere or won't hatch again.
     fn drop_snap(&mut self, name: &BirdName, route: Route, left: Vec<Snapshot>) {
         let Some(snap) = self.ownership.snaps.remove(name) else { return };
-        if !planted(Bug::LeakingWindow) {
-            self.release_window(name);
-        }
+        self.release_window(name);
         let route = if self.view.is_uniform() { route } else { Route::Outdated };
         self.out.push(Effect::Route { name: name.clone(), route });
         self.stop_keeping(name);
@@ -259,12 +254,12 @@ impl Nest {
     /// they met.
     pub(crate) fn was_accepted(&self, name: &BirdName, from: NestId, fence: Fence) -> bool {
         let mut accepted = self.ownership.accepted.get(name).into_iter().flatten();
-        accepted.any(|(life, _)| *life == LifeId(from, fence)) && !planted(Bug::OffersTakenTwice)
+        accepted.any(|(life, _)| *life == LifeId(from, fence))
     }
 
     /// Whether a hand-over offer has arrived from every peer that is known to run this bird.
     pub(crate) fn offers_complete(&self, name: &BirdName) -> bool {
-        planted(Bug::IgnoredListings) || self.runs_on(name).is_none()
+        self.runs_on(name).is_none()
     }
 
     /// A peer that is known to run this bird and hasn't sent a hand-over offer yet.

@@ -8,7 +8,6 @@
 //! owner adds or removes the record, so a nest always knows when it has given a name away. A nest
 //! with a stale registry therefore forwards a request instead of answering it wrongly.
 
-use crate::bugs::{Bug, planted};
 use crate::nest::ownership::in_transit::Snap;
 use crate::wire::Carried;
 use crate::{BirdName, Event, Fence, Needs, Nest, NestId, Record, Registry, View, Why};
@@ -71,7 +70,7 @@ impl Nest {
             let empty = || Snap::new(record.birth, Fence(0), Carried::default());
             snap.get_or_insert_with(empty).carried.others.push(state);
         }
-        if let Some(snap) = snap.filter(|_| !planted(Bug::DroppedUnplaced)) {
+        if let Some(snap) = snap {
             // Include any checkpoint stored here, because it may be newer than the state that
             // another nest has offered.
             let mut snap = self.with_copy(record, Why::Move, snap);

@@ -158,11 +158,7 @@ impl Nest {
         let is_up = |view: &View, id| view.member(id).is_some_and(|m| m.state == NestState::Up);
         let have = before.members().iter().filter(|m| m.state == NestState::Up && m.weight > 0);
         let mut others = have.filter(|m| m.id != self.id);
-        if self.balance.waits
-            && is_up(before, self.id)
-            && others.any(|m| !is_up(view, m.id))
-            && !planted(Bug::ForgottenShares)
-        {
+        if self.balance.waits && is_up(before, self.id) && others.any(|m| !is_up(view, m.id)) {
             self.balance.called = true;
         }
         for member in view.members().iter().filter(|m| m.state != NestState::Joining) {

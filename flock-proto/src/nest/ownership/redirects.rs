@@ -1,6 +1,5 @@
 //! Decides where calls go if their bird doesn't run on this nest.
 
-use crate::bugs::{Bug, planted};
 use crate::nest::Nest;
 use crate::registry::{Grounding, Record};
 use crate::{BirdName, Effect, Route};
@@ -61,7 +60,7 @@ impl Nest {
         if let Some(nest) = self.runs_on(name) {
             return Some(Route::To(nest));
         }
-        let settled = self.is_settled(name, hash) || planted(Bug::UnsettledDenial);
+        let settled = self.is_settled(name, hash);
         if settled
             && self.ownership.unplaced.contains(name)
             && let Some(needs) = self.registry.needs(hash, name)

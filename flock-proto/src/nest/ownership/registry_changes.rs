@@ -1,7 +1,6 @@
 //! Reacts to changes of the registry: reports events, answers requests, and marks the changed names
 //! to be checked.
 
-use crate::bugs::{Bug, planted};
 use crate::nest::Nest;
 use crate::nest::demand::first_call::ON_DEMAND;
 use crate::registry::{Change, Grounding};
@@ -47,7 +46,7 @@ impl Nest {
             self.note_start_stopped(&name, birth);
         }
         self.forget_stopped(&name);
-        if !self.view.is_uniform() && !planted(Bug::StaleRoutes) {
+        if !self.view.is_uniform() {
             self.forget_route(&name);
         }
         match (before, after) {

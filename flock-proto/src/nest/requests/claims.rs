@@ -11,7 +11,6 @@
 //! Most requests need no claim. If the first copy comes directly from the requesting nest and can
 //! be executed at once, no other nest can have executed the request.
 
-use crate::bugs::{Bug, planted};
 use crate::nest::Nest;
 use crate::nest::requests::owner::Key;
 use crate::wire::{Claimed, Claims, Frame};
@@ -26,9 +25,7 @@ impl Nest {
                 Some(made) => self.decide(name, key, Some(made)),
                 None => drop(self.requests.remove(name, key)),
             }
-        } else if self.requests.served(name, key).is_some_and(|served| !served.needs_claim)
-            || planted(Bug::UnclaimedCopies)
-        {
+        } else if self.requests.served(name, key).is_some_and(|served| !served.needs_claim) {
             self.decide(name, key, None);
         } else if self.requests.claimed.insert(key, name.clone()).is_none() {
             self.claim(key);
@@ -128,6 +125,6 @@ impl Nest {
         self.registry.winner(name).is_some_and(|record| {
             let started = record.hlc.before_yielding();
             record.dot == record.birth && started > made && started <= latest
-        }) && !planted(Bug::UnclaimedCopies)
+        })
     }
 }

@@ -9,7 +9,6 @@ use std::time::Duration;
 
 use litemap::LiteMap;
 
-use crate::bugs::{Bug, planted};
 use crate::nest::Nest;
 use crate::nest::ownership::bird_lifecycle::Phase;
 use crate::registry::Grounding;
@@ -137,9 +136,7 @@ impl Nest {
             if self.requests.asks.get(request.id).is_none_or(|ask| ask.is_held) {
                 return;
             }
-        } else if let Some(asker) = self.requests.askers.get(&origin)
-            && !planted(Bug::RepeatedRequests)
-        {
+        } else if let Some(asker) = self.requests.askers.get(&origin) {
             if let Some((_, response)) = asker.answered.get(&request.id) {
                 self.requests.responses.entry(origin).or_default().push(response.clone());
                 // Also ask for permission to execute the request. The requester accepts answers
@@ -232,7 +229,7 @@ impl Nest {
                     self.forward_request(key.0, served.hops, served.request);
                 }
             }
-            Stage::Hatching(op, birth) if runs(birth) || planted(Bug::EarlyStarted) => {
+            Stage::Hatching(op, birth) if runs(birth) => {
                 self.finish_start(name, key, op);
             }
             Stage::Reviving(op, birth) if runs(birth) => {
@@ -248,7 +245,7 @@ impl Nest {
             _ if !mine => drop(self.requests.remove(name, key)),
             Stage::Hatching(_, birth) => self.check_start(name, hash, key, birth),
             Stage::Reviving(_, birth) => self.check_revival(name, key, birth),
-            Stage::Ending(op) if self.is_over(name) || planted(Bug::EarlyStopped) => {
+            Stage::Ending(op) if self.is_over(name) => {
                 self.answer(name, key, Outcome::Stopped, op);
             }
             Stage::Ending(_) => {}
@@ -261,13 +258,11 @@ impl Nest {
     pub(crate) fn may_decide(&self, name: &BirdName, hash: u64) -> bool {
         // Wait until stopped instances have ended. A new bird may hatch on another nest, which
         // wouldn't know that an old instance still runs.
-        let have_ended =
-            || !self.view.has_profiles() || self.is_over(name) || planted(Bug::EarlyRestarts);
-        planted(Bug::UnsettledAnswers)
-            || (self.is_settled(name, hash)
-                && self.knows_listed(name)
-                && !self.registry.is_stopping(hash, name)
-                && have_ended())
+        let have_ended = || !self.view.has_profiles() || self.is_over(name);
+        self.is_settled(name, hash)
+            && self.knows_listed(name)
+            && !self.registry.is_stopping(hash, name)
+            && have_ended()
     }
 
     /// Whether no stopped bird of this name still has an instance. A newer bird of the same name
@@ -276,7 +271,6 @@ impl Nest {
         let bird = self.ownership.bird(name).map(|bird| bird.birth);
         let snap = self.ownership.snap(name).map(|snap| snap.birth);
         let listed = self.agreement.listed(name).map(|(_, listed)| listed.birth);
-        let listed = listed.filter(|&it| !planted(Bug::DeniedBirths) || self.registry.covers(it));
         let mut births = bird.into_iter().chain(snap).chain(listed);
         births.all(|birth| self.registry.is_alive(name, birth))
     }
@@ -284,9 +278,7 @@ impl Nest {
     /// Whether the local registry has caught up with all instances of this name that peers have
     /// reported. Otherwise requests would be executed as if these instances didn't exist.
     fn knows_listed(&self, name: &BirdName) -> bool {
-        let known = |(by, listed): (NestId, &Listed)| {
-            self.is_known(name, listed.birth, by) || planted(Bug::DeniedBirths)
-        };
+        let known = |(by, listed): (NestId, &Listed)| self.is_known(name, listed.birth, by);
         self.agreement.listed(name).all(known)
     }
 
@@ -392,7 +384,7 @@ impl Nest {
             let found = or_get && record.species == species;
             // If the idempotency tokens are equal, an earlier copy of this request started the
             // bird.
-            let started = record.token == token && !planted(Bug::IgnoredToken);
+            let started = record.token == token;
             // With `or_get`, the user gets the bird only after it has hatched. Before that nobody
             // can call it, and its first hatch may still fail.
             if started || (found && self.is_unhatched(name, record.birth)) {

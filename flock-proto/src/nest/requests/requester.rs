@@ -3,7 +3,6 @@
 
 use std::time::Duration;
 
-use crate::bugs::{Bug, planted};
 use crate::nest::Nest;
 use crate::nest::ownership::owners::owner_in;
 use crate::nest::requests::Requests;
@@ -179,9 +178,7 @@ impl Nest {
                 }
                 let answer = if ask.to.is_none() { Answer::NoOwner } else { Answer::TimedOut };
                 self.forget_ask(req);
-                if !planted(Bug::UnansweredUsers) {
-                    self.out.push(Effect::Answer { req, answer });
-                }
+                self.out.push(Effect::Answer { req, answer });
             }
         }
     }

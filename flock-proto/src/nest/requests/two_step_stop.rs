@@ -17,7 +17,6 @@
 //!
 //! Each wait times out after a second, so that a frozen member can't block the stop.
 
-use crate::bugs::{Bug, planted};
 use crate::nest::requests::owner::{Key, Stage};
 use crate::{BirdName, Dot, Hlc, Nest, Record, Time};
 
@@ -36,10 +35,7 @@ impl Nest {
     /// Pauses a stop request until all members have acknowledged this nest's last registry
     /// operation. Applies only to birds that start on demand.
     fn add_barrier(&mut self, record: &Record) {
-        if self.is_on_demand(record)
-            && self.view.others().next().is_some()
-            && !planted(Bug::NoStopBarriers)
-        {
+        if self.is_on_demand(record) && self.view.others().next().is_some() {
             let (seq, until) = (self.registry.last_dot().seq, self.now + BARRIER_FOR);
             self.requests.barriers.push_back(Barrier { seq, until, name: record.name.clone() });
         }
@@ -75,7 +71,7 @@ impl Nest {
             && self.agreement.listed(name).next().is_none()
             && self.ownership.snap(name).is_none()
             && !self.is_on_demand(&record);
-        if is_simple || !self.view.has_profiles() || planted(Bug::OneStepStops) {
+        if is_simple || !self.view.has_profiles() {
             return false;
         }
         let change = self.registry.mark_stopping(name);

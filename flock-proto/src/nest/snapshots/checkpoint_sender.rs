@@ -17,7 +17,6 @@ use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use bytes::Bytes;
 
-use crate::bugs::{Bug, planted};
 use crate::collections::name_map::NameMap;
 use crate::collections::name_sets::NameSet;
 use crate::collections::nest_map::NestMap;
@@ -131,7 +130,7 @@ impl Nest {
     fn next_after_me(&self, name: &BirdName) -> Option<NestId> {
         let (needs, ring, hash) =
             (self.ownership.bird(name)?.needs(), self.view.ring(), name.hash64());
-        let spread = self.me.hosting.rules(needs.species).spread && !planted(Bug::SharedZones);
+        let spread = self.me.hosting.rules(needs.species).spread;
         let may_hold = |nest| nest != self.id && (!spread || self.is_in_other_zone(nest));
         ring.first(hash, &|nest| may_hold(nest) && self.view.is_eligible(nest, needs))
             .or_else(|| ring.first(hash, &may_hold))
@@ -242,10 +241,6 @@ impl Nest {
         if kept.latest.is_some() {
             self.send_checkpoint(name, next);
         } else if lacks && bird.phase == Phase::Running {
-            if planted(Bug::EarlyForget) {
-                let (life, holders) = (kept.life.clone(), std::mem::take(&mut kept.holders));
-                self.send_to_all(holders, &Frame::Forget(Forget { life, number: u64::MAX }));
-            }
             self.snapshots.standby.to_ask.insert(name.clone());
             self.request_queued();
         }
@@ -349,7 +344,7 @@ impl Nest {
     /// saved.
     pub(crate) fn repeat_forgets(&mut self, name: &BirdName) {
         let standby = &mut self.snapshots.standby;
-        if let Some(kept) = standby.kept.get(name).filter(|_| !planted(Bug::StaleCopies)) {
+        if let Some(kept) = standby.kept.get(name) {
             let until = self.now + self.config.aftermath;
             standby.idled.push_back((until, kept.life.clone(), kept.holders.clone()));
         }

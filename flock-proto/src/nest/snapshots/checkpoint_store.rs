@@ -7,7 +7,6 @@ use std::collections::BTreeSet;
 #[cfg(feature = "sim")]
 use bytes::Bytes;
 
-use crate::bugs::{Bug, planted};
 use crate::collections::name_map::NameMap;
 use crate::nest::Nest;
 use crate::nest::ownership::in_transit::Snap;
@@ -97,7 +96,7 @@ impl Nest {
     fn store_copy(&mut self, name: &BirdName, held: Held) -> bool {
         let (copies, moment) = (&mut self.snapshots.copies, held.snapshot.moment());
         let known = copies.held.get(name).into_iter().flatten();
-        if known.clone().any(|known| known.snapshot.has(&moment) || planted(Bug::OldCopies)) {
+        if known.clone().any(|known| known.snapshot.has(&moment)) {
             return true;
         }
         let has_room = copies.bytes + held.snapshot.state.len() <= self.config.standby_bytes;
@@ -143,7 +142,7 @@ impl Nest {
 
     /// Drops the stored checkpoints of this name that belong to stopped birds.
     pub(crate) fn forget_stopped(&mut self, name: &BirdName) {
-        if self.snapshots.copies.held.contains_key(name) && !planted(Bug::StoppedCopies) {
+        if self.snapshots.copies.held.contains_key(name) {
             let registry = &self.registry;
             self.snapshots.copies.take(name, |held| !registry.is_alive(name, held.birth));
         }
@@ -168,10 +167,6 @@ impl Nest {
     fn release_copies(&mut self, name: &BirdName) {
         let view = self.view.clone();
         let lost = |held: &Held| view.member(held.runner).is_none();
-        if planted(Bug::ForgottenCopies) {
-            self.snapshots.copies.take(name, lost);
-            return;
-        }
         let alive = self.ownership.bird(name).is_some();
         if self.owns_name(name) && !alive {
             self.dirty.insert(name.clone());
@@ -194,9 +189,7 @@ impl Nest {
     /// Moves a bird's stored checkpoints into `snap`, the data from which the bird will hatch next.
     pub(crate) fn with_copy(&mut self, record: &Record, why: Why, mut snap: Snap) -> Snap {
         let mut copies = self.snapshots.copies.take(&record.name, |_| true);
-        if !planted(Bug::StoppedCopies) {
-            copies.retain(|held| held.birth == record.birth);
-        }
+        copies.retain(|held| held.birth == record.birth);
         if matches!(why, Why::Revive) {
             copies.clear();
         }

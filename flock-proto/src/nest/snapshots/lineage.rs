@@ -1,6 +1,5 @@
 //! Records which snapshots an instance has restored or merged, so that none is merged twice.
 
-use crate::bugs::{Bug, planted};
 use crate::wire::{Carried, LifeId, Moment, Snapshot};
 
 /// Identifies an instance, and lists the snapshots that it has restored or merged.
@@ -68,9 +67,7 @@ impl Lineage {
     /// source instance.
     pub(crate) fn has(&self, snapshot: &Snapshot) -> bool {
         let moment = snapshot.moment();
-        let covers = |known: &Moment| {
-            known.covers(&moment) || (known.0 == moment.0 && planted(Bug::CheckpointsAsEnds))
-        };
+        let covers = |known: &Moment| known.covers(&moment);
         snapshot.life == self.own || self.past().iter().any(covers)
     }
 

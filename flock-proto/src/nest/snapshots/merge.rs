@@ -43,7 +43,7 @@ impl Nest {
         bird: &mut Bird,
         state: Option<Bytes>,
     ) -> Carried {
-        let mut carried = if !bird.born && !planted(Bug::ForgottenUnborn) {
+        let mut carried = if !bird.born {
             std::mem::take(bird.lineage.unborn())
         } else if planted(Bug::ForgottenStates) {
             Carried::default()
@@ -113,7 +113,7 @@ impl Nest {
             lineage.take_in(snapshot);
         }
         carried.others.retain(|other| {
-            let due = reads(other) && (!lineage.has(other) || planted(Bug::MergedTwice));
+            let due = reads(other) && !lineage.has(other);
             if due {
                 lineage.take_in(other);
             }
@@ -130,13 +130,13 @@ impl Nest {
     /// Merges the state of another instance of this name into the instance here. If there is no
     /// instance here, the state is kept for the next one.
     pub(crate) fn merge(&mut self, name: &BirdName, snapshot: Snapshot) {
-        if planted(Bug::LostMerges) || self.was_merged_before_idle(name, &snapshot) {
+        if self.was_merged_before_idle(name, &snapshot) {
             return;
         }
         let alive = self.ownership.bird_mut(name).filter(|bird| bird.is_alive());
         let Some(bird) = alive else { return self.add_leftover(name, snapshot) };
         let known = bird.lineage.has(&snapshot);
-        if snapshot.species != bird.species || (known && !planted(Bug::MergedTwice)) {
+        if snapshot.species != bird.species || known {
             return;
         }
         bird.lineage.take_in(&snapshot);

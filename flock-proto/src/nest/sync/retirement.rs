@@ -14,7 +14,6 @@
 //! entry in the vector counts as retired too. A nest adopts a peer's horizon once it has all
 //! operations that the peer has.
 
-use crate::bugs::{Bug, planted};
 use crate::collections::nest_map::{NestMap, without};
 use crate::membership::Swim;
 use crate::nest::Nest;
@@ -100,17 +99,15 @@ impl Nest {
             return false;
         }
         let theirs = theirs.clone();
-        if !planted(Bug::UnwrittenHorizon) {
-            let (orphans, _) = self.registry.written_by(|id| retired.contains(&id), 0, usize::MAX);
-            for (name, dot) in orphans {
-                if theirs.has_seen(dot) {
-                    // The peer has no record of a pruned nest, so a copy would revive the bird.
-                    let change = self.registry.drop_removed(&name, dot);
-                    self.on_changes(change);
-                } else {
-                    let change = self.registry.rewrite(&name, dot);
-                    self.on_own_change(change);
-                }
+        let (orphans, _) = self.registry.written_by(|id| retired.contains(&id), 0, usize::MAX);
+        for (name, dot) in orphans {
+            if theirs.has_seen(dot) {
+                // The peer has no record of a pruned nest, so a copy would revive the bird.
+                let change = self.registry.drop_removed(&name, dot);
+                self.on_changes(change);
+            } else {
+                let change = self.registry.rewrite(&name, dot);
+                self.on_own_change(change);
             }
         }
         self.registry.remove_anew(&retired);
