@@ -141,8 +141,8 @@ pub struct Registry {
     /// The sequence number of this nest's last operation that [`Registry::take_delta`] returned.
     taken: u64,
     diverged: u64,
-    /// Copies of dead nests' records (see [`Record::anew`]) whose originals may have been removed
-    /// concurrently. `remove_outdone` checks each copy, and removes it if its original was removed.
+    /// Rewritten records whose birds may have been removed concurrently. `remove_outdone` checks
+    /// each of them.
     outdone: Vec<Outdone>,
     /// Incremented at every change of this replica. Peers that compare their registry with this one
     /// use it to recognize outdated messages.

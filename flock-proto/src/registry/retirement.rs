@@ -16,17 +16,35 @@ use std::collections::BTreeMap;
 use crate::registry::changes::{RecordEvent, Touched};
 use crate::registry::codec::{Entry, Op, Removal};
 use crate::registry::delta::Logged;
-use crate::registry::{Change, Registry};
-use crate::{BirdName, Dot, NestId};
+use crate::registry::{Change, Registry, STOPPING};
+use crate::{BirdName, Cause, Dot, NestId};
 
-/// A copy of a dead nest's record, queued for `remove_outdone`. The copy must be removed if another
-/// nest concurrently removed the original. `removal` is `None` until such a removal is found.
+/// A rewritten record, queued for `remove_outdone`. It must be removed if another nest concurrently
+/// removed the record that it replaced. `removal` is `None` until such a removal is found.
 #[derive(Clone, Debug)]
 pub(super) struct Outdone {
     name: BirdName,
     dot: Dot,
     birth: Dot,
+    is_copy: bool,
     removal: Option<Removal>,
+}
+
+impl Outdone {
+    /// Returns `None` for the records that no concurrent removal affects: an original, and the mark
+    /// of a stop, which that stop removes itself.
+    fn of(entry: &Entry<'_>, removal: Option<Removal>) -> Option<Self> {
+        let &Entry { dot, birth, anew: is_copy, .. } = entry;
+        let is_rewritten = is_copy || (dot != birth && entry.grounded != Some(STOPPING));
+        let name = || BirdName::trusted(entry.name);
+        is_rewritten.then(|| Self { name: name(), dot, birth, is_copy, removal })
+    }
+
+    /// A stop is final for all records of its bird. Other removals spare a record that has restored
+    /// or revived the bird, because they may be older than that record.
+    fn yields_to(&self, removal: Removal) -> bool {
+        self.is_copy || removal.cause() == Cause::Stopped
+    }
 }
 
 impl Registry {
@@ -81,31 +99,27 @@ impl Registry {
         self.vector.note_finals(finals);
     }
 
-    /// Called when the records in `covers` are removed. Queues any copies of them for
-    /// `remove_outdone`. Such a copy exists if one nest copied a dead nest's record while another
-    /// nest removed the original.
+    /// Called when the records in `covers` are removed. Queues any other records of the same birds
+    /// for `remove_outdone`. Such a record exists if one nest rewrote a record while another nest
+    /// removed it.
     pub(super) fn note_outdone(&mut self, hash: u64, covers: &[Dot], removal: Removal) {
-        let copies = self.live.group(hash).filter(|entry| entry.anew);
-        self.outdone.extend(copies.filter(|entry| covers.contains(&entry.birth)).map(|entry| {
-            let (dot, birth) = (entry.dot, entry.birth);
-            Outdone { name: BirdName::trusted(entry.name), dot, birth, removal: Some(removal) }
-        }));
+        let left = self.live.group(hash).filter(|entry| covers.contains(&entry.birth));
+        self.outdone.extend(left.filter_map(|entry| Outdone::of(&entry, Some(removal))));
     }
 
-    /// Handles a copy of a dead nest's record that arrives after the original is gone. The bird may
-    /// have been stopped concurrently, so the copy is queued for `remove_outdone` to check.
+    /// Handles a rewritten record that arrives when its bird has no record any more. The bird may
+    /// have been stopped concurrently, so the record is queued for `remove_outdone` to check.
     pub(super) fn note_late(&mut self, hash: u64, entry: &Entry<'_>) {
-        if entry.anew
+        if entry.dot != entry.birth
             && self.remembers(entry.birth)
             && !self.live.group(hash).any(|other| other.birth == entry.birth)
         {
-            let (name, dot, birth) = (BirdName::trusted(entry.name), entry.dot, entry.birth);
-            self.outdone.push(Outdone { name, dot, birth, removal: None });
+            self.outdone.extend(Outdone::of(entry, None));
         }
     }
 
-    /// Resolves a race: one nest copied a dead nest's record while another nest removed the
-    /// original. Removes the copy too, because it would keep a stopped bird alive.
+    /// Resolves a race: one nest rewrote a record while another nest removed it. Removes the new
+    /// record too, because it would keep a stopped bird alive.
     pub fn remove_outdone(&mut self) -> Vec<Change> {
         if self.outdone.is_empty() {
             return Vec::new();
@@ -113,8 +127,11 @@ impl Registry {
         let mut outdone = std::mem::take(&mut self.outdone);
         self.find_removals(&mut outdone);
         let mut changes = Vec::new();
-        for Outdone { name, dot, birth, removal } in outdone {
-            let Some(removal) = removal else { continue };
+        for it in outdone {
+            let Some(removal) = it.removal.filter(|removal| it.yields_to(*removal)) else {
+                continue;
+            };
+            let Outdone { name, dot, birth, .. } = it;
             if !self.siblings(&name).iter().any(|record| record.dot == dot) {
                 continue;
             }
@@ -123,8 +140,8 @@ impl Registry {
         changes
     }
 
-    /// For each copied record in `outdone`, searches the log for a removal of the original. Usually
-    /// there is none: the original is gone only because the copy replaced it.
+    /// For each record in `outdone`, searches the log for a removal of its bird. Usually there is
+    /// none: the earlier record is gone only because this one replaced it.
     fn find_removals(&self, outdone: &mut [Outdone]) {
         let late = outdone.iter_mut().filter(|outdone| outdone.removal.is_none());
         let mut late: BTreeMap<Dot, &mut Outdone> = late.map(|late| (late.birth, late)).collect();
@@ -134,7 +151,7 @@ impl Registry {
         for logged in &self.log {
             for removed in &logged.covers {
                 if let Some(late) = late.get_mut(removed) {
-                    late.removal = logged.removal.or(late.removal);
+                    late.removal = logged.removal.filter(|it| late.yields_to(*it)).or(late.removal);
                 }
             }
         }
