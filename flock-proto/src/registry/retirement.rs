@@ -158,8 +158,8 @@ impl Registry {
     }
 
     /// Reissues removals under this nest's ID on behalf of the dead nests `origins`. This covers
-    /// each logged operation in which they removed or replaced another nest's record. Peers that
-    /// have already pruned the dead nests would ignore the original operations.
+    /// each logged operation in which they removed or replaced another nest's record. A nest
+    /// that is cut off may lack the original operations, and can't get them once they are pruned.
     pub fn remove_anew(&mut self, origins: &[NestId]) {
         let logged = self.log.iter().filter(|logged| origins.contains(&logged.dot.origin));
         for Logged { hash, mut covers, removal, .. } in logged.cloned().collect::<Vec<_>>() {

@@ -110,7 +110,6 @@ impl Nest {
                 self.on_own_change(change);
             }
         }
-        self.registry.remove_anew(&retired);
         self.retire(theirs.horizon(), &retired, theirs.finals());
         self.sync.retirement.ahead = None;
         true
@@ -128,6 +127,7 @@ impl Nest {
     }
 
     fn retire(&mut self, horizon: NestId, gone: &[NestId], finals: &[Dot]) {
+        self.registry.remove_anew(gone);
         if !self.registry.retire(horizon, gone) {
             return;
         }
