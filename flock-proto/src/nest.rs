@@ -15,6 +15,7 @@
 //! - `demand`: birds on demand, idle birds and reminders.
 //! - `snapshots`: birds' states, and their copies on other nests.
 //! - `sync`: replication of the registry, and pruning dead nests from version vectors.
+//! - `flock_time`: the time for fencing tokens on a nest whose clock is far behind.
 //! - `clocks`: which time is used for timestamps after the system clock was changed.
 //! - `inspect`: read-only access for users, monitoring and tests.
 
@@ -22,6 +23,7 @@ pub(crate) mod agreement;
 pub(crate) mod clocks;
 pub(crate) mod connections;
 pub(crate) mod demand;
+mod flock_time;
 mod frames;
 pub(crate) mod inspect;
 pub(crate) mod membership;

@@ -18,6 +18,7 @@ use crate::bugs::{Bug, planted};
 use crate::collections::nest_map::NestMap;
 use crate::interface::wall_clock::{Side, WallClock};
 use crate::nest::Nest;
+use crate::nest::flock_time::FlockTime;
 use crate::wire::{Frame, SystemClock};
 use crate::{Clock, Effect, Event, Hlc, NestId, NestState, Time};
 
@@ -51,6 +52,7 @@ pub(crate) struct Clocks {
     dispute: Dispute,
     /// Nests whose clocks were reported in [`Event::ClockSkew`].
     skewed: BTreeSet<NestId>,
+    flock: FlockTime,
 }
 
 impl Clocks {
@@ -60,6 +62,7 @@ impl Clocks {
             hlc: Clock::new(max_skew),
             dispute: Dispute::default(),
             skewed: BTreeSet::new(),
+            flock: FlockTime::default(),
         }
     }
 
@@ -86,6 +89,7 @@ impl Clocks {
     /// if the nest returns.
     pub(crate) fn forget(&mut self, nest: NestId) {
         self.skewed.remove(&nest);
+        self.flock.note(nest, None, Time::NEVER);
     }
 }
 
@@ -104,6 +108,12 @@ impl Nest {
 
     pub(crate) fn stamp(&mut self) -> Hlc {
         self.clocks.hlc.tick(self.wall_time())
+    }
+
+    /// A timestamp for a fencing token: see [`FlockTime`].
+    pub(crate) fn fence_stamp(&mut self) -> Hlc {
+        let own = self.stamp();
+        self.clocks.flock.tick(own, &self.view, self.now)
     }
 
     /// Advances the hybrid logical clock past a call's timestamp or a fencing token. Silently
@@ -138,7 +148,9 @@ impl Nest {
             self.compare_clock(author, stamp.time());
         }
         let wall = self.wall_time();
-        if self.clocks.hlc.observe(wall, stamp) || self.may_be_right(stamp.time()) {
+        let is_accepted = self.clocks.hlc.observe(wall, stamp);
+        self.clocks.flock.note(author, (!is_accepted).then_some(stamp), self.now);
+        if is_accepted || self.may_be_right(stamp.time()) {
             return;
         }
         // The author's metadata may not have arrived yet, so fall back to the name on the link.

@@ -207,7 +207,7 @@ impl Nest {
         let noted = self.ownership.fences.remove(name).unwrap_or_default();
         // A new timestamp alone may not be greater, because one of these fencing tokens may come
         // from a clock that was far ahead.
-        Fence(self.stamp().0.max(last.max(noted).0.saturating_add(1)))
+        Fence(self.fence_stamp().0.max(last.max(noted).0.saturating_add(1)))
     }
 
     /// Makes sure that the next instance of this name gets a greater fencing token than `fence`.
