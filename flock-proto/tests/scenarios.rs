@@ -322,3 +322,18 @@ fn a_half_open_control_link_is_replaced() {
         assert_eq!(world.broken(), None, "seed {seed}");
     }
 }
+
+/// In a large flock, a silent link takes longer to notice than a request may take.
+#[test]
+fn requests_go_round_a_link_that_drops_frames_silently() {
+    let birds = names(60);
+    for seed in 1..=3 {
+        let mut world = flock(seed, 20, &birds);
+        (10..20).for_each(|other| world.deafen(0, other));
+        let stops: Vec<_> = birds.iter().map(|name| world.stop(0, name)).collect();
+        world.run(Duration::from_secs(2));
+        for req in stops {
+            assert_eq!(world.answers.get(&req), Some(&Answer::Stopped), "seed {seed}");
+        }
+    }
+}

@@ -5,6 +5,7 @@ use bytes::Bytes;
 use crate::bugs::{Bug, planted};
 use crate::membership;
 use crate::nest::Nest;
+use crate::nest::connections::links::Link;
 use crate::wire::{Frame, FrameError, Header, Suspected, Swim, is_replication};
 use crate::{Effect, Event, Hlc, NestId, Time};
 
@@ -13,8 +14,19 @@ impl Nest {
     /// dropped if no route exists. Frames that must arrive are resent when a link opens, or by a
     /// timer.
     pub(super) fn send(&mut self, to: NestId, frame: &Frame) {
-        if let Some((over, header)) = self.way_to(to) {
-            let frame = frame.encode(header);
+        if to == self.id {
+            return;
+        }
+        let link = self.connections.link(to);
+        // A link that drops frames silently takes seconds to notice, the more the larger the flock.
+        // Requests can't wait that long, so they take both ways once a link is quiet.
+        let is_quiet = |link: &Link| self.now >= link.last_received + self.config.retry_every;
+        let needs_relay = link.is_none_or(|link| is_quiet(link) && frame.holds_up_a_request());
+        let relay = if needs_relay { self.relay_to(to) } else { None };
+        for over in link.map(|_| to).into_iter().chain(relay) {
+            self.note_frame_sent(over);
+            let frame =
+                frame.encode(Header { hops: 0, stamp: self.stamp(), author: self.id, dest: to });
             if is_replication(&frame) {
                 self.counters.replication_sent += frame.len() as u64;
             }
@@ -24,18 +36,6 @@ impl Nest {
 
     pub(super) fn send_to_all(&mut self, to: impl IntoIterator<Item = NestId>, frame: &Frame) {
         to.into_iter().for_each(|to| self.send(to, frame));
-    }
-
-    /// The neighbour to which a frame for `dest` is sent, and the frame's header. `None` if `dest`
-    /// can't be reached.
-    fn way_to(&mut self, dest: NestId) -> Option<(NestId, Header)> {
-        if dest == self.id {
-            return None;
-        }
-        let linked = self.connections.is_linked(dest);
-        let over = if linked { dest } else { self.relay_to(dest)? };
-        self.note_frame_sent(over);
-        Some((over, Header { hops: 0, stamp: self.stamp(), author: self.id, dest }))
     }
 
     /// Records that a frame is sent over this link, so that the link needs no heartbeat for a

@@ -205,6 +205,17 @@ frames! {
     54 RemindersWanted(super::RemindersWanted),
 }
 
+impl Frame {
+    /// Whether a user's request waits for this frame, and a duplicate of the frame does no harm. The
+    /// first attempt of a request doesn't count, because a quiet link is usually just idle.
+    pub(crate) fn holds_up_a_request(&self) -> bool {
+        match self {
+            Self::Requests(batch) => batch.requests.iter().any(|request| request.again),
+            _ => matches!(self, Self::Responses(_) | Self::Claims(_) | Self::Claimed(_)),
+        }
+    }
+}
+
 /// Whether an encoded frame belongs to the replication of the registry.
 pub(crate) const fn is_replication(frame: &[u8]) -> bool {
     matches!(frame, [_, 20..=25, ..])
