@@ -80,7 +80,8 @@ impl World {
             if !self.is_frozen(host) {
                 let key = self.checks.reminders.next_key();
                 let req = self.remind(host, name, &key, after, Duration::ZERO);
-                self.checks.reminders.expect(req, name.clone(), key);
+                let birth = self.birth_of(host, name);
+                self.checks.reminders.expect(req, name.clone(), birth, key);
             }
         }
     }

@@ -170,7 +170,8 @@ impl World {
     fn on_event(&mut self, host: usize, event: &Event) {
         match event {
             Event::Ended(name, cause) if *cause != crate::Cause::Idle => {
-                self.checks.reminders.on_end(name)
+                let births = self.checks.births_of(name).collect();
+                self.checks.reminders.on_end(name, births);
             }
             Event::RemindersLost { .. } => self.checks.reminders.on_loss(),
             _ => {}

@@ -7,13 +7,15 @@ use crate::sim::host::Later;
 use crate::sim::net::{LinkId, LinkKind};
 use crate::sim::queue::QueuedEvent;
 use crate::sim::world::World;
-use crate::{Input, Time};
+use crate::{Input, Member, NestState, Time};
 
 impl World {
     /// Kills the process on a host. The nest can't notify its peers, and its state is lost.
     pub fn kill(&mut self, host: usize) {
-        if self.hosts[host].nest.is_none() {
-            return;
+        let Some(nest) = &self.hosts[host].nest else { return };
+        let stays = |it: &Member| it.id != nest.id() && it.state != NestState::Leaving;
+        if !nest.view().members().iter().any(stays) {
+            self.checks.reminders.on_loss();
         }
         self.checks.on_host_gone(host);
         self.forget_states_of(host);

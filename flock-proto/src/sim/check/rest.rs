@@ -165,7 +165,7 @@ impl World {
         }
     }
 
-    fn birth_of(&self, host: usize, name: &BirdName) -> Option<Dot> {
+    pub(in crate::sim) fn birth_of(&self, host: usize, name: &BirdName) -> Option<Dot> {
         self.hosts.get(host)?.body.table.get(name)?.birth
     }
 
