@@ -68,6 +68,8 @@ pub(super) struct Checks {
     thawed: BTreeMap<usize, Time>,
     /// When two hosts last lost their connection while other hosts could still reach both.
     muted: Time,
+    /// The longest delay that a link has had since the flock last converged.
+    pub(super) slowest: Duration,
     /// For each bird, when it last began to hatch with an injected delay.
     hatches_slowly: BTreeMap<BirdName, Time>,
     /// Whether some clocks differ by more than the allowed limit. After a crash, a bird may then
@@ -150,6 +152,7 @@ impl Default for Checks {
             resumed: BTreeMap::new(),
             thawed: BTreeMap::new(),
             muted: Time::default(),
+            slowest: Duration::ZERO,
             hatches_slowly: BTreeMap::new(),
             skewed: false,
             torn: false,

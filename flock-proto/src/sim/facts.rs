@@ -13,6 +13,7 @@ const UNDER_WAY: Duration = Duration::from_secs(4);
 pub(super) struct Asked {
     pub(super) host: usize,
     pub(super) name: BirdName,
+    pub(super) at: Time,
 }
 
 /// An answered request, and what was known about the bird when the request was made.
@@ -73,7 +74,7 @@ pub(super) struct Facts {
 
 impl Facts {
     pub(super) fn on_ask(&mut self, req: ReqId, host: usize, name: &BirdName, now: Time) {
-        self.asked.insert(req, Asked { host, name: name.clone() });
+        self.asked.insert(req, Asked { host, name: name.clone(), at: now });
         let about = self.names.entry(name.clone()).or_default();
         about.changes += 1;
         if about.open.is_empty() {

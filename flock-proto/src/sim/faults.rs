@@ -188,6 +188,7 @@ impl World {
 
     /// Delays every later control frame between two hosts by `span`.
     pub fn slow(&mut self, a: usize, b: usize, span: Duration) {
+        self.checks.slowest = self.checks.slowest.max(span);
         for id in self.net.between(LinkKind::Control, a, b) {
             if let Some(link) = self.net.link_mut(id) {
                 link.lanes.iter_mut().for_each(|lane| lane.slow = span);

@@ -145,6 +145,12 @@ impl Net {
         }
     }
 
+    /// The longest extra delay of any link.
+    pub(super) fn slowest(&self) -> Duration {
+        let links = self.ids().into_iter().filter_map(|id| self.link(id));
+        links.flat_map(|link| &link.lanes).map(|lane| lane.slow).max().unwrap_or_default()
+    }
+
     /// Returns a host's links, including half-closed ones.
     pub(super) fn links_of(&self, host: usize) -> Vec<LinkId> {
         self.by_host.get(host).cloned().unwrap_or_default()

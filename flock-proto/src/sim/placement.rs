@@ -58,12 +58,6 @@ impl World {
         self.variety.builds.get(&host).copied().unwrap_or_default()
     }
 
-    /// The timeout of requests: normally 5 s, half of Flock's default. If nests have random species
-    /// and labels, a request needs twice as many hops, so the timeout is 10 s.
-    pub(super) const fn patience(&self) -> std::time::Duration {
-        std::time::Duration::from_secs(if self.variety.random { 10 } else { 5 })
-    }
-
     /// Exempts the birds that sleep or that no nest can run from the check for lost state. Applies
     /// only after a fault, which their next hatch may still show.
     pub(super) fn excuse_unplaced(&mut self) {

@@ -20,6 +20,9 @@ pub(super) const SPECIES: SpeciesId = SpeciesId::of("sparrow");
 /// The start of simulated time, in the range of real timestamps.
 pub(super) const START: Time = Time::from_micros(1_700_000_000_000_000);
 
+/// Flock's default timeout of requests.
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
+
 /// A simulated flock, which runs in a single thread.
 #[derive(Debug)]
 pub struct World {
@@ -300,7 +303,7 @@ impl World {
     /// A user on `host` starts a bird.
     pub fn start(&mut self, host: usize, name: &BirdName) -> ReqId {
         let req = self.ask(host, name);
-        let deadline = self.local(host) + self.patience();
+        let deadline = self.local(host) + REQUEST_TIMEOUT;
         let args = self.args(name);
         let (name, species) = (name.clone(), SPECIES);
         self.feed(host, Input::Start { req, name, species, args, or_get: false, deadline });
@@ -310,7 +313,7 @@ impl World {
     /// A user on `host` stops a bird.
     pub fn stop(&mut self, host: usize, name: &BirdName) -> ReqId {
         let req = self.ask(host, name);
-        let deadline = self.local(host) + self.patience();
+        let deadline = self.local(host) + REQUEST_TIMEOUT;
         self.feed(host, Input::Stop { req, name: name.clone(), deadline });
         req
     }
@@ -319,7 +322,7 @@ impl World {
     pub fn revive(&mut self, host: usize, name: &BirdName) -> ReqId {
         let req = self.next_req();
         self.facts.on_ask(req, host, name, self.now);
-        let deadline = self.local(host) + self.patience();
+        let deadline = self.local(host) + REQUEST_TIMEOUT;
         self.feed(host, Input::Revive { req, name: name.clone(), deadline });
         req
     }

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use crate::sim::calls::DEADLINE;
-use crate::sim::facts::Verdict;
+use crate::sim::facts::{Asked, Verdict};
 use crate::sim::host::CallEnd;
 use crate::sim::world::World;
 use crate::{Answer, BirdName, NestState, Time};
@@ -33,9 +33,11 @@ impl World {
                 format!("host {} received a wrong answer about {name}: {told}", verdict.asked.host);
             return self.checks.fail("I6", what);
         }
-        // Invariant L4: no request times out, even if its frames need a relay.
-        if *answer == Answer::TimedOut && !self.checks.is_rough() && !self.is_held_up(name) {
-            let what = format!("a request of host {} about {name} timed out", verdict.asked.host);
+        // Invariant L4: no request times out or is late, even if its frames need a relay.
+        let is_late = *answer == Answer::TimedOut || self.is_late(&verdict.asked);
+        if is_late && !self.checks.is_rough() {
+            let (host, took) = (verdict.asked.host, self.now.since(verdict.asked.at));
+            let what = format!("a request of host {host} about {name} took {took:?}: {answer:?}");
             return self.checks.fail("L4", what);
         }
         if !verdict.alone {
@@ -54,15 +56,16 @@ impl World {
         }
     }
 
-    /// Whether a request for this bird is allowed to time out. A request has five seconds, and
-    /// detecting a lost connection takes up to three of them. Any further delay can exceed the
-    /// deadline. So a timeout is allowed if a connection was lost recently, and in addition a nest
-    /// was frozen or the bird hatched slowly.
-    fn is_held_up(&self, name: &BirdName) -> bool {
+    /// Whether a request has taken longer than five seconds and ten trips over the slowest link. It
+    /// may use its whole timeout in two cases: nests with different species and labels need twice as
+    /// many trips, and a freeze or a slow hatch may follow the seconds that a lost link has cost.
+    fn is_late(&self, asked: &Asked) -> bool {
         let checks = &self.checks;
-        let lately = |at: &Time| *at > Time::default() && self.now < *at + DEADLINE;
-        let slow = checks.hatches_slowly.get(name).is_some_and(lately);
-        lately(&checks.muted) && (slow || checks.thawed.values().any(lately))
+        let meanwhile = |at: &Time| *at > asked.at;
+        let slow = checks.hatches_slowly.get(&asked.name).is_some_and(meanwhile);
+        let is_held_up =
+            meanwhile(&checks.muted) && (slow || checks.thawed.values().any(meanwhile));
+        self.now > asked.at + DEADLINE + 10 * checks.slowest && !self.variety.random && !is_held_up
     }
 
     /// Checks that at least two nests have the acknowledged change, so that it survives the death

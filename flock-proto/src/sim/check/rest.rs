@@ -42,6 +42,7 @@ impl World {
         self.bury();
         self.excuse_unplaced();
         self.checks.calm();
+        self.checks.slowest = self.net.slowest();
         let first = self.hosts.iter().find_map(|host| host.nest.as_ref());
         self.facts.calm(|name| first.is_some_and(|nest| nest.find(name).is_some()));
     }
