@@ -241,12 +241,14 @@ impl Nest {
         if seal.rule == 0 {
             self.on_old_nest(from, !self.agreement.seals.contains_key(&from));
         }
+        // Until its profile arrives, the view takes the peer for version 0.1.0 and ignores all labels.
+        let is_mistaken = seal.rule != 0 && self.profile_of(from).is_none();
         let Seal { view, seq, wanted, vector, .. } = seal;
         let vector = vector.filter(|v| !same && !self.registry.vector().covers_all(v));
         let after = vector.as_ref().map(|vector| vector.seq(from));
         // A `Seal` message for another view never counts. If this nest enters that view later, it
         // requests a new message.
-        let is_current = view == self.view.fingerprint();
+        let is_current = view == self.view.fingerprint() && !is_mistaken;
         let required = self.agreement.late_ops.required.as_ref();
         let is_informed = required.is_none_or(|required| self.sync.has_all(from, required));
         let sealed =
