@@ -269,7 +269,7 @@ pub enum Event {
         ahead_ms: i64,
     },
     /// The registries of this nest and another differ, though both nests applied the same
-    /// operations. The cause is a bug in Flock or a hardware fault.
+    /// operations. The cause is a very long partition, a bug in Flock or a hardware fault.
     ///
     /// The nests repair their registries by removing each record that exists on only one side.
     /// Records of running birds are kept.
