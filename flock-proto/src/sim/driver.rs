@@ -172,6 +172,9 @@ impl World {
             Event::Ended(name, cause) if *cause != crate::Cause::Idle => {
                 let births = self.checks.births_of(name).collect();
                 self.checks.reminders.on_end(name, births);
+                if *cause == crate::Cause::Stopped {
+                    self.forget_stopped_states(host, name);
+                }
             }
             Event::RemindersLost { .. } => self.checks.reminders.on_loss(),
             _ => {}

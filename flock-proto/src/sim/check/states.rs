@@ -177,6 +177,16 @@ impl World {
         lost.into_iter().for_each(|what| self.checks.fail("I17", what));
     }
 
+    /// Records that a stop has discarded a state, even one that was on its way to another nest. The
+    /// bird may come back without it after a long partition.
+    pub(in crate::sim) fn forget_stopped_states(&mut self, host: usize, name: &BirdName) {
+        let Some(registry) = self.hosts[host].nest.as_ref().map(Nest::registry) else { return };
+        let is_removed = |birth: &Dot| registry.covers(*birth) && !registry.is_alive(name, *birth);
+        for birth in self.checks.births_of(name).filter(is_removed).collect::<Vec<_>>() {
+            self.checks.remembered.numbers.remove(&birth);
+        }
+    }
+
     /// Records that a host is lost, so birds may lack any state that only this host had.
     pub(in crate::sim) fn forget_states_of(&mut self, host: usize) {
         let dead = self.hosts[host].id();
