@@ -93,11 +93,12 @@ impl Remembered {
 }
 
 impl Checks {
-    /// Forgets which calls the birds' states must contain. Runs after the flock has converged and
-    /// all states were checked.
+    /// Forgets which calls the birds' states must contain, except for birds with a checkpoint. Runs
+    /// after the flock has converged and all states were checked.
     pub(super) fn calm_states(&mut self) {
-        let Remembered { held, births, forked, .. } = std::mem::take(&mut self.remembered);
-        self.remembered = Remembered { held, births, forked, ..Remembered::default() };
+        let Remembered { numbers, given_up, held, .. } = &mut self.remembered;
+        numbers.retain(|birth, _| held.contains_key(birth));
+        given_up.clear();
     }
 }
 
@@ -128,10 +129,24 @@ impl World {
             }
             memory = before.passed_on(life);
         }
+        self.check_restored(name, birth, &memory);
         for bytes in merges {
             self.take_in(name, &mut memory, &bytes);
         }
         memory
+    }
+
+    /// Checks invariant I17 for the state from which an instance hatches: it contains all calls
+    /// that have survived on any nest. A later merge isn't enough, because the bird answers calls
+    /// before it, and drops the state unless its species implements merging.
+    ///
+    /// Doesn't apply while the bird may have had two instances, whose states can only be merged.
+    fn check_restored(&mut self, name: &BirdName, birth: Dot, memory: &Memory) {
+        if !self.checks.torn
+            && let Some(number) = self.checks.remembered.lacks(birth, memory)
+        {
+            self.checks.fail("I17", format!("{name} hatches without call {number}"));
+        }
     }
 
     /// Merges another instance's encoded state into `memory`, and checks invariant I17: no state is
