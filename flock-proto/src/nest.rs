@@ -19,20 +19,22 @@
 //! - `clocks`: which time is used for timestamps after the system clock was changed.
 //! - `inspect`: read-only access for users, monitoring and tests.
 
-pub(crate) mod agreement;
-pub(crate) mod clocks;
-pub(crate) mod connections;
-pub(crate) mod demand;
+mod agreement;
+mod clocks;
+pub(super) mod connections;
+pub(super) mod demand;
 mod flock_time;
 mod frames;
-pub(crate) mod inspect;
-pub(crate) mod membership;
-pub(crate) mod new;
-pub(crate) mod ownership;
-pub(crate) mod requests;
-pub(crate) mod round;
-pub(crate) mod snapshots;
-pub(crate) mod sync;
+mod inspect;
+mod io;
+mod membership;
+mod new;
+mod ownership;
+mod requests;
+mod round;
+mod snapshots;
+mod sync;
+mod tick;
 
 use std::sync::Arc;
 
@@ -41,7 +43,9 @@ use crate::membership::{Roster, Swim};
 use crate::nest::agreement::Agreement;
 use crate::nest::clocks::Clocks;
 use crate::nest::connections::Connections;
+use crate::nest::demand::Demand;
 pub use crate::nest::inspect::{BirdInfo, BirdSummary, Counters, LostNest};
+use crate::nest::io::timers::Timers;
 use crate::nest::membership::{Joining, Membership};
 use crate::nest::ownership::Ownership;
 pub use crate::nest::ownership::move_log::{Move, MoveReason};
@@ -49,7 +53,6 @@ pub use crate::nest::ownership::move_plan::{Forecast, Moves, Plan, Share, WhatIf
 use crate::nest::ownership::rebalance::Balance;
 pub use crate::nest::ownership::suspension::Suspension;
 use crate::nest::requests::Requests;
-use crate::nest::round::Timers;
 use crate::nest::snapshots::Snapshots;
 use crate::nest::sync::Sync;
 use crate::registry::Registry;
@@ -81,7 +84,7 @@ pub struct Nest {
     ownership: Ownership,
     balance: Balance,
     requests: Requests,
-    demand: demand::Demand,
+    demand: Demand,
     snapshots: Snapshots,
     sync: Sync,
     out: Vec<Effect>,

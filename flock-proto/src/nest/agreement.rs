@@ -8,12 +8,12 @@
 //! - `unreachable.rs`: nests that disappeared and may still be running.
 //! - `quorum.rs`: whether this nest has the quorum that it needs to keep its birds running.
 
-pub(crate) mod ended_instances;
+mod ended_instances;
 mod gained;
 mod late_ops;
-pub(crate) mod quorum;
-pub(crate) mod seals;
-pub(crate) mod unreachable;
+mod quorum;
+mod seals;
+mod unreachable;
 
 use std::collections::{BTreeSet, VecDeque};
 
@@ -71,70 +71,70 @@ pub(crate) struct Agreement {
 
 impl Agreement {
     /// The instances of this bird that peers have reported as running, each with the peer's ID.
-    pub(crate) fn listed(&self, name: &BirdName) -> impl Iterator<Item = (NestId, &Listed)> {
+    pub(super) fn listed(&self, name: &BirdName) -> impl Iterator<Item = (NestId, &Listed)> {
         self.listed.get(name).into_iter().flatten().map(|(id, listed)| (*id, listed))
     }
 
     /// The names of this nest's birds that may still be running on other nests.
-    pub(crate) fn listed_names(&self) -> impl Iterator<Item = &BirdName> {
+    pub(super) fn listed_names(&self) -> impl Iterator<Item = &BirdName> {
         self.listed.keys()
     }
 
     /// Whether nest `id` has confirmed the current view with a `Seal` message.
-    pub(crate) fn has_sealed(&self, id: NestId) -> bool {
+    pub(super) fn has_sealed(&self, id: NestId) -> bool {
         self.seals.get(&id).is_some_and(|seal| seal.is_current)
     }
 
     /// Whether nest `owner` has sent a `Ready` message in this view, and so can take over birds.
-    pub(crate) fn is_ready(&self, owner: NestId) -> bool {
+    pub(super) fn is_ready(&self, owner: NestId) -> bool {
         self.ready.contains(&owner)
     }
 
     /// The version vectors that peers sent in their `Seal` messages. A peer is included only if it
     /// had registry operations that this nest lacked at the time.
-    pub(crate) fn sealed_vectors(&self) -> impl Iterator<Item = (NestId, &Vector)> {
+    pub(super) fn sealed_vectors(&self) -> impl Iterator<Item = (NestId, &Vector)> {
         self.seals.iter().filter_map(|(id, seal)| Some((*id, seal.vector.as_ref()?)))
     }
 
     /// Whether this nest may hatch and stop birds under every name that it owns. True once the
     /// other members have confirmed the view.
-    pub(crate) fn is_complete(&self) -> bool {
+    pub(super) fn is_complete(&self) -> bool {
         self.gained.is_empty() && self.newcomers.is_empty()
     }
 
     /// Whether another member may still take itself for the ring owner of this hash.
-    pub(crate) fn is_new_on_ring(&self, hash: u64) -> bool {
+    pub(super) fn is_new_on_ring(&self, hash: u64) -> bool {
         self.gained.is_new_on_ring(hash)
     }
 
     /// Whether some newly owned hash ranges must still be scanned for birds to hatch.
-    pub(crate) fn has_unchecked(&self) -> bool {
+    pub(super) fn has_unchecked(&self) -> bool {
         !self.unchecked.is_empty()
     }
 
     /// Schedules a new `Seal` message to a nest.
-    pub(crate) fn reseal(&mut self, to: NestId) {
+    pub(super) fn reseal(&mut self, to: NestId) {
         self.outdated.insert(to);
     }
 
     /// Records the digest of a nest's version vector.
-    pub(crate) fn note_knowledge(&mut self, id: NestId, digest: u64) {
+    pub(super) fn note_knowledge(&mut self, id: NestId, digest: u64) {
         self.knowledge.insert(id, digest);
     }
 
     /// Records that nest `id` comes from the other side of a partition: it already belonged to a
     /// flock when this nest first saw it.
-    pub(crate) fn note_stranger(&mut self, id: NestId) {
+    pub(super) fn note_stranger(&mut self, id: NestId) {
         self.strangers.insert(id);
     }
 
     /// Drops the partly received lists of birds from nests that can't complete them.
-    pub(crate) fn keep_parts_of(&mut self, is_here: impl Fn(NestId) -> bool) {
+    pub(super) fn keep_parts_of(&mut self, is_here: impl Fn(NestId) -> bool) {
         self.parts.retain(|id, _| is_here(*id));
     }
 
     /// Forgets everything that a nest has sent, because the nest is gone.
-    pub(crate) fn forget_member(&mut self, id: NestId) {
+    pub(super) fn forget_member(&mut self, id: NestId) {
         self.seals.remove(&id);
         self.parts.remove(&id);
         self.knowledge.remove(&id);
@@ -145,7 +145,7 @@ impl Agreement {
     }
 
     /// Clears the state of the current view, before this nest rejoins the flock.
-    pub(crate) fn forget_view(&mut self) {
+    pub(super) fn forget_view(&mut self) {
         self.gained = gained::Gained::default();
         self.newcomers.clear();
         self.strangers.clear();
@@ -153,7 +153,7 @@ impl Agreement {
     }
 
     /// The sizes of tables for work in progress: see [`Nest::sizes`](crate::Nest::sizes).
-    pub(crate) fn sizes(&self) -> [(&'static str, usize); 3] {
+    pub(super) fn sizes(&self) -> [(&'static str, usize); 3] {
         [
             ("listed", self.listed.len()),
             ("early ends", self.early_ends.len()),

@@ -56,7 +56,7 @@ pub(crate) struct Clocks {
 }
 
 impl Clocks {
-    pub(crate) fn new(max_skew: Duration) -> Self {
+    pub(super) fn new(max_skew: Duration) -> Self {
         Self {
             wall: WallClock::new(max_skew),
             hlc: Clock::new(max_skew),
@@ -67,13 +67,13 @@ impl Clocks {
     }
 
     /// The greatest timestamp that this nest has issued or received.
-    pub(crate) const fn last(&self) -> Hlc {
+    pub(super) const fn last(&self) -> Hlc {
         self.hlc.last()
     }
 
     /// The time by which reminders are due. While it is open which of two times is right, this is
     /// the earlier one, so that no reminder fires early.
-    pub(crate) fn calendar_time(&self, now: Time) -> Time {
+    pub(super) fn calendar_time(&self, now: Time) -> Time {
         let wall = self.wall.at(now);
         let Some(system) = self.wall.disputed().map(|ahead| now.shifted(ahead)) else {
             return wall;
@@ -87,7 +87,7 @@ impl Clocks {
 
     /// Forgets that a former member's clock skew was reported, so that the skew is reported again
     /// if the nest returns.
-    pub(crate) fn forget(&mut self, nest: NestId) {
+    pub(super) fn forget(&mut self, nest: NestId) {
         self.skewed.remove(&nest);
         self.flock.note(nest, None, Time::NEVER);
     }
@@ -102,23 +102,23 @@ impl Nest {
 
     /// Wall-clock time, for timestamps. Deadlines use `now`, which doesn't change when the system
     /// clock is set.
-    pub(crate) const fn wall_time(&self) -> Time {
+    pub(super) const fn wall_time(&self) -> Time {
         self.clocks.wall.at(self.now)
     }
 
-    pub(crate) fn stamp(&mut self) -> Hlc {
+    pub(super) fn stamp(&mut self) -> Hlc {
         self.clocks.hlc.tick(self.wall_time())
     }
 
     /// A timestamp for a fencing token: see [`FlockTime`].
-    pub(crate) fn fence_stamp(&mut self) -> Hlc {
+    pub(super) fn fence_stamp(&mut self) -> Hlc {
         let own = self.stamp();
         self.clocks.flock.tick(own, &self.view, self.now)
     }
 
     /// Advances the hybrid logical clock past a call's timestamp or a fencing token. Silently
     /// ignores a timestamp that is too far in the future.
-    pub(crate) fn observe(&mut self, stamp: Hlc) {
+    pub(super) fn observe(&mut self, stamp: Hlc) {
         self.clocks.hlc.observe(self.wall_time(), stamp);
     }
 
@@ -143,7 +143,7 @@ impl Nest {
 
     /// Advances this nest's clock past the timestamp of a control frame. A timestamp that is too
     /// far ahead is ignored, and `ClockSkew` is reported for the frame's author.
-    pub(crate) fn observe_peer(&mut self, author: NestId, stamp: Hlc) {
+    pub(super) fn observe_peer(&mut self, author: NestId, stamp: Hlc) {
         if self.clocks.wall.disputed().is_some() {
             self.compare_clock(author, stamp.time());
         }
@@ -167,7 +167,7 @@ impl Nest {
 
     /// Counts a peer's clock as a vote on a large jump of the local system clock. If this peer
     /// votes for the new time and no peer votes for the old time, this nest adopts the new time.
-    pub(super) fn compare_clock(&mut self, author: NestId, clock: Time) {
+    fn compare_clock(&mut self, author: NestId, clock: Time) {
         let Some(side) = self.clocks.wall.side(self.now, clock) else { return };
         self.clocks.dispute.sides.insert(author, (side, self.now));
         if side == Side::System && !self.is_time_backed() {
@@ -203,7 +203,7 @@ impl Nest {
 
     /// Whether a peer's `clock` may be right although it looks skewed. True if the local system
     /// clock has jumped to the same time, and that jump hasn't been shown to be wrong.
-    pub(super) fn may_be_right(&self, clock: Time) -> bool {
+    fn may_be_right(&self, clock: Time) -> bool {
         self.clocks.wall.is_system(self.now, clock) && !self.is_system_clock_wrong()
     }
 

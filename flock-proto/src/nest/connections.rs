@@ -9,9 +9,9 @@
 //! Other files ask [`Connections`] which nests are linked.
 
 pub(crate) mod hints;
-pub(crate) mod links;
+pub(super) mod links;
 mod pings;
-pub(crate) mod seeds;
+mod seeds;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -48,43 +48,43 @@ pub(crate) struct Connections {
 }
 
 impl Connections {
-    pub(crate) fn is_linked(&self, id: NestId) -> bool {
+    pub(super) fn is_linked(&self, id: NestId) -> bool {
         self.links.contains_key(&id)
     }
 
     /// The nests that have a link to this one, in ascending order.
-    pub(crate) fn linked(&self) -> impl Iterator<Item = NestId> + '_ {
+    pub(super) fn linked(&self) -> impl Iterator<Item = NestId> + '_ {
         self.links.keys().copied()
     }
 
     /// All links, sorted by the peer's ID.
-    pub(crate) fn links(&self) -> impl Iterator<Item = (&NestId, &Link)> + '_ {
+    pub(super) fn links(&self) -> impl Iterator<Item = (&NestId, &Link)> + '_ {
         self.links.iter()
     }
 
-    pub(crate) fn link(&self, id: NestId) -> Option<&Link> {
+    pub(super) fn link(&self, id: NestId) -> Option<&Link> {
         self.links.get(&id)
     }
 
-    pub(crate) fn link_mut(&mut self, id: NestId) -> Option<&mut Link> {
+    pub(super) fn link_mut(&mut self, id: NestId) -> Option<&mut Link> {
         self.links.get_mut(&id)
     }
 
     /// Forgets all links and pending dials. A nest that gets a new ID must open its links again.
-    pub(crate) fn forget_links(&mut self) {
+    pub(super) fn forget_links(&mut self) {
         self.links.clear();
         self.dialing.clear();
         self.found_at.clear();
     }
 
-    pub(crate) fn forget_broken(&mut self) {
+    pub(super) fn forget_broken(&mut self) {
         self.broken.clear();
         self.probing.clear();
     }
 
     /// The sizes of tables that are empty when nothing is in progress: see
     /// [`Nest::sizes`](crate::Nest::sizes).
-    pub(crate) fn sizes(&self) -> [(&'static str, usize); 1] {
+    pub(super) fn sizes(&self) -> [(&'static str, usize); 1] {
         [("broken links", self.broken.len())]
     }
 }

@@ -9,7 +9,7 @@
 //! - `reminders.rs`: setting, firing and deleting reminders.
 //! - `wake_ups.rs`: how many birds wake for their reminders at the same time.
 
-pub(crate) mod first_call;
+pub(super) mod first_call;
 mod reminder_digests;
 mod reminder_map;
 mod reminder_pages;
@@ -19,7 +19,8 @@ mod sleep;
 mod wake_ups;
 
 use crate::collections::name_map::NameMap;
-use crate::{BirdName, FirstCall, Hlc, Nest, Time};
+use crate::nest::Nest;
+use crate::{BirdName, FirstCall, Hlc, Time};
 
 /// The state for birds on demand, sleeping birds and reminders.
 #[derive(Debug, Default)]
@@ -50,14 +51,14 @@ pub(crate) struct Demand {
 impl Demand {
     /// Whether this bird is asleep here, or a pending call may start it. If so, this nest must
     /// react when the bird's record changes.
-    pub(crate) fn concerns(&self, name: &BirdName) -> bool {
+    pub(super) fn concerns(&self, name: &BirdName) -> bool {
         self.asleep.contains_key(name) || self.first_calls.contains_key(name)
     }
 }
 
 impl Nest {
     /// Expires entries, and repeats messages that may have been lost. Runs once a second.
-    pub(crate) fn maintain_demand(&mut self) {
+    pub(super) fn maintain_demand(&mut self) {
         let now = self.now;
         // Some requests to start a bird on demand have expired. Schedule a check of their names, so
         // that the waiting callers get an answer.

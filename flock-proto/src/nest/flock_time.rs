@@ -16,7 +16,7 @@ pub(crate) struct FlockTime {
 
 impl FlockTime {
     /// Records the latest timestamp of a peer if it was ignored, and `None` if it was accepted.
-    pub(crate) fn note(&mut self, peer: NestId, ignored: Option<Hlc>, now: Time) {
+    pub(super) fn note(&mut self, peer: NestId, ignored: Option<Hlc>, now: Time) {
         match ignored {
             Some(stamp) => self.ahead.insert(peer, stamp.time().ahead_of(now)),
             None => self.ahead.remove(&peer),
@@ -25,7 +25,7 @@ impl FlockTime {
 
     /// Returns a timestamp that is at least `own`, and greater than the previous result. It shows the
     /// latest time that more than half of the members have reached.
-    pub(crate) fn tick(&mut self, own: Hlc, view: &View, now: Time) -> Hlc {
+    pub(super) fn tick(&mut self, own: Hlc, view: &View, now: Time) -> Hlc {
         let members = self.ahead.iter().filter(|(id, _)| view.member(**id).is_some());
         let mut ahead: Vec<i64> = members.map(|(_, ahead)| *ahead).collect();
         ahead.sort_unstable_by(|a, b| b.cmp(a));

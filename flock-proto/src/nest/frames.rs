@@ -3,11 +3,11 @@
 use bytes::Bytes;
 
 use crate::bugs::{Bug, planted};
-use crate::membership;
+use crate::membership::Swim;
 use crate::nest::Nest;
 use crate::nest::connections::links::Link;
-use crate::wire::{Frame, FrameError, Header, Suspected, Swim, is_replication};
-use crate::{Effect, Event, Hlc, NestId, Time};
+use crate::wire::{Frame, FrameError, Header, Suspected, is_replication};
+use crate::{Effect, Event, Hlc, NestId, Time, wire};
 
 impl Nest {
     /// Sends a frame to a nest, either over a direct link or relayed by a peer. The frame is
@@ -63,7 +63,7 @@ impl Nest {
 
     /// Runs `act` on SWIM, the failure detector. Then sends the packets that SWIM has produced, and
     /// reacts if the list of members has changed.
-    pub(super) fn with_swim<R>(&mut self, act: impl FnOnce(&mut membership::Swim, Time) -> R) -> R {
+    pub(super) fn with_swim<R>(&mut self, act: impl FnOnce(&mut Swim, Time) -> R) -> R {
         let result = act(&mut self.swim, self.now);
         let out = self.swim.take_out();
         self.counters.suspicions += out.suspicions;
@@ -152,7 +152,7 @@ impl Nest {
         }
     }
 
-    fn on_swim(&mut self, from: NestId, frame: &Swim) {
+    fn on_swim(&mut self, from: NestId, frame: &wire::Swim) {
         self.measure_ping(from, frame);
         if !self.with_swim(|swim, now| swim.on_packet(now, &frame.packet)) {
             // Only counted, not reported as an error: foca, the SWIM library, also rejects valid

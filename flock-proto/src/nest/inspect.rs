@@ -6,8 +6,7 @@ use std::sync::Arc;
 use crate::nest::Nest;
 use crate::nest::ownership::bird_lifecycle::Phase;
 use crate::registry::Record;
-use crate::{BirdName, Dot, NestId, NestState, SpeciesId, View};
-use crate::{Histogram, NestName};
+use crate::{BirdName, Dot, Histogram, NestId, NestName, NestState, SpeciesId, View};
 
 /// Counters since the nest was started.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

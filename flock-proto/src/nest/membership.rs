@@ -13,33 +13,29 @@
 //! The failure detector (SWIM) and the cards themselves are in `crate::membership`.
 
 mod admission;
-pub(crate) mod card_gossip;
-pub(crate) mod features;
-pub(crate) mod join;
-pub(crate) mod leave;
-pub(crate) mod name_claim;
-pub(crate) mod profiles;
-pub(crate) mod view_change;
+mod card_gossip;
+mod features;
+mod join;
+mod leave;
+mod name_claim;
+pub(super) mod profiles;
+mod view_change;
 
-use crate::Profile;
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
 use crate::collections::nest_map::NestMap;
 use crate::nest::membership::leave::Leave;
 use crate::nest::membership::name_claim::NameWait;
 use crate::registry::Vector;
 use crate::wire::Held;
-use crate::{Features, NestId, Time};
-use std::collections::BTreeSet;
-use std::sync::Arc;
+use crate::{Features, NestId, Profile, Time};
 
 /// The membership state: the metadata that this nest publishes, and the timing of view changes.
 #[derive(Debug, Default)]
 pub(crate) struct Membership {
     /// Whether members may have changed since the view was built.
     changed: bool,
-    /// The time of the next change to the hash ring, which adds the nests that have become `Up`.
-    /// The change is delayed so that it can add many nests at once. [`Time::NEVER`] if no nest is
-    /// waiting.
-    ring_change_at: Time,
     /// When the list of members was last compared with the view.
     refreshed_at: Time,
     card_version: u64,
@@ -63,23 +59,17 @@ pub(crate) struct Membership {
 }
 
 impl Membership {
-    pub(crate) fn new(profile: Option<Arc<Profile>>) -> Self {
-        Self { profile, changed: true, ring_change_at: Time::NEVER, ..Self::default() }
+    pub(super) fn new(profile: Option<Arc<Profile>>) -> Self {
+        Self { profile, changed: true, ..Self::default() }
     }
 
     /// Marks the view for an update, because members or links may have changed.
-    pub(crate) const fn note_change(&mut self) {
+    pub(super) const fn note_change(&mut self) {
         self.changed = true;
     }
 
-    pub(crate) const fn is_leaving(&self) -> bool {
+    pub(super) const fn is_leaving(&self) -> bool {
         self.leave.is_some()
-    }
-
-    /// When to check again whether the view must change, or whether this nest can leave.
-    pub(crate) fn deadline(&self) -> Time {
-        let leave = self.leave.as_ref().map_or(Time::NEVER, |leave| leave.deadline);
-        leave.min(self.ring_change_at)
     }
 }
 
@@ -108,48 +98,48 @@ pub(crate) struct Joining {
 }
 
 impl Joining {
-    pub(crate) fn new(now: Time) -> Self {
+    pub(super) fn new(now: Time) -> Self {
         Self { since: now, ..Self::default() }
     }
 
     /// Records when the first link opened.
-    pub(crate) fn note_contact(&mut self, now: Time) {
+    pub(super) fn note_contact(&mut self, now: Time) {
         self.first_contact.get_or_insert(now);
     }
 
     /// Whether this nest ever had a link to another nest.
-    pub(crate) const fn had_contact(&self) -> bool {
+    pub(super) const fn had_contact(&self) -> bool {
         self.first_contact.is_some()
     }
 
     /// Restarts the join, for a nest that was already up and still runs birds.
-    pub(crate) fn begin_again(&mut self, now: Time) {
+    pub(super) fn begin_again(&mut self, now: Time) {
         (self.since, self.renewed) = (now, true);
         (self.first_contact, self.may_form_before) = (None, false);
     }
 
-    pub(crate) const fn since(&self) -> Time {
+    pub(super) const fn since(&self) -> Time {
         self.since
     }
 
     /// Whether this nest is rejoining or has rejoined, as opposed to joining for the first time.
-    pub(crate) const fn is_renewed(&self) -> bool {
+    pub(super) const fn is_renewed(&self) -> bool {
         self.renewed
     }
 
     /// The nests that have added this joining nest to their views, each with its version vector at
     /// that time.
-    pub(crate) fn told_vectors(&self) -> impl Iterator<Item = (NestId, &Vector)> {
+    pub(super) fn told_vectors(&self) -> impl Iterator<Item = (NestId, &Vector)> {
         self.held.iter().map(|(id, held)| (*id, &held.vector))
     }
 
     /// Drops the `Held` messages that the previous incarnation of this nest received.
-    pub(crate) fn forget_held(&mut self) {
+    pub(super) fn forget_held(&mut self) {
         self.held.clear();
     }
 
     /// The sizes of tables for work in progress: see [`Nest::sizes`](crate::Nest::sizes).
-    pub(crate) fn sizes(&self) -> [(&'static str, usize); 1] {
+    pub(super) fn sizes(&self) -> [(&'static str, usize); 1] {
         [("nests that hold this one", self.held.len())]
     }
 }

@@ -9,12 +9,12 @@ use crate::nest::agreement::Agreement;
 use crate::nest::clocks::Clocks;
 use crate::nest::connections::Connections;
 use crate::nest::inspect::Counters;
+use crate::nest::io::timers::Timers;
 use crate::nest::membership::profiles::own_profile;
 use crate::nest::membership::{Joining, Membership};
 use crate::nest::ownership::Ownership;
 use crate::nest::ownership::rebalance::Balance;
 use crate::nest::requests::Requests;
-use crate::nest::round::Timers;
 use crate::nest::snapshots::Snapshots;
 use crate::nest::sync::Sync;
 use crate::registry::Registry;
@@ -51,18 +51,7 @@ impl Nest {
             out: Vec::new(),
 
             counters: Counters::default(),
-            timers: Timers {
-                redial: now + config.redial_every,
-                heartbeat: now + config.heartbeat_every,
-                news: Time::NEVER,
-                refresh: Time::NEVER,
-                sync: now + config.sync_every,
-                flush: Time::NEVER,
-                ack: Time::NEVER,
-                death: Time::NEVER,
-                join: Time::NEVER,
-                seeds: Time::NEVER,
-            },
+            timers: Timers::new(now, &config),
             me,
             config,
             rng,

@@ -14,19 +14,19 @@
 //! - `conflicts.rs`: which of two instances of one name stays, after a partition (split brain).
 //! - `fencing.rs`: raising a bird's fencing token after it had two instances.
 
-pub(crate) mod bird_lifecycle;
-pub(crate) mod conflicts;
+pub(super) mod bird_lifecycle;
+mod conflicts;
 mod durable_records;
-pub(crate) mod fencing;
-pub(crate) mod hand_over;
-pub(crate) mod in_transit;
-pub(crate) mod move_log;
-pub(crate) mod move_plan;
-pub(crate) mod owners;
-pub(crate) mod rebalance;
-pub(crate) mod redirects;
-pub(crate) mod registry_changes;
-pub(crate) mod suspension;
+mod fencing;
+mod hand_over;
+pub(super) mod in_transit;
+pub(super) mod move_log;
+pub(super) mod move_plan;
+pub(super) mod owners;
+pub(super) mod rebalance;
+mod redirects;
+mod registry_changes;
+pub(super) mod suspension;
 
 use crate::collections::name_map::NameMap;
 use crate::collections::name_sets::NameSet;
@@ -86,82 +86,82 @@ pub(crate) struct Ownership {
 }
 
 impl Ownership {
-    pub(crate) fn bird(&self, name: &BirdName) -> Option<&Bird> {
+    pub(super) fn bird(&self, name: &BirdName) -> Option<&Bird> {
         self.birds.get(name).map(Box::as_ref)
     }
 
-    pub(crate) fn bird_mut(&mut self, name: &BirdName) -> Option<&mut Bird> {
+    pub(super) fn bird_mut(&mut self, name: &BirdName) -> Option<&mut Bird> {
         self.birds.get_mut(name).map(Box::as_mut)
     }
 
-    pub(crate) fn birds(&self) -> impl Iterator<Item = (&BirdName, &Bird)> {
+    pub(super) fn birds(&self) -> impl Iterator<Item = (&BirdName, &Bird)> {
         self.birds.iter().map(|(name, bird)| (name, bird.as_ref()))
     }
 
     /// Whether this name has calls that are waiting for a route or being forwarded to the bird's
     /// old nest.
-    pub(crate) fn has_callers(&self, name: &BirdName) -> bool {
+    pub(super) fn has_callers(&self, name: &BirdName) -> bool {
         self.callers.contains_key(name)
     }
 
-    pub(crate) fn add_callers(&mut self, name: &BirdName) {
+    pub(super) fn add_callers(&mut self, name: &BirdName) {
         self.callers.insert(name.clone(), None);
     }
 
     /// Whether this nest runs no birds. Birds in transit don't count.
-    pub(crate) fn is_birdless(&self) -> bool {
+    pub(super) fn is_birdless(&self) -> bool {
         self.birds.is_empty()
     }
 
     /// Whether this nest has no birds, neither running nor in transit to or from it.
-    pub(crate) fn is_empty(&self) -> bool {
+    pub(super) fn is_empty(&self) -> bool {
         self.birds.is_empty() && self.snaps.is_empty() && self.offers.is_empty()
     }
 
     /// The names of all birds on this nest, running or in transit.
-    pub(crate) fn names(&self) -> impl Iterator<Item = &BirdName> {
+    pub(super) fn names(&self) -> impl Iterator<Item = &BirdName> {
         self.birds.keys().chain(self.snaps.keys())
     }
 
     /// The hand-over data of a bird that was suspended here: state, crash times and fencing token.
-    pub(crate) fn snap(&self, name: &BirdName) -> Option<&Snap> {
+    pub(super) fn snap(&self, name: &BirdName) -> Option<&Snap> {
         self.snaps.get(name)
     }
 
     #[cfg(feature = "sim")]
-    pub(crate) fn snaps(&self) -> impl Iterator<Item = (&BirdName, &Snap)> {
+    pub(super) fn snaps(&self) -> impl Iterator<Item = (&BirdName, &Snap)> {
         self.snaps.iter()
     }
 
-    pub(crate) fn add_snap(&mut self, name: BirdName, snap: Snap) {
+    pub(super) fn add_snap(&mut self, name: BirdName, snap: Snap) {
         self.snaps.insert(name, snap);
     }
 
     /// The birds that other nests want to hand over to this one.
-    pub(crate) fn offers(&self) -> impl Iterator<Item = (&BirdName, &Snap)> {
+    pub(super) fn offers(&self) -> impl Iterator<Item = (&BirdName, &Snap)> {
         self.offers.iter().flat_map(|(name, by)| by.values().map(move |offer| (name, offer)))
     }
 
     /// The local birds that must move to nest `owner`.
-    pub(crate) fn away(&self, owner: NestId) -> impl Iterator<Item = &BirdName> {
+    pub(super) fn away(&self, owner: NestId) -> impl Iterator<Item = &BirdName> {
         self.away.get(&owner).into_iter().flat_map(NameSet::iter)
     }
 
     /// Whether a bird that must move to another nest is still here.
-    pub(crate) fn has_birds_to_move(&self) -> bool {
+    fn has_birds_to_move(&self) -> bool {
         let is_here = |name| self.birds.contains_key(name) || self.snaps.contains_key(name);
         self.away.values().flat_map(NameSet::iter).any(is_here)
     }
 
     /// Removes `name` from the `away` set of each nest other than `owner`. Returns the nests whose
     /// sets contained the name.
-    pub(crate) fn unlist_except(&mut self, name: &BirdName, owner: Option<NestId>) -> Vec<NestId> {
+    pub(super) fn unlist_except(&mut self, name: &BirdName, owner: Option<NestId>) -> Vec<NestId> {
         let others = self.away.iter_mut().filter(|(id, _)| Some(**id) != owner);
         others.filter_map(|(id, names)| names.remove(name).then_some(*id)).collect()
     }
 
     /// Clears the state of the current view, before this nest rejoins the flock.
-    pub(crate) fn forget_view(&mut self) {
+    pub(super) fn forget_view(&mut self) {
         self.in_flight.clear();
         self.moving.clear();
         self.queue.clear();
@@ -170,7 +170,7 @@ impl Ownership {
     }
 
     /// The sizes of tables for work in progress: see [`Nest::sizes`](crate::Nest::sizes).
-    pub(crate) fn sizes(&self) -> [(&'static str, usize); 6] {
+    pub(super) fn sizes(&self) -> [(&'static str, usize); 6] {
         [
             ("wanted", self.callers.len()),
             ("on hold", self.on_hold.len()),

@@ -8,19 +8,18 @@
 //! - `replicated_ack.rs`: answering a request only when two nests have stored its effect on the
 //!   registry.
 
-pub(crate) mod batching;
-pub(crate) mod claims;
+mod batching;
+mod claims;
 mod delegation;
-pub(crate) mod owner;
-pub(crate) mod replicated_ack;
-pub(crate) mod requester;
+mod owner;
+mod replicated_ack;
+mod requester;
 mod two_step_stop;
 
 use std::collections::BTreeMap;
 
 use litemap::LiteMap;
 
-use crate::NestId;
 use crate::collections::deadline_queue::DeadlineQueue;
 use crate::collections::name_map::NameMap;
 use crate::collections::nest_map::NestMap;
@@ -29,7 +28,7 @@ use crate::nest::requests::batching::Lane;
 use crate::nest::requests::owner::{Asker, Key, Served};
 use crate::nest::requests::requester::Ask;
 use crate::wire::Response;
-use crate::{BirdName, ReqId, Time};
+use crate::{BirdName, NestId, ReqId, Time};
 
 /// The pending requests on this nest. They come from local users, or were sent here because this
 /// nest owns the bird's name.
@@ -64,45 +63,48 @@ pub(crate) struct Requests {
 }
 
 impl Requests {
-    pub(crate) fn new(token_key: u64) -> Self {
+    pub(super) fn new(token_key: u64) -> Self {
         Self { token_key, ..Self::default() }
     }
 
     /// Whether this nest has no request to execute and no answer that waits to be sent.
-    pub(crate) fn is_idle(&self) -> bool {
+    pub(super) fn is_idle(&self) -> bool {
         self.served.is_empty() && self.held.is_empty()
     }
 
     /// Whether this nest is working on a request about this name.
-    pub(crate) fn concern(&self, name: &BirdName) -> bool {
+    pub(super) fn concern(&self, name: &BirdName) -> bool {
         self.served.contains_key(name)
     }
 
     /// Counts pending requests: `(made by local users, executed here as the name's owner)`.
-    pub(crate) fn open(&self) -> (usize, usize) {
+    pub(super) fn open(&self) -> (usize, usize) {
         (self.asks.len(), self.serving)
     }
 
     /// How many answers are kept after they were sent, to repeat them if a late copy of the request
     /// arrives.
-    pub(crate) fn remembered(&self) -> usize {
+    pub(super) fn remembered(&self) -> usize {
         self.askers.values().map(|asker| asker.answered.len()).sum()
     }
 
     /// The bird names for which this nest is handling requests.
-    pub(crate) fn names(&self) -> impl Iterator<Item = &BirdName> {
+    pub(super) fn names(&self) -> impl Iterator<Item = &BirdName> {
         self.served.keys()
     }
 
-    /// When the next request timer expires. Timers retry or time out a local user's request, or end
-    /// a stop request's wait for acknowledgements.
-    pub(crate) fn deadline(&self) -> Time {
-        let barrier = self.barriers.front().map_or(Time::NEVER, |it| it.until);
-        self.ask_times.first().unwrap_or(Time::NEVER).min(barrier)
+    /// When the next request of a local user is repeated or times out.
+    pub(super) fn deadline(&self) -> Time {
+        self.ask_times.first().unwrap_or(Time::NEVER)
+    }
+
+    /// When the oldest barrier stops waiting.
+    pub(super) fn barrier_deadline(&self) -> Time {
+        self.barriers.front().map_or(Time::NEVER, |it| it.until)
     }
 
     /// Whether every member must acknowledge this nest's operations.
-    pub(crate) fn needs_all_acks(&self) -> bool {
+    pub(super) fn needs_all_acks(&self) -> bool {
         !self.barriers.is_empty()
     }
 
@@ -114,7 +116,7 @@ impl Requests {
         self.served.get_mut(name)?.get_mut(&key).map(Box::as_mut)
     }
 
-    fn remove(&mut self, name: &BirdName, key: Key) -> Option<Served> {
+    pub(super) fn remove(&mut self, name: &BirdName, key: Key) -> Option<Served> {
         self.claimed.remove(&key);
         let all = self.served.get_mut(name)?;
         let served = all.remove(&key)?;

@@ -1,27 +1,8 @@
 //! Timers, and the *round*. The round is the sequence of steps that runs after every input and
 //! handles each changed name.
 
-use crate::membership::Swim;
 use crate::nest::Nest;
-use crate::{BirdName, Input, Time};
-
-/// When each periodic task must run next; [`Time::NEVER`] if the task isn't scheduled.
-#[derive(Debug)]
-pub(super) struct Timers {
-    pub(super) redial: Time,
-    pub(super) heartbeat: Time,
-    pub(super) news: Time,
-    pub(super) refresh: Time,
-    pub(super) sync: Time,
-    pub(super) flush: Time,
-    pub(super) ack: Time,
-    pub(super) death: Time,
-    pub(super) join: Time,
-    pub(super) seeds: Time,
-}
-
-/// A timer: `(due time, task to run)`.
-type Timer = (Time, fn(&mut Nest));
+use crate::{BirdName, Input};
 
 impl Nest {
     /// Handles several inputs. To save time, `round` runs only once for consecutive inputs that
@@ -46,28 +27,6 @@ impl Nest {
         if round_due {
             self.round();
         }
-    }
-
-    pub(super) fn on_tick(&mut self) {
-        self.with_swim(Swim::on_time);
-        let timers = &self.timers;
-        let tasks: [Timer; 9] = [
-            (timers.redial, Self::redial),
-            (timers.heartbeat, Self::heartbeat),
-            (timers.news, Self::pass_news_on),
-            (timers.sync, Self::sync),
-            (timers.flush, Self::flush),
-            (timers.ack, Self::ask_acks),
-            (timers.death, Self::redial_dead),
-            (self.name_deadline(), Self::ask_for_name),
-            (timers.seeds, Self::retry_seeds),
-        ];
-        for (at, run) in tasks {
-            if at <= self.now {
-                run(self);
-            }
-        }
-        self.on_ask_times();
     }
 
     /// Updates the view, checks whether this nest may start and stop birds, handles the changed
@@ -136,40 +95,5 @@ impl Nest {
         self.fire_reminders(name);
         self.serve_name(name, hash);
         self.route_name(name, hash);
-    }
-
-    /// The time at which the driver must send [`Input::Tick`], unless it sends another input
-    /// earlier.
-    pub fn deadline(&self) -> Time {
-        if self.has_left() {
-            return Time::NEVER;
-        }
-        if self.agreement.has_unchecked() {
-            return self.now;
-        }
-        let timers = &self.timers;
-        [
-            timers.redial,
-            timers.heartbeat,
-            timers.news,
-            timers.refresh,
-            timers.sync,
-            timers.flush,
-            timers.ack,
-            timers.death,
-            timers.join,
-            timers.seeds,
-            self.membership.deadline(),
-            self.share_at(),
-            self.next_queued_move(),
-            self.swim.deadline(),
-            self.quorum_deadline(),
-            self.name_deadline(),
-            self.requests.deadline(),
-            self.reminder_deadline(),
-        ]
-        .into_iter()
-        .min()
-        .unwrap_or(Time::NEVER)
     }
 }

@@ -5,10 +5,10 @@
 //! - `checkpoint_sender.rs`: copies of this nest's birds on other nests.
 //! - `checkpoint_store.rs`: copies of other nests' birds on this one.
 
-pub(crate) mod checkpoint_sender;
-pub(crate) mod checkpoint_store;
-pub(crate) mod lineage;
-pub(crate) mod merge;
+mod checkpoint_sender;
+mod checkpoint_store;
+pub(super) mod lineage;
+mod merge;
 
 use crate::collections::name_map::NameMap;
 use crate::nest::snapshots::checkpoint_sender::Standby;
@@ -27,7 +27,7 @@ pub(crate) struct Snapshots {
 impl Snapshots {
     /// Whether this nest stores a snapshot for this bird: a checkpoint, or the final state of an
     /// ended instance.
-    pub(crate) fn has_state_of(&self, name: &crate::BirdName) -> bool {
+    pub(super) fn has_state_of(&self, name: &crate::BirdName) -> bool {
         self.leftovers.contains_key(name) || self.copies.contains(name)
     }
 }

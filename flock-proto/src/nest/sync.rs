@@ -4,8 +4,8 @@
 //! - `retirement.rs`: pruning dead nests from version vectors, and rejoining after being pruned by
 //!   mistake.
 
-pub(crate) mod replication;
-pub(crate) mod retirement;
+mod replication;
+mod retirement;
 
 use crate::NestId;
 use crate::collections::nest_map::NestMap;
@@ -30,44 +30,44 @@ pub(crate) struct Sync {
 }
 
 impl Sync {
-    pub(crate) const fn pushed(&self) -> u64 {
+    pub(super) const fn pushed(&self) -> u64 {
         self.pushed
     }
 
     /// The sequence number up to which nest `id` has acknowledged this nest's operations.
-    pub(crate) fn acked_by(&self, id: NestId) -> u64 {
+    pub(super) fn acked_by(&self, id: NestId) -> u64 {
         self.acked.get(&id).copied().unwrap_or(0)
     }
 
     /// Whether the last reported version vector of nest `id` covers `vector`.
-    pub(crate) fn has_all(&self, id: NestId, vector: &Vector) -> bool {
+    pub(super) fn has_all(&self, id: NestId, vector: &Vector) -> bool {
         self.known.get(&id).is_some_and(|known| known.covers_all(vector))
     }
 
-    pub(crate) fn note_acked(&mut self, id: NestId, seq: u64) {
+    pub(super) fn note_acked(&mut self, id: NestId, seq: u64) {
         let acked = self.acked.entry(id).or_default();
         *acked = seq.max(*acked);
     }
 
     /// The sequence number up to which this nest's operations were sent to nest `id`. Counts only
     /// operations that are acknowledged, or in flight on the open link.
-    pub(crate) fn sent_to(&self, id: NestId) -> u64 {
+    pub(super) fn sent_to(&self, id: NestId) -> u64 {
         self.acked_by(id).max(self.sent.get(&id).copied().unwrap_or(0))
     }
 
-    pub(crate) fn note_sent(&mut self, id: NestId, seq: u64) {
+    pub(super) fn note_sent(&mut self, id: NestId, seq: u64) {
         self.sent.insert(id, seq);
     }
 
     /// Forgets which operations were sent to nest `id`, because the previous link may have lost
     /// them.
-    pub(crate) fn on_link_opened(&mut self, id: NestId) {
+    pub(super) fn on_link_opened(&mut self, id: NestId) {
         self.sent.remove(&id);
     }
 
     /// Resets the replication progress after this nest got a new ID, whose sequence numbers
     /// restart.
-    pub(crate) fn forget_sent(&mut self) {
+    pub(super) fn forget_sent(&mut self) {
         self.pushed = 0;
         self.acked.clear();
         self.sent.clear();

@@ -89,7 +89,7 @@ impl Nest {
     }
 
     /// The birds that belong to this nest but are still running on nest `from`.
-    pub(crate) fn listed_by(&self, from: NestId) -> Vec<Listed> {
+    pub(super) fn listed_by(&self, from: NestId) -> Vec<Listed> {
         self.agreement.listed.values().filter_map(|by| by.get(&from)).cloned().collect()
     }
 

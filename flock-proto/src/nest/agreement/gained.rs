@@ -3,10 +3,10 @@
 
 use std::sync::Arc;
 
-use crate::View;
 use crate::nest::ownership::owners::owner_in;
 use crate::placement::ring;
-use crate::{BirdName, Registry};
+use crate::registry::Registry;
+use crate::{BirdName, View};
 
 /// Maximum number of old views to store, to limit memory. Beyond the limit, this nest treats all
 /// its names as newly owned.
@@ -23,7 +23,7 @@ pub(crate) struct Gained {
 }
 
 impl Gained {
-    pub(super) fn add(&mut self, before: &Arc<View>, view: &View) {
+    pub(crate) fn add(&mut self, before: &Arc<View>, view: &View) {
         let is_uniform = before.is_uniform() && view.is_uniform();
         self.anywhere |= !is_uniform;
         if !is_uniform || view.ring().may_gain(before.ring(), view.me()) {
@@ -39,19 +39,19 @@ impl Gained {
         self.all = true;
     }
 
-    pub(super) const fn is_empty(&self) -> bool {
+    pub(crate) const fn is_empty(&self) -> bool {
         !self.all && self.since.is_empty()
     }
 
     /// Whether `name` is newly owned: this nest has gained it since the last fully confirmed view.
     /// Assumes that this nest owns `name` now.
-    pub(super) fn contains(&self, registry: &Registry, name: &BirdName, hash: u64) -> bool {
+    pub(crate) fn contains(&self, registry: &Registry, name: &BirdName, hash: u64) -> bool {
         self.all
             || self.since.iter().any(|view| owner_in(view, registry, name, hash) != Some(view.me()))
     }
 
     /// Whether a view that some member may still have assigns this hash to another ring owner.
-    pub(super) fn is_new_on_ring(&self, hash: u64) -> bool {
+    pub(crate) fn is_new_on_ring(&self, hash: u64) -> bool {
         self.all || self.since.iter().any(|view| view.owner(hash) != Some(view.me()))
     }
 

@@ -8,7 +8,9 @@
 //! After receiving late operations, a nest therefore stops hatching. It resumes when all members
 //! have received these operations and have reported their running birds again.
 
-use crate::{Nest, NestId, NestState, Policy, Vector};
+use crate::nest::Nest;
+use crate::registry::Vector;
+use crate::{NestId, NestState, Policy};
 
 #[derive(Debug, Default)]
 pub(crate) struct LateOps {

@@ -388,7 +388,7 @@ impl Nest {
 
     /// Schedules a check of all names in the registry, to find birds that aren't running anywhere
     /// and must hatch.
-    pub(crate) fn check_all_names(&mut self) {
+    pub(super) fn check_all_names(&mut self) {
         self.check_local_names();
         self.agreement.unchecked.extend(ring::Arc::whole().ranges());
     }

@@ -13,10 +13,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::BirdName;
 use crate::nest::Nest;
 use crate::nest::ownership::owners::owner_in;
-use crate::{Member, NestId, NestName, NestState, Policy, SpeciesId, Time, View};
+use crate::{BirdName, Member, NestId, NestName, NestState, Policy, SpeciesId, Time, View};
 
 /// A nest that was up and disappeared without leaving.
 #[derive(Debug)]
@@ -97,7 +96,7 @@ impl Nest {
     }
 
     /// Whether a missing nest owned this name, and may still run its bird.
-    pub(crate) fn may_run_on_missing_nest(&self, name: &BirdName) -> bool {
+    pub(super) fn may_run_on_missing_nest(&self, name: &BirdName) -> bool {
         self.is_owned_by_missing_nest(name, false)
     }
 
@@ -118,7 +117,7 @@ impl Nest {
         self.agreement.missing.iter().any(|it| it.only_fenced == only_fenced && owned(it))
     }
 
-    pub(crate) fn missing_deadline(&self) -> Time {
+    pub(super) fn missing_deadline(&self) -> Time {
         self.agreement.missing.iter().map(|it| it.until).min().unwrap_or(Time::NEVER)
     }
 }

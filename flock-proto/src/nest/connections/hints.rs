@@ -28,7 +28,7 @@ pub(crate) struct Hints {
 
 impl Hints {
     /// Replaces all hints.
-    pub(super) fn renew(&mut self, now: Time, addresses: impl Iterator<Item = String>) {
+    pub(crate) fn renew(&mut self, now: Time, addresses: impl Iterator<Item = String>) {
         let since = |address: &String| self.since.get(address).copied().unwrap_or(now);
         let dated = addresses.take(MAX_HINTS).map(|address| (since(&address), address));
         self.since = dated.map(|(since, address)| (address, since)).collect();

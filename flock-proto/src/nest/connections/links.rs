@@ -10,6 +10,7 @@ use crate::collections::nest_map::without;
 use crate::nest::Nest;
 use crate::nest::connections::Connections;
 use crate::nest::connections::pings::Pings;
+use crate::nest::io::timers::Timer;
 use crate::wire::{Card, Frame, Probe, Probed};
 use crate::{Config, DialFailure, Effect, NestId, NestName, NestState, Peer, Time};
 
@@ -142,7 +143,7 @@ impl Nest {
             let (since, next) = (self.now, self.now + self.config.probe_every);
             let death = Death { since, next, refusals: 0, witnesses: BTreeSet::new() };
             self.connections.broken.insert(id, death);
-            self.timers.death = self.timers.death.min(next);
+            self.timers.advance(Timer::Probe, next);
             self.dial(&link.peer.address);
         }
     }
@@ -216,7 +217,7 @@ impl Nest {
         }
     }
 
-    pub(crate) fn declare_down(&mut self, id: NestId) {
+    fn declare_down(&mut self, id: NestId) {
         self.connections.broken.remove(&id);
         self.membership.note_change();
         self.with_swim(|swim, now| swim.declare_down(now, id));
@@ -233,7 +234,10 @@ impl Nest {
             death.next = now + probe_every;
             due.extend(self.roster.card(*id).map(|card| card.address.clone()));
         }
-        self.timers.death = broken.values().map(|death| death.next).min().unwrap_or(Time::NEVER);
+        self.timers.set(
+            Timer::Probe,
+            broken.values().map(|death| death.next).min().unwrap_or(Time::NEVER),
+        );
         for address in due {
             self.dial(&address);
         }
@@ -247,7 +251,10 @@ impl Nest {
     /// declaring it dead.
     pub(crate) fn redial(&mut self) {
         let jitter = self.rng.below(self.config.redial_every.as_micros() as u64 / 4);
-        self.timers.redial = self.now + self.config.redial_every + Duration::from_micros(jitter);
+        self.timers.set(
+            Timer::Redial,
+            self.now + self.config.redial_every + Duration::from_micros(jitter),
+        );
         let links = &self.connections.links;
         let is_unlinked = |id: NestId| id != self.id && !links.contains_key(&id);
         let unlinked = self.roster.cards().filter(|card| is_unlinked(card.id) && !card.left);
@@ -330,7 +337,7 @@ impl Nest {
         // Cap the time until the next check. The flock may shrink in the meantime, and heartbeats
         // are due sooner in a smaller flock.
         let latest = now + self.config.link_silence / 2;
-        self.timers.heartbeat = next.map_or(latest, |next| next.min(latest));
+        self.timers.set(Timer::Heartbeat, next.map_or(latest, |next| next.min(latest)));
     }
 
     /// Returns a link's heartbeat interval and its silence timeout.

@@ -4,8 +4,8 @@ use bytes::Bytes;
 
 use crate::membership::{Ping, ping_in};
 use crate::nest::Nest;
-use crate::wire::{Frame, Swim};
-use crate::{NestId, NestName, Time};
+use crate::wire::Frame;
+use crate::{NestId, NestName, Time, wire};
 
 /// The measurements on one link.
 #[derive(Debug, Default)]
@@ -26,12 +26,12 @@ impl Nest {
             (Some(Ping::Answer(_)), _) => clock = Some(self.wall_time().as_micros()),
             _ => {}
         }
-        self.send(to, &Frame::Swim(Swim { packet, clock }));
+        self.send(to, &Frame::Swim(wire::Swim { packet, clock }));
     }
 
     /// Records the round-trip time if this packet answers the last ping that was sent to nest
     /// `from`.
-    pub(crate) fn measure_ping(&mut self, from: NestId, swim: &Swim) {
+    pub(crate) fn measure_ping(&mut self, from: NestId, swim: &wire::Swim) {
         let now = self.wall_time();
         if let Some(Ping::Answer(number)) = ping_in(&swim.packet)
             && let Some(link) = self.connections.link_mut(from)

@@ -6,6 +6,7 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use crate::nest::Nest;
+use crate::nest::io::timers::Timer;
 use crate::{DialFailure, Effect, Event, NestId, NestState, Time};
 
 /// Pause before a joining nest dials a seed again after a failure. The pause doubles with each
@@ -57,7 +58,7 @@ impl Nest {
         let pause = (before * 2).clamp(first, last);
         failed.insert(address.to_owned(), Failure { how, why, pause, retry_at: now + pause });
         if joins {
-            self.timers.seeds = self.timers.seeds.min(now + pause);
+            self.timers.advance(Timer::Seeds, now + pause);
         }
         self.remind_of_seeds();
     }
@@ -191,7 +192,7 @@ impl Nest {
     /// Redials the failed seeds whose backoff has expired. Does nothing unless this nest is
     /// joining: later, [`redial`](Nest::redial) looks for missing nests.
     pub(crate) fn retry_seeds(&mut self) {
-        self.timers.seeds = Time::NEVER;
+        self.timers.stop(Timer::Seeds);
         // If this nest is waiting for its name to become free, `ask_for_name` dials the seeds
         // instead.
         if self.state != NestState::Joining || self.asks_for_name_later() {
@@ -202,7 +203,7 @@ impl Nest {
             if again <= self.now {
                 self.dial(&seed);
             } else {
-                self.timers.seeds = self.timers.seeds.min(again);
+                self.timers.advance(Timer::Seeds, again);
             }
         }
     }

@@ -8,8 +8,10 @@
 
 use std::time::Duration;
 
+use crate::nest::Nest;
+use crate::registry::Record;
 use crate::wire::Frame;
-use crate::{BirdName, FirstCall, Hlc, Needs, Nest, Origin, Record, Route};
+use crate::{BirdName, FirstCall, Hlc, Needs, Origin, Route};
 
 /// The idempotency key shared by all on-demand starts. If two nests start the same name on demand,
 /// the equal keys make this count as one start instead of a conflict.

@@ -41,16 +41,16 @@ fn id_of(bird: &BirdName, key: &BirdName) -> Id {
 
 impl ReminderMap {
     /// The number of reminders, without tombstones.
-    pub(super) fn count(&self) -> usize {
+    pub(crate) fn count(&self) -> usize {
         self.live.len()
     }
 
-    pub(super) fn is_empty(&self) -> bool {
+    pub(crate) fn is_empty(&self) -> bool {
         self.entries.is_empty()
     }
 
     /// Returns a reminder or its tombstone.
-    pub(super) fn get(&self, bird: &BirdName, key: &BirdName) -> Option<&ReminderEntry> {
+    pub(crate) fn get(&self, bird: &BirdName, key: &BirdName) -> Option<&ReminderEntry> {
         self.entries.get(&id_of(bird, key)).map(|it| &it.entry)
     }
 
@@ -61,7 +61,7 @@ impl ReminderMap {
     }
 
     /// Stores an entry, unless the same or a later version is known.
-    pub(super) fn merge(&mut self, entry: ReminderEntry, now: Time) -> bool {
+    pub(crate) fn merge(&mut self, entry: ReminderEntry, now: Time) -> bool {
         let id = id_of(&entry.bird, &entry.key);
         if self.entries.get(&id).is_some_and(|old| old.entry.version() >= entry.version()) {
             return false;
@@ -81,7 +81,7 @@ impl ReminderMap {
     }
 
     /// Removes an entry without leaving a tombstone.
-    pub(super) fn remove(&mut self, entry: &ReminderEntry) {
+    pub(crate) fn remove(&mut self, entry: &ReminderEntry) {
         self.remove_id(id_of(&entry.bird, &entry.key));
     }
 

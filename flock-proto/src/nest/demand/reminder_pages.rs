@@ -19,7 +19,7 @@ struct Load {
 }
 
 impl Load {
-    fn add(&mut self, entry: &ReminderEntry) {
+    pub(crate) fn add(&mut self, entry: &ReminderEntry) {
         self.entries += 1;
         self.bytes += entry.value.as_ref().map_or(0, |it| it.message.len() + it.bytes.len());
     }

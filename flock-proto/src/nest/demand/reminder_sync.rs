@@ -5,10 +5,11 @@
 use std::collections::BTreeSet;
 
 use crate::collections::nest_map::NestMap;
+use crate::nest::Nest;
 use crate::nest::demand::reminder_digests::{BUCKETS, Id};
 use crate::nest::demand::reminder_pages::{fitting, page};
 use crate::wire::{Frame, ReminderEntry, Reminders, RemindersDigest, RemindersWanted};
-use crate::{Event, Features, Nest, NestId, NestState, Time};
+use crate::{Event, Features, NestId, NestState, Time};
 
 #[derive(Debug, Default)]
 pub(super) struct ReminderSync {

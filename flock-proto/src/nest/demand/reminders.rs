@@ -4,11 +4,12 @@
 //! the reminder when that bird's record is removed, so no reminder can bring a stopped bird back.
 
 use crate::collections::name_sets::NameSet;
+use crate::nest::Nest;
 use crate::nest::demand::reminder_pages::{PAGE, fitting};
 use crate::nest::ownership::bird_lifecycle::Phase;
 use crate::wire::{Frame, ReminderEntry, ReminderValue, Reminders};
 use crate::{
-    Answer, BirdName, Dot, Effect, Features, Firing, Hlc, Nest, NestId, NestState, ReminderRequest,
+    Answer, BirdName, Dot, Effect, Features, Firing, Hlc, NestId, NestState, ReminderRequest,
     ReminderWish, ReqId, Time, reminder_backoff,
 };
 

@@ -10,9 +10,11 @@
 use std::time::Duration;
 
 use crate::bugs::{Bug, planted};
+use crate::nest::Nest;
 use crate::nest::demand::first_call::ON_DEMAND;
+use crate::registry::Record;
 use crate::wire::Snapshot;
-use crate::{BirdName, Cause, Fence, Nest, Record, Time, Why};
+use crate::{BirdName, Cause, Fence, Time, Why};
 
 /// How long idle birds stay registered after a partition. Gossip reports a returning nest as alive
 /// before that nest has sent its reminders.
@@ -135,7 +137,7 @@ impl Nest {
     }
 
     /// Whether a former member is unreachable, but may still be running.
-    fn is_cut(&self) -> bool {
+    pub(crate) fn is_cut(&self) -> bool {
         self.may_any_come_back() && self.lost_nests().iter().any(|it| !it.has_ended)
     }
 

@@ -35,7 +35,7 @@ struct Lane {
 
 impl WakeUps {
     /// Whether this bird may wake now. If not, [`take_turns`](Self::take_turns) returns it later.
-    pub(super) fn admit(&mut self, species: SpeciesId, name: &BirdName, now: Time) -> bool {
+    pub(crate) fn admit(&mut self, species: SpeciesId, name: &BirdName, now: Time) -> bool {
         let lane = self.0.entry(species).or_default();
         if lane.waking.contains_key(name) || (lane.queue.is_empty() && lane.has_room()) {
             lane.waking.insert(name.clone(), now + HATCH_WITHIN);
@@ -83,7 +83,7 @@ impl WakeUps {
     }
 
     /// When a queued bird may get its turn, at the latest.
-    pub(super) fn deadline(&self, now: Time) -> Time {
+    pub(crate) fn deadline(&self, now: Time) -> Time {
         let next = |lane: &Lane| match lane.has_room() {
             true => Some(now),
             false => lane.waking.values().min().copied(),
@@ -94,7 +94,7 @@ impl WakeUps {
 }
 
 impl Lane {
-    fn has_room(&self) -> bool {
+    pub(crate) fn has_room(&self) -> bool {
         self.waking.len() < AT_ONCE
     }
 }

@@ -6,9 +6,10 @@
 
 use std::time::Duration;
 
+use crate::nest::Nest;
 use crate::placement::plain_hosts::{Host, exclusion, ignores_needs};
 use crate::wire::{Card, Roster};
-use crate::{Effect, Exclusion, Nest, NestId, NestState, SpeciesId};
+use crate::{Effect, Exclusion, NestId, NestState, SpeciesId};
 
 /// A peer counts as version 0.1.0 if no profile follows its card within this time. The card can come
 /// first: when two nests dial each other, the greeting may be lost with the link that is closed, and

@@ -7,9 +7,10 @@
 
 use std::time::Duration;
 
+use crate::NestId;
 use crate::nest::Nest;
+use crate::nest::io::timers::Timer;
 use crate::wire::{Card, Frame, Heartbeat, Roster};
-use crate::{NestId, Time};
 
 /// The minimum time between two full exchanges of nest metadata with the same peer. Without it, two
 /// nests whose metadata stays different would exchange it in a tight loop.
@@ -29,7 +30,7 @@ impl Nest {
             self.send_to_all(all, &Frame::Roster(Roster { cards: vec![card] }));
         }
         if self.roster.has_news() {
-            self.timers.news = self.timers.news.min(self.now + self.config.pass_cards_after);
+            self.timers.advance(Timer::Gossip, self.now + self.config.pass_cards_after);
         }
     }
 
@@ -39,7 +40,7 @@ impl Nest {
     /// A peer doesn't get an update directly if it has no link to the nest that published it. So
     /// the receivers include a few such peers.
     pub(crate) fn pass_news_on(&mut self) {
-        self.timers.news = Time::NEVER;
+        self.timers.stop(Timer::Gossip);
         let cards = self.roster.take_news();
         if cards.is_empty() {
             return;

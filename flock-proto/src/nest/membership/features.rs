@@ -41,7 +41,7 @@ impl Nest {
     }
 
     /// The features that this nest and all of these members support.
-    pub(crate) fn common_features(&self, members: &[Member]) -> Features {
+    pub(super) fn common_features(&self, members: &[Member]) -> Features {
         let others = members.iter().filter(|member| member.id != self.id);
         let known = others.map(|m| self.features_of(m.id));
         known.fold(self.config.features, Features::common)

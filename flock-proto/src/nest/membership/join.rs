@@ -4,6 +4,7 @@
 use crate::bugs::{Bug, planted};
 use crate::collections::nest_map::without;
 use crate::nest::Nest;
+use crate::nest::io::timers::Timer;
 use crate::wire::{Card, Frame, Held, KeptOut};
 use crate::{Config, Effect, Event, NestId, NestState, Time};
 
@@ -132,7 +133,7 @@ impl Nest {
 
     /// Changes the state from `Joining` to `Up` as soon as that is safe.
     pub(crate) fn try_up(&mut self) {
-        self.timers.join = Time::NEVER;
+        self.timers.stop(Timer::Join);
         if self.state != NestState::Joining {
             return;
         }
@@ -140,7 +141,7 @@ impl Nest {
         // `refresh_every`.
         let again_at = self.joining.checked_at + self.config.refresh_every;
         if self.now < again_at && self.swim.alive().len() > self.config.few_members {
-            self.timers.join = again_at;
+            self.timers.set(Timer::Join, again_at);
             return;
         }
         self.joining.checked_at = self.now;
@@ -240,7 +241,7 @@ impl Nest {
         let at = at.max(self.refused_until()).max(self.awaits_hints_until());
         let at = at.max(self.awaits_names_until());
         if self.now < at {
-            self.timers.join = at;
+            self.timers.set(Timer::Join, at);
         }
         self.now >= at
     }

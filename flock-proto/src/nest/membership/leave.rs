@@ -9,18 +9,18 @@ use std::collections::BTreeSet;
 
 use crate::membership::Swim;
 use crate::nest::Nest;
+use crate::nest::io::timers::Timer;
 use crate::registry::Vector;
 use crate::wire::Frame;
-use crate::{Answer, BirdName, Effect, EndWhy, NestId, NestState, ReqId, Route, Time};
+use crate::{Answer, BirdName, Effect, EndWhy, NestId, NestState, ReqId, Route};
 
-/// The state of this nest while it is leaving the flock, and after it has left.
+/// The state of this nest while it is leaving the flock.
+///
+/// Phase 1 hands the birds over. If [`Timer::Leave`] fires first, phase 2 ends the remaining birds
+/// and waits for them. If it fires again, this nest leaves anyway.
 #[derive(Debug)]
 pub(crate) struct Leave {
     req: ReqId,
-    /// The deadline of the current phase. Phase 1 hands the birds over. If it times out, phase 2
-    /// ends the remaining birds and waits for them. If phase 2 times out too, this nest leaves
-    /// anyway.
-    pub(crate) deadline: Time,
     done: bool,
     /// Birds that were ended here because they couldn't be handed over in time.
     cut_short: Option<BTreeSet<BirdName>>,
@@ -40,13 +40,9 @@ impl Nest {
         if self.membership.leave.is_some() {
             return self.out.push(Effect::Answer { req, answer: Answer::Leaving });
         }
-        self.membership.leave = Some(Box::new(Leave {
-            req,
-            deadline: self.now + self.config.leave_for,
-            done: false,
-            cut_short: None,
-            required: None,
-        }));
+        self.membership.leave =
+            Some(Box::new(Leave { req, done: false, cut_short: None, required: None }));
+        self.timers.set(Timer::Leave, self.now + self.config.leave_for);
         self.state = NestState::Leaving;
         self.write_card();
     }
@@ -63,7 +59,7 @@ impl Nest {
         let Some(leave) = self.membership.leave.as_ref().filter(|leave| !leave.done) else {
             return;
         };
-        let (req, late) = (leave.req, self.now >= leave.deadline);
+        let (req, late) = (leave.req, self.now >= self.timers.get(Timer::Leave));
         let goes = if leave.cut_short.is_some() {
             late || self.ownership.is_birdless()
         } else {
@@ -105,7 +101,7 @@ impl Nest {
         }
         if let Some(leave) = &mut self.membership.leave {
             leave.cut_short = Some(names);
-            leave.deadline = self.now + self.config.end_for;
+            self.timers.set(Timer::Leave, self.now + self.config.end_for);
         }
         false
     }
@@ -158,13 +154,13 @@ impl Nest {
         };
         let behind: Vec<NestId> = others.into_iter().filter(|id| !has_all(id)).collect();
         let again = self.now + self.config.ask_every;
-        if !behind.is_empty() && self.timers.sync > again {
+        if !behind.is_empty() && self.timers.get(Timer::Sync) > again {
             // Some peers still lack operations. Poll them more often than usual, because this nest
             // learns only from their replies that they have caught up.
             for id in &behind {
                 self.look_at(*id);
             }
-            self.timers.sync = again;
+            self.timers.set(Timer::Sync, again);
         }
         behind.is_empty()
     }

@@ -7,6 +7,7 @@
 use std::time::Duration;
 
 use crate::nest::Nest;
+use crate::nest::io::timers::Timer;
 use crate::wire::Card;
 use crate::{Effect, NestState, Time};
 
@@ -18,8 +19,6 @@ pub(crate) struct NameWait {
     /// When the `UNCLEAR_FOR` timeout started. The first "name taken" rejection starts it. A later
     /// rejection restarts it if that rejection reports the status of the nest that has the name.
     unclear_since: Time,
-    /// When to dial the seeds again.
-    pub(crate) retry_at: Time,
     /// Until this time this nest must not form a flock of its own. It was rejected recently because
     /// its name is taken, so a flock probably exists.
     until: Time,
@@ -55,10 +54,11 @@ impl Nest {
     fn wait_for_name(&mut self) -> &mut NameWait {
         let (now, every) = (self.now, self.config.ask_name_every);
         let jitter = Duration::from_micros(self.rng.below(every.as_micros() as u64 / 2));
+        self.timers.set(Timer::NameRetry, now + every + jitter);
         let until = now + self.config.form_after.max(4 * every);
-        let fresh = || NameWait { since: now, unclear_since: now, retry_at: now, until };
+        let fresh = || NameWait { since: now, unclear_since: now, until };
         let wait = self.joining.name_wait.get_or_insert_with(|| Box::new(fresh()));
-        wait.retry_at = now + every + jitter;
+
         wait.until = until;
         wait
     }
@@ -73,25 +73,19 @@ impl Nest {
     /// has opened. The temporary ban on forming a flock stays in place, because the linked peer may
     /// be a rejected nest too.
     pub(crate) fn stop_asking_for_name(&mut self) {
-        if let Some(wait) = &mut self.joining.name_wait {
-            wait.retry_at = Time::NEVER;
-        }
+        self.timers.stop(Timer::NameRetry);
     }
 
     /// Whether this nest was rejected recently because its name is taken, and must wait before it
     /// dials the seeds again.
     pub(crate) fn asks_for_name_later(&self) -> bool {
-        let at = self.name_deadline();
+        let at = self.timers.get(Timer::NameRetry);
         at > self.now && at != Time::NEVER
-    }
-
-    pub(crate) fn name_deadline(&self) -> Time {
-        self.joining.name_wait.as_ref().map_or(Time::NEVER, |wait| wait.retry_at)
     }
 
     /// Until this time this nest must not form a flock of its own. It was rejected recently because
     /// its name is taken, so a flock probably exists.
-    pub(crate) fn refused_until(&self) -> Time {
+    pub(super) fn refused_until(&self) -> Time {
         let wait = self.joining.name_wait.as_ref();
         wait.map(|wait| wait.until).unwrap_or_default()
     }
@@ -101,7 +95,7 @@ impl Nest {
     /// Among such rivals, the nest with the greatest ID gets the name. The others retry under new
     /// IDs, which are greater than the winner's. They wait before retrying, so that all nests learn
     /// of the winner first.
-    pub(crate) fn is_rival(&self, card: &Card) -> bool {
+    pub(super) fn is_rival(&self, card: &Card) -> bool {
         self.state == NestState::Joining
             && !self.joining.renewed
             && card.state == NestState::Joining
@@ -111,7 +105,7 @@ impl Nest {
 
     /// Lets another nest with the same name and a greater incarnation join first, and tries again
     /// later.
-    pub(crate) fn give_way_to_rival(&mut self, card: &Card) {
+    pub(super) fn give_way_to_rival(&mut self, card: &Card) {
         self.wait_for_name();
         self.on_outdated(card.id);
     }

@@ -7,8 +7,9 @@
 
 use std::sync::Arc;
 
+use crate::nest::Nest;
 use crate::wire::Frame;
-use crate::{Config, Event, Features, Me, Nest, NestId, Profile};
+use crate::{Config, Event, Features, Me, NestId, Profile};
 
 /// Builds this nest's profile: its species, labels and zone. `None` if `Features::PROFILES` is off,
 /// to imitate an old release.
@@ -30,7 +31,7 @@ impl Nest {
         }
     }
 
-    pub(crate) fn send_profile(&mut self, to: NestId) {
+    pub(super) fn send_profile(&mut self, to: NestId) {
         if let Some(profile) = self.membership.profile.as_deref().cloned() {
             self.send(to, &Frame::Profile(profile));
         }

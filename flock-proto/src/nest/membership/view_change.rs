@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::nest::Nest;
+use crate::nest::io::timers::Timer;
 use crate::placement::view::fingerprint;
 use crate::wire::Card;
 use crate::{Effect, Event, Member, NestId, NestState, Time, Via, View};
@@ -26,35 +27,35 @@ impl Nest {
     /// added when it becomes `Up`. A nest that waits for a rebalancing is added when that wait
     /// ends.
     pub(crate) fn refresh_view(&mut self) {
-        if !self.membership.changed && self.now < self.membership.ring_change_at {
+        if !self.membership.changed && self.now < self.timers.get(Timer::RingChange) {
             return;
         }
         // While many nests join, nearly every frame changes some member. So in a large flock,
         // compare the view with the members at most once per `refresh_every`.
         let again_at = self.membership.refreshed_at + self.config.refresh_every;
-        if self.now < again_at.min(self.membership.ring_change_at)
+        if self.now < again_at.min(self.timers.get(Timer::RingChange))
             && self.view.members().len() > self.config.few_members
         {
-            self.timers.refresh = again_at;
+            self.timers.set(Timer::Refresh, again_at);
             return;
         }
-        self.timers.refresh = Time::NEVER;
+        self.timers.stop(Timer::Refresh);
         self.membership.refreshed_at = self.now;
         self.membership.changed = false;
         let mut next = self.members_now();
         let mut ring_change_at = Time::NEVER;
-        if self.now < self.membership.ring_change_at
+        if self.now < self.timers.get(Timer::RingChange)
             && fingerprint(&next) != self.view.fingerprint()
             && self.are_joins_of_others(&next)
         {
             ring_change_at =
-                self.membership.ring_change_at.min(self.now + self.config.coalesce_joins);
+                self.timers.get(Timer::RingChange).min(self.now + self.config.coalesce_joins);
             // Delay only the additions to the hash ring. All other changes are published at once,
             // because calls are routed by the published view.
             self.hold_back(&mut next);
         }
         let waited = self.joins_wait();
-        self.membership.ring_change_at = ring_change_at;
+        self.timers.set(Timer::RingChange, ring_change_at);
         if waited && !self.joins_wait() {
             self.check_on_hold();
         }
@@ -67,7 +68,7 @@ impl Nest {
     /// Whether a change of the hash ring is pending, because some nests are up but haven't been
     /// added yet.
     pub(crate) fn joins_wait(&self) -> bool {
-        self.membership.ring_change_at != Time::NEVER
+        self.timers.get(Timer::RingChange) != Time::NEVER
     }
 
     /// The nests that are alive, including this one, sorted by ID.
@@ -124,7 +125,7 @@ impl Nest {
         }
     }
 
-    fn enter(&mut self, next: View) {
+    pub(crate) fn enter(&mut self, next: View) {
         let new_ring = next.fingerprint() != self.view.fingerprint();
         if new_ring {
             // A member stops counting as new once it has confirmed a view. Check for confirmations

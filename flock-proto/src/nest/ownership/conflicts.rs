@@ -18,7 +18,7 @@ impl Nest {
     /// Decides whether the local instance of this name stays, moves to the name's owner, or ends
     /// because another record won. `sound` is true if the name has only one registry record, which
     /// belongs to this instance.
-    pub(crate) fn consider_living(&mut self, name: &BirdName, hash: u64, birth: Dot, sound: bool) {
+    pub(super) fn consider_living(&mut self, name: &BirdName, hash: u64, birth: Dot, sound: bool) {
         if !sound && !self.registry.is_alive(name, birth) {
             let lost = self.registry.winner_birth(name).is_some();
             if lost && planted(Bug::LivingLosers) {

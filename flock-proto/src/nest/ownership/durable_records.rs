@@ -8,9 +8,11 @@
 
 use bytes::Bytes;
 
+use crate::nest::Nest;
 use crate::placement::profile::with_need_for_store;
+use crate::registry::Record;
 use crate::wire::{Frame, Ops};
-use crate::{Dot, Needs, Nest, NestId, Record, SpeciesId, Time};
+use crate::{Dot, Needs, NestId, SpeciesId, Time};
 
 /// The acknowledgements for which hatches wait. One request covers all birds that wait.
 #[derive(Debug, Default)]

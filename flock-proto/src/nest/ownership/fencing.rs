@@ -31,7 +31,7 @@ pub(crate) struct HeardEnds(NameMap<Vec<(LifeId, Time)>>);
 
 impl HeardEnds {
     /// Returns whether this end is new.
-    fn insert(&mut self, name: &BirdName, life: LifeId, now: Time) -> bool {
+    pub(crate) fn insert(&mut self, name: &BirdName, life: LifeId, now: Time) -> bool {
         let heard = self.0.get_or_insert_with(name, Vec::new);
         let is_new = heard.iter().all(|(other, _)| *other != life);
         heard.extend(is_new.then_some((life, now)));
@@ -48,7 +48,7 @@ impl HeardEnds {
 
 impl Nest {
     /// Raises the fencing token of the bird that won a name conflict, if that bird runs here.
-    pub(crate) fn on_conflict(&mut self, name: &BirdName, winner: Dot) {
+    pub(super) fn on_conflict(&mut self, name: &BirdName, winner: Dot) {
         if self.ownership.birds.get(name).is_some_and(|bird| bird.birth == winner) {
             self.ownership.contested_until = self.now + self.config.aftermath;
             self.raise_fence(name, Fence(0));
@@ -58,14 +58,14 @@ impl Nest {
     /// Remembers an instance that ended here, if a bird of the same name may still run on another
     /// nest. The name's owner must learn the ended instance's fencing token, so that the surviving
     /// bird gets a greater one.
-    pub(crate) fn note_lost(&mut self, life: Life, left: Vec<Snapshot>) {
+    pub(super) fn note_lost(&mut self, life: Life, left: Vec<Snapshot>) {
         if self.may_have_rival(&life.name) {
             self.remember_lost(life, left);
         }
     }
 
     /// Even if the local registry has no bird of this name, a nest outside the view may run one.
-    pub(crate) fn may_have_rival(&self, name: &BirdName) -> bool {
+    pub(super) fn may_have_rival(&self, name: &BirdName) -> bool {
         self.registry.winner_birth(name).is_some()
             || self.ownership.lost.contains_key(name)
             || self.may_any_come_back()
@@ -84,7 +84,7 @@ impl Nest {
     }
 
     /// Stops reporting an earlier instance, because a later one has taken a greater token along.
-    pub(crate) fn forget_lost_fence(&mut self, name: &BirdName) {
+    pub(super) fn forget_lost_fence(&mut self, name: &BirdName) {
         if self.ownership.lost.get(name).is_some_and(|lost| lost.left.is_empty()) {
             self.ownership.lost.remove(name);
         }
@@ -92,7 +92,7 @@ impl Nest {
 
     /// Remembers the fencing token of a local instance whose record another nest has removed. That
     /// nest may have started a new bird of the same name, which needs a greater token.
-    pub(crate) fn on_removed(&mut self, name: &BirdName, birth: Dot) {
+    pub(super) fn on_removed(&mut self, name: &BirdName, birth: Dot) {
         let bird = self.ownership.birds.get(name).filter(|bird| bird.birth == birth);
         if let Some(life) = bird.map(|bird| bird.life(name)) {
             self.remember_lost(life, Vec::new());
@@ -142,7 +142,7 @@ impl Nest {
 
     /// If an instance of this name ended here, reports it to the owner of the name. A new bird of
     /// this name needs a greater fencing token than that instance had.
-    pub(crate) fn report_lost_instance(&mut self, name: &BirdName) {
+    pub(super) fn report_lost_instance(&mut self, name: &BirdName) {
         let Some(Lost { life, left, .. }) = self.ownership.lost.get(name).cloned() else { return };
         if !self.ownership.birds.contains_key(name) && !self.ownership.snaps.contains_key(name) {
             if self.owns_name(name) && self.registry.winner_birth(name).is_some() {
@@ -189,7 +189,7 @@ impl Nest {
 
     /// Gives the local instance a new fencing token. The new token exceeds the current token,
     /// `other`, and every token recorded for this name.
-    pub(crate) fn raise_fence(&mut self, name: &BirdName, other: Fence) {
+    pub(super) fn raise_fence(&mut self, name: &BirdName, other: Fence) {
         let bird = self.ownership.bird(name).filter(|bird| bird.is_alive());
         let Some(old) = bird.map(|bird| bird.fence) else {
             return;
@@ -203,7 +203,7 @@ impl Nest {
 
     /// Issues a fencing token that is greater than `last` and than all tokens that were recorded
     /// for this name.
-    pub(crate) fn next_fence(&mut self, name: &BirdName, last: Fence) -> Fence {
+    pub(super) fn next_fence(&mut self, name: &BirdName, last: Fence) -> Fence {
         let noted = self.ownership.fences.remove(name).unwrap_or_default();
         // A new timestamp alone may not be greater, because one of these fencing tokens may come
         // from a clock that was far ahead.
@@ -213,7 +213,7 @@ impl Nest {
     /// Makes sure that the next instance of this name gets a greater fencing token than `fence`.
     /// Tokens are timestamps, so nothing needs to be stored if this nest's clock is already past
     /// `fence`.
-    pub(crate) fn note_fence(&mut self, name: &BirdName, fence: Fence) {
+    pub(super) fn note_fence(&mut self, name: &BirdName, fence: Fence) {
         if fence.0 > self.clocks.last().0 {
             let floor = self.ownership.fences.get_or_insert_with(name, Fence::default);
             *floor = fence.max(*floor);

@@ -27,7 +27,7 @@ impl Nest {
 
     /// Begins to move a local bird to the owner of its name, if the owner is ready. Queues the bird
     /// if a limit on moves is reached.
-    pub(crate) fn depart_when_ready(&mut self, name: &BirdName, hash: u64) {
+    pub(super) fn depart_when_ready(&mut self, name: &BirdName, hash: u64) {
         let Some(owner) = self.owner_at(name, hash) else { return };
         if !self.may_offer_to(owner) && !planted(Bug::EarlyDeparts) {
             return;
@@ -44,7 +44,7 @@ impl Nest {
 
     /// Frees a bird's slot in the limit on concurrent moves, after its move has finished or was
     /// cancelled.
-    pub(crate) fn release_window(&mut self, name: &BirdName) {
+    pub(super) fn release_window(&mut self, name: &BirdName) {
         self.free_slot(name);
         self.ownership.moving.remove(name);
     }
@@ -75,7 +75,7 @@ impl Nest {
 
     /// Offers a suspended bird to the owner of its name. If the bird's registry record is gone,
     /// drops the hand-over data instead.
-    pub(crate) fn move_on(&mut self, name: &BirdName, hash: u64) {
+    pub(super) fn move_on(&mut self, name: &BirdName, hash: u64) {
         let Some(owner) = self.owner_at(name, hash) else { return };
         let snap = self.ownership.snaps.get(name);
         let Some(snap) = snap.filter(|snap| snap.sent_to.is_none()) else { return };
@@ -103,7 +103,7 @@ impl Nest {
 
     /// Offers birds that were held back because too many bytes of state were in transit. Stops when
     /// the limit is reached again.
-    pub(crate) fn send_held_back(&mut self) {
+    pub(super) fn send_held_back(&mut self) {
         for owner in self.ownership.held_back.keys().copied().collect::<Vec<_>>() {
             let first = |nest: &Self| nest.ownership.held_back.get(&owner)?.first().cloned();
             while let Some(name) = first(self).filter(|name| !self.is_too_much(name, owner)) {
@@ -123,7 +123,7 @@ impl Nest {
         self.send(to, &Frame::Depart(depart));
     }
 
-    fn sent_to(&self, nest: NestId) -> Vec<BirdName> {
+    pub(crate) fn sent_to(&self, nest: NestId) -> Vec<BirdName> {
         let sent = self.ownership.snaps.iter().filter(|(_, snap)| snap.is_sent_to(nest));
         sent.map(|(name, _)| name.clone()).collect()
     }
@@ -258,7 +258,7 @@ impl Nest {
     }
 
     /// Whether a hand-over offer has arrived from every peer that is known to run this bird.
-    pub(crate) fn offers_complete(&self, name: &BirdName) -> bool {
+    pub(super) fn offers_complete(&self, name: &BirdName) -> bool {
         self.runs_on(name).is_none()
     }
 
@@ -277,7 +277,7 @@ impl Nest {
     ///
     /// Also returns the senders that keep their offered state as a backup. Such a backup is kept
     /// until the bird's next checkpoint is replicated.
-    pub(crate) fn take_offers(
+    pub(super) fn take_offers(
         &mut self,
         name: &BirdName,
         winner: Option<Dot>,
@@ -321,7 +321,7 @@ impl Nest {
     }
 
     /// Merges the states of all offered instances into the instance that runs here.
-    pub(crate) fn merge_offers(&mut self, name: &BirdName, birth: Dot) {
+    pub(super) fn merge_offers(&mut self, name: &BirdName, birth: Dot) {
         if !self.ownership.offers.contains_key(name) {
             return;
         }

@@ -28,7 +28,7 @@ pub(crate) struct Snap {
 
 impl Snap {
     /// Creates hand-over data that hasn't been offered to any nest.
-    pub(crate) fn new(birth: Dot, fence: Fence, carried: Carried) -> Self {
+    pub(super) fn new(birth: Dot, fence: Fence, carried: Carried) -> Self {
         let (crashes, unhatched, ends_here, sent_to) = (Vec::new(), false, false, None);
         Self { birth, fence, crashes, carried, unhatched, ends_here, sent_to }
     }
@@ -40,13 +40,13 @@ impl Snap {
     }
 
     /// Splits a received `Depart` message into the bird's name and its hand-over data.
-    pub(crate) fn offered(depart: Depart) -> (BirdName, Self) {
+    pub(super) fn offered(depart: Depart) -> (BirdName, Self) {
         let Depart { life: Life { name, birth, fence }, crashes, carried, unhatched } = depart;
         (name, Self { crashes, unhatched, ..Self::new(birth, fence, carried) })
     }
 
     /// The message that offers the bird to another nest.
-    pub(crate) fn depart(&self, name: &BirdName) -> Depart {
+    pub(super) fn depart(&self, name: &BirdName) -> Depart {
         let (crashes, carried) = (self.crashes.clone(), self.carried.clone());
         Depart { life: self.life(name), crashes, carried, unhatched: self.unhatched }
     }
@@ -98,14 +98,14 @@ impl Snaps {
 
     /// Records that this bird is gone for good, because it was stopped or ended itself. `birth` is
     /// the operation that started it.
-    pub(crate) fn note_end(&mut self, name: &BirdName, birth: Dot) {
+    pub(super) fn note_end(&mut self, name: &BirdName, birth: Dot) {
         if let Some(snap) = self.all.get_mut(name).filter(|snap| snap.birth == birth) {
             snap.ends_here = true;
         }
     }
 
     /// Records that the bird is offered to nest `to`, and counts its state as bytes in transit.
-    pub(crate) fn offer(&mut self, name: &BirdName, to: NestId) {
+    pub(super) fn offer(&mut self, name: &BirdName, to: NestId) {
         self.take_back(name);
         if let Some(snap) = self.all.get_mut(name) {
             snap.sent_to = Some(to);
@@ -114,7 +114,7 @@ impl Snaps {
     }
 
     /// Withdraws a bird's hand-over offer, so that the bird can be offered to another nest.
-    pub(crate) fn take_back(&mut self, name: &BirdName) {
+    pub(super) fn take_back(&mut self, name: &BirdName) {
         let Some(snap) = self.all.get_mut(name) else { return };
         let Some(to) = snap.sent_to.take() else { return };
         if let Some(bytes) = self.under_way.get_mut(&to) {
@@ -126,7 +126,7 @@ impl Snaps {
     }
 
     /// The total bytes of state in unanswered hand-over offers to `nest`.
-    pub(crate) fn under_way_to(&self, nest: NestId) -> usize {
+    pub(super) fn under_way_to(&self, nest: NestId) -> usize {
         self.under_way.get(&nest).copied().unwrap_or(0)
     }
 }

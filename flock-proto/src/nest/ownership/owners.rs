@@ -8,9 +8,11 @@
 //! owner adds or removes the record, so a nest always knows when it has given a name away. A nest
 //! with a stale registry therefore forwards a request instead of answering it wrongly.
 
+use crate::nest::Nest;
 use crate::nest::ownership::in_transit::Snap;
+use crate::registry::{Record, Registry};
 use crate::wire::Carried;
-use crate::{BirdName, Event, Fence, Needs, Nest, NestId, Record, Registry, View, Why};
+use crate::{BirdName, Event, Fence, Needs, NestId, View, Why};
 
 /// The owner of a name in this view. `None` if the ring is empty.
 #[inline]

@@ -219,7 +219,7 @@ impl Nest {
 
     /// Lifts the rate limit on moves after a partition has healed. A bird that ran on both sides
     /// has two instances until one of them has moved.
-    pub(crate) const fn on_partition_ended(&mut self) {
+    pub(super) const fn on_partition_ended(&mut self) {
         self.balance.reunited = true;
     }
 
@@ -244,7 +244,7 @@ impl Nest {
     }
 
     /// Whether the limits on concurrent moves allow one more move to `owner`.
-    fn has_room(&self, owner: NestId) -> bool {
+    pub(crate) fn has_room(&self, owner: NestId) -> bool {
         let in_flight = &self.ownership.in_flight;
         let all: usize = in_flight.values().map(NameSet::len).sum();
         in_flight.get(&owner).map_or(0, NameSet::len) < self.config.depart_window
@@ -264,12 +264,12 @@ impl Nest {
     }
 
     /// Whether a bird may move to `owner` now. Otherwise it must wait in the queue.
-    pub(crate) fn may_depart(&self, owner: NestId) -> bool {
+    pub(super) fn may_depart(&self, owner: NestId) -> bool {
         self.has_room(owner) && self.next_departure() <= self.now
     }
 
     /// Counts a departing bird for the rate limit.
-    pub(crate) fn note_departure(&mut self) {
+    pub(super) fn note_departure(&mut self) {
         if let Some(most) = self.config.moves_per_second {
             self.balance.next = self.next_departure() + Duration::from_secs(1) / most.max(1);
         }

@@ -3,9 +3,8 @@
 
 use crate::nest::Nest;
 use crate::nest::demand::first_call::ON_DEMAND;
-use crate::registry::{Change, Grounding};
-use crate::{BirdName, Cause, Event, Fence};
-use crate::{Effect, Record, Route};
+use crate::registry::{Change, Grounding, Record};
+use crate::{BirdName, Cause, Effect, Event, Fence, Route};
 
 impl Nest {
     /// Handles changes that were caused by other nests' operations.

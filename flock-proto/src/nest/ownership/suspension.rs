@@ -34,7 +34,7 @@ impl Nest {
 
     /// Tells the driver to stop an instance and return its state. The state stays on this nest
     /// until the bird resumes here or another nest accepts it.
-    pub(crate) fn suspend(&mut self, name: &BirdName) {
+    pub(super) fn suspend(&mut self, name: &BirdName) {
         if let Some(fence) = self.set_suspension(name, self.reason_to_suspend(name)) {
             self.out.push(Effect::Depart { name: name.clone(), fence });
         }

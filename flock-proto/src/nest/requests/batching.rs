@@ -7,8 +7,8 @@ use std::collections::VecDeque;
 use crate::collections::nest_map::NestMap;
 use crate::nest::Nest;
 use crate::nest::requests::requester::Ask;
-use crate::wire::{Frame, Request, Requests, Response, Responses};
-use crate::{NestId, ReqId};
+use crate::wire::{Frame, Request, Response, Responses};
+use crate::{NestId, ReqId, wire};
 
 /// Maximum bytes of unanswered requests to one other nest; further requests wait. This is much less
 /// than a link's send buffer holds, because a link is closed when its buffer is full.
@@ -30,7 +30,7 @@ pub(crate) struct Lane {
 
 impl Ask {
     /// Adds this request to the queue of nest `to`, unless it is queued already.
-    pub(crate) fn enqueue(&mut self, req: ReqId, to: NestId, lanes: &mut NestMap<Lane>) {
+    pub(super) fn enqueue(&mut self, req: ReqId, to: NestId, lanes: &mut NestMap<Lane>) {
         let queue = &mut lanes.entry(to).or_default().queue;
         if self.has_room {
             queue.push_front(req);
@@ -42,7 +42,7 @@ impl Ask {
 
     /// Stops counting this request towards its destination's limit on unanswered bytes. Called when
     /// the request is answered, times out or gets another destination.
-    pub(crate) fn free_room(&mut self, lanes: &mut NestMap<Lane>) {
+    pub(super) fn free_room(&mut self, lanes: &mut NestMap<Lane>) {
         if std::mem::take(&mut self.has_room)
             && let Some(lane) = self.to.and_then(|to| lanes.get_mut(&to))
         {
@@ -92,7 +92,7 @@ impl Nest {
         let known = self.registry.vector().seq(to);
         let oldest = self.requests.asks.first().unwrap_or(0);
         for requests in in_frames(requests, Request::size) {
-            let requests = Requests { origin: self.id, hops: 0, known, oldest, requests };
+            let requests = wire::Requests { origin: self.id, hops: 0, known, oldest, requests };
             self.send(to, &Frame::Requests(requests));
         }
     }

@@ -19,7 +19,7 @@ use crate::{BirdName, Hlc, NestId};
 impl Nest {
     /// Executes a request. If another nest may have a duplicate, first asks the requesting nest for
     /// permission, so that only one copy is executed.
-    pub(crate) fn decide_if_granted(&mut self, name: &BirdName, key: Key) {
+    pub(super) fn decide_if_granted(&mut self, name: &BirdName, key: Key) {
         if key.0 == self.id {
             match self.grant(key.1, self.id) {
                 Some(made) => self.decide(name, key, Some(made)),
@@ -34,14 +34,14 @@ impl Nest {
 
     /// Marks a request as needing new permission from the requesting nest before it is executed,
     /// because another nest may have received a duplicate. An earlier permission doesn't count.
-    pub(crate) fn claim_later(&mut self, name: &BirdName, key: Key) {
+    pub(super) fn claim_later(&mut self, name: &BirdName, key: Key) {
         self.requests.claimed.remove(&key);
         if let Some(served) = self.requests.served_mut(name, key) {
             served.needs_claim = true;
         }
     }
 
-    pub(crate) fn claim(&mut self, (asker, id): Key) {
+    pub(super) fn claim(&mut self, (asker, id): Key) {
         self.flush_owner_changes();
         self.requests.claims_sent += 1;
         let number = Some(self.requests.claims_sent);
@@ -118,7 +118,7 @@ impl Nest {
     /// A retried stop request must not stop such a bird: the first attempt may have succeeded, and
     /// somebody may have reused the name since. The registry keeps no trace of the first attempt,
     /// so only the timestamps can tell.
-    pub(crate) fn is_younger(&self, name: &BirdName, made: Hlc) -> bool {
+    pub(super) fn is_younger(&self, name: &BirdName, made: Hlc) -> bool {
         // Trust `record.hlc` as the bird's start time only if the record was never overwritten, and
         // the time is at most `max_clock_skew` ahead of this nest's clock.
         let latest = Hlc::at(self.wall_time() + self.config.max_clock_skew);

@@ -8,14 +8,15 @@
 
 use bytes::Bytes;
 
+use crate::nest::Nest;
 use crate::nest::requests::owner::{Key, LATE_FOR, Stage};
 use crate::wire::{Delegated, Frame, Outcome, Wish};
-use crate::{BirdName, Dot, Needs, Nest, NestId};
+use crate::{BirdName, Dot, Needs, NestId};
 
 impl Nest {
     /// Chooses the nest that will run a new bird, preferring this nest. If no nest can run the
     /// bird, `Err` contains the answer to the start request.
-    pub(crate) fn find_runner(&self, hash: u64, needs: Needs<'_>) -> Result<NestId, Outcome> {
+    pub(super) fn find_runner(&self, hash: u64, needs: Needs<'_>) -> Result<NestId, Outcome> {
         if needs.has_labels() && !self.view.has_profiles() {
             return Err(Outcome::OldNests);
         }

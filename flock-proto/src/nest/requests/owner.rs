@@ -12,8 +12,8 @@ use litemap::LiteMap;
 use crate::nest::Nest;
 use crate::nest::ownership::bird_lifecycle::Phase;
 use crate::registry::Grounding;
-use crate::wire::{Frame, Listed, MAX_HOPS, Outcome, Request, Requests, Response, Wish};
-use crate::{BirdName, Cause, Dot, Hlc, NestId, SpeciesId, Time};
+use crate::wire::{Frame, Listed, MAX_HOPS, Outcome, Request, Response, Wish};
+use crate::{BirdName, Cause, Dot, Hlc, NestId, SpeciesId, Time, wire};
 
 /// How many requests this nest handles at a time. Further requests are dropped, and the nests that
 /// sent them retry.
@@ -102,8 +102,8 @@ pub(crate) struct Asker {
 }
 
 impl Nest {
-    pub(crate) fn on_requests(&mut self, from: NestId, stamp: Hlc, requests: Requests) {
-        let Requests { origin, hops, known, oldest, requests } = requests;
+    pub(crate) fn on_requests(&mut self, from: NestId, stamp: Hlc, requests: wire::Requests) {
+        let wire::Requests { origin, hops, known, oldest, requests } = requests;
         if from == origin && hops == 0 {
             self.sync.note_acked(from, known);
         }
@@ -192,7 +192,8 @@ impl Nest {
             let oldest = self.requests.askers.get(&origin).map_or(0, |asker| asker.oldest);
             // `known` acknowledges the owner's registry operations. Send 0, because this nest can't
             // acknowledge them on behalf of `origin`.
-            let requests = Requests { origin, hops, known: 0, oldest, requests: vec![request] };
+            let requests =
+                wire::Requests { origin, hops, known: 0, oldest, requests: vec![request] };
             self.send(owner, &Frame::Requests(requests));
         }
     }
@@ -283,7 +284,7 @@ impl Nest {
     }
 
     /// Executes a request. `made` is the time at which the user made it, if that is known.
-    pub(crate) fn decide(&mut self, name: &BirdName, key: Key, made: Option<Hlc>) {
+    pub(super) fn decide(&mut self, name: &BirdName, key: Key, made: Option<Hlc>) {
         let Some(Served { request, .. }) = self.requests.served(name, key) else { return };
         let again = request.again;
         match request.wish {
@@ -511,7 +512,7 @@ impl Nest {
     }
 
     /// Whether this bird was started but has never hatched, as far as this nest knows.
-    fn is_unhatched(&self, name: &BirdName, birth: Dot) -> bool {
+    pub(crate) fn is_unhatched(&self, name: &BirdName, birth: Dot) -> bool {
         match self.ownership.bird(name).filter(|bird| bird.birth == birth) {
             Some(bird) => bird.is_unhatched(),
             None => self.is_start_open(name, birth),
@@ -581,7 +582,7 @@ impl Nest {
         self.dirty.extend(late.map(|(name, _)| name.clone()));
     }
 
-    pub(super) fn wait(&mut self, name: &BirdName, key: Key, stage: Stage) {
+    pub(crate) fn wait(&mut self, name: &BirdName, key: Key, stage: Stage) {
         if let Some(served) = self.requests.served_mut(name, key) {
             served.stage = stage;
             self.dirty.insert(name.clone());

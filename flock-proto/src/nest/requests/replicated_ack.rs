@@ -7,13 +7,14 @@
 
 use crate::bugs::{Bug, planted};
 use crate::nest::Nest;
+use crate::nest::io::timers::Timer;
 use crate::nest::requests::owner::{Key, LATE_FOR};
 use crate::wire::{Frame, Ops, Outcome, Response};
 use crate::{BirdName, Dot, NestId, NestState, ReqId, Time};
 
 impl Nest {
     /// Answers a request. If the result relies on a registry operation, `op` is that operation.
-    pub(crate) fn answer(&mut self, name: &BirdName, key: Key, outcome: Outcome, op: Option<Dot>) {
+    pub(super) fn answer(&mut self, name: &BirdName, key: Key, outcome: Outcome, op: Option<Dot>) {
         let Some(served) = self.requests.remove(name, key) else { return };
         let (asker, id) = key;
         let response = Response { id, outcome, op, delegated: served.delegated };
@@ -32,9 +33,9 @@ impl Nest {
             ask.is_held = true;
             self.requests.held.insert((op.seq, ReqId(id)), response);
         }
-        if op.seq <= self.sync.pushed() && self.timers.ack == Time::NEVER {
+        if op.seq <= self.sync.pushed() && self.timers.get(Timer::Ack) == Time::NEVER {
             // Wait a little before asking, so that a single acknowledgement covers many requests.
-            self.timers.ack = self.now + self.config.batch_ops;
+            self.timers.set(Timer::Ack, self.now + self.config.batch_ops);
         }
     }
 
@@ -77,12 +78,12 @@ impl Nest {
     /// Starts the timeout for a member's acknowledgement of this nest's operations. When it
     /// expires, another member is asked.
     pub(crate) fn expect_ack(&mut self) {
-        self.timers.ack = self.now + self.config.retry_every / 2;
+        self.timers.set(Timer::Ack, self.now + self.config.retry_every / 2);
     }
 
     /// Asks one member to acknowledge this nest's operations.
     pub(crate) fn ask_acks(&mut self) {
-        self.timers.ack = Time::NEVER;
+        self.timers.stop(Timer::Ack);
         if self.requests.held.is_empty() {
             return;
         }

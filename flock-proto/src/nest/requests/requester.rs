@@ -4,6 +4,7 @@
 use std::time::Duration;
 
 use crate::nest::Nest;
+use crate::nest::io::timers::Timer;
 use crate::nest::ownership::owners::owner_in;
 use crate::nest::requests::Requests;
 use crate::wire::{Outcome, Request, Response, Responses, Wish};
@@ -114,7 +115,7 @@ impl Nest {
     }
 
     /// The message that asks the owner of the name to carry out this request.
-    pub(crate) fn request(&mut self, req: ReqId) -> Option<Request> {
+    pub(super) fn request(&mut self, req: ReqId) -> Option<Request> {
         let token = self.token(req);
         let ask = self.requests.asks.get_mut(req.0)?;
         let again = std::mem::replace(&mut ask.again, true);
@@ -158,7 +159,7 @@ impl Nest {
         }
         let Requests { token_key, asks, ask_times, .. } = std::mem::take(&mut self.requests);
         self.requests = Requests { token_key, asks, ask_times, ..Requests::default() };
-        self.timers.ack = Time::NEVER;
+        self.timers.stop(Timer::Ack);
     }
 
     /// Retries requests that weren't answered in time, and fails those whose deadlines have passed.
@@ -199,7 +200,7 @@ impl Nest {
     /// Handles an answer. Returns `false` if the answer depends on a registry operation that hasn't
     /// arrived yet. Such an answer is either buffered or dropped. Dropping is safe, because a retry
     /// of the request gets the answer again.
-    pub(crate) fn on_response(&mut self, from: NestId, response: Response) -> bool {
+    pub(super) fn on_response(&mut self, from: NestId, response: Response) -> bool {
         let Some(ask) = self.requests.asks.get(response.id) else { return true };
         // Accept an answer only from `decider`, the nest with permission to execute the request.
         // Exception: `decider` may have delegated a start request to another nest. A delegated

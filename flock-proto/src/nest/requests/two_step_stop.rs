@@ -17,8 +17,10 @@
 //!
 //! Each wait times out after a second, so that a frozen member can't block the stop.
 
+use crate::nest::Nest;
 use crate::nest::requests::owner::{Key, Stage};
-use crate::{BirdName, Dot, Hlc, Nest, Record, Time};
+use crate::registry::Record;
+use crate::{BirdName, Dot, Hlc, Time};
 
 /// How long a stop request waits for all members to acknowledge an operation.
 const BARRIER_FOR: std::time::Duration = std::time::Duration::from_secs(1);

@@ -13,9 +13,8 @@
 use std::collections::{BTreeSet, VecDeque};
 use std::time::Duration;
 
-use xxhash_rust::xxh3::xxh3_64_with_seed;
-
 use bytes::Bytes;
+use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use crate::collections::name_map::NameMap;
 use crate::collections::name_sets::NameSet;
@@ -114,7 +113,7 @@ struct Sent {
 }
 
 impl Lane {
-    fn take(&mut self, name: &BirdName) -> Option<Sent> {
+    pub(crate) fn take(&mut self, name: &BirdName) -> Option<Sent> {
         let sent = self.under_way.remove(name)?;
         self.bytes = self.bytes.saturating_sub(sent.size);
         Some(sent)
@@ -150,7 +149,7 @@ impl Nest {
     }
 
     /// Whether this bird's checkpoints are replicated to a standby nest.
-    pub(crate) fn is_kept(&self, name: &BirdName) -> bool {
+    pub(super) fn is_kept(&self, name: &BirdName) -> bool {
         self.snapshots.standby.kept.contains_key(name)
     }
 
@@ -360,7 +359,7 @@ impl Nest {
 
     /// Replicates the local birds' checkpoints to their new standby nests, after a change of the
     /// hash ring.
-    pub(crate) fn ensure_all_copies(&mut self) {
+    pub(super) fn ensure_all_copies(&mut self) {
         let view = self.view.clone();
         self.snapshots.standby.lanes.retain(|to, _| view.member(*to).is_some());
         for name in self.snapshots.standby.kept.keys().cloned().collect::<Vec<_>>() {

@@ -29,7 +29,7 @@ struct Held {
 const MAX_COPIES: usize = 2;
 
 impl Held {
-    const fn rank(&self) -> (Fence, u64) {
+    pub(crate) const fn rank(&self) -> (Fence, u64) {
         (self.fence, self.number)
     }
 }
@@ -46,12 +46,12 @@ pub(crate) struct Copies {
 }
 
 impl Copies {
-    pub(super) fn contains(&self, name: &BirdName) -> bool {
+    pub(crate) fn contains(&self, name: &BirdName) -> bool {
         self.held.contains_key(name)
     }
 
     /// Stores a copy, and drops the older copies that it replaces.
-    fn put(&mut self, name: &BirdName, held: Held) {
+    pub(crate) fn put(&mut self, name: &BirdName, held: Held) {
         let new = &held.snapshot;
         self.take(name, |old| new.has(&old.snapshot.moment()) || old.snapshot.life == new.life);
         self.bytes += held.snapshot.state.len();
@@ -64,7 +64,7 @@ impl Copies {
     }
 
     /// Removes and returns this bird's copies that match the predicate `which`.
-    fn take(&mut self, name: &BirdName, which: impl Fn(&Held) -> bool) -> Vec<Held> {
+    pub(crate) fn take(&mut self, name: &BirdName, which: impl Fn(&Held) -> bool) -> Vec<Held> {
         let Some(copies) = self.held.get_mut(name) else { return Vec::new() };
         let (out, rest) = std::mem::take(copies).into_iter().partition(which);
         *copies = rest;
@@ -129,7 +129,7 @@ impl Nest {
 
     /// Drops the expired backups of birds that this nest handed over. By now, the new instances
     /// have usually replicated a checkpoint.
-    pub(crate) fn forget_given(&mut self) {
+    pub(super) fn forget_given(&mut self) {
         let now = self.now;
         let old = self.snapshots.copies.given.iter().filter(|(_, until)| **until <= now);
         for name in old.map(|(name, _)| name.clone()).collect::<Vec<_>>() {

@@ -10,6 +10,7 @@
 
 use crate::collections::nest_map::NestMap;
 use crate::nest::Nest;
+use crate::nest::io::timers::Timer;
 use crate::registry::{
     Change, Compared, Delta, Joined, Ranges, RangesWanted, Standing, Status, Vector,
 };
@@ -33,7 +34,7 @@ impl Nest {
     /// If this nest has issued new operations, schedules a push of them.
     pub(crate) fn schedule_flush(&mut self) {
         if self.registry.last_dot().seq > self.sync.pushed {
-            self.timers.flush = self.timers.flush.min(self.now + self.config.batch_ops);
+            self.timers.advance(Timer::Flush, self.now + self.config.batch_ops);
         }
     }
 
@@ -56,7 +57,7 @@ impl Nest {
 
     /// Pushes this nest's new operations to every member.
     pub(crate) fn flush(&mut self) {
-        self.timers.flush = Time::NEVER;
+        self.timers.stop(Timer::Flush);
         let upto = self.registry.last_dot().seq;
         if upto <= self.sync.pushed {
             return;
@@ -80,7 +81,7 @@ impl Nest {
         self.sync.pushed = upto;
     }
 
-    fn push(&mut self, members: &[NestId], holder: Option<NestId>, delta: Delta) {
+    pub(crate) fn push(&mut self, members: &[NestId], holder: Option<NestId>, delta: Delta) {
         let upto = self.sync.pushed;
         let (mut lacking, ack) = (Vec::new(), self.requests.needs_all_acks());
         for &to in members {
@@ -144,7 +145,7 @@ impl Nest {
     /// Runs anti-entropy with one member, and retries or abandons a stalled comparison of
     /// registries. Also runs the other background tasks that are due once a second.
     pub(crate) fn sync(&mut self) {
-        self.timers.sync = self.now + self.config.sync_every;
+        self.timers.set(Timer::Sync, self.now + self.config.sync_every);
         if let Some(peer) = self.registry.comparing_with() {
             if self.now >= self.sync.catch_up.last_progress + self.config.compare_for {
                 self.registry.forget_comparison(peer);
@@ -374,7 +375,7 @@ impl Nest {
         self.sync.sent.remove(&id);
         if self.registry.comparing_with() == Some(id) {
             self.registry.forget_comparison(id);
-            self.timers.sync = self.now;
+            self.timers.set(Timer::Sync, self.now);
         }
         self.sync.catch_up.requested_at = None;
     }

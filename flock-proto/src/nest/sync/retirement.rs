@@ -160,7 +160,7 @@ impl Nest {
 
     /// Prunes dead nests from the version vector when they are due. Rewrites their remaining
     /// records first, which may take several calls.
-    pub(crate) fn retire_dead(&mut self) {
+    pub(super) fn retire_dead(&mut self) {
         // Never prune without a quorum. The majority is computed without pruned nests, so a
         // minority could turn itself into a majority.
         if self.state != NestState::Up || self.lacks_quorum() {
@@ -236,7 +236,7 @@ impl Nest {
     }
 
     /// The dead nests that are due to be pruned from the version vector.
-    fn due(&self) -> Vec<NestId> {
+    pub(crate) fn due(&self) -> Vec<NestId> {
         let is_old = |gone: &Gone| self.now >= gone.since + self.config.retire_after;
         let for_good = |id: NestId, gone: &Gone| self.is_gone_for_good(id, gone);
         let gone = &self.sync.retirement.gone;

@@ -1,0 +1,3 @@
+//! The timers.
+
+pub(super) mod timers;

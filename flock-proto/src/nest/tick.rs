@@ -1,0 +1,83 @@
+//! When each [`Timer`] is due, and what it does.
+
+use crate::Time;
+use crate::membership::Swim;
+use crate::nest::Nest;
+use crate::nest::io::timers::Timer;
+
+impl Nest {
+    /// The time at which the driver must send [`Input::Tick`](crate::Input::Tick), unless it sends another input
+    /// earlier.
+    pub fn deadline(&self) -> Time {
+        if self.has_left() {
+            return Time::NEVER;
+        }
+        if self.agreement.has_unchecked() {
+            // The last round has left work, so that inputs get a turn between its batches.
+            return self.now;
+        }
+        Timer::ALL.into_iter().fold(Time::NEVER, |first, timer| first.min(self.due_at(timer)))
+    }
+
+    pub(super) fn on_tick(&mut self) {
+        // The failure detector goes first, because its verdicts may set or stop other timers.
+        self.fire(Timer::Swim);
+        let due = Timer::ALL.map(|timer| (self.due_at(timer) <= self.now).then_some(timer));
+        for timer in due.into_iter().flatten() {
+            self.fire(timer);
+        }
+    }
+
+    #[inline(always)]
+    fn due_at(&self, timer: Timer) -> Time {
+        match timer {
+            Timer::Redial
+            | Timer::Heartbeat
+            | Timer::Gossip
+            | Timer::Sync
+            | Timer::Flush
+            | Timer::Ack
+            | Timer::Probe
+            | Timer::NameRetry
+            | Timer::Seeds
+            | Timer::Refresh
+            | Timer::RingChange
+            | Timer::Join
+            | Timer::Leave => self.timers.get(timer),
+            // These follow from the state of a topic, so they can't be out of date.
+            Timer::Swim => self.swim.deadline(),
+            Timer::Requests => self.requests.deadline(),
+            Timer::CoolDown => self.share_at(),
+            Timer::Move => self.next_queued_move(),
+            Timer::Quorum => self.quorum_deadline(),
+            Timer::Barrier => self.requests.barrier_deadline(),
+            Timer::Reminders => self.reminder_deadline(),
+        }
+    }
+
+    fn fire(&mut self, timer: Timer) {
+        match timer {
+            Timer::Swim => self.with_swim(Swim::on_time),
+            Timer::Redial => self.redial(),
+            Timer::Heartbeat => self.heartbeat(),
+            Timer::Gossip => self.pass_news_on(),
+            Timer::Sync => self.sync(),
+            Timer::Flush => self.flush(),
+            Timer::Ack => self.ask_acks(),
+            Timer::Probe => self.redial_dead(),
+            Timer::NameRetry => self.ask_for_name(),
+            Timer::Seeds => self.retry_seeds(),
+            Timer::Requests => self.on_ask_times(),
+            // The round follows every tick, and its steps compare the time themselves.
+            Timer::Refresh
+            | Timer::RingChange
+            | Timer::Join
+            | Timer::Leave
+            | Timer::CoolDown
+            | Timer::Move
+            | Timer::Quorum
+            | Timer::Barrier
+            | Timer::Reminders => {}
+        }
+    }
+}
