@@ -20,10 +20,8 @@
 //! - `inspect`: read-only access for users, monitoring and tests.
 
 mod agreement;
-mod clocks;
 pub(super) mod connections;
 pub(super) mod demand;
-mod flock_time;
 mod frames;
 mod inspect;
 mod io;
@@ -36,16 +34,14 @@ mod snapshots;
 mod sync;
 mod tick;
 
-use std::sync::Arc;
-
 use crate::collections::name_sets::NameList;
-use crate::membership::{Roster, Swim};
 use crate::nest::agreement::Agreement;
-use crate::nest::clocks::Clocks;
 use crate::nest::connections::Connections;
 use crate::nest::demand::Demand;
-pub use crate::nest::inspect::{BirdInfo, BirdSummary, Counters, LostNest};
-use crate::nest::io::timers::Timers;
+pub use crate::nest::inspect::{BirdInfo, BirdSummary};
+use crate::nest::io::Io;
+pub use crate::nest::io::counters::Counters;
+pub use crate::nest::io::peers::LostNest;
 use crate::nest::membership::{Joining, Membership};
 use crate::nest::ownership::Ownership;
 pub use crate::nest::ownership::move_log::{Move, MoveReason};
@@ -57,24 +53,14 @@ use crate::nest::snapshots::Snapshots;
 use crate::nest::sync::Sync;
 use crate::registry::Registry;
 use crate::wire::Wish;
-use crate::{Config, Effect, Event, Input, Me, NestId, NestState, Rng, Time, View};
+use crate::{Effect, Input, Time};
 
 /// The state machine of one nest. It has no sockets, threads or clock of its own: a driver passes
 /// in inputs and the time, and carries out the effects.
 #[derive(Debug)]
 pub struct Nest {
-    id: NestId,
-    me: Me,
-    config: Config,
-    state: NestState,
-    now: Time,
-    clocks: Clocks,
-    rng: Rng,
-    timers: Timers,
-    view: Arc<View>,
+    io: Io,
     registry: Registry,
-    roster: Roster,
-    swim: Swim,
     /// Names whose birds may have to hatch, end or move. They are checked after every input.
     dirty: NameList,
     connections: Connections,
@@ -87,9 +73,6 @@ pub struct Nest {
     demand: Demand,
     snapshots: Snapshots,
     sync: Sync,
-    out: Vec<Effect>,
-
-    counters: Counters,
 }
 
 impl Nest {
@@ -99,8 +82,8 @@ impl Nest {
     /// Several calls may pass the same `now`. If it is earlier than in a previous call, the
     /// previous time is used.
     pub fn handle(&mut self, now: Time, input: Input) {
-        self.now = self.now.max(now);
-        if self.has_left() {
+        self.io.advance_to(now);
+        if self.io.peers().has_left {
             return;
         }
         match input {
@@ -115,7 +98,11 @@ impl Nest {
     fn handle_one(&mut self, input: Input) {
         match input {
             Input::Many(inputs) => self.handle_many(inputs),
-            Input::Frame { from, frame } => self.on_frame(from, &frame),
+            Input::Frame { from, frame } => {
+                if let Some((header, frame)) = self.io.receive(from, &frame) {
+                    self.on_frame(header.author, header.stamp, frame);
+                }
+            }
             Input::LinkOpened { peer, dialled } => self.on_link_opened(peer, dialled),
             Input::LinkClosed { peer } => self.on_link_closed(peer),
             Input::Reached { address, nest } => self.on_reached(address, nest),
@@ -160,10 +147,13 @@ impl Nest {
             Input::Checkpoint { name, fence, number, snapshot } => {
                 self.on_checkpoint_taken(name, fence, number, snapshot);
             }
-            Input::Observed { stamp } => self.observe(stamp),
-            Input::SystemClock { ahead } => self.on_system_clock(ahead),
+            Input::Observed { stamp } => self.io.observe(stamp),
+            Input::SystemClock { ahead } => {
+                self.io.on_system_clock(ahead);
+                self.dial_refusers();
+            }
             Input::Audience(audience) => self.ownership.audience = audience,
-            Input::Post { to, body } => self.send(to, &crate::wire::Frame::Post(body)),
+            Input::Post { to, body } => self.io.send(to, &crate::wire::Frame::Post(body)),
             Input::Tick => self.on_tick(),
         }
     }
@@ -171,22 +161,16 @@ impl Nest {
     /// Removes and returns the effects that the driver must carry out, in order. Call this after
     /// every [`Nest::handle`].
     pub fn drain(&mut self) -> impl Iterator<Item = Effect> + '_ {
-        self.out.drain(..)
+        self.io.effects().drain(..)
     }
 
     /// Like [`Nest::drain`], but appends to `effects`. If `effects` is empty, the buffers are
     /// swapped instead of copied.
     pub fn drain_into(&mut self, effects: &mut Vec<Effect>) {
         if effects.is_empty() {
-            std::mem::swap(&mut self.out, effects);
+            std::mem::swap(self.io.effects(), effects);
         } else {
-            effects.append(&mut self.out);
+            effects.append(self.io.effects());
         }
-    }
-
-    fn report(&mut self, event: Event) {
-        self.counters.conflicts += u64::from(matches!(event, Event::Conflict { .. }));
-        self.counters.merges += u64::from(matches!(event, Event::Merged(_)));
-        self.out.push(Effect::Tell(event));
     }
 }

@@ -9,8 +9,7 @@
 //! Other files ask [`Connections`] which nests are linked.
 
 pub(crate) mod hints;
-pub(super) mod links;
-mod pings;
+mod links;
 mod seeds;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -18,18 +17,12 @@ use std::time::Duration;
 
 use crate::collections::nest_map::NestMap;
 use crate::nest::connections::hints::Hints;
-use crate::nest::connections::links::{Death, Link};
-use crate::nest::connections::seeds::Failure;
+use crate::nest::connections::links::Death;
 use crate::{NestId, NestName, Time};
 
 /// The links of this nest, and the addresses that it dials.
 #[derive(Debug, Default)]
 pub(crate) struct Connections {
-    links: NestMap<Link>,
-    /// Addresses that are being dialled, each with the time after which it may be dialled again.
-    dialing: BTreeMap<String, Time>,
-    /// The last failed dial of each address. Removed when the address answers.
-    failed: BTreeMap<String, Failure>,
     /// The nest that answered at each seed's address. It may advertise itself under another
     /// address.
     found_at: BTreeMap<String, NestName>,
@@ -48,35 +41,6 @@ pub(crate) struct Connections {
 }
 
 impl Connections {
-    pub(super) fn is_linked(&self, id: NestId) -> bool {
-        self.links.contains_key(&id)
-    }
-
-    /// The nests that have a link to this one, in ascending order.
-    pub(super) fn linked(&self) -> impl Iterator<Item = NestId> + '_ {
-        self.links.keys().copied()
-    }
-
-    /// All links, sorted by the peer's ID.
-    pub(super) fn links(&self) -> impl Iterator<Item = (&NestId, &Link)> + '_ {
-        self.links.iter()
-    }
-
-    pub(super) fn link(&self, id: NestId) -> Option<&Link> {
-        self.links.get(&id)
-    }
-
-    pub(super) fn link_mut(&mut self, id: NestId) -> Option<&mut Link> {
-        self.links.get_mut(&id)
-    }
-
-    /// Forgets all links and pending dials. A nest that gets a new ID must open its links again.
-    pub(super) fn forget_links(&mut self) {
-        self.links.clear();
-        self.dialing.clear();
-        self.found_at.clear();
-    }
-
     pub(super) fn forget_broken(&mut self) {
         self.broken.clear();
         self.probing.clear();
@@ -86,5 +50,9 @@ impl Connections {
     /// [`Nest::sizes`](crate::Nest::sizes).
     pub(super) fn sizes(&self) -> [(&'static str, usize); 1] {
         [("broken links", self.broken.len())]
+    }
+
+    pub(super) fn forget_found(&mut self) {
+        self.found_at.clear();
     }
 }

@@ -59,7 +59,7 @@ impl Demand {
 impl Nest {
     /// Expires entries, and repeats messages that may have been lost. Runs once a second.
     pub(super) fn maintain_demand(&mut self) {
-        let now = self.now;
+        let now = self.io.now();
         // Some requests to start a bird on demand have expired. Schedule a check of their names, so
         // that the waiting callers get an answer.
         let expired = self.demand.first_calls.iter().filter(|(_, (_, until))| *until <= now);

@@ -4,56 +4,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use crate::nest::Nest;
+use crate::nest::io::counters::Counters;
+use crate::nest::io::peers::LostNest;
 use crate::nest::ownership::bird_lifecycle::Phase;
 use crate::registry::Record;
-use crate::{BirdName, Dot, Histogram, NestId, NestName, NestState, SpeciesId, View};
-
-/// Counters since the nest was started.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
-pub struct Counters {
-    /// Frames that were malformed, had the wrong author in their header, or contained invalid
-    /// registry operations.
-    pub bad_frames: u64,
-    /// Frames of a kind that this build doesn't know.
-    pub unknown_frames: u64,
-    /// Frames that this nest couldn't relay: it had no link to their destination, or they had
-    /// already crossed too many links.
-    pub undeliverable_frames: u64,
-    /// SWIM packets that the library foca rejected. Most of them were late.
-    pub odd_swim_packets: u64,
-    /// Instances that this nest began to hatch.
-    pub hatches: u64,
-    /// Instances that ended because they were idle.
-    pub idle_ends: u64,
-    /// Reminders whose handlers have returned.
-    pub reminders: u64,
-    /// Birds that were handed over to other nests.
-    pub moves: u64,
-    /// IDs of dead nests that this nest has pruned from its version vector.
-    pub retired: u64,
-    /// How often the registry was repaired. A repair is needed when two nests have the same
-    /// operations but different records.
-    pub repairs: u64,
-    /// Completed comparisons of the whole registry with that of another nest.
-    pub full_syncs: u64,
-    /// Bytes that were sent to replicate the registry.
-    pub replication_sent: u64,
-    /// Bytes that were received to replicate the registry.
-    pub replication_received: u64,
-    /// Names that were started on both sides of a partition.
-    pub conflicts: u64,
-    /// How many times a bird on this nest merged the state of a second instance.
-    pub merges: u64,
-    /// How often this nest suspected a peer because a ping wasn't answered.
-    pub suspicions: u64,
-    /// Suspicions that the peer refuted.
-    pub false_suspicions: u64,
-    /// The round-trip times of the failure detector's pings.
-    pub ping_times: Histogram,
-    /// The durations of moves, in the order of [`MoveReason::ALL`](crate::MoveReason::ALL).
-    pub move_times: [Histogram; 3],
-}
+use crate::{BirdName, Dot, Features, Hlc, NestId, NestName, NestState, SpeciesId, View};
 
 /// A bird as [`Nest::scan`] lists it.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -70,18 +25,6 @@ pub struct BirdSummary {
     pub asleep: bool,
     /// Whether this nest owns the bird but can't run it.
     pub unplaced: bool,
-}
-
-/// A former member that was declared dead.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct LostNest {
-    /// The nest's name.
-    pub name: NestName,
-    /// The address on which the nest listened.
-    pub address: Arc<str>,
-    /// True if the nest's host refuses connections, which shows that the process has ended.
-    /// Otherwise the nest may still run behind a network partition.
-    pub has_ended: bool,
 }
 
 /// What a nest knows about a bird.
@@ -106,12 +49,12 @@ pub struct BirdInfo {
 impl Nest {
     /// This nest's incarnation: an id that identifies one run of the nest's process.
     pub const fn id(&self) -> NestId {
-        self.id
+        self.io.id()
     }
 
     /// Whether this nest is joining, up or leaving.
     pub const fn state(&self) -> NestState {
-        self.state
+        self.io.state()
     }
 
     /// The number of nest IDs in the registry's version vector, including those of dead nests that
@@ -123,18 +66,18 @@ impl Nest {
     /// The number of nests whose metadata this nest stores, including dead nests that it may still
     /// dial.
     pub fn acquaintances(&self) -> usize {
-        self.roster.cards().count()
+        self.io.peers().roster.cards().count()
     }
 
     /// The current view: the nests that are considered alive, and the ring that assigns names to
     /// them.
     pub fn view(&self) -> Arc<View> {
-        self.view.clone()
+        self.io.view().clone()
     }
 
     /// The counters since the nest was started.
     pub const fn counters(&self) -> Counters {
-        self.counters
+        self.io.counters
     }
 
     /// The bird of this name, if there is one.
@@ -176,21 +119,6 @@ impl Nest {
         birds
     }
 
-    /// The former members that were declared dead and haven't been forgotten yet.
-    pub fn lost_nests(&self) -> Vec<LostNest> {
-        let lost = self.roster.cards().filter(|card| {
-            let is_alive = card.id == self.id || self.swim.alive().contains(&card.id);
-            let is_forgotten = card.left || self.registry.vector().is_retired(card.id);
-            card.state != NestState::Joining && !is_alive && !is_forgotten
-        });
-        let lost = lost.map(|card| LostNest {
-            name: card.name.clone(),
-            address: card.address.clone(),
-            has_ended: self.is_port_closed(&card.address),
-        });
-        lost.collect()
-    }
-
     /// How many operations the registry's log holds.
     pub fn log_length(&self) -> usize {
         self.registry.log_length()
@@ -199,9 +127,9 @@ impl Nest {
     /// Whether this nest may be assigned birds of a species that it doesn't know. That is possible
     /// while a member runs version 0.1.0, because placement then ignores species.
     pub fn lacks_species(&self) -> bool {
-        !self.view.has_profiles()
-            && self.view.member(self.id).is_some_and(|me| me.weight > 0)
-            && self.registry.species().any(|species| !self.me.species.contains(&species))
+        !self.io.view().has_profiles()
+            && self.io.view().member(self.io.id()).is_some_and(|me| me.weight > 0)
+            && self.registry.species().any(|species| !self.io.me.species.contains(&species))
     }
 
     /// How many birds the flock has.
@@ -218,9 +146,9 @@ impl Nest {
 
     /// How many birds each nest owns. Goes through all names, so it is slow in a large flock.
     pub fn shares(&self) -> BTreeMap<NestId, usize> {
-        let mut shares: BTreeMap<_, _> = self.view.ids().map(|id| (id, 0)).collect();
+        let mut shares: BTreeMap<_, _> = self.io.view().ids().map(|id| (id, 0)).collect();
         let birds = self.registry.needs_in(0..=u64::MAX);
-        for owner in birds.filter_map(|(hash, needs)| self.view.owner_for(hash, needs)) {
+        for owner in birds.filter_map(|(hash, needs)| self.io.view().owner_for(hash, needs)) {
             *shares.entry(owner).or_default() += 1;
         }
         shares
@@ -262,7 +190,7 @@ impl Nest {
 
     /// A digest of the gossiped metadata of all nests, for comparing nests in tests.
     pub const fn cards_digest(&self) -> u64 {
-        self.roster.digest()
+        self.io.peers().roster.digest()
     }
 
     /// Counts pending requests: `(made by local users, executed here as the name's owner)`.
@@ -279,20 +207,20 @@ impl Nest {
     /// The other nests that SWIM counts as alive. Nests that are only suspected to be dead are
     /// included.
     pub const fn alive(&self) -> &BTreeSet<NestId> {
-        self.swim.alive()
+        self.io.peers().alive()
     }
 
     /// The nests that are suspected to be dead, each with its SWIM incarnation: a number that the
     /// nest increases to refute the suspicion.
     pub fn suspects(&self) -> Vec<(NestId, u16)> {
-        self.swim.suspects()
+        self.io.peers().swim.suspects()
     }
 
     fn info(&self, record: Record) -> BirdInfo {
         let owner = self.owner_of(&record.name);
         let is_stopping = record.is_stopping();
         BirdInfo {
-            unplaced: owner.is_some_and(|owner| !self.view.is_eligible(owner, record.needs())),
+            unplaced: owner.is_some_and(|owner| !self.io.view().is_eligible(owner, record.needs())),
             labels: record.needs().labels().map(String::from).collect(),
             name: record.name,
             species: record.species,
@@ -305,7 +233,7 @@ impl Nest {
     /// Whether this nest has the metadata of nest `id`.
     #[cfg(feature = "sim")]
     pub(crate) fn knows_nest(&self, id: NestId) -> bool {
-        self.roster.card(id).is_some()
+        self.io.peers().roster.card(id).is_some()
     }
 
     /// The sizes of the internal tables that track work in progress, keyed by a description of each
@@ -315,5 +243,33 @@ impl Nest {
         let sizes = [("registries being compared", inbound)].into_iter();
         let sizes = sizes.chain(self.connections.sizes()).chain(self.joining.sizes());
         sizes.chain(self.agreement.sizes()).chain(self.ownership.sizes()).collect()
+    }
+
+    /// True if this nest is leaving and no other nest can own its birds. The birds then stop
+    /// without a hand-over.
+    pub fn leaves_nobody(&self) -> bool {
+        self.io.peers().leaves_nobody()
+    }
+
+    /// The features that another nest has announced.
+    pub fn features_of(&self, nest: NestId) -> Features {
+        self.io.peers().features_of(nest)
+    }
+
+    /// How many microseconds each peer's clock is ahead of this nest's clock. Nests of version
+    /// 0.1.0 aren't listed, because they don't send their time.
+    pub fn clock_offsets(&self) -> Vec<(NestName, i64)> {
+        self.io.clock_offsets()
+    }
+
+    /// The former members that were declared dead and haven't been forgotten yet.
+    pub fn lost_nests(&self) -> Vec<LostNest> {
+        self.io.peers().lost(self.registry.vector())
+    }
+
+    /// The greatest timestamp that this nest has issued or received. The driver must put it into
+    /// data frames.
+    pub const fn last_stamp(&self) -> Hlc {
+        self.io.last_stamp()
     }
 }

@@ -1,3 +1,172 @@
-//! The timers.
+//! What a topic needs from outside the nest: time, randomness, links, and the driver.
 
+mod clocks;
+pub(super) mod counters;
+pub(super) mod dials;
+mod flock_time;
+mod frames;
+mod hosts;
+pub(super) mod links;
+pub(super) mod peers;
 pub(super) mod timers;
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use crate::membership::Swim;
+use crate::nest::io::clocks::Clocks;
+use crate::nest::io::counters::Counters;
+use crate::nest::io::peers::{Peers, own_profile};
+use crate::nest::io::timers::{Timer, Timers};
+use crate::wire::{Frame, SystemClock};
+use crate::{Answer, Config, Effect, Event, Hlc, Me, NestId, NestState, ReqId, Rng, Time, View};
+
+/// The nest's side of the driver. It holds no state of any topic, and calls none.
+#[derive(Debug)]
+pub(crate) struct Io {
+    pub(crate) me: Me,
+    pub(crate) config: Config,
+    pub(crate) rng: Rng,
+    pub(crate) timers: Timers,
+    pub(crate) counters: Counters,
+    now: Time,
+    clocks: Clocks,
+    peers: Peers,
+    effects: Vec<Effect>,
+}
+
+impl Io {
+    /// Draws the nest's ID.
+    pub(super) fn new(me: Me, config: Config, seed: u64, now: Time) -> Self {
+        let mut rng = Rng::new(seed);
+        let id = NestId::draw(&mut rng, now);
+        let swim = Swim::new(id, me.name.clone(), config.swim, rng.next_u64());
+        Self {
+            peers: Peers::new(id, swim, own_profile(&me, &config)),
+            clocks: Clocks::new(config.max_clock_skew),
+            timers: Timers::new(now, &config),
+            counters: Counters::default(),
+            effects: Vec::new(),
+            me,
+            config,
+            rng,
+            now,
+        }
+    }
+
+    /// The time of the input that is being handled. It never goes back.
+    pub(super) const fn now(&self) -> Time {
+        self.now
+    }
+
+    pub(super) fn advance_to(&mut self, now: Time) {
+        self.now = self.now.max(now);
+    }
+
+    pub(super) const fn id(&self) -> NestId {
+        self.peers.id
+    }
+
+    pub(super) const fn state(&self) -> NestState {
+        self.peers.state
+    }
+
+    pub(super) const fn view(&self) -> &Arc<View> {
+        &self.peers.view
+    }
+
+    pub(super) const fn peers(&self) -> &Peers {
+        &self.peers
+    }
+
+    /// Only for `connections`, `membership` and the procedures of `Nest`. The layout test checks that.
+    pub(super) const fn peers_mut(&mut self) -> &mut Peers {
+        &mut self.peers
+    }
+
+    /// Tells the driver to do something.
+    pub(super) fn emit(&mut self, effect: Effect) {
+        self.effects.push(effect);
+    }
+
+    /// Answers a request of a local user.
+    pub(super) fn answer(&mut self, req: ReqId, answer: Answer) {
+        self.emit(Effect::Answer { req, answer });
+    }
+
+    pub(super) fn report(&mut self, event: Event) {
+        self.counters.conflicts += u64::from(matches!(event, Event::Conflict { .. }));
+        self.counters.merges += u64::from(matches!(event, Event::Merged(_)));
+        self.emit(Effect::Tell(event));
+    }
+
+    /// The effects that the driver hasn't taken yet.
+    pub(super) const fn effects(&mut self) -> &mut Vec<Effect> {
+        &mut self.effects
+    }
+
+    /// Wall-clock time, for timestamps.
+    pub(super) const fn wall_time(&self) -> Time {
+        self.clocks.wall_time(self.now)
+    }
+
+    /// The time by which reminders are due.
+    pub(super) fn calendar_time(&self) -> Time {
+        self.clocks.calendar_time(self.now)
+    }
+
+    /// Issues a timestamp that is greater than all that this nest has issued or received.
+    pub(super) fn stamp(&mut self) -> Hlc {
+        self.clocks.stamp(self.now)
+    }
+
+    /// A timestamp for a fencing token.
+    pub(super) fn fence_stamp(&mut self) -> Hlc {
+        self.clocks.fence_stamp(self.now, &self.peers.view)
+    }
+
+    pub(super) const fn last_stamp(&self) -> Hlc {
+        self.clocks.last()
+    }
+
+    /// Makes later timestamps greater than this one, unless it is too far in the future.
+    pub(super) fn observe(&mut self, stamp: Hlc) {
+        self.clocks.observe(self.now, stamp);
+    }
+
+    pub(super) fn on_system_clock(&mut self, ahead: i64) {
+        self.clocks.on_system_clock(self.now, &self.peers, ahead, &mut self.effects);
+    }
+
+    pub(super) fn on_peers_system_clock(&mut self, from: NestId, clock: SystemClock) {
+        self.clocks.on_peers_system_clock(self.now, from, clock);
+    }
+
+    pub(super) fn forget_clock_of(&mut self, nest: NestId) {
+        self.clocks.forget(nest);
+    }
+
+    /// Runs once a second, and acts only after a large jump of the system clock.
+    pub(super) fn compare_clocks(&mut self) {
+        if let Some(clock) = self.clocks.hidden_system_clock(self.now) {
+            // Members without a direct link get this nest's timestamps through a relay.
+            let peers: BTreeSet<NestId> = self.peers.linked().chain(self.view().others()).collect();
+            self.send_to_all(peers, &Frame::SystemClock(clock));
+        }
+        self.clocks.settle_dispute(self.now, &self.me.name, &mut self.effects);
+    }
+
+    /// Chooses up to `count` of these nests at random.
+    pub(super) fn some_of(&mut self, mut nests: Vec<NestId>, count: usize) -> Vec<NestId> {
+        while nests.len() > count {
+            nests.swap_remove(self.rng.below(nests.len() as u64) as usize);
+        }
+        nests
+    }
+
+    /// Whether a change of the hash ring is pending, because some nests are up but haven't been
+    /// added yet.
+    pub(super) fn joins_wait(&self) -> bool {
+        self.timers.get(Timer::RingChange) != Time::NEVER
+    }
+}

@@ -14,28 +14,22 @@
 
 mod admission;
 mod card_gossip;
-mod features;
 mod join;
 mod leave;
 mod name_claim;
-pub(super) mod profiles;
+mod profiles;
 mod view_change;
-
-use std::collections::BTreeSet;
-use std::sync::Arc;
 
 use crate::collections::nest_map::NestMap;
 use crate::nest::membership::leave::Leave;
 use crate::nest::membership::name_claim::NameWait;
 use crate::registry::Vector;
 use crate::wire::Held;
-use crate::{Features, NestId, Profile, Time};
+use crate::{NestId, Time};
 
 /// The membership state: the metadata that this nest publishes, and the timing of view changes.
 #[derive(Debug, Default)]
 pub(crate) struct Membership {
-    /// Whether members may have changed since the view was built.
-    changed: bool,
     /// When the list of members was last compared with the view.
     refreshed_at: Time,
     card_version: u64,
@@ -45,32 +39,9 @@ pub(crate) struct Membership {
     /// exchange pushes this time further out. Exchanges are skipped while it is too far in the
     /// future.
     cards_free_at: Time,
-    /// The protocol features of each linked peer and each other member of the view.
-    features: NestMap<Features>,
-    /// This nest's species, labels and zone.
-    profile: Option<Arc<Profile>>,
-    /// The species, labels and zone of each nest in `features`.
-    profiles: NestMap<Arc<Profile>>,
-    /// The linked peers and members against which this nest has no objection.
-    admitted: BTreeSet<NestId>,
     leave: Option<Box<Leave>>,
     /// Former members for which neither `NestLeft` nor `NestDown` has been reported yet.
     unreported: Vec<(crate::Member, Time)>,
-}
-
-impl Membership {
-    pub(super) fn new(profile: Option<Arc<Profile>>) -> Self {
-        Self { profile, changed: true, ..Self::default() }
-    }
-
-    /// Marks the view for an update, because members or links may have changed.
-    pub(super) const fn note_change(&mut self) {
-        self.changed = true;
-    }
-
-    pub(super) const fn is_leaving(&self) -> bool {
-        self.leave.is_some()
-    }
 }
 
 /// What a nest remembers while it joins.
@@ -92,9 +63,6 @@ pub(crate) struct Joining {
     kept_out_since: Option<Time>,
     /// True if a member has refused this nest for good.
     is_excluded: bool,
-    /// True if this nest was up before and had to rejoin under a new ID, because the others wrongly
-    /// removed it as dead. Such a nest already runs birds.
-    renewed: bool,
 }
 
 impl Joining {
@@ -114,17 +82,12 @@ impl Joining {
 
     /// Restarts the join, for a nest that was already up and still runs birds.
     pub(super) fn begin_again(&mut self, now: Time) {
-        (self.since, self.renewed) = (now, true);
+        self.since = now;
         (self.first_contact, self.may_form_before) = (None, false);
     }
 
     pub(super) const fn since(&self) -> Time {
         self.since
-    }
-
-    /// Whether this nest is rejoining or has rejoined, as opposed to joining for the first time.
-    pub(super) const fn is_renewed(&self) -> bool {
-        self.renewed
     }
 
     /// The nests that have added this joining nest to their views, each with its version vector at

@@ -1,16 +1,11 @@
 //! The initial state of a nest.
 
-use std::sync::Arc;
-
 use crate::collections::name_sets::NameList;
-use crate::membership::{Roster, Swim};
 use crate::nest::Nest;
 use crate::nest::agreement::Agreement;
-use crate::nest::clocks::Clocks;
 use crate::nest::connections::Connections;
-use crate::nest::inspect::Counters;
-use crate::nest::io::timers::Timers;
-use crate::nest::membership::profiles::own_profile;
+use crate::nest::demand::Demand;
+use crate::nest::io::Io;
 use crate::nest::membership::{Joining, Membership};
 use crate::nest::ownership::Ownership;
 use crate::nest::ownership::rebalance::Balance;
@@ -18,43 +13,28 @@ use crate::nest::requests::Requests;
 use crate::nest::snapshots::Snapshots;
 use crate::nest::sync::Sync;
 use crate::registry::Registry;
-use crate::{Config, Me, NestId, NestState, Rng, Time, View};
+use crate::{Config, Me, Time};
 
 impl Nest {
     /// Creates a nest that starts joining at `now`. Its first effects, such as dials of known
     /// addresses, are ready for [`Nest::drain`]. `seed` initializes the random numbers: the same
     /// seed and the same inputs give the same effects.
     pub fn new(me: Me, config: Config, seed: u64, now: Time) -> Self {
-        let mut rng = Rng::new(seed);
-        let id = NestId::draw(&mut rng, now);
-        let swim = Swim::new(id, me.name.clone(), config.swim, rng.next_u64());
+        let mut io = Io::new(me, config, seed, now);
         let mut nest = Self {
-            id,
-            state: NestState::Joining,
-            now,
-            clocks: Clocks::new(config.max_clock_skew),
-            view: Arc::new(View::new(id, Vec::new())),
-            registry: Registry::new(id, config.registry),
-            roster: Roster::default(),
-            swim,
+            registry: Registry::new(io.id(), io.config.registry),
             dirty: NameList::new(),
             connections: Connections::default(),
             joining: Joining::new(now),
-            membership: Membership::new(own_profile(&me, &config)),
-            balance: Balance::new(me.weight, &config),
+            membership: Membership::default(),
+            balance: Balance::new(io.me.weight, &io.config),
             agreement: Agreement::default(),
             ownership: Ownership::default(),
-            requests: Requests::new(rng.next_u64()),
+            requests: Requests::new(io.rng.next_u64()),
             snapshots: Snapshots::default(),
             sync: Sync::default(),
-            demand: Default::default(),
-            out: Vec::new(),
-
-            counters: Counters::default(),
-            timers: Timers::new(now, &config),
-            me,
-            config,
-            rng,
+            demand: Demand::default(),
+            io,
         };
         nest.ownership.audience = true;
         nest.write_card();

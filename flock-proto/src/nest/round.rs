@@ -15,7 +15,7 @@ impl Nest {
             if alone && std::mem::take(&mut round_due) {
                 self.round();
             }
-            if self.has_left() {
+            if self.io.peers().has_left {
                 return;
             }
             self.handle_one(input);
@@ -69,7 +69,7 @@ impl Nest {
         self.request_awaited_acks();
         self.schedule_flush();
         self.try_leave();
-        if self.roster.has_news() {
+        if self.io.peers().roster.has_news() {
             self.tell_news();
         }
     }

@@ -9,12 +9,12 @@ impl Nest {
     /// The time at which the driver must send [`Input::Tick`](crate::Input::Tick), unless it sends another input
     /// earlier.
     pub fn deadline(&self) -> Time {
-        if self.has_left() {
+        if self.io.peers().has_left {
             return Time::NEVER;
         }
         if self.agreement.has_unchecked() {
             // The last round has left work, so that inputs get a turn between its batches.
-            return self.now;
+            return self.io.now();
         }
         Timer::ALL.into_iter().fold(Time::NEVER, |first, timer| first.min(self.due_at(timer)))
     }
@@ -22,7 +22,7 @@ impl Nest {
     pub(super) fn on_tick(&mut self) {
         // The failure detector goes first, because its verdicts may set or stop other timers.
         self.fire(Timer::Swim);
-        let due = Timer::ALL.map(|timer| (self.due_at(timer) <= self.now).then_some(timer));
+        let due = Timer::ALL.map(|timer| (self.due_at(timer) <= self.io.now()).then_some(timer));
         for timer in due.into_iter().flatten() {
             self.fire(timer);
         }
@@ -43,9 +43,9 @@ impl Nest {
             | Timer::Refresh
             | Timer::RingChange
             | Timer::Join
-            | Timer::Leave => self.timers.get(timer),
+            | Timer::Leave => self.io.timers.get(timer),
             // These follow from the state of a topic, so they can't be out of date.
-            Timer::Swim => self.swim.deadline(),
+            Timer::Swim => self.io.peers().swim.deadline(),
             Timer::Requests => self.requests.deadline(),
             Timer::CoolDown => self.share_at(),
             Timer::Move => self.next_queued_move(),

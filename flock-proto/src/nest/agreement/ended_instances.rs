@@ -12,7 +12,7 @@ impl Nest {
     /// another instance must merge.
     pub(crate) fn report_ended(&mut self, life: Life, left: Vec<Snapshot>, hatched: bool) {
         let Life { name, birth, fence } = life;
-        let owner = self.owner_of(&name).filter(|&owner| owner != self.id);
+        let owner = self.owner_of(&name).filter(|&owner| owner != self.io.id());
         // Notify former owners too, because they may still be waiting for this instance to end.
         // Removing the bird's record may have changed the owner a moment ago.
         let mut waiting = self.ownership.unlist_except(&name, owner);
@@ -28,9 +28,9 @@ impl Nest {
         let ended = Ended { name, birth, fence, after, left: None, hatched };
         waiting.extend(owner.filter(|_| left.is_empty()));
         for state in left {
-            self.send_to_all(owner, &Frame::Ended(Ended { left: Some(state), ..ended.clone() }));
+            self.io.send_to_all(owner, &Frame::Ended(Ended { left: Some(state), ..ended.clone() }));
         }
-        self.send_to_all(waiting, &Frame::Ended(ended));
+        self.io.send_to_all(waiting, &Frame::Ended(ended));
     }
 
     pub(crate) fn on_listed_ended(&mut self, from: NestId, ended: Ended) {
@@ -73,7 +73,7 @@ impl Nest {
         // If nests have different species or labels, keep the state even if this nest doesn't own
         // the name. This nest may become the owner when a delayed registry record arrives.
         if let Some(left) = left
-            && (self.owns_name(&name) || !self.view.is_uniform())
+            && (self.owns_name(&name) || !self.io.view().is_uniform())
             && self.registry.winner_birth(&name).is_some()
         {
             self.merge(&name, left);

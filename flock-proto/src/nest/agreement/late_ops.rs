@@ -25,11 +25,12 @@ pub(crate) struct LateOps {
 
 impl Nest {
     pub(super) fn check_late_ops(&mut self) {
-        if self.config.policy == Policy::Available || self.view.is_uniform() {
+        if self.io.config.policy == Policy::Available || self.io.view().is_uniform() {
             self.agreement.late_ops = LateOps::default();
             return;
         }
-        let is_outside = |id| self.view.member(id).is_none_or(|it| it.state == NestState::Joining);
+        let is_outside =
+            |id| self.io.view().member(id).is_none_or(|it| it.state == NestState::Joining);
         let outside = self.registry.vector().iter().filter(|last| is_outside(last.origin));
         let count = outside.fold(0, |sum: u64, last| sum.wrapping_add(last.seq));
         if self.agreement.late_ops.seen.replace(count) != Some(count) {

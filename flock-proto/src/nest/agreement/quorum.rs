@@ -18,7 +18,7 @@ use std::collections::BTreeSet;
 use crate::bugs::{Bug, planted};
 use crate::nest::Nest;
 use crate::wire::KeptOut;
-use crate::{Answer, Effect, Event, NestId, NestName, NestState, Policy, ReqId, Time};
+use crate::{Answer, Event, NestId, NestName, NestState, Policy, ReqId, Time};
 
 /// When a user declares a nest dead, the version of that nest's metadata is raised by this much.
 /// The nest may be alive behind a partition and keep publishing new versions. A large increase
@@ -44,28 +44,28 @@ pub(crate) struct Quorum {
 impl Nest {
     /// The names of the nests that are up in this nest's view.
     fn present(&self) -> impl Iterator<Item = &NestName> {
-        let up = self.view.members().iter().filter(|nest| nest.state == NestState::Up);
+        let up = self.io.view().members().iter().filter(|nest| nest.state == NestState::Up);
         up.map(|nest| &nest.name)
     }
 
     fn enough(&self) -> bool {
         let (present, counted) = (self.present().count(), self.agreement.quorum.counted.len());
-        match self.config.policy {
+        match self.io.config.policy {
             Policy::Available => true,
             Policy::Quorum(nests) => present >= nests as usize,
-            Policy::Majority => present * 2 > counted.max(self.config.expected_nests as usize),
+            Policy::Majority => present * 2 > counted.max(self.io.config.expected_nests as usize),
         }
     }
 
     fn count_nests(&mut self) {
-        let (vector, view) = (self.registry.vector(), &self.view);
+        let (vector, view) = (self.registry.vector(), self.io.view());
         // Don't count again if nothing has changed, because this function runs after every input.
-        let by = (self.roster.digest(), view.fingerprint().0, vector.horizon());
+        let by = (self.io.peers().roster.digest(), view.fingerprint().0, vector.horizon());
         if self.agreement.quorum.computed_from.replace(by) == Some(by) {
             return;
         }
         let counted = &mut self.agreement.quorum.counted;
-        let roster = &self.roster;
+        let roster = &self.io.peers().roster;
         counted.retain(|name| roster.named(name).is_some());
         for card in roster.cards() {
             let is_forgotten = vector.is_retired(card.id) && view.member(card.id).is_none();
@@ -87,12 +87,13 @@ impl Nest {
     /// partition admits only former members. If it admitted new nests, it could turn itself into a
     /// second majority.
     pub(crate) fn may_admit(&mut self, joiner: NestId) -> bool {
-        if self.config.policy != Policy::Majority || self.state == NestState::Joining {
+        if self.io.config.policy != Policy::Majority || self.io.state() == NestState::Joining {
             return true;
         }
         self.count_nests();
         let counted = &self.agreement.quorum.counted;
-        let was_there = self.roster.card(joiner).is_some_and(|card| counted.contains(&card.name));
+        let was_there =
+            self.io.peers().roster.card(joiner).is_some_and(|card| counted.contains(&card.name));
         was_there || self.present().count() * 2 > counted.len()
     }
 
@@ -108,11 +109,11 @@ impl Nest {
     /// Suspends this nest's birds after `stable_after` without a quorum, and resumes them when the
     /// quorum is back.
     pub(crate) fn check_quorum(&mut self) {
-        if self.config.policy == Policy::Available || self.state == NestState::Joining {
+        if self.io.config.policy == Policy::Available || self.io.state() == NestState::Joining {
             return;
         }
         self.count_nests();
-        let now = self.now;
+        let now = self.io.now();
         if self.enough() || planted(Bug::NoQuorum) {
             if self.agreement.quorum.lost.take().is_some() {
                 // This nest has regained its quorum. The nests that are still unreachable may have
@@ -120,7 +121,7 @@ impl Nest {
                 // hatching those birds here.
                 self.note_absent();
                 if std::mem::take(&mut self.agreement.quorum.stopped) {
-                    self.report(Event::QuorumFound);
+                    self.io.report(Event::QuorumFound);
                 }
                 self.check_all_names();
             }
@@ -128,12 +129,12 @@ impl Nest {
         }
         if self.agreement.quorum.lost.is_none() {
             let KeptOut { up, missing } = self.kept_out();
-            self.report(Event::Outnumbered { up, missing });
+            self.io.report(Event::Outnumbered { up, missing });
         }
         let since = *self.agreement.quorum.lost.get_or_insert(now);
-        if now >= since + self.config.stable_after && !self.agreement.quorum.stopped {
+        if now >= since + self.io.config.stable_after && !self.agreement.quorum.stopped {
             self.agreement.quorum.stopped = true;
-            self.report(Event::QuorumLost);
+            self.io.report(Event::QuorumLost);
             self.check_local_names();
         }
     }
@@ -141,8 +142,8 @@ impl Nest {
     /// Handles a user's request to declare a nest permanently dead. The majority is then computed
     /// without that nest.
     pub(crate) fn on_give_up(&mut self, req: ReqId, name: &NestName) {
-        let card = self.roster.named(name).cloned();
-        let is_here = |id| id == self.id || self.swim.alive().contains(&id);
+        let card = self.io.peers().roster.named(name).cloned();
+        let is_here = |id| id == self.io.id() || self.io.peers().alive().contains(&id);
         let answer = match card {
             None => Answer::NoSuchNest,
             Some(card) if !card.left && is_here(card.id) => Answer::NestAlive,
@@ -152,13 +153,13 @@ impl Nest {
                     // after all, it receives the update and rejoins.
                     card.left = true;
                     card.version = card.version.saturating_add(VERSION_LEAP);
-                    self.roster.put(card);
-                    self.membership.note_change();
+                    self.io.peers_mut().roster.put(card);
+                    self.io.peers_mut().note_change();
                 }
                 Answer::Forgotten
             }
         };
-        self.out.push(Effect::Answer { req, answer });
+        self.io.answer(req, answer);
     }
 
     #[cfg(feature = "sim")]
@@ -178,11 +179,11 @@ impl Nest {
 
     /// When [`Nest::check_quorum`] or [`Nest::check_missing`] must run again.
     pub(crate) fn quorum_deadline(&self) -> Time {
-        if self.state == NestState::Joining || self.has_left() {
+        if self.io.state() == NestState::Joining || self.io.peers().has_left {
             return Time::NEVER;
         }
         let stop = self.agreement.quorum.lost.filter(|_| !self.agreement.quorum.stopped);
-        let stop = stop.map_or(Time::NEVER, |since| since + self.config.stable_after);
+        let stop = stop.map_or(Time::NEVER, |since| since + self.io.config.stable_after);
         stop.min(self.missing_deadline())
     }
 }

@@ -63,7 +63,7 @@ impl Nest {
     /// The members that must confirm this view with a `Seal` message: all others, except joining
     /// ones.
     fn sealing(&self) -> impl Iterator<Item = NestId> + '_ {
-        let others = self.view.members().iter().filter(|member| member.id != self.id);
+        let others = self.io.view().members().iter().filter(|member| member.id != self.io.id());
         others.filter(|member| member.state != NestState::Joining).map(|member| member.id)
     }
 
@@ -89,9 +89,9 @@ impl Nest {
         }
         // Keep only names that this nest still owns. The other names have new owners, which keep
         // track of the birds themselves.
-        self.agreement
-            .listed
-            .retain(|name, _| owner_in(view, &self.registry, name, name.hash64()) == Some(self.id));
+        self.agreement.listed.retain(|name, _| {
+            owner_in(view, &self.registry, name, name.hash64()) == Some(self.io.id())
+        });
         self.on_new_owners();
         // Forget which nests are ready to take over birds. They may not be ready in this view, even
         // if it has the same members as an earlier one.
@@ -123,7 +123,7 @@ impl Nest {
     }
 
     fn send_seal_and(&mut self, to: NestId, wanted: bool) {
-        if to == self.id || self.state == NestState::Joining {
+        if to == self.io.id() || self.io.state() == NestState::Joining {
             return;
         }
         self.send_reminders_digest(to, true);
@@ -132,26 +132,26 @@ impl Nest {
         let same = self.agreement.knowledge.get(&to) == Some(&known);
         // Send a long list in parts, because it doesn't fit into one frame. If nest `to` has just
         // joined, it may own the names of half a million birds that run here.
-        let most = self.config.listed_at_once.max(1);
+        let most = self.io.config.listed_at_once.max(1);
         let (mut rest, mut parts) = (self.listing_for(to).into_iter(), 0);
         while rest.len() > most {
             let listing = rest.by_ref().take(most).collect();
             let part = Listing { seal: self.agreement.seal_seq, part: parts, listing };
-            self.send(to, &Frame::Listing(part));
+            self.io.send(to, &Frame::Listing(part));
             parts += 1;
         }
-        let view_rule = self.view.ring().rule() as u8;
+        let view_rule = self.io.view().ring().rule() as u8;
         let seal = Seal {
-            view: self.view.fingerprint(),
+            view: self.io.view().fingerprint(),
             seq: self.agreement.seal_seq,
             wanted,
             known,
             vector: (!same).then(|| self.registry.vector().clone()),
             listing: rest.collect(),
             parts,
-            rule: self.profile_of(self.id).map_or(0, |_| view_rule),
+            rule: self.io.peers().profile_of(self.io.id()).map_or(0, |_| view_rule),
         };
-        self.send(to, &Frame::Seal(seal));
+        self.io.send(to, &Frame::Seal(seal));
     }
 
     /// The running and suspended birds that this nest must still hand over to nest `to`.
@@ -196,7 +196,7 @@ impl Nest {
     pub(crate) fn on_listing(&mut self, from: NestId, part: Listing) {
         // Ignore lists of birds from unknown nests. If the sender is gone, its list would stay in
         // memory forever. If the sender is new, it will send the list again.
-        let is_known = self.connections.is_linked(from) || self.view.member(from).is_some();
+        let is_known = self.io.peers().is_present(from);
         if self.is_late(from, part.seal) || !is_known {
             return;
         }
@@ -242,13 +242,13 @@ impl Nest {
             self.on_old_nest(from, !self.agreement.seals.contains_key(&from));
         }
         // Until its profile arrives, the view takes the peer for version 0.1.0 and ignores all labels.
-        let is_mistaken = seal.rule != 0 && self.profile_of(from).is_none();
+        let is_mistaken = seal.rule != 0 && self.io.peers().profile_of(from).is_none();
         let Seal { view, seq, wanted, vector, .. } = seal;
         let vector = vector.filter(|v| !same && !self.registry.vector().covers_all(v));
         let after = vector.as_ref().map(|vector| vector.seq(from));
         // A `Seal` message for another view never counts. If this nest enters that view later, it
         // requests a new message.
-        let is_current = view == self.view.fingerprint() && !is_mistaken;
+        let is_current = view == self.io.view().fingerprint() && !is_mistaken;
         let required = self.agreement.late_ops.required.as_ref();
         let is_informed = required.is_none_or(|required| self.sync.has_all(from, required));
         let sealed =
@@ -276,7 +276,7 @@ impl Nest {
         self.agreement.early_ends.retain(|(by, ended)| *by != from || ended.left.is_some());
         // If nests have different species or labels, also keep birds that this nest doesn't own. A
         // registry record still in transit may make this nest their owner.
-        let may_own = !self.view.is_uniform();
+        let may_own = !self.io.view().is_uniform();
         listing.retain(|entry| {
             (may_own || self.owns_name(&entry.name))
                 && !self.was_accepted(&entry.name, from, entry.fence)
@@ -318,7 +318,7 @@ impl Nest {
             }
             self.agreement.late_ops.required = None;
             let gained = std::mem::take(&mut self.agreement.gained)
-                .arcs(&self.view, self.registry.records());
+                .arcs(self.io.view(), self.registry.records());
             self.agreement.unchecked.extend(gained.iter().flat_map(|arc| arc.ranges()));
             self.check_waiting_names();
         }
@@ -361,8 +361,8 @@ impl Nest {
     /// here. A joining nest may gain hundreds of thousands of names, and must answer heartbeats
     /// between the batches.
     pub(crate) fn check_gained_names(&mut self) {
-        let (view, me) = (self.view.clone(), self.id);
-        let mut room = self.span_of(self.config.gained_at_once);
+        let (view, me) = (self.io.view().clone(), self.io.id());
+        let mut room = self.span_of(self.io.config.gained_at_once);
         while room > 0
             && let Some((from, to)) = self.agreement.unchecked.pop_front()
         {
@@ -404,12 +404,13 @@ impl Nest {
             if let Some(seal) = self.agreement.seals.get_mut(&id) {
                 seal.awaits_ready = false;
             }
-            self.send(id, &Frame::Ready(Ready { view: self.view.fingerprint(), seal: seq }));
+            self.io
+                .send(id, &Frame::Ready(Ready { view: self.io.view().fingerprint(), seal: seq }));
         }
     }
 
     pub(crate) fn on_ready(&mut self, from: NestId, ready: Ready) {
-        if ready.seal > self.agreement.entered && ready.view == self.view.fingerprint() {
+        if ready.seal > self.agreement.entered && ready.view == self.io.view().fingerprint() {
             self.agreement.ready.insert(from);
             self.dirty.extend(self.ownership.away(from).cloned());
         }

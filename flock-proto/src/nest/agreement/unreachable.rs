@@ -34,11 +34,11 @@ pub(crate) struct Missing {
 impl Nest {
     /// Records the members that disappeared from the view without leaving.
     pub(crate) fn note_disappeared(&mut self, before: &Arc<View>, after: &View) {
-        if self.state == NestState::Joining {
+        if self.io.state() == NestState::Joining {
             return;
         }
         for member in before.members() {
-            let left = self.roster.card(member.id).is_none_or(|card| card.left);
+            let left = self.io.peers().roster.card(member.id).is_none_or(|card| card.left);
             let renamed = after.members().iter().any(|other| other.name == member.name);
             let was_up = member.state != NestState::Joining;
             if was_up && !left && !renamed && after.member(member.id).is_none() {
@@ -53,8 +53,9 @@ impl Nest {
     /// Records the nests that are unreachable when this nest comes up or regains its quorum. Any
     /// bird may still run on one of them.
     pub(crate) fn note_absent(&mut self) {
-        let gone = |id| self.view.member(id).is_none() && !self.swim.alive().contains(&id);
-        let cards = self.roster.cards();
+        let gone =
+            |id| self.io.view().member(id).is_none() && !self.io.peers().alive().contains(&id);
+        let cards = self.io.peers().roster.cards();
         let missed = cards.filter(|c| c.state == NestState::Up && !c.left && gone(c.id));
         for (id, name) in missed.map(|card| (card.id, card.name.clone())).collect::<Vec<_>>() {
             self.add_missing(id, &name, None);
@@ -64,15 +65,15 @@ impl Nest {
     fn add_missing(&mut self, id: NestId, name: &NestName, view: Option<&Arc<View>>) {
         let missing = &mut self.agreement.missing;
         missing.retain(|it| it.id != id);
-        let by_policy = match self.config.policy {
+        let by_policy = match self.io.config.policy {
             Policy::Available => Duration::ZERO,
-            _ => self.config.take_over_after,
+            _ => self.io.config.take_over_after,
         };
         let fenced =
-            if self.me.fenced.is_empty() { Duration::ZERO } else { self.config.clock_skew };
+            if self.io.me.fenced.is_empty() { Duration::ZERO } else { self.io.config.clock_skew };
         for (wait, only_fenced) in [(by_policy, false), (fenced, true)] {
             if !wait.is_zero() {
-                let (name, until, view) = (name.clone(), self.now + wait, view.cloned());
+                let (name, until, view) = (name.clone(), self.io.now() + wait, view.cloned());
                 missing.push(Missing { id, name, until, only_fenced, view });
             }
         }
@@ -81,7 +82,8 @@ impl Nest {
     /// Stops waiting for missing nests that are back, or that have been gone for long enough. Then
     /// checks the birds that had to wait.
     pub(crate) fn check_missing(&mut self) {
-        let (now, roster, members) = (self.now, &self.roster, self.view.members());
+        let (now, roster, members) =
+            (self.io.now(), &self.io.peers().roster, self.io.view().members());
         let before = self.agreement.missing.len();
         self.agreement.missing.retain(|it| {
             // Stop waiting for a nest that is back, because it now reports its running birds
@@ -103,7 +105,7 @@ impl Nest {
     /// Whether an unreachable nest may have issued a greater fencing token for this bird than this
     /// nest would issue now. Tokens are timestamps, and the other nest's clock may be ahead.
     pub(crate) fn may_have_greater_fence(&self, name: &BirdName, species: SpeciesId) -> bool {
-        self.me.fenced.contains(&species) && self.is_owned_by_missing_nest(name, true)
+        self.io.me.fenced.contains(&species) && self.is_owned_by_missing_nest(name, true)
     }
 
     fn is_owned_by_missing_nest(&self, name: &BirdName, only_fenced: bool) -> bool {

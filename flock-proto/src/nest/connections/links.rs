@@ -5,27 +5,12 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::bugs::{Bug, planted};
 use crate::collections::nest_map::without;
 use crate::nest::Nest;
-use crate::nest::connections::Connections;
-use crate::nest::connections::pings::Pings;
+use crate::nest::io::links::Link;
 use crate::nest::io::timers::Timer;
-use crate::wire::{Card, Frame, Probe, Probed};
+use crate::wire::{Frame, Probe, Probed};
 use crate::{Config, DialFailure, Effect, NestId, NestName, NestState, Peer, Time};
-
-/// An open control link.
-#[derive(Debug)]
-pub(crate) struct Link {
-    pub(crate) peer: Peer,
-    pub(crate) last_received: Time,
-    pub(crate) last_sent: Time,
-    /// When this nest last sent the metadata of all nests to the peer.
-    pub(crate) cards_at: Option<Time>,
-    /// The peer's card and its arrival time, if it came without a profile and would be refused.
-    pub(crate) unjudged: Option<Box<(Card, Time)>>,
-    pub(super) pings: Pings,
-}
 
 /// What is known about a nest whose link broke, and whose process may be dead.
 #[derive(Debug)]
@@ -43,31 +28,20 @@ pub(crate) struct Death {
 impl Nest {
     pub(crate) fn dial_seeds(&mut self) {
         if !self.asks_for_name_later() {
-            for address in self.me.seeds.clone() {
-                self.dial(&address);
+            for address in self.io.me.seeds.clone() {
+                self.io.dial(&address);
             }
         }
         self.dial_hints();
     }
 
-    pub(crate) fn dial(&mut self, address: &str) {
-        let Connections { dialing, failed, .. } = &mut self.connections;
-        let is_paused = self.state != NestState::Joining
-            && failed.get(address).is_some_and(|failure| self.now < failure.retry_at);
-        let is_under_way = dialing.get(address).is_some_and(|until| self.now < *until);
-        if address != self.me.address && !address.is_empty() && !is_paused && !is_under_way {
-            dialing.insert(address.to_owned(), self.now + self.config.dial_for);
-            self.out.push(Effect::Dial { address: address.to_owned() });
-        }
-    }
-
     pub(crate) fn on_link_opened(&mut self, peer: Peer, dialled: Option<String>) {
         let Peer { id, name, address } = peer.clone();
-        if id == self.id {
+        if id == self.io.id() {
             // Another nest has generated the same random ID, so this nest needs a new one.
-            if name != self.me.name {
+            if name != self.io.me.name {
                 let why = "it has the same incarnation as this nest".to_owned();
-                self.out.push(Effect::HangUp { peer: id, why });
+                self.io.emit(Effect::HangUp { peer: id, why });
                 self.on_outdated(id);
             }
             return;
@@ -77,33 +51,26 @@ impl Nest {
         }
         // Reset the backoff, so that the next `Alone` event is reported without delay.
         self.connections.reminder = None;
-        self.joining.note_contact(self.now);
+        self.joining.note_contact(self.io.now());
         self.stop_asking_for_name();
-        self.membership.note_change();
+        self.io.peers_mut().note_change();
         self.connections.broken.remove(&id);
         self.sync.on_link_opened(id);
         self.answer_probers(id, false);
         self.drop_earlier_incarnations(id, &name);
-        let link = Link {
-            peer,
-            last_received: self.now,
-            last_sent: self.now,
-            cards_at: None,
-            unjudged: None,
-            pings: Pings::default(),
-        };
-        self.connections.links.insert(id, link);
-        self.greet(id);
-        if !self.swim.alive().contains(&id) {
+        let link = Link::new(peer, self.io.now());
+        self.io.peers_mut().links.insert(id, link);
+        self.io.greet(id);
+        if !self.io.peers().alive().contains(&id) {
             self.with_swim(|swim, now| swim.announce(now, id, name));
         }
         // If the nest is suspected to be dead, inform it at once. It may have been out of contact
         // for a while, and has little time left to refute the suspicion.
-        self.notify_suspects(|suspect| suspect == id);
+        self.io.notify_suspects(|suspect| suspect == id);
         self.look_at(id);
         self.go_on_comparing(id);
         self.send_held(id);
-        let seals = self.view.member(id).is_some_and(|m| m.state != NestState::Joining);
+        let seals = self.io.view().member(id).is_some_and(|m| m.state != NestState::Joining);
         if seals {
             self.send_seal(id);
         }
@@ -116,9 +83,9 @@ impl Nest {
 
     /// Records which nest answered at an address.
     pub(crate) fn on_reached(&mut self, address: String, nest: NestName) {
-        self.connections.dialing.remove(&address);
-        self.connections.failed.remove(&address);
-        if self.me.seeds.contains(&address) {
+        self.io.peers_mut().dialing.remove(&address);
+        self.io.peers_mut().failed.remove(&address);
+        if self.io.me.seeds.contains(&address) {
             self.connections.found_at.insert(address, nest);
         }
     }
@@ -126,32 +93,32 @@ impl Nest {
     /// Handles a restarted nest, whose new ID is `id`. Closes the links to its earlier
     /// incarnations, and declares those incarnations dead.
     fn drop_earlier_incarnations(&mut self, id: NestId, name: &NestName) {
-        let links = self.connections.links.iter();
+        let links = self.io.peers().links.iter();
         let earlier = links.filter(|(other, link)| **other < id && link.peer.name == *name);
         for old in earlier.map(|(other, _)| *other).collect::<Vec<_>>() {
-            self.connections.links.remove(&old);
-            self.out.push(Effect::HangUp { peer: old, why: format!("{name} was restarted") });
+            self.io.peers_mut().links.remove(&old);
+            self.io.emit(Effect::HangUp { peer: old, why: format!("{name} was restarted") });
             self.declare_down(old);
         }
     }
 
     pub(crate) fn on_link_closed(&mut self, id: NestId) {
-        let Some(link) = self.connections.links.remove(&id) else { return };
-        self.membership.note_change();
-        self.forget_features(id);
-        if self.swim.alive().contains(&id) {
-            let (since, next) = (self.now, self.now + self.config.probe_every);
+        let Some(link) = self.io.peers_mut().links.remove(&id) else { return };
+        self.io.peers_mut().note_change();
+        self.io.peers_mut().forget_features(id);
+        if self.io.peers().alive().contains(&id) {
+            let (since, next) = (self.io.now(), self.io.now() + self.io.config.probe_every);
             let death = Death { since, next, refusals: 0, witnesses: BTreeSet::new() };
             self.connections.broken.insert(id, death);
-            self.timers.advance(Timer::Probe, next);
-            self.dial(&link.peer.address);
+            self.io.timers.advance(Timer::Probe, next);
+            self.io.dial(&link.peer.address);
         }
     }
 
     pub(crate) fn on_dial_failed(&mut self, address: &str, how: DialFailure, why: String) {
-        self.connections.dialing.remove(address);
+        self.io.peers_mut().dialing.remove(address);
         if how == DialFailure::Closed {
-            let cards = self.roster.cards().filter(|card| &*card.address == address);
+            let cards = self.io.peers().roster.cards().filter(|card| &*card.address == address);
             for id in cards.map(|card| card.id).collect::<Vec<_>>() {
                 self.answer_probers(id, true);
                 self.on_refusal(id);
@@ -159,15 +126,17 @@ impl Nest {
         }
         if how == DialFailure::Excluded {
             self.on_excluded(address, &why);
-            return self.note_failure(address, DialFailure::Barred, why);
+            self.io.note_failure(address, DialFailure::Barred, why);
+        } else {
+            self.io.note_failure(address, how, why);
         }
-        self.note_failure(address, how, why);
+        self.remind_of_seeds();
     }
 
     /// Answers the peers that asked this nest to dial nest `target`.
     fn answer_probers(&mut self, target: NestId, refused: bool) {
         let probers = self.connections.probing.remove(&target).unwrap_or_default();
-        self.send_to_all(probers, &Frame::Probed(Probed { target, refused }));
+        self.io.send_to_all(probers, &Frame::Probed(Probed { target, refused }));
     }
 
     /// Handles a refused connection to nest `id`. The nest may be unreachable only from here, so a
@@ -175,34 +144,34 @@ impl Nest {
     /// witnesses get "connection refused" too. If no witness is available, several refusals in a
     /// row are enough.
     fn on_refusal(&mut self, id: NestId) {
-        let is_witness = |other: &NestId| *other != id && self.swim.alive().contains(other);
-        let witnesses: Vec<NestId> = self.connections.linked().filter(is_witness).collect();
-        let witnesses = self.some_of(witnesses, self.config.witnesses);
+        let is_witness = |other: &NestId| *other != id && self.io.peers().alive().contains(other);
+        let witnesses: Vec<NestId> = self.io.peers().linked().filter(is_witness).collect();
+        let witnesses = self.io.some_of(witnesses, self.io.config.witnesses);
         let Some(death) = self.connections.broken.get_mut(&id) else { return };
         death.refusals += 1;
         if witnesses.is_empty() {
-            if death.refusals >= self.config.lone_refusals {
+            if death.refusals >= self.io.config.lone_refusals {
                 self.declare_down(id);
             }
             return;
         }
         death.witnesses = witnesses.iter().copied().collect();
-        self.send_to_all(witnesses, &Frame::Probe(Probe { target: id }));
+        self.io.send_to_all(witnesses, &Frame::Probe(Probe { target: id }));
     }
 
     pub(crate) fn on_probe(&mut self, from: NestId, target: NestId) {
         // Without the target's metadata, its address is unknown.
-        let Some(card) = self.roster.card(target) else { return };
-        let is_linked = self.connections.is_linked(target);
+        let Some(card) = self.io.peers().roster.card(target) else { return };
+        let is_linked = self.io.peers().is_linked(target);
         let broken = self.connections.broken.get(&target);
-        let is_dead = !self.swim.alive().contains(&target);
+        let is_dead = !self.io.peers().alive().contains(&target);
         if is_linked || is_dead || broken.is_some_and(|death| death.refusals > 0) {
-            return self.send(from, &Frame::Probed(Probed { target, refused: !is_linked }));
+            return self.io.send(from, &Frame::Probed(Probed { target, refused: !is_linked }));
         }
         let address = card.address.clone();
         self.connections.probing.entry(target).or_default().insert(from);
-        self.connections.dialing.remove(&*address);
-        self.dial(&address);
+        self.io.peers_mut().dialing.remove(&*address);
+        self.io.dial(&address);
     }
 
     pub(crate) fn on_probed(&mut self, from: NestId, target: NestId, refused: bool) {
@@ -219,27 +188,27 @@ impl Nest {
 
     fn declare_down(&mut self, id: NestId) {
         self.connections.broken.remove(&id);
-        self.membership.note_change();
+        self.io.peers_mut().note_change();
         self.with_swim(|swim, now| swim.declare_down(now, id));
     }
 
     /// Redials the nests whose links broke recently, to find out whether their processes are dead.
     pub(crate) fn redial_dead(&mut self) {
-        let (now, alive) = (self.now, self.swim.alive());
-        let Config { probe_for, probe_every, .. } = self.config;
+        let (now, alive) = (self.io.now(), self.io.peers().alive());
+        let Config { probe_for, probe_every, .. } = self.io.config;
         let broken = &mut self.connections.broken;
         broken.retain(|id, death| now < death.since + probe_for && alive.contains(id));
         let mut due = Vec::new();
         for (id, death) in broken.iter_mut().filter(|(_, death)| death.next <= now) {
             death.next = now + probe_every;
-            due.extend(self.roster.card(*id).map(|card| card.address.clone()));
+            due.extend(self.io.peers().roster.card(*id).map(|card| card.address.clone()));
         }
-        self.timers.set(
+        self.io.timers.set(
             Timer::Probe,
             broken.values().map(|death| death.next).min().unwrap_or(Time::NEVER),
         );
         for address in due {
-            self.dial(&address);
+            self.io.dial(&address);
         }
     }
 
@@ -250,43 +219,43 @@ impl Nest {
     /// the seeds and the nests that disappeared. SWIM itself never contacts a nest again after
     /// declaring it dead.
     pub(crate) fn redial(&mut self) {
-        let jitter = self.rng.below(self.config.redial_every.as_micros() as u64 / 4);
-        self.timers.set(
+        let jitter = self.io.rng.below(self.io.config.redial_every.as_micros() as u64 / 4);
+        self.io.timers.set(
             Timer::Redial,
-            self.now + self.config.redial_every + Duration::from_micros(jitter),
+            self.io.now() + self.io.config.redial_every + Duration::from_micros(jitter),
         );
-        let links = &self.connections.links;
-        let is_unlinked = |id: NestId| id != self.id && !links.contains_key(&id);
-        let unlinked = self.roster.cards().filter(|card| is_unlinked(card.id) && !card.left);
+        let links = &self.io.peers().links;
+        let is_unlinked = |id: NestId| id != self.io.id() && !links.contains_key(&id);
+        let unlinked =
+            self.io.peers().roster.cards().filter(|card| is_unlinked(card.id) && !card.left);
         let (mut wanted, mut missing): (Vec<Arc<str>>, Vec<Arc<str>>) = (Vec::new(), Vec::new());
         for card in unlinked {
-            let is_alive = self.swim.alive().contains(&card.id);
+            let is_alive = self.io.peers().alive().contains(&card.id);
             if is_alive { &mut wanted } else { &mut missing }.push(card.address.clone());
         }
-        let seeds = self.me.seeds.iter().filter(|seed| !self.is_seed_linked(seed));
+        let seeds = self.io.me.seeds.iter().filter(|seed| !self.is_seed_linked(seed));
         let seeds: Vec<Arc<str>> = seeds.map(|seed| seed.as_str().into()).collect();
-        if self.state == NestState::Joining {
+        if self.io.state() == NestState::Joining {
             // A joining nest dials all seeds. If it dialled only a random one, it could miss an
             // existing flock and form a second one.
             wanted.extend(seeds.iter().cloned());
         }
         missing.extend(seeds);
-        wanted.extend((0..2).filter_map(|_| self.rng.pick(&missing).cloned()));
+        wanted.extend((0..2).filter_map(|_| self.io.rng.pick(&missing).cloned()));
         for address in wanted {
-            self.dial(&address);
+            self.io.dial(&address);
         }
         self.dial_hints();
-        let strangers = self.connections.links.iter();
-        let strangers = strangers.filter(|(id, _)| !self.swim.alive().contains(id));
+        let strangers = self.io.peers().links.iter();
+        let strangers = strangers.filter(|(id, _)| !self.io.peers().alive().contains(id));
         let strangers = strangers.map(|(id, link)| (*id, link.peer.name.clone()));
         for (id, name) in strangers.collect::<Vec<_>>() {
             self.with_swim(|swim, now| swim.announce(now, id, name));
         }
         self.note_unlinked();
-        self.notify_suspects(|_| true);
+        self.io.notify_suspects(|_| true);
         self.forget_late_requests();
-        self.agreement
-            .keep_parts_of(|id| self.connections.is_linked(id) || self.view.member(id).is_some());
+        self.agreement.keep_parts_of(|id| self.io.peers().is_present(id));
         self.ask_missing_seals();
         self.repeat_over_relays();
         self.judge_peers_without_profile();
@@ -301,15 +270,15 @@ impl Nest {
     /// Directly linked members don't need this, because the same messages are resent whenever a
     /// link opens.
     fn repeat_over_relays(&mut self) {
-        let view = self.view.clone();
-        for id in without(view.others(), self.connections.linked()).collect::<Vec<_>>() {
+        let view = self.io.view().clone();
+        for id in without(view.others(), self.io.peers().linked()).collect::<Vec<_>>() {
             self.repeat_over_relay(id);
         }
     }
 
     fn repeat_over_relay(&mut self, to: NestId) {
-        self.send_features(to);
-        if self.view.member(to).is_some_and(|m| m.state != NestState::Joining) {
+        self.io.send_features(to);
+        if self.io.view().member(to).is_some_and(|m| m.state != NestState::Joining) {
             self.send_seal(to);
         }
         self.resend_departs(to);
@@ -317,44 +286,21 @@ impl Nest {
 
     /// Sends heartbeats over idle links, and closes links that have been silent for too long.
     pub(crate) fn heartbeat(&mut self) {
-        let (now, (every, silence)) = (self.now, self.heartbeat_times());
-        let links = self.connections.links.iter();
-        let silent = links.filter(|(_, link)| link.last_received + silence <= now);
-        for peer in silent.map(|(id, _)| *id).collect::<Vec<_>>() {
+        let (every, silence) = self.io.heartbeat_times();
+        for peer in self.io.silent_links(silence) {
             let why = "no frame has arrived for too long".to_owned();
-            self.out.push(Effect::HangUp { peer, why });
+            self.io.emit(Effect::HangUp { peer, why });
             self.on_link_closed(peer);
             // The link has swallowed frames for seconds, and requests are waiting for them.
             self.repeat_over_relay(peer);
         }
-        let idle = self.connections.links.iter().filter(|(_, link)| link.last_sent + every <= now);
-        let idle: Vec<NestId> = idle.map(|(id, _)| *id).collect();
-        let beat = self.heartbeat_frame();
-        self.send_to_all(idle, &beat);
-        let links = self.connections.links.values();
-        let next =
-            links.map(|link| (link.last_sent + every).min(link.last_received + silence)).min();
-        // Cap the time until the next check. The flock may shrink in the meantime, and heartbeats
-        // are due sooner in a smaller flock.
-        let latest = now + self.config.link_silence / 2;
-        self.timers.set(Timer::Heartbeat, next.map_or(latest, |next| next.min(latest)));
-    }
-
-    /// Returns a link's heartbeat interval and its silence timeout.
-    ///
-    /// Both ends of a link must compute similar values. The values therefore depend mainly on the
-    /// number of members, which is about the same on every nest. The number of links can differ
-    /// widely.
-    fn heartbeat_times(&self) -> (Duration, Duration) {
-        let nests = self.connections.links.len().max(self.swim.alive().len()) as u32;
-        let (every, silence) = self.config.heartbeat_times(nests);
-        (every, if planted(Bug::DeafLinks) { Duration::from_secs(1 << 30) } else { silence })
+        self.io.send_heartbeats(every, silence);
     }
 
     pub(crate) fn on_goodbye(&mut self, from: NestId) {
-        if self.connections.links.remove(&from).is_some() {
-            self.membership.note_change();
-            self.out.push(Effect::Release { peer: from });
+        if self.io.peers_mut().links.remove(&from).is_some() {
+            self.io.peers_mut().note_change();
+            self.io.emit(Effect::Release { peer: from });
         }
         self.declare_down(from);
     }

@@ -6,22 +6,9 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use crate::nest::Nest;
+use crate::nest::io::dials::{FIRST_PAUSE, Failure};
 use crate::nest::io::timers::Timer;
 use crate::{DialFailure, Effect, Event, NestId, NestState, Time};
-
-/// Pause before a joining nest dials a seed again after a failure. The pause doubles with each
-/// further failure, up to [`Config::redial_every`](crate::Config::redial_every). It is short at
-/// first because nests that boot together start listening within milliseconds of each other.
-const FIRST_PAUSE: Duration = Duration::from_millis(50);
-
-/// The pause before redialling if a joining nest has dialled an address and reached itself. The
-/// address may belong to a load balancer, so the next dial may reach another nest.
-const SELF_PAUSE: Duration = Duration::from_millis(100);
-
-/// Initial backoff for an address that led to another flock, or back to this nest. Doubles with
-/// each dial, up to [`LAST_PAUSE`]. A joining nest retries sooner.
-const BARRED_PAUSE: Duration = Duration::from_secs(1);
-const LAST_PAUSE: Duration = Duration::from_secs(60);
 
 /// Pause before [`Event::Alone`] is repeated. It doubles with each event, up to [`LAST_REMINDER`].
 const FIRST_REMINDER: Duration = Duration::from_secs(5);
@@ -31,74 +18,45 @@ const LAST_REMINDER: Duration = Duration::from_secs(3600);
 /// moment to find each other. Capped by [`Config::form_after`](crate::Config::form_after).
 const GRACE: Duration = Duration::from_secs(5);
 
-/// The last failed dial of an address.
-#[derive(Debug)]
-pub(crate) struct Failure {
-    how: DialFailure,
-    why: String,
-    pause: Duration,
-    /// When the address may be dialled again.
-    pub(super) retry_at: Time,
-}
-
 impl Nest {
-    /// Records why a dial failed, and how long to wait before the address is dialled again.
-    pub(super) fn note_failure(&mut self, address: &str, how: DialFailure, why: String) {
-        let (now, joins) = (self.now, self.state == NestState::Joining);
-        let failed = &mut self.connections.failed;
-        // Forget addresses that haven't been dialled for a long time.
-        failed.retain(|_, failure| now < failure.retry_at + LAST_PAUSE * 10);
-        let (first, last) = match how {
-            DialFailure::Myself if joins => (SELF_PAUSE, SELF_PAUSE),
-            _ if joins => (FIRST_PAUSE, self.config.redial_every.max(FIRST_PAUSE)),
-            DialFailure::Barred | DialFailure::Myself => (BARRED_PAUSE, LAST_PAUSE),
-            _ => (Duration::ZERO, Duration::ZERO),
-        };
-        let before = failed.get(address).map_or(Duration::ZERO, |failure| failure.pause);
-        let pause = (before * 2).clamp(first, last);
-        failed.insert(address.to_owned(), Failure { how, why, pause, retry_at: now + pause });
-        if joins {
-            self.timers.advance(Timer::Seeds, now + pause);
-        }
-        self.remind_of_seeds();
-    }
-
     pub(crate) fn on_hints(&mut self, addresses: Vec<String>) {
-        let others = addresses.into_iter().filter(|address| *address != self.me.address);
-        self.connections.hints.renew(self.now, others);
+        let others = addresses.into_iter().filter(|address| *address != self.io.me.address);
+        self.connections.hints.renew(self.io.now(), others);
         self.dial_hints();
     }
 
     /// Dials the hints that may lead to nests which this nest doesn't know.
     pub(super) fn dial_hints(&mut self) {
-        if self.asks_for_name_later() || self.state == NestState::Leaving {
+        if self.asks_for_name_later() || self.io.state() == NestState::Leaving {
             return;
         }
         // `redial` takes care of known nests, and leaves out those that have said goodbye.
-        let is_known = |address: &str| self.roster.cards().any(|card| *card.address == *address);
+        let is_known =
+            |address: &str| self.io.peers().roster.cards().any(|card| *card.address == *address);
         let is_wanted = |address: &&String| {
-            !self.is_linked_at(address) && (self.state == NestState::Joining || !is_known(address))
+            !self.is_linked_at(address)
+                && (self.io.state() == NestState::Joining || !is_known(address))
         };
-        let hints = self.connections.hints.addresses(self.now);
+        let hints = self.connections.hints.addresses(self.io.now());
         for address in hints.filter(is_wanted).cloned().collect::<Vec<_>>() {
-            self.dial(&address);
+            self.io.dial(&address);
         }
     }
 
     /// Whether this nest has a link to the nest that the seed leads to.
     pub(super) fn is_seed_linked(&self, seed: &str) -> bool {
         let found = self.connections.found_at.get(seed);
-        let mut peers = self.connections.links.values().map(|link| &link.peer);
+        let mut peers = self.io.peers().links.values().map(|link| &link.peer);
         peers.any(|peer| peer.address == seed || Some(&peer.name) == found)
     }
 
     fn is_linked_at(&self, address: &str) -> bool {
-        self.connections.links.values().any(|link| link.peer.address == address)
+        self.io.peers().links.values().any(|link| link.peer.address == address)
     }
 
     /// Until when this nest must not form a flock, because a hint may lead to one.
     pub(crate) fn awaits_hints_until(&self) -> Time {
-        if !self.config.has_store {
+        if !self.io.config.has_store {
             return Time::default();
         }
         let is_definite = |failure: &Failure| {
@@ -106,25 +64,25 @@ impl Nest {
         };
         self.connections.hints.awaited_until(self.joining.since(), |address| {
             self.is_linked_at(address)
-                || self.connections.failed.get(address).is_some_and(is_definite)
+                || self.io.peers().failed.get(address).is_some_and(is_definite)
         })
     }
 
     /// Until when this nest must not form a flock, because the host name of a seed may yet resolve
     /// and lead to one.
     pub(crate) fn awaits_names_until(&self) -> Time {
-        let is_unresolved = |seed: &String| match self.connections.failed.get(seed) {
+        let is_unresolved = |seed: &String| match self.io.peers().failed.get(seed) {
             Some(failure) => failure.how == DialFailure::Unresolved,
             // The first look-up may hang for longer than `form_after`.
             None => seed.parse::<SocketAddr>().is_err(),
         };
         let is_open = |seed: &&String| {
-            **seed != self.me.address && !self.connections.found_at.contains_key(*seed)
+            **seed != self.io.me.address && !self.connections.found_at.contains_key(*seed)
         };
-        let waits = self.me.seeds.iter().filter(is_open).any(is_unresolved)
-            && !self.joining.is_renewed()
+        let waits = self.io.me.seeds.iter().filter(is_open).any(is_unresolved)
+            && !self.io.peers().is_renewed
             && !self.is_refused_by_seed();
-        if waits { self.joining.since() + self.config.resolve_for } else { Time::default() }
+        if waits { self.joining.since() + self.io.config.resolve_for } else { Time::default() }
     }
 
     fn is_refused_by_seed(&self) -> bool {
@@ -133,34 +91,29 @@ impl Nest {
 
     /// The seeds, and the hints whose nests are alive. Failures of other hints aren't reported.
     fn reported_seeds(&self) -> impl Iterator<Item = &String> {
-        let hints = self.connections.hints.lasting(self.now);
-        self.me.seeds.iter().chain(hints.filter(|hint| !self.me.seeds.contains(hint)))
+        let hints = self.connections.hints.lasting(self.io.now());
+        self.io.me.seeds.iter().chain(hints.filter(|hint| !self.io.me.seeds.contains(hint)))
     }
 
     fn failure_at<'a>(&'a self, address: &'a String) -> Option<(&'a String, &'a Failure)> {
-        Some((address, self.connections.failed.get(address)?))
+        Some((address, self.io.peers().failed.get(address)?))
     }
 
     /// The seeds and hints whose last dial failed.
     fn failed_seeds_and_hints(&self) -> impl Iterator<Item = (&String, &Failure)> {
-        let hints = self.connections.hints.addresses(self.now);
+        let hints = self.connections.hints.addresses(self.io.now());
         self.failed_seeds().chain(hints.filter_map(|hint| self.failure_at(hint)))
     }
 
     /// The seeds whose last dial failed.
     fn failed_seeds(&self) -> impl Iterator<Item = (&String, &Failure)> {
-        self.me.seeds.iter().filter_map(|seed| self.failure_at(seed))
-    }
-
-    /// Whether the last dial of this address showed that no process listens there.
-    pub(crate) fn is_port_closed(&self, address: &str) -> bool {
-        self.connections.failed.get(address).is_some_and(|it| it.how == DialFailure::Closed)
+        self.io.me.seeds.iter().filter_map(|seed| self.failure_at(seed))
     }
 
     /// Lists the seeds that lead to other nests, each with the result of its last dial.
     pub fn other_seeds(&self) -> Vec<(String, String)> {
-        let others = self.reported_seeds().filter(|&seed| *seed != self.me.address);
-        let others = others.filter_map(|seed| match self.connections.failed.get(seed) {
+        let others = self.reported_seeds().filter(|&seed| *seed != self.io.me.address);
+        let others = others.filter_map(|seed| match self.io.peers().failed.get(seed) {
             Some(failure) if failure.how == DialFailure::Myself => None,
             Some(failure) => Some((seed.clone(), failure.why.clone())),
             None => Some((seed.clone(), "no answer yet".to_owned())),
@@ -173,52 +126,50 @@ impl Nest {
     pub(crate) fn have_seeds_answered(&self) -> bool {
         let refused =
             |failure: &Failure| matches!(failure.how, DialFailure::Closed | DialFailure::Myself);
-        self.me.seeds.iter().all(|seed| {
-            *seed == self.me.address
+        self.io.me.seeds.iter().all(|seed| {
+            *seed == self.io.me.address
                 || self.is_seed_linked(seed)
-                || self.connections.failed.get(seed).is_some_and(refused)
+                || self.io.peers().failed.get(seed).is_some_and(refused)
         })
     }
 
     /// Resets the dial backoff and retries the failed seeds, after the system clock was set. The
     /// seeds may have rejected this nest for clock skew.
     pub(crate) fn dial_refusers(&mut self) {
-        for failure in self.connections.failed.values_mut() {
-            (failure.pause, failure.retry_at) = (Duration::ZERO, self.now);
-        }
+        self.io.reset_backoff();
         self.retry_seeds();
     }
 
     /// Redials the failed seeds whose backoff has expired. Does nothing unless this nest is
     /// joining: later, [`redial`](Nest::redial) looks for missing nests.
     pub(crate) fn retry_seeds(&mut self) {
-        self.timers.stop(Timer::Seeds);
+        self.io.timers.stop(Timer::Seeds);
         // If this nest is waiting for its name to become free, `ask_for_name` dials the seeds
         // instead.
-        if self.state != NestState::Joining || self.asks_for_name_later() {
+        if self.io.state() != NestState::Joining || self.asks_for_name_later() {
             return;
         }
         let failed = self.failed_seeds_and_hints().map(|(seed, it)| (seed.clone(), it.retry_at));
         for (seed, again) in failed.collect::<Vec<_>>() {
-            if again <= self.now {
-                self.dial(&seed);
+            if again <= self.io.now() {
+                self.io.dial(&seed);
             } else {
-                self.timers.advance(Timer::Seeds, again);
+                self.io.timers.advance(Timer::Seeds, again);
             }
         }
     }
 
     /// Reports [`Event::Alone`] if this nest has no open link and dialling a seed has failed. In
     /// the first seconds after startup, the event is held back until all seeds have failed.
-    fn remind_of_seeds(&mut self) {
-        let (at, pause) = self.connections.reminder.unwrap_or((self.now, FIRST_REMINDER));
-        let early = self.now < self.joining.since() + self.config.form_after.min(GRACE);
-        if !self.connections.links.is_empty() || early || self.now < at {
+    pub(super) fn remind_of_seeds(&mut self) {
+        let (at, pause) = self.connections.reminder.unwrap_or((self.io.now(), FIRST_REMINDER));
+        let early = self.io.now() < self.joining.since() + self.io.config.form_after.min(GRACE);
+        if !self.io.peers().links.is_empty() || early || self.io.now() < at {
             return;
         }
-        let mut others = self.me.seeds.iter().filter(|&seed| *seed != self.me.address);
-        if self.now < self.joining.since() + GRACE
-            && others.any(|seed| !self.connections.failed.contains_key(seed))
+        let mut others = self.io.me.seeds.iter().filter(|&seed| *seed != self.io.me.address);
+        if self.io.now() < self.joining.since() + GRACE
+            && others.any(|seed| !self.io.peers().failed.contains_key(seed))
         {
             return;
         }
@@ -226,8 +177,8 @@ impl Nest {
         let failed = failed.filter(|(_, it)| it.how != DialFailure::Myself);
         let why: Vec<_> = failed.map(|(seed, it)| format!("{seed}: {}", it.why)).collect();
         if !why.is_empty() {
-            let (mut next, names_until) = (self.now + pause, self.awaits_names_until());
-            let awaits_names = self.state == NestState::Joining && self.now < names_until;
+            let (mut next, names_until) = (self.io.now() + pause, self.awaits_names_until());
+            let awaits_names = self.io.state() == NestState::Joining && self.io.now() < names_until;
             if awaits_names {
                 // Report soon what the nest has done at the end of its wait.
                 next = next.min(names_until + FIRST_PAUSE);
@@ -236,9 +187,9 @@ impl Nest {
             let waiting = format!(
                 "it waits up to {:?} for the names of its seeds to resolve, because they may lead \
                  to a running flock (`Builder::form_after` sets another time)",
-                self.config.resolve_for
+                self.io.config.resolve_for
             );
-            let state = match self.state {
+            let state = match self.io.state() {
                 _ if awaits_names => &waiting,
                 NestState::Joining => "it is still joining, and keeps dialling",
                 _ if self.joining.had_contact() => "its peers are gone, and it keeps dialling",
@@ -247,7 +198,7 @@ impl Nest {
                      makes this an error), and keeps dialling"
                 }
             };
-            self.report(Event::Alone { why: format!("{state}: {}", why.join("; ")) });
+            self.io.report(Event::Alone { why: format!("{state}: {}", why.join("; ")) });
         }
     }
 
@@ -255,7 +206,7 @@ impl Nest {
     /// birds must keep running. Otherwise [`Config::founds`](crate::Config::founds) must be on, and
     /// no seed may have rejected this nest: a rejection shows that a flock already exists.
     pub(crate) fn may_found(&mut self) -> bool {
-        if self.joining.is_renewed() || (self.config.founds && !self.is_refused_by_seed()) {
+        if self.io.peers().is_renewed || (self.io.config.founds && !self.is_refused_by_seed()) {
             return true;
         }
         let failed = self.failed_seeds_and_hints();
@@ -266,7 +217,7 @@ impl Nest {
     /// Fails the join. `seeds` has the reason for each address.
     pub(crate) fn give_up(&mut self, seeds: BTreeMap<String, String>) {
         if !std::mem::replace(&mut self.connections.gave_up, true) {
-            self.out.push(Effect::NotJoined { seeds });
+            self.io.emit(Effect::NotJoined { seeds });
         }
     }
 
@@ -276,11 +227,11 @@ impl Nest {
     /// between two that don't. So a nest with a store waits for the result of dialling each member,
     /// and gives up if one refuses it.
     pub(crate) fn may_share_store_with(&mut self, members: &[NestId]) -> bool {
-        if !self.config.has_store || self.joining.is_renewed() {
+        if !self.io.config.has_store || self.io.peers().is_renewed {
             return true;
         }
-        let unlinked = members.iter().filter(|&&id| !self.connections.is_linked(id));
-        let cards = unlinked.filter_map(|&id| self.roster.card(id));
+        let unlinked = members.iter().filter(|&&id| !self.io.peers().is_linked(id));
+        let cards = unlinked.filter_map(|&id| self.io.peers().roster.card(id));
         let addresses: Vec<String> = cards.map(|card| card.address.to_string()).collect();
         let failed = addresses.iter().filter_map(|address| self.failure_at(address));
         let barred = failed.filter(|(_, failure)| failure.how == DialFailure::Barred);
@@ -289,10 +240,10 @@ impl Nest {
             self.give_up(barred);
             return false;
         }
-        let is_open = |address: &&String| !self.connections.failed.contains_key(*address);
+        let is_open = |address: &&String| !self.io.peers().failed.contains_key(*address);
         let open: Vec<&String> = addresses.iter().filter(is_open).collect();
         for address in &open {
-            self.dial(address);
+            self.io.dial(address);
         }
         open.is_empty()
     }
@@ -323,7 +274,7 @@ mod tests {
     /// Runs the nest for `millis` milliseconds, and fails every dial with the error `how`. Returns
     /// the times of the dials in milliseconds, and all other effects.
     fn run(nest: &mut Nest, millis: u64, how: DialFailure) -> (Vec<u128>, Vec<Effect>) {
-        let start = nest.now;
+        let start = nest.io.now();
         let (mut now, mut dials, mut others) = (start, Vec::new(), Vec::new());
         let end = start + Duration::from_millis(millis);
         while now < end {
@@ -361,7 +312,7 @@ mod tests {
     fn a_nest_that_is_up_dials_the_address_of_another_flock_less_and_less_often() {
         let mut nest = nest(&["there:1"], true);
         run(&mut nest, 3000, DialFailure::Closed);
-        assert_eq!(nest.state, NestState::Up);
+        assert_eq!(nest.state(), NestState::Up);
         let (dials, _) = run(&mut nest, 3_600_000, DialFailure::Barred);
         assert!((50..80).contains(&dials.len()), "{} dials in an hour", dials.len());
     }
@@ -377,7 +328,7 @@ mod tests {
         ] {
             let mut nest = nest(&["there:1"], founds);
             let (_, others) = run(&mut nest, 60_000, how);
-            assert_eq!(nest.state == NestState::Up, up, "{founds} {how:?}");
+            assert_eq!(nest.state() == NestState::Up, up, "{founds} {how:?}");
             let gave_up = others.iter().filter(|effect| {
                 matches!(effect, Effect::NotJoined { seeds } if seeds.contains_key("there:1"))
             });
@@ -388,11 +339,11 @@ mod tests {
     #[test]
     fn a_nest_waits_a_limited_time_for_the_name_of_a_seed_and_reports_both() {
         let mut nest = nest(&["there:1"], true);
-        nest.config.resolve_for = Duration::from_secs(40);
+        nest.io.config.resolve_for = Duration::from_secs(40);
         let mut says = |millis, text: &str| {
             let (_, others) = run(&mut nest, millis, DialFailure::Unresolved);
             let says = |it: &Effect| matches!(it, Effect::Tell(Event::Alone { why }) if why.contains(text));
-            (others.iter().any(says), nest.state)
+            (others.iter().any(says), nest.state())
         };
         assert_eq!(says(38_000, "waits up to 40s"), (true, NestState::Joining));
         assert_eq!(says(6_000, "has founded"), (true, NestState::Up));
@@ -402,9 +353,9 @@ mod tests {
     fn a_look_up_that_hangs_is_awaited_and_an_address_that_is_silent_is_not() {
         for (seed, state) in [("there:1", NestState::Joining), ("10.0.0.7:1", NestState::Up)] {
             let mut nest = nest(&[seed], true);
-            nest.config.resolve_for = Duration::from_secs(40);
+            nest.io.config.resolve_for = Duration::from_secs(40);
             nest.handle(START + Duration::from_secs(3), Input::Tick);
-            assert_eq!(nest.state, state, "{seed}");
+            assert_eq!(nest.state(), state, "{seed}");
         }
     }
 

@@ -30,7 +30,7 @@ impl Nest {
     /// Handles the local driver's request to start a bird on demand for a waiting call.
     pub(crate) fn on_first_call(&mut self, call: FirstCall) {
         // Drop the request if too many are pending. The call keeps waiting, and the driver retries.
-        if self.demand.first_calls.len() < self.config.wanted_cap {
+        if self.demand.first_calls.len() < self.io.config.wanted_cap {
             self.on_wanted(call.name.clone());
             self.note_first_call(call);
         }
@@ -39,15 +39,15 @@ impl Nest {
     /// Queues a request to start a bird on demand, from this nest or from a peer.
     pub(crate) fn note_first_call(&mut self, call: FirstCall) {
         let calls = &mut self.demand.first_calls;
-        if calls.len() < self.config.wanted_cap && self.view.has_profiles() {
+        if calls.len() < self.io.config.wanted_cap && self.io.view().has_profiles() {
             let made = calls.get(&call.name).map_or(call.made, |(it, _)| it.made.max(call.made));
             self.dirty.insert(call.name.clone());
-            calls.insert(call.name.clone(), (FirstCall { made, ..call }, self.now + KEPT_FOR));
+            calls.insert(call.name.clone(), (FirstCall { made, ..call }, self.io.now() + KEPT_FOR));
         }
     }
 
     pub(crate) fn note_stopped(&mut self, name: &BirdName, at: Hlc) {
-        self.demand.stopped.insert(name.clone(), (at, self.now + self.config.aftermath));
+        self.demand.stopped.insert(name.clone(), (at, self.io.now() + self.io.config.aftermath));
     }
 
     /// The timestamp of this bird's recent stop, if any. Only calls with a later timestamp may
@@ -57,7 +57,7 @@ impl Nest {
         //
         // This rule is off if nests have different species or labels. In such a flock the name may
         // have a new owner by now, which may already have answered a retry of the stop request.
-        if self.is_stop_unanswered(name) && self.view.is_uniform() {
+        if self.is_stop_unanswered(name) && self.io.view().is_uniform() {
             return Some(Hlc(u64::MAX));
         }
         self.demand.stopped.get(name).map(|(at, _)| *at)
@@ -69,9 +69,10 @@ impl Nest {
         match self.stopped_at(&call.name) {
             Some(at) if call.made <= at => Some(Route::Stopped { at }),
             _ if self.lacks_quorum() => Some(Route::NoQuorum),
-            _ if self.view.ring().is_empty() => None,
+            _ if self.io.view().ring().is_empty() => None,
             _ => self
-                .view
+                .io
+                .view()
                 .runner(call.name.hash64(), needs)
                 .is_none()
                 .then_some(Route::NoEligibleNest),
@@ -84,9 +85,9 @@ impl Nest {
         let Some((call, _)) = self.demand.first_calls.get(name) else { return };
         let is_free = self.registry.winner_birth(name).is_none();
         let Some(owner) = self.owner_at(name, hash) else { return };
-        let (call, is_mine) = (call.clone(), owner == self.id);
+        let (call, is_mine) = (call.clone(), owner == self.io.id());
         let has_callers = self.ownership.has_callers(name);
-        if !is_mine && (!is_free || !has_callers || self.view.is_uniform()) {
+        if !is_mine && (!is_free || !has_callers || self.io.view().is_uniform()) {
             // Nothing to start here: any waiting calls are forwarded to the name's owner.
             self.demand.first_calls.remove(name);
         } else if !is_free {
@@ -100,14 +101,14 @@ impl Nest {
                 Some(route) => self.refuse_first_call(name, route),
                 None => {
                     self.flush_owner_changes();
-                    self.send(owner, &Frame::FirstCall(call));
+                    self.io.send(owner, &Frame::FirstCall(call));
                 }
             }
         } else if self.may_decide(name, hash) {
             if let Some(route) = self.refusal_of(&call) {
                 return self.refuse_first_call(name, route);
             }
-            let stamp = self.stamp().yielding();
+            let stamp = self.io.stamp().yielding();
             let args = self.args_for_record(call.species, call.args);
             let change = self.registry.start_at(hash, name, call.species, &args, ON_DEMAND, stamp);
             self.on_own_change([change]);
@@ -131,8 +132,8 @@ impl Nest {
             && self.demand.first_calls.contains_key(&record.name)
             && !self.demand.asleep.contains_key(&record.name)
             && !self.has_reminders(&record.name)
-            && self.view.owner(record.name.hash64()) == Some(record.birth.origin)
-            && self.wall_time().since(record.hlc.before_yielding().time()) < KEPT_FOR
+            && self.io.view().owner(record.name.hash64()) == Some(record.birth.origin)
+            && self.io.wall_time().since(record.hlc.before_yielding().time()) < KEPT_FOR
     }
 
     /// Called when a bird hatches here. Forgets that the bird was asleep, and drops any pending
@@ -145,7 +146,7 @@ impl Nest {
     /// Whether a call could restart this bird after it was stopped: it starts on demand, or wakes
     /// from a store.
     pub(crate) fn is_on_demand(&self, record: &Record) -> bool {
-        let rules = self.me.hosting.rules(record.species);
+        let rules = self.io.me.hosting.rules(record.species);
         record.token == ON_DEMAND || rules.on_demand || rules.durable
     }
 }

@@ -40,25 +40,25 @@ struct Pull {
 impl Nest {
     /// The other members that replicate reminders.
     pub(super) fn reminder_peers(&self) -> impl Iterator<Item = &crate::Member> {
-        self.view.members().iter().filter(|it| it.id != self.id && it.profile.is_some())
+        self.io.view().members().iter().filter(|it| it.id != self.io.id() && it.profile.is_some())
     }
 
     pub(super) fn supports_values(&self, peer: NestId) -> bool {
-        self.features_of(peer).has(Features::REMINDER_VALUES)
+        self.io.peers().features_of(peer).has(Features::REMINDER_VALUES)
     }
 
     /// Reports, once for each, the members that hold only placeholders of some reminders.
     pub(super) fn report_members_without_values(&mut self) {
-        self.demand.sync.reported.retain(|id| self.view.member(*id).is_some());
+        self.demand.sync.reported.retain(|id| self.io.view().member(*id).is_some());
         if !self.demand.map.has_values() {
             return;
         }
-        let peers = self
-            .reminder_peers()
-            .filter(|it| self.features_of(it.id) != Features::NONE && !self.supports_values(it.id));
+        let peers = self.reminder_peers().filter(|it| {
+            self.io.peers().features_of(it.id) != Features::NONE && !self.supports_values(it.id)
+        });
         for (id, name) in peers.map(|it| (it.id, it.name.clone())).collect::<Vec<_>>() {
             if self.demand.sync.reported.insert(id) {
-                self.report(Event::ReminderValuesUnsupported(name));
+                self.io.report(Event::ReminderValuesUnsupported(name));
             }
         }
     }
@@ -72,12 +72,12 @@ impl Nest {
             .sync
             .pulls
             .iter()
-            .any(|(id, pull)| pull.urgent && self.view.member(*id).is_some())
+            .any(|(id, pull)| pull.urgent && self.io.view().member(*id).is_some())
     }
 
     /// Stores a change, and schedules its push.
     pub(super) fn write_reminder(&mut self, entry: ReminderEntry) {
-        self.demand.map.merge(entry.clone(), self.now);
+        self.demand.map.merge(entry.clone(), self.io.now());
         self.demand.sync.outbox.push(entry);
     }
 
@@ -97,7 +97,7 @@ impl Nest {
                 (batch, rest) = rest.split_at(fitting(rest.iter()));
                 let entries = batch.iter().map(|it| it.for_peer(with_values)).collect();
                 let push = Reminders { entries, ..Reminders::default() };
-                self.send_to_all(peers.iter().copied(), &Frame::Reminders(push));
+                self.io.send_to_all(peers.iter().copied(), &Frame::Reminders(push));
             }
         }
     }
@@ -117,11 +117,11 @@ impl Nest {
             return self.send_status(from, true);
         }
         if let Some(number) = frame.ack {
-            self.send(from, &Frame::RemindersStored(number));
+            self.io.send(from, &Frame::RemindersStored(number));
         }
         let sync = &mut self.demand.sync;
         if frame.page.is_some() && sync.asked.0 == from {
-            sync.asked.1 = self.now;
+            sync.asked.1 = self.io.now();
         }
         if let Some((first, next)) = frame.page
             && let Some(pull) = sync.pulls.get_mut(&from).filter(|pull| pull.next_bucket == first)
@@ -134,12 +134,13 @@ impl Nest {
     }
 
     pub(crate) fn send_reminders_digest(&mut self, to: NestId, urgent: bool) {
-        if !self.demand.map.is_empty() && self.profile_of(to).is_some() {
-            let (map, features) = (&self.demand.map, self.config.features);
+        if !self.demand.map.is_empty() && self.io.peers().profile_of(to).is_some() {
+            let (map, features) = (&self.demand.map, self.io.config.features);
             let digest = map.digests(false).total;
             let with_values =
                 features.has(Features::REMINDER_VALUES).then_some(map.digests(true).total);
-            self.send(to, &Frame::RemindersDigest(RemindersDigest { digest, with_values, urgent }));
+            self.io
+                .send(to, &Frame::RemindersDigest(RemindersDigest { digest, with_values, urgent }));
         }
     }
 
@@ -149,7 +150,7 @@ impl Nest {
     /// the owner could receive the record without the reminders, and remove the idle bird again.
     pub(crate) fn announce_reminders(&mut self, name: &crate::BirdName) {
         if self.has_reminders(name) {
-            for peer in self.connections.linked().collect::<Vec<_>>() {
+            for peer in self.io.peers().linked().collect::<Vec<_>>() {
                 self.send_reminders_digest(peer, true);
             }
         }
@@ -176,15 +177,15 @@ impl Nest {
             (true, Some(false)) => self.demand.map.remove(&entry),
             _ => {}
         }
-        self.demand.map.merge(entry, self.now)
+        self.demand.map.merge(entry, self.io.now())
     }
 
     pub(crate) fn on_reminders_digest(&mut self, from: NestId, theirs: RemindersDigest) {
-        let Some(card) = self.roster.card(from) else { return };
+        let Some(card) = self.io.peers().roster.card(from) else { return };
         let pulls = &mut self.demand.sync.pulls;
         // The frame itself says which digests to compare. The peer's features may not be known yet.
         let full =
-            theirs.with_values.filter(|_| self.config.features.has(Features::REMINDER_VALUES));
+            theirs.with_values.filter(|_| self.io.config.features.has(Features::REMINDER_VALUES));
         let with_values = full.is_some();
         let differs = full.unwrap_or(theirs.digest) != self.demand.map.digests(with_values).total;
         if differs && theirs.urgent {
@@ -204,37 +205,36 @@ impl Nest {
     pub(super) fn pull_reminders(&mut self) {
         let sync = &mut self.demand.sync;
         let (last, until) = sync.asked;
-        if sync.pulls.is_empty() || (self.now < until && sync.pulls.contains_key(&last)) {
+        if sync.pulls.is_empty() || (self.io.now() < until && sync.pulls.contains_key(&last)) {
             return;
         }
-        sync.pulls
-            .retain(|id, _| self.view.member(*id).is_some() || self.connections.is_linked(*id));
+        sync.pulls.retain(|id, _| self.io.peers().is_present(*id));
         let Some((&peer, pull)) = sync.pulls.iter().min_by_key(|(id, _)| **id <= last) else {
             return;
         };
         let &Pull { next_bucket: from, resume, with_values, .. } = pull;
-        sync.asked = (peer, self.now + self.config.retry_every);
+        sync.asked = (peer, self.io.now() + self.io.config.retry_every);
         let ours = self.demand.map.digests(with_values);
         let digests = (from..BUCKETS).map(|bucket| (bucket, ours.of(bucket)));
         let digests = digests.filter(|(_, digest)| *digest != 0).collect();
         let wanted = RemindersWanted { from, digests, with_values, resume };
-        self.send(peer, &Frame::RemindersWanted(wanted));
+        self.io.send(peer, &Frame::RemindersWanted(wanted));
     }
 
     pub(crate) fn on_reminders_wanted(&mut self, from: NestId, wanted: &RemindersWanted) {
         let page = page(&self.demand.map, wanted);
-        if wanted.from >= BUCKETS && self.state == NestState::Leaving {
+        if wanted.from >= BUCKETS && self.io.state() == NestState::Leaving {
             self.demand.sync.handed_to.insert(from);
         }
         self.flush();
-        self.send(from, &Frame::Reminders(page));
+        self.io.send(from, &Frame::Reminders(page));
     }
 
     /// Reports the reminders that end with this nest. Call it when the nest has left.
     pub(crate) fn report_lost_reminders(&mut self) {
         let count = self.demand.map.count();
         if count > 0 && self.reminder_peers().all(|it| it.state == NestState::Leaving) {
-            self.report(Event::RemindersLost { count });
+            self.io.report(Event::RemindersLost { count });
         }
     }
 

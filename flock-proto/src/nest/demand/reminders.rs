@@ -50,16 +50,12 @@ impl Nest {
         all
     }
 
-    fn reminder_time(&self) -> Time {
-        self.clocks.calendar_time(self.now)
-    }
-
     pub(super) fn has_reminders(&self, name: &BirdName) -> bool {
         self.demand.map.of(name).next().is_some()
     }
 
     pub(super) fn has_due_reminder(&self, name: &BirdName) -> bool {
-        self.demand.map.of(name).any(|it| it.fire_at <= self.reminder_time())
+        self.demand.map.of(name).any(|it| it.fire_at <= self.io.calendar_time())
     }
 
     pub(crate) fn on_reminder_request(&mut self, request: ReminderRequest) {
@@ -80,7 +76,7 @@ impl Nest {
                     self.write_reminder(entry.clone());
                     self.demand.requests.unsent.push(Unconfirmed { req, deadline, entry });
                 }
-                Err(answer) => self.out.push(Effect::Answer { req, answer }),
+                Err(answer) => self.io.answer(req, answer),
             }
         }
     }
@@ -88,12 +84,12 @@ impl Nest {
     /// Fires the reminder that `new` replaces, if that reminder is due and hasn't fired yet.
     /// Otherwise a bird that sets its reminders in `hatch` would lose the one that woke it.
     fn fire_replaced(&mut self, new: &ReminderEntry) {
-        let now = self.reminder_time();
+        let now = self.io.calendar_time();
         let old = self.demand.map.of(&new.bird).find(|it| {
             it.entry.key == new.key && it.entry.due <= now.as_micros() && it.fire_at != Time::NEVER
         });
         if let Some(old) = old.filter(|old| new.is_live() && old.entry.birth == new.birth) {
-            self.out.push(Effect::Remind(Box::new(old.entry.clone())));
+            self.io.emit(Effect::Remind(Box::new(old.entry.clone())));
         }
     }
 
@@ -104,7 +100,7 @@ impl Nest {
         let bird = self.ownership.bird(&name).filter(|bird| fence >= bird.first_fence());
         let bird = bird.filter(|bird| !bird.ends_here && self.registry.is_alive(&name, bird.birth));
         let (birth, species) = bird.map(|it| (it.birth, it.species)).ok_or(Answer::NoSuchBird)?;
-        let has_values = self.view.features().has(Features::REMINDER_VALUES);
+        let has_values = self.io.view().features().has(Features::REMINDER_VALUES);
         let (key, due, every, value) = match wish {
             ReminderWish::List => {
                 // A placeholder never fires. If it were listed, its bird wouldn't set it again.
@@ -113,7 +109,9 @@ impl Nest {
                 return Err(Answer::Reminders(all));
             }
             ReminderWish::Cancel { key } => (key, ReminderEntry::DELETED, 0, None),
-            ReminderWish::Set { .. } if !self.view.has_profiles() => return Err(Answer::OldNests),
+            ReminderWish::Set { .. } if !self.io.view().has_profiles() => {
+                return Err(Answer::OldNests);
+            }
             ReminderWish::Set { value: Some(_), .. } if !has_values => {
                 return Err(Answer::OldNests);
             }
@@ -128,7 +126,7 @@ impl Nest {
         };
         // The new timestamp must exceed the old entry's, even if the old writer's clock was ahead.
         let after = self.demand.map.get(&name, &key).map_or(0, |old| old.set.0.saturating_add(1));
-        let set = self.stamp().max(Hlc(after));
+        let set = self.io.stamp().max(Hlc(after));
         Ok(ReminderEntry { bird: name, key, birth, species, set, due, every, value })
     }
 
@@ -141,14 +139,18 @@ impl Nest {
             let holders = self.reminder_holders(changes.iter().any(|it| it.entry.value.is_some()));
             self.demand.requests.frames += 1;
             let number = self.demand.requests.frames;
-            let holder = self.rng.pick(&holders);
+            let holder = self.io.rng.pick(&holders);
             if let Some(&to) = holder {
                 let with_values = self.supports_values(to);
                 let entries = changes.iter().map(|it| it.entry.for_peer(with_values)).collect();
                 let frame = Reminders { entries, ack: Some(number), ..Reminders::default() };
-                self.send(to, &Frame::Reminders(frame));
+                self.io.send(to, &Frame::Reminders(frame));
             }
-            self.demand.requests.sent.push((number, self.now + self.config.retry_every, changes));
+            self.demand.requests.sent.push((
+                number,
+                self.io.now() + self.io.config.retry_every,
+                changes,
+            ));
             if holder.is_none() {
                 self.on_reminders_stored(number);
             }
@@ -169,27 +171,29 @@ impl Nest {
     pub(crate) fn on_reminders_stored(&mut self, number: u64) {
         let stored =
             self.demand.requests.sent.extract_if(.., |it| it.0 == number).flat_map(|it| it.2);
-        self.out.extend(stored.map(|it| Effect::Answer { req: it.req, answer: Answer::Stored }));
+        self.io
+            .effects()
+            .extend(stored.map(|it| Effect::Answer { req: it.req, answer: Answer::Stored }));
     }
 
     /// Schedules a check of the birds whose reminders have become due, or whose turn to wake has come.
     pub(crate) fn check_reminders(&mut self) {
         self.serve_reminder_requests();
-        let now = self.reminder_time();
+        let now = self.io.calendar_time();
         self.dirty.extend(std::iter::from_fn(|| self.demand.map.pop_due(now)).take(PAGE));
         let has_instance = |name: &BirdName| self.ownership.bird(name).is_some();
-        self.dirty.extend(self.demand.wake_ups.take_turns(self.now, has_instance));
+        self.dirty.extend(self.demand.wake_ups.take_turns(self.io.now(), has_instance));
     }
 
     /// Pushes changed reminders, retries unacknowledged changes, and pulls missing reminders.
     pub(crate) fn replicate_reminders(&mut self) {
         self.push_reminders();
-        let (open, now) = (&mut self.demand.requests, self.now);
+        let (open, now) = (&mut self.demand.requests, self.io.now());
         for change in open.sent.extract_if(.., |it| it.1 <= now).flat_map(|it| it.2) {
             if now < change.deadline {
                 open.unsent.push(change);
             } else {
-                self.out.push(Effect::Answer { req: change.req, answer: Answer::TimedOut });
+                self.io.answer(change.req, Answer::TimedOut);
             }
         }
         self.request_confirmations();
@@ -199,9 +203,13 @@ impl Nest {
     pub(crate) fn reminder_deadline(&self) -> Time {
         let retry = self.demand.requests.sent.first().map_or(Time::NEVER, |it| it.1);
         // Cap the wait, so that `now + wait` can't overflow for a reminder in the far future.
-        let wait =
-            self.demand.map.next_timer().since(self.reminder_time()).min(self.config.aftermath);
-        retry.min(self.now + wait).min(self.demand.wake_ups.deadline(self.now))
+        let wait = self
+            .demand
+            .map
+            .next_timer()
+            .since(self.io.calendar_time())
+            .min(self.io.config.aftermath);
+        retry.min(self.io.now() + wait).min(self.demand.wake_ups.deadline(self.io.now()))
     }
 
     /// Fires the due reminders of a bird that runs here.
@@ -215,26 +223,26 @@ impl Nest {
             self.demand.requests.delayed.insert(name.clone());
             return;
         }
-        let now = self.reminder_time();
+        let now = self.io.calendar_time();
         let due =
             self.demand.map.of(name).filter(|it| it.fire_at <= now && it.entry.birth == birth);
         let mut due: Vec<_> = due.map(|it| it.entry.clone()).collect();
         due.sort_unstable_by_key(|it| it.due);
         for entry in due {
             self.demand.map.postpone(&entry, Time::NEVER);
-            self.demand.wake_ups.on_fired(entry.species, name, self.now);
-            self.out.push(Effect::Remind(Box::new(entry)));
+            self.demand.wake_ups.on_fired(entry.species, name, self.io.now());
+            self.io.emit(Effect::Remind(Box::new(entry)));
         }
     }
 
     /// Handles the result of a fired reminder.
     pub(crate) fn on_reminded(&mut self, mut fired: ReminderEntry, outcome: Firing) {
-        self.counters.reminders += u64::from(outcome != Firing::Undelivered);
+        self.io.counters.reminders += u64::from(outcome != Firing::Undelivered);
         self.demand.wake_ups.on_handled(fired.species, &fired.bird);
         if self.demand.map.get(&fired.bird, &fired.key) != Some(&fired) {
             return;
         }
-        let now = self.reminder_time();
+        let now = self.io.calendar_time();
         match (outcome, &mut fired.value) {
             (Firing::Handled, _) => {
                 self.dirty.insert(fired.bird.clone());
@@ -278,19 +286,21 @@ impl Nest {
     }
 
     pub(super) fn maintain_reminders(&mut self) {
-        let now = self.now;
+        let now = self.io.now();
         let late = self.demand.requests.waiting.extract_if(.., |it| it.deadline <= now);
-        self.out.extend(late.map(|it| Effect::Answer { req: it.req, answer: Answer::TimedOut }));
+        self.io
+            .effects()
+            .extend(late.map(|it| Effect::Answer { req: it.req, answer: Answer::TimedOut }));
         // Keep tombstones longer while a nest is missing: it could bring deleted reminders back.
         // Once the nest has returned, it needs some time to pull the tombstones.
         if self.may_any_come_back() {
-            self.demand.rejoined_by = now + self.config.aftermath;
+            self.demand.rejoined_by = now + self.io.config.aftermath;
         }
         let is_missing = now < self.demand.rejoined_by;
-        let kept = if is_missing { self.config.retire_after } else { self.config.aftermath };
+        let kept = if is_missing { self.io.config.retire_after } else { self.io.config.aftermath };
         self.demand.map.drop_tombstones(|arrived| arrived + kept <= now);
         self.report_members_without_values();
-        if self.state == NestState::Leaving {
+        if self.io.state() == NestState::Leaving {
             self.lacking_reminders()
                 .into_iter()
                 .for_each(|to| self.send_reminders_digest(to, false));

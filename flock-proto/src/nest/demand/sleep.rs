@@ -35,14 +35,14 @@ impl Nest {
     /// Handles the end of an idle instance. `called` is true if calls have arrived meanwhile.
     pub(crate) fn on_idled(&mut self, name: BirdName, fence: Fence, called: bool) {
         let Some(mut bird) = self.take_bird(&name, fence) else { return };
-        self.counters.idle_ends += 1;
+        self.io.counters.idle_ends += 1;
         // These states were queued for merging after the instance had saved its own state. Store
         // them, which wakes the bird again to merge them.
         while let Some(state) = bird.lineage.dequeue() {
             self.add_leftover(&name, state);
         }
         self.repeat_forgets(&name);
-        if self.now < self.demand.healed_at || self.is_cut() {
+        if self.io.now() < self.demand.healed_at || self.is_cut() {
             // Remember this instance, because another instance of the bird may be running on the
             // other side of a partition.
             self.note_lost_fence(bird.life(&name));
@@ -50,7 +50,7 @@ impl Nest {
         if !bird.lineage.past().is_empty() {
             let (past, until) = self.demand.merged.get_or_insert_with(&name, Default::default);
             past.extend(bird.lineage.past());
-            *until = self.now + self.config.aftermath;
+            *until = self.io.now() + self.io.config.aftermath;
         }
         if called {
             self.ownership.add_callers(&name);
@@ -73,7 +73,7 @@ impl Nest {
     /// Decides whether to hatch a bird that this nest owns. The bird must be neither running nor
     /// moving. Returns the reason to hatch, or `None` to let the bird sleep.
     pub(crate) fn wake_or_sleep(&mut self, record: &Record) -> Option<Why> {
-        let (name, rules) = (&record.name, self.me.hosting.rules(record.species));
+        let (name, rules) = (&record.name, self.io.me.hosting.rules(record.species));
         let Some(idle_after) = rules.idle_after.filter(|_| !self.snapshots.has_state_of(name))
         else {
             return Some(Why::NestLost);
@@ -83,7 +83,7 @@ impl Nest {
         let sleeper = self.demand.asleep.get(name);
         let orphan_until = match sleeper {
             Some(sleeper) => sleeper.orphan_until,
-            None => is_removable.then(|| self.now + idle_after),
+            None => is_removable.then(|| self.io.now() + idle_after),
         };
         // A started bird has a row for certain only once it has run here. It may have been asleep
         // since before its species became durable.
@@ -92,7 +92,7 @@ impl Nest {
             || self.ownership.has_callers(name)
             || self.is_hatch_awaited(name)
             || (self.has_due_reminder(name)
-                && self.demand.wake_ups.admit(record.species, name, self.now))
+                && self.demand.wake_ups.admit(record.species, name, self.io.now()))
         {
             let is_lost = orphan_until.is_some() && self.may_have_lost_nest(record);
             return Some(if is_lost { Why::NestLost } else { Why::Wake });
@@ -121,24 +121,26 @@ impl Nest {
     /// Whether an orphan may come from a nest that is gone. If not, its record came here before its
     /// first hatch, or while its removal was postponed.
     fn may_have_lost_nest(&self, record: &Record) -> bool {
-        self.view.member(record.birth.origin).is_none() || !self.lost_nests().is_empty()
+        self.io.view().member(record.birth.origin).is_none()
+            || !self.io.peers().lost(self.registry.vector()).is_empty()
     }
 
     /// Whether idle birds may be removed from the registry. False while this nest may be missing
     /// some of their reminders, for example during a partition.
     fn may_remove_sleepers(&self) -> bool {
-        let is_healing = self.now < self.demand.healed_at;
-        self.view.has_profiles() && self.knows_all_reminders() && !is_healing && !self.is_cut()
+        let is_healing = self.io.now() < self.demand.healed_at;
+        self.io.view().has_profiles() && self.knows_all_reminders() && !is_healing && !self.is_cut()
     }
 
     /// Whether this record must stay, because a nest without a store would start the bird anew.
     fn keeps_off_plain_hosts(&self, record: &Record) -> bool {
-        record.needs().is_durable() && self.plain_hosts(record.species).next().is_some()
+        record.needs().is_durable() && self.io.peers().plain_hosts(record.species).next().is_some()
     }
 
     /// Whether a former member is unreachable, but may still be running.
     pub(crate) fn is_cut(&self) -> bool {
-        self.may_any_come_back() && self.lost_nests().iter().any(|it| !it.has_ended)
+        self.may_any_come_back()
+            && self.io.peers().lost(self.registry.vector()).iter().any(|it| !it.has_ended)
     }
 
     /// Updates the entry of a sleeping bird. Called when the bird's record or owner may have
@@ -150,7 +152,7 @@ impl Nest {
         } else if !self.owns(name, hash)
             && let Some(sleeper) = self.demand.asleep.get_mut(name)
         {
-            sleeper.until = sleeper.until.min(self.now + self.config.aftermath);
+            sleeper.until = sleeper.until.min(self.io.now() + self.io.config.aftermath);
         }
     }
 
@@ -159,7 +161,7 @@ impl Nest {
     }
 
     pub(super) fn maintain_sleepers(&mut self) {
-        let now = self.now;
+        let now = self.io.now();
         self.demand.asleep.retain(|name, sleeper| {
             if sleeper.orphan_until.take_if(|until| *until <= now).is_some() {
                 self.dirty.insert(name.clone());
@@ -169,7 +171,7 @@ impl Nest {
         if self.is_cut() {
             self.demand.healed_at = now + HEALS_WITHIN;
         }
-        let may_remove = self.may_remove_sleepers() && !self.has_plain_hosts();
+        let may_remove = self.may_remove_sleepers() && !self.io.peers().has_plain_hosts();
         if may_remove && std::mem::take(&mut self.demand.removals_wait) {
             self.check_sleepers();
         }
@@ -180,7 +182,7 @@ impl Nest {
     pub(crate) fn restore_sleeper(&mut self, name: &BirdName) -> bool {
         let sleeper = self.demand.asleep.get(name).filter(|_| self.has_reminders(name));
         let Some(record) = sleeper.map(|it| it.record.clone()) else { return false };
-        let stamp = self.stamp().yielding();
+        let stamp = self.io.stamp().yielding();
         self.registry.re_add(&record, stamp);
         true
     }

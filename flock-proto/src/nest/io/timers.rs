@@ -71,7 +71,7 @@ pub(crate) struct Timers([Time; Timer::ALL.len()]);
 
 impl Timers {
     /// Starts the periodic timers.
-    pub(crate) fn new(now: Time, config: &Config) -> Self {
+    pub(super) fn new(now: Time, config: &Config) -> Self {
         let mut timers = Self([Time::NEVER; Timer::ALL.len()]);
         timers.set(Timer::Redial, now + config.redial_every);
         timers.set(Timer::Heartbeat, now + config.heartbeat_every);

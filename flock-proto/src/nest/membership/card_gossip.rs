@@ -25,12 +25,13 @@ impl Nest {
     /// Sends this nest's metadata to all linked peers if it has changed. Changed metadata of other
     /// nests is batched, and gossiped a little later.
     pub(crate) fn tell_news(&mut self) {
-        if let Some(card) = self.roster.take_news_of(self.id) {
-            let all: Vec<_> = self.connections.linked().collect();
-            self.send_to_all(all, &Frame::Roster(Roster { cards: vec![card] }));
+        let me = self.io.id();
+        if let Some(card) = self.io.peers_mut().roster.take_news_of(me) {
+            let all: Vec<_> = self.io.peers().linked().collect();
+            self.io.send_to_all(all, &Frame::Roster(Roster { cards: vec![card] }));
         }
-        if self.roster.has_news() {
-            self.timers.advance(Timer::Gossip, self.now + self.config.pass_cards_after);
+        if self.io.peers().roster.has_news() {
+            self.io.timers.advance(Timer::Gossip, self.io.now() + self.io.config.pass_cards_after);
         }
     }
 
@@ -40,42 +41,35 @@ impl Nest {
     /// A peer doesn't get an update directly if it has no link to the nest that published it. So
     /// the receivers include a few such peers.
     pub(crate) fn pass_news_on(&mut self) {
-        self.timers.stop(Timer::Gossip);
-        let cards = self.roster.take_news();
+        self.io.timers.stop(Timer::Gossip);
+        let cards = self.io.peers_mut().roster.take_news();
         if cards.is_empty() {
             return;
         }
         let is_missed = |id: &NestId| cards.iter().any(|card| card.unlinked.contains(id));
-        let (missed, others): (Vec<_>, Vec<_>) = self.connections.linked().partition(is_missed);
-        let count = self.config.pass_cards_to;
-        let mut to = self.some_of(missed, count);
-        to.extend(self.some_of(others, count));
-        self.send_to_all(to, &Frame::Roster(Roster { cards }));
-    }
-
-    /// Chooses up to `count` of these nests at random.
-    pub(crate) fn some_of(&mut self, mut nests: Vec<NestId>, count: usize) -> Vec<NestId> {
-        while nests.len() > count {
-            nests.swap_remove(self.rng.below(nests.len() as u64) as usize);
-        }
-        nests
+        let (missed, others): (Vec<_>, Vec<_>) = self.io.peers().linked().partition(is_missed);
+        let count = self.io.config.pass_cards_to;
+        let mut to = self.io.some_of(missed, count);
+        to.extend(self.io.some_of(others, count));
+        self.io.send_to_all(to, &Frame::Roster(Roster { cards }));
     }
 
     pub(crate) fn on_roster(&mut self, from: NestId, roster: Roster) {
         // In a peer's greeting, its own card follows its profile.
         let own = roster.cards.iter().find(|card| card.id == from);
-        if own.is_some_and(|card| self.connections.is_linked(from) && !self.admit(card)) {
+        if own.is_some_and(|card| self.io.peers().is_linked(from) && !self.admit(card)) {
             return;
         }
         let mut of_lost = false;
         for card in roster.cards {
             // Never store received metadata that carries this nest's own name. React only if it
             // shows a newer incarnation, or says that this nest was declared dead.
-            if card.name == self.me.name {
-                let is_forgotten = card.id == self.id && card.left && !self.has_left();
-                if card.id > self.id && self.is_rival(&card) {
+            if card.name == self.io.me.name {
+                let is_forgotten =
+                    card.id == self.io.id() && card.left && !self.io.peers().has_left;
+                if card.id > self.io.id() && self.is_rival(&card) {
                     self.give_way_to_rival(&card);
-                } else if card.id > self.id || is_forgotten {
+                } else if card.id > self.io.id() || is_forgotten {
                     // This nest needs a new ID. Either a user declared it dead, or an earlier run
                     // of this nest had a greater ID. IDs contain a timestamp, so an earlier run has
                     // a greater ID if its clock was ahead.
@@ -83,55 +77,32 @@ impl Nest {
                 }
                 continue;
             }
-            if card.id == self.id {
+            if card.id == self.io.id() {
                 // Another nest has generated the same random ID, so this nest needs a new one.
                 self.on_outdated(card.id);
             }
             let id = card.id;
             let calls = self.is_called_by(id, card.rebalances);
-            let is_new = self.roster.put(card);
+            let is_new = self.io.peers_mut().roster.put(card);
             if is_new && calls {
                 self.on_called();
             }
-            self.membership.changed |= is_new;
+            self.io.peers_mut().changed |= is_new;
             of_lost |= is_new && self.registry.vector().is_retired(id);
         }
         if of_lost {
-            self.forget_lost_cards();
+            let kept = self.io.config.lost_nests;
+            self.io.peers_mut().forget_lost_cards(self.registry.vector(), kept);
         }
     }
 
-    /// Drops the metadata of dead nests that have been pruned from the version vector. Of the nests
-    /// that disappeared without leaving, the newest `Config::lost_nests` are kept. All nests use
-    /// this rule, so they drop the same entries.
-    pub(crate) fn forget_lost_cards(&mut self) {
-        let (vector, alive, links) = (self.registry.vector(), self.swim.alive(), &self.connections);
-        // A live nest may have been pruned by mistake. Keep its metadata until that nest notices
-        // the mistake and rejoins.
-        let is_lost = |id| vector.is_retired(id) && !alive.contains(&id) && !links.is_linked(id);
-        self.roster.forget_lost(self.config.lost_nests, is_lost);
-    }
-
-    /// Sends a newly linked peer this nest's protocol features, its metadata, and a digest of all
-    /// nests' metadata.
-    pub(crate) fn greet(&mut self, id: NestId) {
-        // Send the features before the metadata. Otherwise the peer would add this nest to its view
-        // without features.
-        self.send_features(id);
-        let mine = self.roster.card(self.id).cloned();
-        self.send(id, &Frame::Roster(Roster { cards: mine.into_iter().collect() }));
-        let beat = self.heartbeat_frame();
-        self.send(id, &beat);
-    }
-
-    pub(crate) const fn heartbeat_frame(&self) -> Frame {
-        Frame::Heartbeat(Heartbeat { cards: self.roster.digest() })
-    }
-
     pub(crate) fn on_heartbeat(&mut self, from: NestId, heartbeat: Heartbeat) {
-        let differs = heartbeat.cards != self.roster.digest();
-        let Some(link) = self.connections.link_mut(from).filter(|_| differs) else { return };
-        let (now, free_at) = (self.now, self.membership.cards_free_at);
+        let (now, free_at) = (self.io.now(), self.membership.cards_free_at);
+        let differs = heartbeat.cards != self.io.peers().roster.digest();
+        let Some(link) = self.io.peers_mut().links.get_mut(&from).filter(|_| differs) else {
+            return;
+        };
+
         // Skip the full metadata exchange if it would exceed a rate limit. A later heartbeat
         // triggers it again, unless gossip has delivered the missing entries by then, as it usually
         // does.
@@ -139,11 +110,11 @@ impl Nest {
             return;
         }
         link.cards_at = Some(now);
-        let cards: Vec<Card> = self.roster.cards().cloned().collect();
-        let each = Duration::from_secs(1) / self.config.cards_per_second.max(1);
+        let cards: Vec<Card> = self.io.peers().roster.cards().cloned().collect();
+        let each = Duration::from_secs(1) / self.io.config.cards_per_second.max(1);
         self.membership.cards_free_at = free_at.max(now) + each * cards.len() as u32;
-        self.send(from, &Frame::Roster(Roster { cards }));
-        let beat = self.heartbeat_frame();
-        self.send(from, &beat);
+        self.io.send(from, &Frame::Roster(Roster { cards }));
+        let beat = self.io.heartbeat_frame();
+        self.io.send(from, &beat);
     }
 }

@@ -11,7 +11,7 @@ use crate::{Config, Effect, Event, NestId, NestState, Time};
 impl Nest {
     /// Publishes a new version of this nest's metadata.
     pub(crate) fn write_card(&mut self) {
-        let card = self.roster.card(self.id);
+        let card = self.io.peers().roster.card(self.io.id());
         let unlinked = card.map(|card| card.unlinked.clone()).unwrap_or_default();
         self.write_card_with(unlinked);
     }
@@ -19,20 +19,21 @@ impl Nest {
     fn write_card_with(&mut self, unlinked: Vec<NestId>) {
         self.membership.card_version += 1;
         let (weight, due, rebalances) = self.balance.on_card();
-        self.roster.put(Card {
-            id: self.id,
-            name: self.me.name.clone(),
-            address: self.me.address.as_str().into(),
-            state: self.state,
+        let card = Card {
+            id: self.io.id(),
+            name: self.io.me.name.clone(),
+            address: self.io.me.address.as_str().into(),
+            state: self.io.state(),
             weight,
             unlinked,
-            left: self.has_left(),
-            renewed: self.joining.renewed,
+            left: self.io.peers().has_left,
+            renewed: self.io.peers().is_renewed,
             due,
             rebalances,
             version: self.membership.card_version,
-        });
-        self.membership.changed = true;
+        };
+        self.io.peers_mut().roster.put(card);
+        self.io.peers_mut().note_change();
     }
 
     /// Publishes the list of members to which this nest has no link. Peers then don't choose this
@@ -42,13 +43,12 @@ impl Nest {
     /// dial it. Without this delay, nests that join together would each list nearly all the others
     /// at first.
     pub(crate) fn note_unlinked(&mut self) {
-        let alive = self.swim.alive().iter().copied();
-        let known = |id: &NestId| self.roster.card(*id).is_some();
-        let missing: Vec<NestId> =
-            without(alive, self.connections.linked()).filter(known).collect();
+        let alive = self.io.peers().alive().iter().copied();
+        let known = |id: &NestId| self.io.peers().roster.card(*id).is_some();
+        let missing: Vec<NestId> = without(alive, self.io.peers().linked()).filter(known).collect();
         let before = std::mem::replace(&mut self.membership.unlinked, missing.clone());
         let unlinked: Vec<NestId> = missing.into_iter().filter(|id| before.contains(id)).collect();
-        if self.roster.card(self.id).is_some_and(|card| card.unlinked != unlinked) {
+        if self.io.peers().roster.card(self.io.id()).is_some_and(|card| card.unlinked != unlinked) {
             self.write_card_with(unlinked);
         }
     }
@@ -58,10 +58,10 @@ impl Nest {
     /// A joining nest just replaces its ID, because it owns nothing and has written nothing yet.
     /// Any other nest must rejoin, and keeps its birds ([`Nest::renew`]).
     pub(crate) fn on_outdated(&mut self, above: NestId) {
-        if self.state != NestState::Joining || self.registry.last_dot().seq > 0 {
+        if self.io.state() != NestState::Joining || self.registry.last_dot().seq > 0 {
             // Peers know a greater ID for this nest's name, and would ignore the current one. IDs
             // contain a timestamp, so this happens if the clock was set back before a restart.
-            if above >= self.id && self.membership.leave.is_none() {
+            if above >= self.io.id() && !self.io.peers().is_leaving {
                 self.renew(above);
             }
             return;
@@ -73,9 +73,9 @@ impl Nest {
 
     /// Generates a nest ID greater than `above`.
     pub(crate) fn draw_above(&mut self, above: NestId) -> NestId {
-        let now = self.wall_time();
-        let drawn = NestId::draw(&mut self.rng, now);
-        drawn.max(NestId(above.0.saturating_add(1 + self.rng.below(1 << 12))))
+        let now = self.io.wall_time();
+        let drawn = NestId::draw(&mut self.io.rng, now);
+        drawn.max(NestId(above.0.saturating_add(1 + self.io.rng.below(1 << 12))))
     }
 
     /// Whether this joining nest may form a new flock with other joining nests.
@@ -83,13 +83,13 @@ impl Nest {
     /// To avoid overlooking an existing flock, this nest waits a while for seeds that haven't
     /// answered. It also waits until all linked nests are in the member list.
     fn may_form(&self) -> bool {
-        let waited = self.now >= self.joining.since + self.config.form_after;
-        let (links, alive) = (self.connections.linked(), self.swim.alive().iter().copied());
+        let waited = self.io.now() >= self.joining.since + self.io.config.form_after;
+        let (links, alive) = (self.io.peers().linked(), self.io.peers().alive().iter().copied());
         (waited || self.have_seeds_answered()) && without(links, alive).next().is_none()
     }
 
     pub(crate) fn send_held_to_joiners(&mut self) {
-        for id in self.view.clone().ids() {
+        for id in self.io.view().clone().ids() {
             self.send_held(id);
         }
     }
@@ -98,8 +98,8 @@ impl Nest {
     /// message carries this nest's version vector and the list of nests that are up. The joining
     /// nest needs both to become `Up`.
     pub(crate) fn send_held(&mut self, to: NestId) {
-        let joining = self.view.member(to).is_some_and(|m| m.state == NestState::Joining);
-        if !joining || (self.state == NestState::Joining && !self.may_form()) {
+        let joining = self.io.view().member(to).is_some_and(|m| m.state == NestState::Joining);
+        if !joining || (self.io.state() == NestState::Joining && !self.may_form()) {
             return;
         }
         if self.awaits_admission(to) {
@@ -107,21 +107,22 @@ impl Nest {
         }
         if !self.may_admit(to) {
             let kept_out = self.kept_out();
-            return self.send(to, &Frame::KeptOut(kept_out));
+            return self.io.send(to, &Frame::KeptOut(kept_out));
         }
         let vector = self.registry.vector().clone();
         // Find the `Up` nests in the gossiped metadata, because the view lags behind. The view may
         // still show any nest, even this one, as joining after it has come up.
-        let is_up =
-            |id: &NestId| self.roster.card(*id).is_some_and(|card| card.state == NestState::Up);
-        let others = self.swim.alive().iter().copied().filter(is_up);
-        let me = (self.state == NestState::Up).then_some(self.id);
+        let is_up = |id: &NestId| {
+            self.io.peers().roster.card(*id).is_some_and(|card| card.state == NestState::Up)
+        };
+        let others = self.io.peers().alive().iter().copied().filter(is_up);
+        let me = (self.io.state() == NestState::Up).then_some(self.io.id());
         let up = others.chain(me).collect();
-        self.send(to, &Frame::Held(Held { vector, up }));
+        self.io.send(to, &Frame::Held(Held { vector, up }));
     }
 
     pub(crate) fn on_held(&mut self, from: NestId, held: Held) {
-        if self.state == NestState::Joining {
+        if self.io.state() == NestState::Joining {
             self.joining.kept_out_since = None;
             if !self.registry.vector().covers_all(&held.vector) {
                 self.send_status(from, true);
@@ -133,18 +134,18 @@ impl Nest {
 
     /// Changes the state from `Joining` to `Up` as soon as that is safe.
     pub(crate) fn try_up(&mut self) {
-        self.timers.stop(Timer::Join);
-        if self.state != NestState::Joining {
+        self.io.timers.stop(Timer::Join);
+        if self.io.state() != NestState::Joining {
             return;
         }
         // A joining nest receives many frames. So in a large flock, run this check at most once per
         // `refresh_every`.
-        let again_at = self.joining.checked_at + self.config.refresh_every;
-        if self.now < again_at && self.swim.alive().len() > self.config.few_members {
-            self.timers.set(Timer::Join, again_at);
+        let again_at = self.joining.checked_at + self.io.config.refresh_every;
+        if self.io.now() < again_at && self.io.peers().alive().len() > self.io.config.few_members {
+            self.io.timers.set(Timer::Join, again_at);
             return;
         }
-        self.joining.checked_at = self.now;
+        self.joining.checked_at = self.io.now();
         let may_form = self.may_form();
         if may_form && !self.joining.may_form_before {
             self.send_held_to_joiners();
@@ -153,8 +154,8 @@ impl Nest {
         if !self.joining.is_excluded && self.may_be_up() && self.try_follow() {
             self.registry.arrive();
             self.note_absent();
-            self.state =
-                if self.membership.leave.is_some() { NestState::Leaving } else { NestState::Up };
+            self.io.peers_mut().state =
+                if self.io.peers().is_leaving { NestState::Leaving } else { NestState::Up };
             self.joining.held.clear();
             self.begin_to_wait();
             self.write_card();
@@ -176,8 +177,8 @@ impl Nest {
     }
 
     fn may_be_up(&mut self) -> bool {
-        let alive = self.swim.alive().iter();
-        let cards: Option<Vec<&Card>> = alive.map(|&id| self.roster.card(id)).collect();
+        let alive = self.io.peers().alive().iter();
+        let cards: Option<Vec<&Card>> = alive.map(|&id| self.io.peers().roster.card(id)).collect();
         // Wait for the metadata of all live nests, because any of them may be up.
         let Some(cards) = cards else { return false };
         let ups: Vec<NestId> =
@@ -188,7 +189,7 @@ impl Nest {
             let held = ups.iter().filter_map(|id| self.joining.held.get(id));
             let needed = ups.iter().chain(held.flat_map(|held| &held.up));
             let is_held = planted(Bug::UnheldJoiner)
-                || needed.filter(|id| **id != self.id).all(|id| self.is_held_by_up_nest(*id));
+                || needed.filter(|id| **id != self.io.id()).all(|id| self.is_held_by_up_nest(*id));
             return self.may_share_store_with(&ups) && is_held && self.may_bring_species(&ups);
         }
         let is_held_by_all = cards.iter().all(|card| self.is_held_by(card.id));
@@ -196,13 +197,13 @@ impl Nest {
         if joining.peek().is_some() {
             // No nest is up. The joining nest whose name sorts first forms the flock, and the
             // others join it.
-            if joining.any(|card| card.name <= self.me.name) {
+            if joining.any(|card| card.name <= self.io.me.name) {
                 return false;
             }
             let contact = self.joining.first_contact.unwrap_or(Time::NEVER);
-            let mut form_at = contact + self.config.gather_for;
+            let mut form_at = contact + self.io.config.gather_for;
             if !self.have_seeds_answered() {
-                form_at = form_at.max(self.joining.since + self.config.form_after);
+                form_at = form_at.max(self.joining.since + self.io.config.form_after);
             }
             return self.is_time_to_form(form_at) && self.may_form() && is_held_by_all;
         }
@@ -211,10 +212,10 @@ impl Nest {
             // their birds over to it.
             return is_held_by_all;
         }
-        let Config { listen_for, form_after, .. } = self.config;
-        let patience = if self.me.seeds.is_empty() { listen_for } else { form_after };
+        let Config { listen_for, form_after, .. } = self.io.config;
+        let patience = if self.io.me.seeds.is_empty() { listen_for } else { form_after };
         self.is_time_to_form(self.joining.since + patience)
-            && self.connections.linked().next().is_none()
+            && self.io.peers().linked().next().is_none()
             && self.may_found()
     }
 
@@ -222,11 +223,13 @@ impl Nest {
     /// members. Call it after they have sent `Held`, which follows their profiles.
     fn may_bring_species(&mut self, members: &[NestId]) -> bool {
         // The profile of a member without a link may still be on its way.
-        let is_old = |id| self.connections.is_linked(id) && self.profile_of(id).is_none();
+        let is_old = |id| self.io.peers().is_linked(id) && self.io.peers().profile_of(id).is_none();
         let old = members.iter().copied().filter(|&id| is_old(id));
-        let old: Vec<_> = old.filter_map(|id| self.roster.card(id)).collect();
-        let applies = !old.is_empty() && !self.joining.renewed;
-        let Some(why) = applies.then(|| self.own_exclusion()).flatten() else { return true };
+        let old: Vec<_> = old.filter_map(|id| self.io.peers().roster.card(id)).collect();
+        let applies = !old.is_empty() && !self.io.peers().is_renewed;
+        let Some(why) = applies.then(|| self.io.peers().own_exclusion()).flatten() else {
+            return true;
+        };
         self.give_up(old.iter().map(|card| (card.address.to_string(), why.to_string())).collect());
         false
     }
@@ -240,16 +243,16 @@ impl Nest {
     fn is_time_to_form(&mut self, at: Time) -> bool {
         let at = at.max(self.refused_until()).max(self.awaits_hints_until());
         let at = at.max(self.awaits_names_until());
-        if self.now < at {
-            self.timers.set(Timer::Join, at);
+        if self.io.now() < at {
+            self.io.timers.set(Timer::Join, at);
         }
-        self.now >= at
+        self.io.now() >= at
     }
 
     /// Fails the join, because the nest at `address` refuses this nest for good. A flock of its own
     /// would run the same birds without their store, so this nest never forms one.
     pub(crate) fn on_excluded(&mut self, address: &str, why: &str) {
-        if self.state == NestState::Joining && !self.joining.renewed {
+        if self.io.peers().is_first_join() {
             self.joining.is_excluded = true;
             self.give_up([(address.to_owned(), why.to_owned())].into());
         }
@@ -258,16 +261,16 @@ impl Nest {
     /// Handles the rejection of this joining nest by a peer that lacks a quorum. The join fails
     /// only after `wait_for_quorum`, because the missing nests may come back.
     pub(crate) fn on_kept_out(&mut self, KeptOut { up, missing }: KeptOut) {
-        if self.state != NestState::Joining || self.joining.renewed {
+        if !self.io.peers().is_first_join() {
             return;
         }
-        let (now, first) = (self.now, self.joining.kept_out_since.is_none());
+        let (now, first) = (self.io.now(), self.joining.kept_out_since.is_none());
         let since = *self.joining.kept_out_since.get_or_insert(now);
         if first {
-            self.report(Event::Outnumbered { up, missing: missing.clone() });
+            self.io.report(Event::Outnumbered { up, missing: missing.clone() });
         }
-        if now >= since + self.config.wait_for_quorum {
-            self.out.push(Effect::KeptOut { up, missing });
+        if now >= since + self.io.config.wait_for_quorum {
+            self.io.emit(Effect::KeptOut { up, missing });
         }
     }
 }

@@ -21,7 +21,6 @@ use crate::{Answer, BirdName, Effect, EndWhy, NestId, NestState, ReqId, Route};
 #[derive(Debug)]
 pub(crate) struct Leave {
     req: ReqId,
-    done: bool,
     /// Birds that were ended here because they couldn't be handed over in time.
     cut_short: Option<BTreeSet<BirdName>>,
     /// The version vector that all peers must reach before this nest leaves. This is a copy, taken
@@ -31,35 +30,25 @@ pub(crate) struct Leave {
 }
 
 impl Nest {
-    /// True once this nest has left. From then on it ignores all inputs.
-    pub(crate) fn has_left(&self) -> bool {
-        self.membership.leave.as_ref().is_some_and(|leave| leave.done)
-    }
-
     pub(crate) fn on_leave(&mut self, req: ReqId) {
-        if self.membership.leave.is_some() {
-            return self.out.push(Effect::Answer { req, answer: Answer::Leaving });
+        if self.io.peers().is_leaving {
+            return self.io.answer(req, Answer::Leaving);
         }
-        self.membership.leave =
-            Some(Box::new(Leave { req, done: false, cut_short: None, required: None }));
-        self.timers.set(Timer::Leave, self.now + self.config.leave_for);
-        self.state = NestState::Leaving;
+        self.membership.leave = Some(Box::new(Leave { req, cut_short: None, required: None }));
+        self.io.timers.set(Timer::Leave, self.io.now() + self.io.config.leave_for);
+        self.io.peers_mut().state = NestState::Leaving;
+        self.io.peers_mut().is_leaving = true;
         self.write_card();
-    }
-
-    /// True if this nest is leaving and no other nest can own its birds. The birds then stop
-    /// without a hand-over.
-    pub fn leaves_nobody(&self) -> bool {
-        self.membership.leave.is_some() && self.view.ring().is_empty()
     }
 
     /// Finishes leaving the flock if all birds are handed over and all peers have this nest's
     /// registry operations. Also finishes if the deadline has passed.
     pub(crate) fn try_leave(&mut self) {
-        let Some(leave) = self.membership.leave.as_ref().filter(|leave| !leave.done) else {
+        let Some(leave) = self.membership.leave.as_ref().filter(|_| !self.io.peers().has_left)
+        else {
             return;
         };
-        let (req, late) = (leave.req, self.now >= self.timers.get(Timer::Leave));
+        let (req, late) = (leave.req, self.io.now() >= self.io.timers.get(Timer::Leave));
         let goes = if leave.cut_short.is_some() {
             late || self.ownership.is_birdless()
         } else {
@@ -74,18 +63,18 @@ impl Nest {
             .chain(self.ownership.offers().map(|(name, _)| name))
             .cloned()
             .collect();
+        self.io.peers_mut().has_left = true;
         if let Some(leave) = &mut self.membership.leave {
-            leave.done = true;
             left_behind.extend(leave.cut_short.take().unwrap_or_default());
         }
         self.report_lost_reminders();
         self.write_card();
         self.tell_news();
         self.with_swim(Swim::leave);
-        let all: Vec<_> = self.connections.linked().collect();
-        self.send_to_all(all, &Frame::Goodbye(()));
+        let all: Vec<_> = self.io.peers().linked().collect();
+        self.io.send_to_all(all, &Frame::Goodbye(()));
         let left_behind = left_behind.into_iter().collect();
-        self.out.push(Effect::Answer { req, answer: Answer::Left { left_behind } });
+        self.io.answer(req, Answer::Left { left_behind });
     }
 
     /// Ends all birds that are left here, because no nest took them over in time. Returns `true` if
@@ -101,7 +90,7 @@ impl Nest {
         }
         if let Some(leave) = &mut self.membership.leave {
             leave.cut_short = Some(names);
-            self.timers.set(Timer::Leave, self.now + self.config.end_for);
+            self.io.timers.set(Timer::Leave, self.io.now() + self.io.config.end_for);
         }
         false
     }
@@ -114,22 +103,22 @@ impl Nest {
         if let Some(names) = leave.and_then(|leave| leave.cut_short.as_mut()) {
             names.remove(name);
         }
-        if self.leaves_nobody() {
+        if self.io.peers().leaves_nobody() {
             // Fail the calls to this bird now instead of letting them time out. The callers may be
             // other birds, which can't finish until they get a reply.
-            self.out.push(Effect::Route { name: name.clone(), route: Route::Leaving });
+            self.io.emit(Effect::Route { name: name.clone(), route: Route::Leaving });
         }
     }
 
     fn may_leave(&mut self) -> bool {
-        if self.view.member(self.id).is_some_and(|m| m.state != NestState::Leaving) {
+        if self.io.view().member(self.io.id()).is_some_and(|m| m.state != NestState::Leaving) {
             return false;
         }
-        let others: Vec<NestId> = self.view.others().collect();
-        if self.view.members().iter().any(|m| m.state == NestState::Joining) {
+        let others: Vec<NestId> = self.io.view().others().collect();
+        if self.io.view().members().iter().any(|m| m.state == NestState::Joining) {
             return false;
         }
-        if self.view.ring().is_empty() {
+        if self.io.view().ring().is_empty() {
             // No nest can take the birds over, so this nest only waits until they have finished
             // their calls.
             return self.ownership.is_birdless();
@@ -145,7 +134,10 @@ impl Nest {
         }
         let known = self.registry.vector();
         let Some(leave) = &mut self.membership.leave else { return false };
-        if leave.required.as_ref().is_none_or(|required| required.seq(self.id) < known.seq(self.id))
+        if leave
+            .required
+            .as_ref()
+            .is_none_or(|required| required.seq(self.io.id()) < known.seq(self.io.id()))
         {
             leave.required = Some(known.clone());
         }
@@ -153,14 +145,14 @@ impl Nest {
             leave.required.as_ref().is_some_and(|required| self.sync.has_all(*id, required))
         };
         let behind: Vec<NestId> = others.into_iter().filter(|id| !has_all(id)).collect();
-        let again = self.now + self.config.ask_every;
-        if !behind.is_empty() && self.timers.get(Timer::Sync) > again {
+        let again = self.io.now() + self.io.config.ask_every;
+        if !behind.is_empty() && self.io.timers.get(Timer::Sync) > again {
             // Some peers still lack operations. Poll them more often than usual, because this nest
             // learns only from their replies that they have caught up.
             for id in &behind {
                 self.look_at(*id);
             }
-            self.timers.set(Timer::Sync, again);
+            self.io.timers.set(Timer::Sync, again);
         }
         behind.is_empty()
     }

@@ -29,10 +29,10 @@ impl Nest {
     /// is alive or the wait has timed out. `soon_free` is true if the holder is leaving or still
     /// joining. `silent_for` is the time since the holder's last message, if known.
     pub(crate) fn on_name_taken(&mut self, soon_free: bool, silent_for: Option<Duration>) {
-        if self.state != NestState::Joining || self.joining.renewed {
+        if !self.io.peers().is_first_join() {
             return;
         }
-        let now = self.now;
+        let now = self.io.now();
         let wait = self.wait_for_name();
         if soon_free || silent_for.is_some() {
             wait.unclear_since = now;
@@ -44,18 +44,18 @@ impl Nest {
             None => now.since(wait.unclear_since) >= UNCLEAR_FOR,
         };
         let waited = now.since(wait.since);
-        if (speaks && !soon_free) || waited >= self.config.wait_for_name {
-            self.out.push(Effect::NameTaken);
+        if (speaks && !soon_free) || waited >= self.io.config.wait_for_name {
+            self.io.emit(Effect::NameTaken);
         }
     }
 
     /// Records that a peer rejected this nest because its name is taken, and schedules the next
     /// attempt.
     fn wait_for_name(&mut self) -> &mut NameWait {
-        let (now, every) = (self.now, self.config.ask_name_every);
-        let jitter = Duration::from_micros(self.rng.below(every.as_micros() as u64 / 2));
-        self.timers.set(Timer::NameRetry, now + every + jitter);
-        let until = now + self.config.form_after.max(4 * every);
+        let (now, every) = (self.io.now(), self.io.config.ask_name_every);
+        let jitter = Duration::from_micros(self.io.rng.below(every.as_micros() as u64 / 2));
+        self.io.timers.set(Timer::NameRetry, now + every + jitter);
+        let until = now + self.io.config.form_after.max(4 * every);
         let fresh = || NameWait { since: now, unclear_since: now, until };
         let wait = self.joining.name_wait.get_or_insert_with(|| Box::new(fresh()));
 
@@ -73,14 +73,14 @@ impl Nest {
     /// has opened. The temporary ban on forming a flock stays in place, because the linked peer may
     /// be a rejected nest too.
     pub(crate) fn stop_asking_for_name(&mut self) {
-        self.timers.stop(Timer::NameRetry);
+        self.io.timers.stop(Timer::NameRetry);
     }
 
     /// Whether this nest was rejected recently because its name is taken, and must wait before it
     /// dials the seeds again.
     pub(crate) fn asks_for_name_later(&self) -> bool {
-        let at = self.timers.get(Timer::NameRetry);
-        at > self.now && at != Time::NEVER
+        let at = self.io.timers.get(Timer::NameRetry);
+        at > self.io.now() && at != Time::NEVER
     }
 
     /// Until this time this nest must not form a flock of its own. It was rejected recently because
@@ -96,11 +96,10 @@ impl Nest {
     /// IDs, which are greater than the winner's. They wait before retrying, so that all nests learn
     /// of the winner first.
     pub(super) fn is_rival(&self, card: &Card) -> bool {
-        self.state == NestState::Joining
-            && !self.joining.renewed
+        self.io.peers().is_first_join()
             && card.state == NestState::Joining
             && !card.left
-            && *card.address != *self.me.address
+            && *card.address != *self.io.me.address
     }
 
     /// Lets another nest with the same name and a greater incarnation join first, and tries again

@@ -16,9 +16,7 @@ use crate::nest::snapshots::lineage::Lineage;
 use crate::placement::profile::without_labels;
 use crate::registry::{Grounding, Record};
 use crate::wire::{Carried, Life, Snapshot};
-use crate::{
-    BirdName, Cause, Dot, Effect, EndWhy, Event, Fence, Hlc, NestId, NestName, SpeciesId, Why,
-};
+use crate::{BirdName, Cause, Dot, Effect, EndWhy, Event, Fence, Hlc, SpeciesId, Why};
 
 /// The prefix of the `grounded` reason that version 0.1.0 writes when it can't decode a bird's
 /// arguments and gives up on the bird. Later versions clear `grounded` and try to hatch the bird
@@ -105,7 +103,7 @@ pub(crate) enum Phase {
 
 impl Nest {
     pub(crate) fn consider(&mut self, name: &BirdName, hash: u64) {
-        if !self.view.is_uniform() {
+        if !self.io.view().is_uniform() {
             self.follow_owner(name, hash);
         }
         let bird = self.ownership.birds.get(name);
@@ -185,7 +183,7 @@ impl Nest {
             // The bird's inbox may still hold calls. Add the name to `callers`, so that these calls
             // get an answer even if the bird doesn't hatch again.
             self.ownership.callers.insert(name.clone(), None);
-            self.ownership.offers.get_or_insert_with(name, NestMap::new).insert(self.id, snap);
+            self.ownership.offers.get_or_insert_with(name, NestMap::new).insert(self.io.id(), snap);
         }
         let (snap, givers) = self.take_offers(name, winner.as_ref().map(|winner| winner.birth));
         if let Some(record) = &winner
@@ -248,7 +246,7 @@ impl Nest {
             return true;
         }
         let kept = || self.ownership.snaps.get(name).is_some_and(|snap| snap.birth == birth);
-        self.joins_wait()
+        self.io.joins_wait()
             && !(kept()
                 || self.is_demanded(winner)
                 || self.is_asleep(name)
@@ -259,18 +257,18 @@ impl Nest {
     fn hatch(&mut self, record: Record, why: Why, snap: Snap) {
         let name = record.name.clone();
         let fence = if planted(Bug::LowFences) {
-            Fence(self.stamp().0)
+            Fence(self.io.stamp().0)
         } else {
             self.next_fence(&name, snap.fence)
         };
         self.ownership.callers.remove(&name);
         self.note_awake(&name);
-        self.counters.hatches += 1;
+        self.io.counters.hatches += 1;
         if snap.carried.standby {
             self.begin_keeping(Life { name: name.clone(), birth: record.birth, fence });
         }
         let (lineage, snapshot, merges) = self.inherit(&record, fence, snap.carried);
-        self.out.push(Effect::Hatch {
+        self.io.emit(Effect::Hatch {
             name: name.clone(),
             birth: record.birth,
             fence,
@@ -281,6 +279,7 @@ impl Nest {
             snapshot,
             merges,
             origin: self
+                .io
                 .me
                 .hosting
                 .rules(record.species)
@@ -288,7 +287,7 @@ impl Nest {
                 .then(|| Box::new(origin(&record))),
         });
         if self.ownership.audience {
-            self.report(Event::Hatching { bird: name.clone(), why });
+            self.io.report(Event::Hatching { bird: name.clone(), why });
         }
         let Record { birth, species, token, args, .. } = record;
         let phase = Phase::Hatching;
@@ -310,7 +309,7 @@ impl Nest {
         let Some(bird) = self.ownership.birds.get_mut(name) else { return };
         bird.phase = Phase::Ending;
         let fence = bird.fence;
-        self.out.push(Effect::End { name: name.clone(), fence, why });
+        self.io.emit(Effect::End { name: name.clone(), fence, why });
     }
 
     /// Removes and returns the local instance of this name. Returns `None` if `fence` is the token
@@ -432,12 +431,5 @@ impl Nest {
             self.rewrite(&name, Some(Grounding { reason, crashes }));
         }
         self.forget_failed(bird.life(&name));
-    }
-
-    pub(crate) fn nest_name(&self, id: NestId) -> Option<NestName> {
-        if id == self.id {
-            return Some(self.me.name.clone());
-        }
-        self.roster.card(id).map(|card| card.name.clone())
     }
 }

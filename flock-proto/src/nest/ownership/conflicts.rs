@@ -25,14 +25,13 @@ impl Nest {
                 return;
             }
             // A stop would end a durable bird in its store, too, so it must be certain.
-            let may_live_on = self
-                .ownership
-                .bird(name)
-                .is_some_and(|bird| !bird.ends_here && self.me.hosting.rules(bird.species).durable);
+            let may_live_on = self.ownership.bird(name).is_some_and(|bird| {
+                !bird.ends_here && self.io.me.hosting.rules(bird.species).durable
+            });
             let why = if may_live_on { EndWhy::Unregistered } else { EndWhy::Stopped };
             return self.end(name, if lost { EndWhy::LostConflict } else { why });
         }
-        if self.is_stopped() || self.leaves_nobody() {
+        if self.is_stopped() || self.io.peers().leaves_nobody() {
             return self.suspend(name);
         }
         if !self.owns(name, hash) {
@@ -68,7 +67,7 @@ impl Nest {
     /// Replaces all records of a name with a copy of the winning record. If `grounding` is `Some`,
     /// the copy marks the bird as stopped after too many crashes.
     pub(crate) fn rewrite(&mut self, name: &BirdName, grounding: Option<Grounding>) {
-        let stamp = self.stamp();
+        let stamp = self.io.stamp();
         let change = self.registry.overwrite(name, stamp, grounding);
         self.on_own_change(change);
     }

@@ -50,7 +50,7 @@ impl Nest {
     /// Raises the fencing token of the bird that won a name conflict, if that bird runs here.
     pub(super) fn on_conflict(&mut self, name: &BirdName, winner: Dot) {
         if self.ownership.birds.get(name).is_some_and(|bird| bird.birth == winner) {
-            self.ownership.contested_until = self.now + self.config.aftermath;
+            self.ownership.contested_until = self.io.now() + self.io.config.aftermath;
             self.raise_fence(name, Fence(0));
         }
     }
@@ -79,7 +79,7 @@ impl Nest {
     }
 
     fn remember_lost(&mut self, life: Life, left: Vec<Snapshot>) {
-        let until = self.now + self.config.aftermath;
+        let until = self.io.now() + self.io.config.aftermath;
         self.ownership.lost.insert(life.name.clone(), Lost { life, left, until });
     }
 
@@ -105,7 +105,7 @@ impl Nest {
     pub(crate) fn on_reunion(&mut self, merged: bool) {
         if merged {
             self.on_partition_ended();
-            self.ownership.duplicates_until = self.now + self.config.aftermath;
+            self.ownership.duplicates_until = self.io.now() + self.io.config.aftermath;
         }
         // Raise all local fencing tokens in two cases:
         //
@@ -113,7 +113,7 @@ impl Nest {
         //   token on the other side, even if no nest has reported one.
         // - A local bird recently won a name conflict. This nest may not know the loser's token,
         //   because the loser's end may have been reported to the wrong nest.
-        if merged || self.now < self.ownership.contested_until {
+        if merged || self.io.now() < self.ownership.contested_until {
             self.raise_all_fences();
         }
     }
@@ -153,13 +153,13 @@ impl Nest {
     }
 
     pub(crate) fn forget_aftermath(&mut self) {
-        let (now, passed) = (self.now, self.clocks.last().0);
+        let (now, passed) = (self.io.now(), self.io.last_stamp().0);
         self.ownership.lost.retain(|_, lost| now < lost.until);
         self.ownership.accepted.retain(|_, taken| {
             taken.retain(|&(_, at)| now < at + Duration::from_secs(60));
             !taken.is_empty()
         });
-        self.ownership.heard_ends.forget_older_than(self.config.aftermath * 2, now);
+        self.ownership.heard_ends.forget_older_than(self.io.config.aftermath * 2, now);
         self.forget_leftovers();
         self.ownership.fences.retain(|_, fence| fence.0 > passed);
     }
@@ -169,10 +169,10 @@ impl Nest {
         // An instance that was handed over had ended before the one here began. So had one whose
         // end is reported again.
         let is_news = !self.was_accepted(name, from, fence)
-            && self.ownership.heard_ends.insert(name, LifeId(from, fence), self.now);
+            && self.ownership.heard_ends.insert(name, LifeId(from, fence), self.io.now());
         self.ensure_fence_above(name, fence);
         if let Some(bird) = self.ownership.bird(name).filter(|bird| is_news && bird.is_alive()) {
-            self.out.push(Effect::Rivalled { name: name.clone(), fence: bird.fence });
+            self.io.emit(Effect::Rivalled { name: name.clone(), fence: bird.fence });
         }
     }
 
@@ -198,7 +198,7 @@ impl Nest {
         if let Some(bird) = self.ownership.bird_mut(name) {
             bird.fence = new;
         }
-        self.out.push(Effect::SetFence { name: name.clone(), old, new });
+        self.io.emit(Effect::SetFence { name: name.clone(), old, new });
     }
 
     /// Issues a fencing token that is greater than `last` and than all tokens that were recorded
@@ -207,14 +207,14 @@ impl Nest {
         let noted = self.ownership.fences.remove(name).unwrap_or_default();
         // A new timestamp alone may not be greater, because one of these fencing tokens may come
         // from a clock that was far ahead.
-        Fence(self.fence_stamp().0.max(last.max(noted).0.saturating_add(1)))
+        Fence(self.io.fence_stamp().0.max(last.max(noted).0.saturating_add(1)))
     }
 
     /// Makes sure that the next instance of this name gets a greater fencing token than `fence`.
     /// Tokens are timestamps, so nothing needs to be stored if this nest's clock is already past
     /// `fence`.
     pub(super) fn note_fence(&mut self, name: &BirdName, fence: Fence) {
-        if fence.0 > self.clocks.last().0 {
+        if fence.0 > self.io.last_stamp().0 {
             let floor = self.ownership.fences.get_or_insert_with(name, Fence::default);
             *floor = fence.max(*floor);
         }

@@ -98,7 +98,7 @@ impl Nest {
     fn is_too_much(&self, name: &BirdName, owner: NestId) -> bool {
         let size = self.ownership.snaps.get(name).map_or(0, |snap| snap.carried.size());
         let under_way = self.ownership.snaps.under_way_to(owner);
-        size > 0 && under_way > 0 && under_way + size > self.config.depart_bytes
+        size > 0 && under_way > 0 && under_way + size > self.io.config.depart_bytes
     }
 
     /// Offers birds that were held back because too many bytes of state were in transit. Stops when
@@ -120,7 +120,7 @@ impl Nest {
             depart.crashes.clear();
         }
         self.push_reminders();
-        self.send(to, &Frame::Depart(depart));
+        self.io.send(to, &Frame::Depart(depart));
     }
 
     pub(crate) fn sent_to(&self, nest: NestId) -> Vec<BirdName> {
@@ -153,8 +153,8 @@ impl Nest {
     fn drop_snap(&mut self, name: &BirdName, route: Route, left: Vec<Snapshot>) {
         let Some(snap) = self.ownership.snaps.remove(name) else { return };
         self.release_window(name);
-        let route = if self.view.is_uniform() { route } else { Route::Outdated };
-        self.out.push(Effect::Route { name: name.clone(), route });
+        let route = if self.io.view().is_uniform() { route } else { Route::Outdated };
+        self.io.emit(Effect::Route { name: name.clone(), route });
         self.stop_keeping(name);
         // Report that the instance has ended, because the name's current owner may still be waiting
         // for that.
@@ -174,8 +174,8 @@ impl Nest {
         }
         self.keep_for(&life.name, from);
         let is_copy = self.ownership.snaps.get(&life.name).is_some_and(|snap| snap.carried.copy);
-        if let Some(to) = self.view.member(from).filter(|_| !is_copy).map(|m| m.name.clone()) {
-            self.report(Event::Moved { bird: life.name.clone(), to });
+        if let Some(to) = self.io.view().member(from).filter(|_| !is_copy).map(|m| m.name.clone()) {
+            self.io.report(Event::Moved { bird: life.name.clone(), to });
         }
         self.log_move_done(&life.name);
         self.forget_lost_fence(&life.name);
@@ -225,7 +225,7 @@ impl Nest {
         let life = &depart.life;
         let is_alive = self.registry.is_alive(&life.name, life.birth);
         if self.was_accepted(&life.name, from, life.fence) {
-            self.send(from, &Frame::Hatched(depart.life));
+            self.io.send(from, &Frame::Hatched(depart.life));
         } else if !self.is_known(&life.name, life.birth, from) && self.registry.covers(life.birth) {
             // This nest can't tell whether the bird was stopped. The nest that started the bird is
             // dead, and this nest has pruned it from the version vector. The sender hasn't yet. A
@@ -234,7 +234,7 @@ impl Nest {
             self.send_seal(from);
         } else if self.registry.vector().covers(life.birth) && !is_alive {
             self.unlist(&depart.life.name, from);
-            self.send(from, &Frame::Gone(depart.life));
+            self.io.send(from, &Frame::Gone(depart.life));
         } else if self.owns_name(&life.name) {
             let (name, offer) = Snap::offered(depart);
             self.dirty.insert(name.clone());
@@ -245,8 +245,8 @@ impl Nest {
     }
 
     fn refuse(&mut self, from: NestId, life: Life) {
-        let view = self.view.fingerprint();
-        self.send(from, &Frame::Refused(Refused { life, view }));
+        let view = self.io.view().fingerprint();
+        self.io.send(from, &Frame::Refused(Refused { life, view }));
     }
 
     /// Whether this nest has already accepted this instance from nest `from`. The fencing token
@@ -286,20 +286,20 @@ impl Nest {
             return (None, BTreeSet::new());
         };
         let mut offers: Vec<(NestId, Snap)> = offers.into_iter().collect();
-        let (me, wins) = (self.id, |offer: &Snap| Some(offer.birth) == winner);
+        let (me, wins) = (self.io.id(), |offer: &Snap| Some(offer.birth) == winner);
         offers.sort_by_key(|(_, offer)| (wins(offer), offer.rank()));
         for (from, offer) in offers.iter().filter(|(from, _)| *from != me) {
             self.unlist(name, *from);
             if !wins(offer) {
-                self.send(*from, &Frame::Gone(offer.life(name)));
+                self.io.send(*from, &Frame::Gone(offer.life(name)));
                 continue;
             }
-            let taken = (LifeId(*from, offer.fence), self.now);
+            let taken = (LifeId(*from, offer.fence), self.io.now());
             self.ownership.accepted.get_or_insert_with(name, Vec::new).push(taken);
             // Fencing tokens are timestamps. Move this nest's clock past the token of the offered
             // bird, so that the next token is greater.
-            self.observe(Hlc(offer.fence.0));
-            self.send(*from, &Frame::Hatched(offer.life(name)));
+            self.io.observe(Hlc(offer.fence.0));
+            self.io.send(*from, &Frame::Hatched(offer.life(name)));
         }
         // The new fencing token must be greater than those of all offered instances. This includes
         // instances whose records lost a conflict, because they wrote to the same database.
@@ -336,7 +336,7 @@ impl Nest {
             if gave_way {
                 // Report this only after the states were merged, so that a listener finds them in
                 // the bird.
-                self.report(Event::Merged(name.clone()));
+                self.io.report(Event::Merged(name.clone()));
             }
         }
         self.note_givers(name, givers);
@@ -360,7 +360,7 @@ impl Nest {
             self.refuse(from, offer.life(name));
             let has_another =
                 self.ownership.snaps.contains_key(name) || self.ownership.birds.contains_key(name);
-            if self.view.member(from).is_none() && !has_another {
+            if self.io.view().member(from).is_none() && !has_another {
                 self.ownership.snaps.insert(name.clone(), offer);
             }
         }
@@ -379,7 +379,7 @@ impl Nest {
         let here = self.ownership.birds.keys().chain(self.ownership.snaps.keys());
         let mut away = NestMap::<NameSet>::new();
         for name in here {
-            if let Some(owner) = self.owner_of(name).filter(|&owner| owner != self.id) {
+            if let Some(owner) = self.owner_of(name).filter(|&owner| owner != self.io.id()) {
                 away.entry(owner).or_default().insert(name.clone());
             }
         }

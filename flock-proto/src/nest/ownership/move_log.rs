@@ -53,7 +53,7 @@ impl Nest {
     /// The move of this bird, if the bird is moving away from this nest.
     pub fn move_of(&self, name: &BirdName) -> Option<Move> {
         let &(since, reason) = self.ownership.moving.get(name)?;
-        let (to, elapsed) = (self.owner_of(name), self.now.since(since));
+        let (to, elapsed) = (self.owner_of(name), self.io.now().since(since));
         Some(Move { bird: name.clone(), to, reason, elapsed })
     }
 
@@ -64,13 +64,13 @@ impl Nest {
 
     pub(super) fn log_move_begun(&mut self, name: &BirdName) {
         let reason = self.move_reason();
-        self.ownership.moving.insert(name.clone(), (self.now, reason));
+        self.ownership.moving.insert(name.clone(), (self.io.now(), reason));
     }
 
     pub(super) fn log_move_done(&mut self, name: &BirdName) {
-        self.counters.moves += 1;
+        self.io.counters.moves += 1;
         if let Some(done) = self.move_of(name)
-            && let Some(times) = self.counters.move_times.get_mut(done.reason as usize)
+            && let Some(times) = self.io.counters.move_times.get_mut(done.reason as usize)
         {
             times.add(done.elapsed, 1);
         }

@@ -129,8 +129,8 @@ impl Nest {
     /// - [`WhatIfError::NameTaken`]: the name of the nest that would join is in use.
     /// - [`WhatIfError::BadWeight`]: the new weight is greater than [`MAX_WEIGHT`].
     pub fn forecast(&self, what: &WhatIf) -> Result<Forecast, WhatIfError> {
-        let now = self.view.clone();
-        let then = View::new(self.id, members_after(&now, what)?);
+        let now = self.io.view().clone();
+        let then = View::new(self.io.id(), members_after(&now, what)?);
         Ok(Forecast { now, then, birds: BTreeMap::new(), next: Some(0) })
     }
 
@@ -138,7 +138,7 @@ impl Nest {
     /// once all names are counted. Returns `None` if the view has changed: the prediction must then
     /// start over.
     pub fn count_moves(&self, forecast: &mut Forecast, names: usize) -> Option<bool> {
-        if forecast.now.fingerprint() != self.view.fingerprint() {
+        if forecast.now.fingerprint() != self.io.view().fingerprint() {
             return None;
         }
         if let Some(first) = forecast.next {

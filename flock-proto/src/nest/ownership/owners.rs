@@ -37,11 +37,11 @@ impl Nest {
     }
 
     pub(crate) fn owner_at(&self, name: &BirdName, hash: u64) -> Option<NestId> {
-        owner_in(&self.view, &self.registry, name, hash)
+        owner_in(self.io.view(), &self.registry, name, hash)
     }
 
     pub(crate) fn owns(&self, name: &BirdName, hash: u64) -> bool {
-        self.owner_at(name, hash) == Some(self.id)
+        self.owner_at(name, hash) == Some(self.io.id())
     }
 
     pub(crate) fn owns_name(&self, name: &BirdName) -> bool {
@@ -49,10 +49,10 @@ impl Nest {
     }
 
     pub(crate) fn can_run(&self, needs: Needs<'_>) -> bool {
-        self.me.species.contains(&needs.species)
-            && self.view.is_eligible(self.id, needs)
+        self.io.me.species.contains(&needs.species)
+            && self.io.view().is_eligible(self.io.id(), needs)
             // The view ignores all needs while a nest of version 0.1.0 is a member.
-            && (!needs.is_durable() || self.me.hosting.rules(needs.species).durable)
+            && (!needs.is_durable() || self.io.me.hosting.rules(needs.species).durable)
     }
 
     /// How many birds this nest owns although it can't run them.
@@ -85,19 +85,19 @@ impl Nest {
             self.ownership.snaps.insert(name.clone(), snap);
         }
         if self.ownership.unplaced.insert(name.clone()) {
-            let event = if self.view.has_profiles() {
+            let event = if self.io.view().has_profiles() {
                 Event::NoEligibleNest
             } else {
                 Event::UnknownSpecies
             };
-            self.report(event(name.clone()));
+            self.io.report(event(name.clone()));
         }
     }
 
     /// Handles a name whose owner may have changed although the view hasn't. For example, a running
     /// bird may lose a name conflict to a bird with another species or other labels.
     pub(super) fn follow_owner(&mut self, name: &BirdName, hash: u64) {
-        let owner = self.owner_at(name, hash).filter(|&owner| owner != self.id);
+        let owner = self.owner_at(name, hash).filter(|&owner| owner != self.io.id());
         if owner.is_some() {
             self.refuse_offers(name);
         }

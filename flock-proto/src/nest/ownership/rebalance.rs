@@ -13,9 +13,7 @@ use crate::collections::name_sets::NameSet;
 use crate::nest::Nest;
 use crate::nest::ownership::hand_over::pop;
 use crate::nest::ownership::move_log::MoveReason;
-use crate::{
-    Answer, Config, Effect, Event, Member, NestId, NestState, Rebalancing, ReqId, Time, View,
-};
+use crate::{Answer, Config, Event, Member, NestId, NestState, Rebalancing, ReqId, Time, View};
 
 /// This nest's weight in the hash ring, and the state of the rate limit for moves.
 #[derive(Debug)]
@@ -80,24 +78,24 @@ impl Nest {
     ///
     /// Returns true if the view must be updated.
     pub(crate) fn take_share(&mut self) -> bool {
-        let kept = self.keeps_plain_ring();
+        let kept = self.io.peers().keeps_plain_ring();
         if kept && (self.registry.is_empty() || self.has_cooled_down()) {
             self.allow_balanced_ring();
         }
-        let takes = self.balance.waits && self.state == NestState::Up && self.may_take_share();
+        let takes = self.balance.waits && self.io.state() == NestState::Up && self.may_take_share();
         if takes {
             self.balance.waits = false;
             self.write_card();
         }
-        takes || kept != self.keeps_plain_ring()
+        takes || kept != self.io.peers().keeps_plain_ring()
     }
 
     pub(crate) const fn delays_rebalancing(&self) -> bool {
-        waits(&self.config)
+        waits(&self.io.config)
     }
 
     fn has_cooled_down(&self) -> bool {
-        self.config.rebalancing == Rebalancing::Active && self.now >= self.cooled_at()
+        self.io.config.rebalancing == Rebalancing::Active && self.io.now() >= self.cooled_at()
     }
 
     /// Decides whether this nest stays out of the hash ring at first. Called when it becomes `Up`.
@@ -106,7 +104,7 @@ impl Nest {
         self.balance.called = false;
         self.inherit_rule();
         self.balance.waits = self.balance.weight > 0
-            && waits(&self.config)
+            && waits(&self.io.config)
             && !planted(Bug::HastyShares)
             && !self.may_take_share();
     }
@@ -120,22 +118,22 @@ impl Nest {
     }
 
     fn cooled_at(&self) -> Time {
-        self.balance.changed + self.config.cool_down
+        self.balance.changed + self.io.config.cool_down
     }
 
     /// Whether another nest is up with a weight above 0. Reads the gossiped metadata, because the
     /// view may lag.
     fn has_another_a_share(&self) -> bool {
-        self.swim.alive().iter().any(|&id| {
-            let card = self.roster.card(id);
+        self.io.peers().alive().iter().any(|&id| {
+            let card = self.io.peers().roster.card(id);
             card.is_some_and(|card| card.state == NestState::Up && card.weight > 0 && !card.left)
         })
     }
 
     /// When the cool-down ends and this nest may enter the hash ring, if it is waiting for that.
     pub(crate) fn share_at(&self) -> Time {
-        let by_time = self.config.rebalancing == Rebalancing::Active;
-        if self.balance.waits && self.state == NestState::Up && by_time {
+        let by_time = self.io.config.rebalancing == Rebalancing::Active;
+        if self.balance.waits && self.io.state() == NestState::Up && by_time {
             self.cooled_at()
         } else {
             Time::NEVER
@@ -153,12 +151,12 @@ impl Nest {
     /// waiting to enter the ring.
     pub(crate) fn note_shares(&mut self, before: &View, view: &View) {
         if !before.ring().is_same(view.ring()) {
-            self.balance.changed = self.now;
+            self.balance.changed = self.io.now();
         }
         let is_up = |view: &View, id| view.member(id).is_some_and(|m| m.state == NestState::Up);
         let have = before.members().iter().filter(|m| m.state == NestState::Up && m.weight > 0);
-        let mut others = have.filter(|m| m.id != self.id);
-        if self.balance.waits && is_up(before, self.id) && others.any(|m| !is_up(view, m.id)) {
+        let mut others = have.filter(|m| m.id != self.io.id());
+        if self.balance.waits && is_up(before, self.io.id()) && others.any(|m| !is_up(view, m.id)) {
             self.balance.called = true;
         }
         for member in view.members().iter().filter(|m| m.state != NestState::Joining) {
@@ -167,7 +165,7 @@ impl Nest {
                 .is_some_and(|old| old.state != NestState::Joining && old.weight != member.weight);
             if changed {
                 let (nest, weight) = (member.name.clone(), member.weight);
-                self.report(Event::ShareChanged { nest, weight });
+                self.io.report(Event::ShareChanged { nest, weight });
             }
         }
     }
@@ -177,15 +175,15 @@ impl Nest {
     /// `calls` is the request counter that `id` publishes, and an increase means a new request. The
     /// first value seen from a nest is only a baseline, because it may count old requests.
     pub(crate) fn is_called_by(&self, id: NestId, calls: u64) -> bool {
-        (self.balance.waits || self.keeps_plain_ring())
-            && self.roster.card(id).is_some_and(|card| calls > card.rebalances)
+        (self.balance.waits || self.io.peers().keeps_plain_ring())
+            && self.io.peers().roster.card(id).is_some_and(|card| calls > card.rebalances)
             && !planted(Bug::DeafShares)
     }
 
     pub(crate) fn on_called(&mut self) {
         // A joining nest ignores requests to rebalance. It decides whether to enter the hash ring
         // when it becomes `Up`.
-        self.balance.called |= self.state == NestState::Up;
+        self.balance.called |= self.io.state() == NestState::Up;
         self.allow_balanced_ring();
     }
 
@@ -193,28 +191,29 @@ impl Nest {
     /// The request is published in this nest's metadata, because gossip also reaches nests that
     /// have no link to this one.
     pub(crate) fn on_rebalance(&mut self, req: ReqId) {
-        if self.membership.is_leaving() {
-            return self.out.push(Effect::Answer { req, answer: Answer::Leaving });
+        if self.io.peers().is_leaving {
+            return self.io.answer(req, Answer::Leaving);
         }
         let waits = |m: &&Member| m.state == NestState::Up && m.due > 0;
-        let waiting = self.view.members().iter().filter(waits).map(|m| m.name.clone()).collect();
+        let waiting =
+            self.io.view().members().iter().filter(waits).map(|m| m.name.clone()).collect();
         self.balance.calls += 1;
         self.on_called();
         self.write_card();
-        self.out.push(Effect::Answer { req, answer: Answer::Rebalancing { waiting } });
+        self.io.answer(req, Answer::Rebalancing { waiting });
     }
 
     /// Handles a user's request to change this nest's weight.
     pub(crate) fn on_weigh(&mut self, req: ReqId, weight: u32) {
-        if self.membership.is_leaving() {
-            return self.out.push(Effect::Answer { req, answer: Answer::Leaving });
+        if self.io.peers().is_leaving {
+            return self.io.answer(req, Answer::Leaving);
         }
         self.balance.weight = weight;
         // A nest with a weight of 0 gets no birds, so it has no rebalancing to wait for. A later
         // increase of the weight takes effect at once.
         self.balance.waits &= weight > 0;
         self.write_card();
-        self.out.push(Effect::Answer { req, answer: Answer::Weighed });
+        self.io.answer(req, Answer::Weighed);
     }
 
     /// Lifts the rate limit on moves after a partition has healed. A bird that ran on both sides
@@ -230,7 +229,7 @@ impl Nest {
     }
 
     pub(super) fn move_reason(&self) -> MoveReason {
-        match self.state {
+        match self.io.state() {
             NestState::Leaving => MoveReason::Leave,
             _ if self.balance.reunited => MoveReason::Heal,
             _ => MoveReason::Rebalance,
@@ -240,37 +239,37 @@ impl Nest {
     /// Whether moves are throttled. They aren't while this nest leaves, or while birds may have two
     /// instances after a partition.
     fn may_delay_moves(&self) -> bool {
-        self.state == NestState::Up && !self.balance.reunited
+        self.io.state() == NestState::Up && !self.balance.reunited
     }
 
     /// Whether the limits on concurrent moves allow one more move to `owner`.
     pub(crate) fn has_room(&self, owner: NestId) -> bool {
         let in_flight = &self.ownership.in_flight;
         let all: usize = in_flight.values().map(NameSet::len).sum();
-        in_flight.get(&owner).map_or(0, NameSet::len) < self.config.depart_window
-            && (all < self.config.moves_at_once.max(1) || !self.may_delay_moves())
+        in_flight.get(&owner).map_or(0, NameSet::len) < self.io.config.depart_window
+            && (all < self.io.config.moves_at_once.max(1) || !self.may_delay_moves())
             // Suspended birds that are still queued for this owner have priority.
             && !self.ownership.held_back.contains_key(&owner)
     }
 
     /// The earliest time at which the rate limit lets another bird leave.
     fn next_departure(&self) -> Time {
-        let late = self.now.as_micros().saturating_sub(LATE.as_micros() as u64);
+        let late = self.io.now().as_micros().saturating_sub(LATE.as_micros() as u64);
         if self.may_delay_moves() {
             self.balance.next.max(Time::from_micros(late))
         } else {
-            self.now
+            self.io.now()
         }
     }
 
     /// Whether a bird may move to `owner` now. Otherwise it must wait in the queue.
     pub(super) fn may_depart(&self, owner: NestId) -> bool {
-        self.has_room(owner) && self.next_departure() <= self.now
+        self.has_room(owner) && self.next_departure() <= self.io.now()
     }
 
     /// Counts a departing bird for the rate limit.
     pub(super) fn note_departure(&mut self) {
-        if let Some(most) = self.config.moves_per_second {
+        if let Some(most) = self.io.config.moves_per_second {
             self.balance.next = self.next_departure() + Duration::from_secs(1) / most.max(1);
         }
     }
@@ -295,6 +294,6 @@ impl Nest {
     /// input can change them.
     pub(crate) fn next_queued_move(&self) -> Time {
         let waits = self.ownership.queue.keys().any(|&owner| self.has_room(owner));
-        if waits { self.next_departure().max(self.now) } else { Time::NEVER }
+        if waits { self.next_departure().max(self.io.now()) } else { Time::NEVER }
     }
 }

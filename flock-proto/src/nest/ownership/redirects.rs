@@ -10,7 +10,7 @@ impl Nest {
         // Limit how many names can have waiting calls. The limit doesn't apply to birds that a peer
         // has reported as still running, because their number is already bounded.
         let is_listed = self.agreement.listed(&name).next().is_some();
-        if callers.len() < self.config.wanted_cap || is_listed {
+        if callers.len() < self.io.config.wanted_cap || is_listed {
             callers.insert(name.clone(), None);
             self.dirty.insert(name);
         }
@@ -29,14 +29,14 @@ impl Nest {
             }
             _ => drop(self.ownership.callers.remove(name)),
         }
-        self.out.push(Effect::Route { name: name.clone(), route });
+        self.io.emit(Effect::Route { name: name.clone(), route });
     }
 
     /// Fails the calls that wait for this name.
     pub(crate) fn answer_callers(&mut self, name: &BirdName, route: Route) {
         if !self.ownership.birds.contains_key(name) && self.ownership.callers.remove(name).is_some()
         {
-            self.out.push(Effect::Route { name: name.clone(), route });
+            self.io.emit(Effect::Route { name: name.clone(), route });
         }
     }
 
@@ -45,8 +45,9 @@ impl Nest {
             return None;
         }
         match self.owner_at(name, hash) {
-            Some(owner) if owner != self.id => {
-                let is_free = !self.view.is_uniform() && self.registry.winner_birth(name).is_none();
+            Some(owner) if owner != self.io.id() => {
+                let is_free =
+                    !self.io.view().is_uniform() && self.registry.winner_birth(name).is_none();
                 return Some(if is_free { Route::AskRingOwner(owner) } else { Route::To(owner) });
             }
             Some(_) => {}
@@ -67,7 +68,11 @@ impl Nest {
             && !self.can_run(needs)
         {
             let unknown = Route::UnknownSpecies(needs.species);
-            return Some(if self.view.has_profiles() { Route::NoEligibleNest } else { unknown });
+            return Some(if self.io.view().has_profiles() {
+                Route::NoEligibleNest
+            } else {
+                unknown
+            });
         }
         if !settled
             || self.ownership.offers.contains_key(name)

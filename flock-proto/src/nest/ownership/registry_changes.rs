@@ -45,13 +45,13 @@ impl Nest {
             self.note_start_stopped(&name, birth);
         }
         self.forget_stopped(&name);
-        if !self.view.is_uniform() {
+        if !self.io.view().is_uniform() {
             self.forget_route(&name);
         }
         match (before, after) {
             (None, Some(_)) => {
                 if self.ownership.audience {
-                    self.report(Event::Started(name.clone()));
+                    self.io.report(Event::Started(name.clone()));
                 }
                 if !own {
                     self.report_lost_instance(&name);
@@ -77,7 +77,7 @@ impl Nest {
                     if !own {
                         self.on_removed(&name, birth);
                     }
-                    self.report(Event::Ended(name.clone(), cause));
+                    self.io.report(Event::Ended(name.clone(), cause));
                 }
             }
             (Some((_, false)), Some((_, true))) => {
@@ -87,10 +87,10 @@ impl Nest {
                     .filter(|it| !it.is_stopping())
                     .and_then(|it| it.grounded);
                 if let Some(Grounding { reason, crashes }) = grounding {
-                    self.report(Event::Grounded { bird: name.clone(), reason, crashes });
+                    self.io.report(Event::Grounded { bird: name.clone(), reason, crashes });
                 }
             }
-            (Some((_, true)), Some((_, false))) => self.report(Event::Revived(name.clone())),
+            (Some((_, true)), Some((_, false))) => self.io.report(Event::Revived(name.clone())),
             _ => {}
         }
         if before.zip(after).is_some_and(|(old, new)| old.0 != new.0) {
@@ -99,10 +99,11 @@ impl Nest {
         self.prune_reminders(&name, ended.map(|(birth, _)| birth));
         if let Some((winner, loser)) = conflict {
             self.on_conflict(&name, winner);
-            let (winner, loser) = (self.nest_name(winner.origin), self.nest_name(loser.origin));
+            let (winner, loser) =
+                (self.io.peers().nest_name(winner.origin), self.io.peers().nest_name(loser.origin));
             let is_same_bird = self.registry.winner(&name).is_some_and(|it| it.token == ON_DEMAND);
             if !is_same_bird && !self.registry.siblings(&name).iter().any(Record::is_stopping) {
-                self.report(Event::Conflict { bird: name.clone(), winner, loser });
+                self.io.report(Event::Conflict { bird: name.clone(), winner, loser });
             }
         }
         // Skip names that don't concern this nest. Most changed names belong to other nests.
@@ -119,7 +120,7 @@ impl Nest {
             || ownership.birds.contains_key(name)
             || ownership.snaps.contains_key(name))
         {
-            self.out.push(Effect::Route { name: name.clone(), route: Route::Outdated });
+            self.io.emit(Effect::Route { name: name.clone(), route: Route::Outdated });
         }
     }
 
@@ -144,11 +145,15 @@ impl Nest {
         let bird = self.ownership.bird(name).filter(|bird| bird.is_alive());
         let bird = bird.filter(|_| matches!(cause, Cause::Ended | Cause::Idle));
         let Some(record) = bird.map(|bird| bird.record(name)) else { return false };
-        let nest = self.nest_name(record.birth.origin);
-        let stamp = self.stamp();
+        let nest = self.io.peers().nest_name(record.birth.origin);
+        let stamp = self.io.stamp();
         let change = self.registry.re_add(&record, stamp);
         if *cause != Cause::Idle {
-            self.report(Event::Conflict { bird: name.clone(), winner: nest.clone(), loser: nest });
+            self.io.report(Event::Conflict {
+                bird: name.clone(),
+                winner: nest.clone(),
+                loser: nest,
+            });
         }
         if let Some(bird) = self.ownership.birds.get_mut(name) {
             bird.ends_here = false;

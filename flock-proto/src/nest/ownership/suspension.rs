@@ -36,7 +36,7 @@ impl Nest {
     /// until the bird resumes here or another nest accepts it.
     pub(super) fn suspend(&mut self, name: &BirdName) {
         if let Some(fence) = self.set_suspension(name, self.reason_to_suspend(name)) {
-            self.out.push(Effect::Depart { name: name.clone(), fence });
+            self.io.emit(Effect::Depart { name: name.clone(), fence });
         }
     }
 
@@ -46,14 +46,14 @@ impl Nest {
         if why != Suspension::Move
             && let Some(fence) = self.set_suspension(name, why)
         {
-            self.out.push(Effect::Hurry { name: name.clone(), fence });
+            self.io.emit(Effect::Hurry { name: name.clone(), fence });
         }
     }
 
     /// Lets the next bird of a leaving nest begin to move. If birds with long calls kept their slots,
     /// they would wait for these calls in batches, and the last would be left behind.
     pub(crate) fn on_lingers(&mut self, name: &BirdName) {
-        if self.state == NestState::Leaving {
+        if self.io.state() == NestState::Leaving {
             self.free_slot(name);
         }
     }
@@ -73,14 +73,14 @@ impl Nest {
             Some(_) if self.registry.winner_birth(name).is_some() => Suspension::LostConflict,
             Some(_) => Suspension::Stopped,
             None if self.registry.is_stopping(name.hash64(), name) => Suspension::Stopped,
-            None if self.leaves_nobody() && !self.expects_host() => Suspension::LastNest,
-            None if self.now < self.ownership.duplicates_until => Suspension::Heal,
+            None if self.io.peers().leaves_nobody() && !self.expects_host() => Suspension::LastNest,
+            None if self.io.now() < self.ownership.duplicates_until => Suspension::Heal,
             None => Suspension::Move,
         }
     }
 
     /// Whether a nest is about to enter the hash ring. A leaving nest waits for it.
     fn expects_host(&self) -> bool {
-        self.view.members().iter().any(|member| member.state == NestState::Joining)
+        self.io.view().members().iter().any(|member| member.state == NestState::Joining)
     }
 }

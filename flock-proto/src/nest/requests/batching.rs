@@ -92,23 +92,24 @@ impl Nest {
         let known = self.registry.vector().seq(to);
         let oldest = self.requests.asks.first().unwrap_or(0);
         for requests in in_frames(requests, Request::size) {
-            let requests = wire::Requests { origin: self.id, hops: 0, known, oldest, requests };
-            self.send(to, &Frame::Requests(requests));
+            let requests =
+                wire::Requests { origin: self.io.id(), hops: 0, known, oldest, requests };
+            self.io.send(to, &Frame::Requests(requests));
         }
     }
 
     fn send_responses(&mut self, to: NestId, responses: Vec<Response>) {
-        let mine = responses.iter().filter_map(|r| r.op).filter(|op| op.origin == self.id);
+        let mine = responses.iter().filter_map(|r| r.op).filter(|op| op.origin == self.io.id());
         let last = mine.map(|op| op.seq).max().unwrap_or(0);
         let known = self.sync.sent_to(to);
         let mut delta = if last > known { self.registry.delta_of_mine(known) } else { None };
         if let Some(delta) = &delta {
-            self.sync.note_sent(to, delta.upto(self.id));
+            self.sync.note_sent(to, delta.upto(self.io.id()));
         }
         for responses in in_frames(responses, Response::size) {
             // Send the registry operations in the first frame, because the answers depend on them.
             let responses = Responses { responses, delta: delta.take() };
-            self.send(to, &Frame::Responses(responses));
+            self.io.send(to, &Frame::Responses(responses));
         }
     }
 }

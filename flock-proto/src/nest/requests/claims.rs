@@ -20,8 +20,8 @@ impl Nest {
     /// Executes a request. If another nest may have a duplicate, first asks the requesting nest for
     /// permission, so that only one copy is executed.
     pub(super) fn decide_if_granted(&mut self, name: &BirdName, key: Key) {
-        if key.0 == self.id {
-            match self.grant(key.1, self.id) {
+        if key.0 == self.io.id() {
+            match self.grant(key.1, self.io.id()) {
                 Some(made) => self.decide(name, key, Some(made)),
                 None => drop(self.requests.remove(name, key)),
             }
@@ -45,7 +45,7 @@ impl Nest {
         self.flush_owner_changes();
         self.requests.claims_sent += 1;
         let number = Some(self.requests.claims_sent);
-        self.send(asker, &Frame::Claims(Claims { ids: vec![id], number }));
+        self.io.send(asker, &Frame::Claims(Claims { ids: vec![id], number }));
     }
 
     pub(crate) fn on_claims(&mut self, from: NestId, claims: Claims) {
@@ -54,7 +54,7 @@ impl Nest {
             // Ignore a late claim from a former owner of the name, which may have dropped the
             // request since. Granting the claim would make this nest ignore the new owner's answer.
             let is_late = self.requests.asks.get(id).is_some_and(|ask| {
-                if !self.view.is_uniform() {
+                if !self.io.view().is_uniform() {
                     return self.owner_of(&ask.name) != Some(from);
                 }
                 ask.to != Some(from) && ask.decider.is_some_and(|decider| decider != from)
@@ -70,14 +70,15 @@ impl Nest {
                 None => closed.push(id),
             }
         }
-        self.send(from, &Frame::Claimed(Claimed { granted, closed, made, number: claims.number }));
+        self.io
+            .send(from, &Frame::Claimed(Claimed { granted, closed, made, number: claims.number }));
     }
 
     pub(crate) fn on_claimed(&mut self, from: NestId, stamp: Hlc, claimed: Claimed) {
         // Ignore the sender's timestamps if its clock is far behind. A retried stop request skips
         // any bird that was started after the request was made, and with a slow clock every bird
         // would appear to be such a bird.
-        let is_behind = self.wall_time().since(stamp.time()) > self.config.max_clock_skew;
+        let is_behind = self.io.wall_time().since(stamp.time()) > self.io.config.max_clock_skew;
         let made = claimed.made.into_iter().map(Some).chain(std::iter::repeat(None));
         for (id, made) in claimed.granted.into_iter().zip(made) {
             let key = (from, id);
@@ -121,7 +122,7 @@ impl Nest {
     pub(super) fn is_younger(&self, name: &BirdName, made: Hlc) -> bool {
         // Trust `record.hlc` as the bird's start time only if the record was never overwritten, and
         // the time is at most `max_clock_skew` ahead of this nest's clock.
-        let latest = Hlc::at(self.wall_time() + self.config.max_clock_skew);
+        let latest = Hlc::at(self.io.wall_time() + self.io.config.max_clock_skew);
         self.registry.winner(name).is_some_and(|record| {
             let started = record.hlc.before_yielding();
             record.dot == record.birth && started > made && started <= latest

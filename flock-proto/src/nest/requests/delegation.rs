@@ -17,14 +17,14 @@ impl Nest {
     /// Chooses the nest that will run a new bird, preferring this nest. If no nest can run the
     /// bird, `Err` contains the answer to the start request.
     pub(super) fn find_runner(&self, hash: u64, needs: Needs<'_>) -> Result<NestId, Outcome> {
-        if needs.has_labels() && !self.view.has_profiles() {
+        if needs.has_labels() && !self.io.view().has_profiles() {
             return Err(Outcome::OldNests);
         }
         if self.can_run(needs) {
-            return Ok(self.id);
+            return Ok(self.io.id());
         }
-        let is_unknown = !needs.has_labels() && !self.me.species.contains(&needs.species);
-        let runner = self.view.runner(hash, needs).filter(|&runner| runner != self.id);
+        let is_unknown = !needs.has_labels() && !self.io.me.species.contains(&needs.species);
+        let runner = self.io.view().runner(hash, needs).filter(|&runner| runner != self.io.id());
         runner.ok_or(if is_unknown { Outcome::UnknownSpecies } else { Outcome::NoEligibleNest })
     }
 
@@ -34,14 +34,15 @@ impl Nest {
     /// first, `runner` would hatch the bird without knowing that this is its first hatch.
     pub(super) fn delegate(&mut self, name: &BirdName, key: Key, runner: NestId, birth: Dot) {
         let Some(served) = self.requests.remove(name, key) else { return };
-        let (mut request, claimed) = (served.request, served.needs_claim || key.0 == self.id);
+        let (mut request, claimed) = (served.request, served.needs_claim || key.0 == self.io.id());
         let asker = self.requests.askers.entry(key.0).or_default();
         asker.delegated.insert(key.1, (served.deadline + LATE_FOR, birth));
-        request.remaining = served.deadline.since(self.now);
+        request.remaining = served.deadline.since(self.io.now());
         if let Wish::Start { args, .. } = &mut request.wish {
             *args = Bytes::new();
         }
-        self.send(runner, &Frame::Delegated(Delegated { origin: key.0, request, birth, claimed }));
+        self.io
+            .send(runner, &Frame::Delegated(Delegated { origin: key.0, request, birth, claimed }));
     }
 
     pub(crate) fn on_delegated(&mut self, start: Delegated) {

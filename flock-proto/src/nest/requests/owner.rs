@@ -113,7 +113,8 @@ impl Nest {
             asker.answered = asker.answered.split_off(&oldest);
         }
 
-        let first = hops == 0 && self.wall_time().since(stamp.time()) < self.config.retry_every;
+        let first =
+            hops == 0 && self.io.wall_time().since(stamp.time()) < self.io.config.retry_every;
         for request in requests {
             self.on_request(origin, hops, first, request);
         }
@@ -132,7 +133,7 @@ impl Nest {
         }
         // This may be a copy of a request that was already answered. Such a copy must not be
         // carried out again.
-        if origin == self.id {
+        if origin == self.io.id() {
             if self.requests.asks.get(request.id).is_none_or(|ask| ask.is_held) {
                 return;
             }
@@ -168,7 +169,7 @@ impl Nest {
         self.requests.serving += 1;
         self.dirty.insert(request.name.clone());
         let (key, deadline) =
-            ((origin, request.id), self.now + request.remaining.min(MAX_PATIENCE));
+            ((origin, request.id), self.io.now() + request.remaining.min(MAX_PATIENCE));
         let all =
             self.requests.served.get_or_insert_with(&request.name, || LiteMap::with_capacity(1));
         let served = Served {
@@ -187,14 +188,14 @@ impl Nest {
     fn forward_request(&mut self, origin: NestId, hops: u8, request: Request) {
         let Some(owner) = self.owner_of(&request.name) else { return };
         let hops = hops.saturating_add(1);
-        if hops <= MAX_HOPS && (origin != owner || !self.view.is_uniform()) {
+        if hops <= MAX_HOPS && (origin != owner || !self.io.view().is_uniform()) {
             self.flush_owner_changes();
             let oldest = self.requests.askers.get(&origin).map_or(0, |asker| asker.oldest);
             // `known` acknowledges the owner's registry operations. Send 0, because this nest can't
             // acknowledge them on behalf of `origin`.
             let requests =
                 wire::Requests { origin, hops, known: 0, oldest, requests: vec![request] };
-            self.send(owner, &Frame::Requests(requests));
+            self.io.send(owner, &Frame::Requests(requests));
         }
     }
 
@@ -212,7 +213,7 @@ impl Nest {
 
     fn serve(&mut self, name: &BirdName, hash: u64, key: Key) {
         let Some(served) = self.requests.served(name, key) else { return };
-        if served.deadline <= self.now || self.view.member(key.0).is_none() {
+        if served.deadline <= self.io.now() || self.io.view().member(key.0).is_none() {
             self.requests.remove(name, key);
             return;
         }
@@ -238,7 +239,8 @@ impl Nest {
             }
             // Another nest executed the start and forwarded it here. Wait for the bird's record.
             Stage::Hatching(_, birth)
-                if !self.registry.covers(birth) && self.view.member(birth.origin).is_some() => {}
+                if !self.registry.covers(birth)
+                    && self.io.view().member(birth.origin).is_some() => {}
             Stage::Stopped(op) if self.awaits_members(op) => {}
             Stage::Stopped(op) => self.answer(name, key, Outcome::Stopped, Some(op)),
             // The name has a new owner, and only that nest learns what becomes of the bird. Drop
@@ -259,7 +261,7 @@ impl Nest {
     pub(crate) fn may_decide(&self, name: &BirdName, hash: u64) -> bool {
         // Wait until stopped instances have ended. A new bird may hatch on another nest, which
         // wouldn't know that an old instance still runs.
-        let have_ended = || !self.view.has_profiles() || self.is_over(name);
+        let have_ended = || !self.io.view().has_profiles() || self.is_over(name);
         self.is_settled(name, hash)
             && self.knows_listed(name)
             && !self.registry.is_stopping(hash, name)
@@ -345,12 +347,14 @@ impl Nest {
                 return self.wait(name, key, Stage::Reviving(record.dot, record.birth));
             }
             Some(record) if record.grounded.is_none() => Outcome::NotGrounded,
-            Some(record) if !self.view.is_eligible(self.id, record.needs()) => {
+            Some(record) if !self.io.view().is_eligible(self.io.id(), record.needs()) => {
                 Outcome::NoEligibleNest
             }
-            Some(record) if !self.me.species.contains(&record.species) => Outcome::UnknownSpecies,
+            Some(record) if !self.io.me.species.contains(&record.species) => {
+                Outcome::UnknownSpecies
+            }
             Some(record) => {
-                let stamp = self.stamp();
+                let stamp = self.io.stamp();
                 let change = self.registry.overwrite(name, stamp, None);
                 self.on_own_change(change);
                 let op = self.registry.last_dot();
@@ -405,7 +409,7 @@ impl Nest {
             Ok(runner) => runner,
             Err(outcome) => return self.answer(name, key, outcome, None),
         };
-        let stamp = self.stamp();
+        let stamp = self.io.stamp();
         // A request with `or_get` accepts an existing bird, so it must never displace one. But a
         // bird of this name may exist on the other side of a partition. So give the new record a
         // low-priority timestamp, which loses the conflict when the partition heals.
@@ -413,7 +417,7 @@ impl Nest {
         let args = self.args_for_record(species, args);
         let change = self.registry.start_at(name.hash64(), name, species, &args, token, stamp);
         let dot = self.registry.last_dot();
-        if runner != self.id {
+        if runner != self.io.id() {
             self.delegate(name, key, runner, dot);
         }
         self.on_own_change([change]);
@@ -549,27 +553,27 @@ impl Nest {
     }
 
     pub(crate) fn is_being_started(&self, name: &BirdName, birth: Dot) -> bool {
-        self.open_starts(name, birth).any(|(_, op)| op.origin == self.id)
+        self.open_starts(name, birth).any(|(_, op)| op.origin == self.io.id())
     }
 
     /// True if it is certain that this bird has never hatched on any nest. That requires that its
     /// start request is still unanswered, and that the nest that executed the request is still a
     /// member.
     pub(crate) fn is_first_hatch(&self, name: &BirdName, birth: Dot) -> bool {
-        self.view.member(birth.origin).is_some() && self.is_start_open(name, birth)
+        self.io.view().member(birth.origin).is_some() && self.is_start_open(name, birth)
     }
 
     /// Whether this nest has executed a revive request for this bird, and the bird has yet to
     /// hatch.
     pub(crate) fn is_being_revived(&self, name: &BirdName) -> bool {
-        let removed = |stage| matches!(stage, Stage::Reviving(op, _) if op.origin == self.id);
+        let removed = |stage| matches!(stage, Stage::Reviving(op, _) if op.origin == self.io.id());
         self.stages(name).any(|(_, stage)| removed(stage))
     }
 
     /// Drops requests whose deadlines have passed. Also drops stored answers once no more copies of
     /// their requests can arrive.
     pub(crate) fn forget_late_requests(&mut self) {
-        let (now, view) = (self.now, &self.view);
+        let (now, view) = (self.io.now(), self.io.view());
         for (_, asker) in &mut self.requests.askers {
             asker.answered.retain(|_, (until, _)| *until > now);
             asker.delegated.retain(|_, (until, _)| *until > now);

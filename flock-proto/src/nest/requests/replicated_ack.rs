@@ -14,17 +14,17 @@ use crate::{BirdName, Dot, NestId, NestState, ReqId, Time};
 
 impl Nest {
     /// Answers a request. If the result relies on a registry operation, `op` is that operation.
-    pub(super) fn answer(&mut self, name: &BirdName, key: Key, outcome: Outcome, op: Option<Dot>) {
+    pub(crate) fn answer(&mut self, name: &BirdName, key: Key, outcome: Outcome, op: Option<Dot>) {
         let Some(served) = self.requests.remove(name, key) else { return };
         let (asker, id) = key;
         let response = Response { id, outcome, op, delegated: served.delegated };
-        if asker != self.id {
+        if asker != self.io.id() {
             let until = served.deadline + LATE_FOR;
             let answered = &mut self.requests.askers.entry(asker).or_default().answered;
             answered.insert(id, (until, response.clone()));
             return self.requests.responses.entry(asker).or_default().push(response);
         }
-        let own = op.filter(|op| op.origin == self.id && !planted(Bug::OneHolder));
+        let own = op.filter(|op| op.origin == self.io.id() && !planted(Bug::OneHolder));
         let Some(op) = own.filter(|_| self.holders().next().is_some()) else {
             self.on_response(asker, response);
             return;
@@ -33,9 +33,9 @@ impl Nest {
             ask.is_held = true;
             self.requests.held.insert((op.seq, ReqId(id)), response);
         }
-        if op.seq <= self.sync.pushed() && self.timers.get(Timer::Ack) == Time::NEVER {
+        if op.seq <= self.sync.pushed() && self.io.timers.get(Timer::Ack) == Time::NEVER {
             // Wait a little before asking, so that a single acknowledgement covers many requests.
-            self.timers.set(Timer::Ack, self.now + self.config.batch_ops);
+            self.io.timers.set(Timer::Ack, self.io.now() + self.io.config.batch_ops);
         }
     }
 
@@ -53,14 +53,14 @@ impl Nest {
             if let Some(ask) = self.requests.asks.get_mut(id) {
                 ask.is_held = false;
             }
-            self.on_response(self.id, response);
+            self.on_response(self.io.id(), response);
         }
     }
 
     /// The members that may acknowledge this nest's registry operations. Leaving nests don't count,
     /// because their copies will soon be gone.
     fn holders(&self) -> impl Iterator<Item = NestId> {
-        let others = self.view.members().iter().filter(|m| m.id != self.id);
+        let others = self.io.view().members().iter().filter(|m| m.id != self.io.id());
         others.filter(|m| m.state != NestState::Leaving).map(|m| m.id)
     }
 
@@ -78,12 +78,12 @@ impl Nest {
     /// Starts the timeout for a member's acknowledgement of this nest's operations. When it
     /// expires, another member is asked.
     pub(crate) fn expect_ack(&mut self) {
-        self.timers.set(Timer::Ack, self.now + self.config.retry_every / 2);
+        self.io.timers.set(Timer::Ack, self.io.now() + self.io.config.retry_every / 2);
     }
 
     /// Asks one member to acknowledge this nest's operations.
     pub(crate) fn ask_acks(&mut self) {
-        self.timers.stop(Timer::Ack);
+        self.io.timers.stop(Timer::Ack);
         if self.requests.held.is_empty() {
             return;
         }
@@ -96,7 +96,7 @@ impl Nest {
             self.registry.delta_of_mine(self.registry.last_dot().seq)
         });
         if let Some(delta) = delta {
-            self.send(to, &Frame::Ops(Ops { delta, ack: true }));
+            self.io.send(to, &Frame::Ops(Ops { delta, ack: true }));
         }
         self.expect_ack();
     }

@@ -8,7 +8,7 @@ use crate::nest::io::timers::Timer;
 use crate::nest::ownership::owners::owner_in;
 use crate::nest::requests::Requests;
 use crate::wire::{Outcome, Request, Response, Responses, Wish};
-use crate::{Answer, BirdName, Effect, Hlc, NestId, NestState, ReqId, Rng, Time};
+use crate::{Answer, BirdName, Hlc, NestId, NestState, ReqId, Rng, Time};
 
 /// A user's request that hasn't been answered yet.
 #[derive(Debug)]
@@ -53,19 +53,19 @@ impl Ask {
 impl Nest {
     /// Handles a request that a user of this nest has made.
     pub(crate) fn ask(&mut self, req: ReqId, name: BirdName, wish: Wish, deadline: Time) {
-        if self.state == NestState::Leaving {
-            return self.out.push(Effect::Answer { req, answer: Answer::Leaving });
+        if self.io.state() == NestState::Leaving {
+            return self.io.answer(req, Answer::Leaving);
         }
         if let Wish::Start { species, args, .. } = &wish
-            && !self.view.has_profiles()
+            && !self.io.view().has_profiles()
             && crate::Needs::new(*species, args).has_labels()
         {
-            return self.out.push(Effect::Answer { req, answer: Answer::OldNests });
+            return self.io.answer(req, Answer::OldNests);
         }
         let ask = Ask {
             name,
             wish,
-            made: self.stamp(),
+            made: self.io.stamp(),
             deadline,
             due: Time::NEVER,
             to: None,
@@ -91,21 +91,22 @@ impl Nest {
         let Some(ask) = self.requests.asks.get_mut(req.0) else { return };
         // A large request gets more time, one second for each megabyte, so that it isn't sent again
         // while the first copy is in transit.
-        let patience = self.config.retry_every + Duration::from_micros(ask.wish.size() as u64);
-        ask.due = ask.deadline.min(self.now + patience);
+        let patience = self.io.config.retry_every + Duration::from_micros(ask.wish.size() as u64);
+        ask.due = ask.deadline.min(self.io.now() + patience);
         self.requests.ask_times.insert(ask.due, req);
         self.send_ask(req);
     }
 
     fn send_ask(&mut self, req: ReqId) {
         let Some(ask) = self.requests.asks.get_mut(req.0) else { return };
-        let Some(owner) = owner_in(&self.view, &self.registry, &ask.name, ask.name.hash64()) else {
+        let Some(owner) = owner_in(self.io.view(), &self.registry, &ask.name, ask.name.hash64())
+        else {
             return;
         };
         if ask.to != Some(owner) {
             ask.free_room(&mut self.requests.lanes);
         }
-        if owner != self.id {
+        if owner != self.io.id() {
             return ask.enqueue(req, owner, &mut self.requests.lanes);
         }
         ask.to = Some(owner);
@@ -119,17 +120,17 @@ impl Nest {
         let token = self.token(req);
         let ask = self.requests.asks.get_mut(req.0)?;
         let again = std::mem::replace(&mut ask.again, true);
-        if !again && !self.view.is_uniform() {
+        if !again && !self.io.view().is_uniform() {
             ask.waits_for_timer = true;
             // Restart the retry timer: the request may have been queued for a while before this
             // send.
-            let due = ask.deadline.min(self.now + self.config.retry_every);
+            let due = ask.deadline.min(self.io.now() + self.io.config.retry_every);
             if due > ask.due {
                 self.requests.ask_times.remove(std::mem::replace(&mut ask.due, due));
                 self.requests.ask_times.insert(due, req);
             }
         }
-        let remaining = ask.deadline.since(self.now);
+        let remaining = ask.deadline.since(self.io.now());
         let (name, wish) = (ask.name.clone(), ask.wish.clone());
         Some(Request { id: req.0, name, wish, token, again, remaining })
     }
@@ -139,7 +140,9 @@ impl Nest {
     pub(crate) fn resend_asks(&mut self, linked: Option<NestId>) {
         let is_lost = |ask: &Ask| {
             if ask.waits_for_timer
-                && ask.to.is_some_and(|to| to != self.id && self.view.member(to).is_some())
+                && ask
+                    .to
+                    .is_some_and(|to| to != self.io.id() && self.io.view().member(to).is_some())
             {
                 return false;
             }
@@ -159,12 +162,12 @@ impl Nest {
         }
         let Requests { token_key, asks, ask_times, .. } = std::mem::take(&mut self.requests);
         self.requests = Requests { token_key, asks, ask_times, ..Requests::default() };
-        self.timers.stop(Timer::Ack);
+        self.io.timers.stop(Timer::Ack);
     }
 
     /// Retries requests that weren't answered in time, and fails those whose deadlines have passed.
     pub(crate) fn on_ask_times(&mut self) {
-        while let Some((at, reqs)) = self.requests.ask_times.pop(self.now) {
+        while let Some((at, reqs)) = self.requests.ask_times.pop(self.io.now()) {
             for req in reqs {
                 // The queue may still contain requests that were answered or got a later due time.
                 // Skip them.
@@ -172,14 +175,14 @@ impl Nest {
                 else {
                     continue;
                 };
-                if ask.deadline > self.now {
+                if ask.deadline > self.io.now() {
                     ask.waits_for_timer = false;
                     self.send_ask_until_answered(req);
                     continue;
                 }
                 let answer = if ask.to.is_none() { Answer::NoOwner } else { Answer::TimedOut };
                 self.forget_ask(req);
-                self.out.push(Effect::Answer { req, answer });
+                self.io.answer(req, answer);
             }
         }
     }
@@ -219,7 +222,7 @@ impl Nest {
         self.forget_ask(ReqId(id));
         // Users see the name of the nest that executed their request. If that nest is gone and
         // forgotten, they see the name of this nest.
-        let nest = self.nest_name(from).unwrap_or_else(|| self.me.name.clone());
+        let nest = self.io.peers().nest_name(from).unwrap_or_else(|| self.io.me.name.clone());
         let answer = match outcome {
             Outcome::Started { fresh } => Answer::Started { fresh },
             Outcome::AlreadyExists { species } => Answer::AlreadyExists { species, nest },
@@ -233,7 +236,7 @@ impl Nest {
             Outcome::NoEligibleNest => Answer::NoEligibleNest,
             Outcome::OldNests => Answer::OldNests,
         };
-        self.out.push(Effect::Answer { req: ReqId(id), answer });
+        self.io.answer(ReqId(id), answer);
         true
     }
 

@@ -37,14 +37,14 @@ impl Nest {
     /// Pauses a stop request until all members have acknowledged this nest's last registry
     /// operation. Applies only to birds that start on demand.
     fn add_barrier(&mut self, record: &Record) {
-        if self.is_on_demand(record) && self.view.others().next().is_some() {
-            let (seq, until) = (self.registry.last_dot().seq, self.now + BARRIER_FOR);
+        if self.is_on_demand(record) && self.io.view().others().next().is_some() {
+            let (seq, until) = (self.registry.last_dot().seq, self.io.now() + BARRIER_FOR);
             self.requests.barriers.push_back(Barrier { seq, until, name: record.name.clone() });
         }
     }
 
     pub(super) fn awaits_members(&self, op: Dot) -> bool {
-        op.origin == self.id
+        op.origin == self.io.id()
             && self.requests.barriers.binary_search_by_key(&op.seq, |it| it.seq).is_ok()
     }
 
@@ -52,8 +52,9 @@ impl Nest {
         if self.requests.barriers.is_empty() {
             return;
         }
-        let acked = self.view.others().map(|id| self.sync.acked_by(id)).min().unwrap_or(u64::MAX);
-        let is_passed = |it: &mut Barrier| it.seq <= acked || it.until <= self.now;
+        let acked =
+            self.io.view().others().map(|id| self.sync.acked_by(id)).min().unwrap_or(u64::MAX);
+        let is_passed = |it: &mut Barrier| it.seq <= acked || it.until <= self.io.now();
         while let Some(barrier) = self.requests.barriers.pop_front_if(is_passed) {
             self.dirty.insert(barrier.name);
         }
@@ -68,12 +69,12 @@ impl Nest {
     /// caller should remove the record directly instead.
     pub(super) fn begin_stop(&mut self, name: &BirdName, key: Key) -> bool {
         let Some(record) = self.registry.winner(name) else { return false };
-        let is_simple = self.view.owner(name.hash64()) == Some(self.id)
+        let is_simple = self.io.view().owner(name.hash64()) == Some(self.io.id())
             && !self.agreement.is_new_on_ring(name.hash64())
             && self.agreement.listed(name).next().is_none()
             && self.ownership.snap(name).is_none()
             && !self.is_on_demand(&record);
-        if is_simple || !self.view.has_profiles() {
+        if is_simple || !self.io.view().has_profiles() {
             return false;
         }
         let change = self.registry.mark_stopping(name);
@@ -97,11 +98,11 @@ impl Nest {
         if self.awaits_members(record.dot) {
             return;
         }
-        let at = if self.is_on_demand(record) { self.stamp() } else { Hlc(0) };
+        let at = if self.is_on_demand(record) { self.io.stamp() } else { Hlc(0) };
         let change = self.registry.stop_at(name, birth, at);
         // Advance the clock, so that later local calls get a greater timestamp than the stop.
         // Sending a frame would advance the clock too, but this nest may send none.
-        self.stamp();
+        self.io.stamp();
         self.add_barrier(record);
         let op = self.registry.last_dot();
         self.on_own_change(change);

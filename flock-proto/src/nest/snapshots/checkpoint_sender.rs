@@ -128,13 +128,13 @@ impl Nest {
     /// one that is waiting for a rebalancing.
     fn next_after_me(&self, name: &BirdName) -> Option<NestId> {
         let (needs, ring, hash) =
-            (self.ownership.bird(name)?.needs(), self.view.ring(), name.hash64());
-        let spread = self.me.hosting.rules(needs.species).spread;
-        let may_hold = |nest| nest != self.id && (!spread || self.is_in_other_zone(nest));
-        ring.first(hash, &|nest| may_hold(nest) && self.view.is_eligible(nest, needs))
+            (self.ownership.bird(name)?.needs(), self.io.view().ring(), name.hash64());
+        let spread = self.io.me.hosting.rules(needs.species).spread;
+        let may_hold = |nest| nest != self.io.id() && (!spread || self.is_in_other_zone(nest));
+        ring.first(hash, &|nest| may_hold(nest) && self.io.view().is_eligible(nest, needs))
             .or_else(|| ring.first(hash, &may_hold))
             .or_else(|| {
-                let members = self.view.members().iter();
+                let members = self.io.view().members().iter();
                 let waiting = members.filter(|it| it.state == NestState::Up && it.due > 0);
                 let holders = waiting.map(|it| it.id).filter(|&id| may_hold(id));
                 // Use rendezvous hashing to spread the checkpoints over the nests that are waiting
@@ -144,8 +144,8 @@ impl Nest {
     }
 
     fn is_in_other_zone(&self, nest: NestId) -> bool {
-        let theirs = self.profile_of(nest).and_then(|it| it.zone.as_ref());
-        theirs.zip(self.me.hosting.zone.as_ref()).is_some_and(|(theirs, mine)| theirs != mine)
+        let theirs = self.io.peers().profile_of(nest).and_then(|it| it.zone.as_ref());
+        theirs.zip(self.io.me.hosting.zone.as_ref()).is_some_and(|(theirs, mine)| theirs != mine)
     }
 
     /// Whether this bird's checkpoints are replicated to a standby nest.
@@ -214,17 +214,17 @@ impl Nest {
         let Some(next) = next else {
             kept.holder = None;
             if let Some(Checkpoint { number, .. }) = kept.latest.take() {
-                let spread = self.me.hosting.rules(bird.species).spread;
+                let spread = self.io.me.hosting.rules(bird.species).spread;
                 let (fence, why) =
                     (bird.fence, if spread { Unheld::NoOtherZone } else { Unheld::Alone });
-                self.out.push(Effect::Checkpointed {
+                self.io.emit(Effect::Checkpointed {
                     name: name.clone(),
                     fence,
                     number,
                     by: Err(why),
                 });
-                if spread && kept.refused_by.replace(self.id) != Some(self.id) {
-                    self.report(Event::NotCheckpointed {
+                if spread && kept.refused_by.replace(self.io.id()) != Some(self.io.id()) {
+                    self.io.report(Event::NotCheckpointed {
                         bird: name.clone(),
                         why: why.to_string(),
                     });
@@ -253,8 +253,8 @@ impl Nest {
             if let Some(bird) = self.ownership.bird(&name)
                 && !standby.asked.contains_key(&name)
             {
-                standby.asked.insert(name.clone(), self.now);
-                self.out.push(Effect::Checkpoint { name, fence: bird.fence });
+                standby.asked.insert(name.clone(), self.io.now());
+                self.io.emit(Effect::Checkpoint { name, fence: bird.fence });
             }
         }
     }
@@ -264,16 +264,16 @@ impl Nest {
         let Some(checkpoint) = kept.latest.clone() else { return };
         let size = checkpoint.snapshot.state.len();
         let lane = self.snapshots.standby.lanes.entry(to).or_default();
-        if lane.bytes > 0 && lane.bytes + size > self.config.depart_bytes {
+        if lane.bytes > 0 && lane.bytes + size > self.io.config.depart_bytes {
             lane.waiting.insert(name.clone());
             return;
         }
         lane.waiting.remove(name);
         lane.bytes += size;
-        let sent = Sent { number: checkpoint.number, size, at: self.now };
+        let sent = Sent { number: checkpoint.number, size, at: self.io.now() };
         lane.under_way.insert(name.clone(), sent);
         kept.holders.insert(to);
-        self.send(to, &Frame::Checkpoint(checkpoint));
+        self.io.send(to, &Frame::Checkpoint(checkpoint));
     }
 
     pub(crate) fn on_checkpointed(&mut self, from: NestId, answer: Checkpointed) {
@@ -295,15 +295,15 @@ impl Nest {
                 outdated.remove(&from);
             }
             let life = kept.life.clone();
-            let by = self.nest_name(from).filter(|_| !refused).ok_or(Unheld::Full);
+            let by = self.io.peers().nest_name(from).filter(|_| !refused).ok_or(Unheld::Full);
             if first {
                 let why = Unheld::Full.to_string();
-                self.report(Event::NotCheckpointed { bird: name.clone(), why });
+                self.io.report(Event::NotCheckpointed { bird: name.clone(), why });
             }
             if let Some(fence) = self.ownership.bird(&name).map(|bird| bird.fence) {
-                self.out.push(Effect::Checkpointed { name: name.clone(), fence, number, by });
+                self.io.emit(Effect::Checkpointed { name: name.clone(), fence, number, by });
             }
-            self.send_to_all(outdated, &Frame::Forget(Forget { life, number }));
+            self.io.send_to_all(outdated, &Frame::Forget(Forget { life, number }));
             self.ensure_copy(&name);
         }
         self.send_queued(from);
@@ -333,7 +333,7 @@ impl Nest {
         let Some(Kept { life, holders, .. }) = standby.kept.remove(name) else { return };
         standby.withdraw(name);
         standby.asked.remove(name);
-        self.send_to_all(holders, &Frame::Forget(Forget { life, number: u64::MAX }));
+        self.io.send_to_all(holders, &Frame::Forget(Forget { life, number: u64::MAX }));
         self.request_queued();
     }
 
@@ -344,7 +344,7 @@ impl Nest {
     pub(crate) fn repeat_forgets(&mut self, name: &BirdName) {
         let standby = &mut self.snapshots.standby;
         if let Some(kept) = standby.kept.get(name) {
-            let until = self.now + self.config.aftermath;
+            let until = self.io.now() + self.io.config.aftermath;
             standby.idled.push_back((until, kept.life.clone(), kept.holders.clone()));
         }
     }
@@ -353,14 +353,14 @@ impl Nest {
     pub(crate) fn resend_forgets(&mut self, to: NestId) {
         let idled = self.snapshots.standby.idled.iter().filter(|(.., nests)| nests.contains(&to));
         for life in idled.map(|(_, life, _)| life.clone()).collect::<Vec<_>>() {
-            self.send(to, &Frame::Forget(Forget { life, number: u64::MAX }));
+            self.io.send(to, &Frame::Forget(Forget { life, number: u64::MAX }));
         }
     }
 
     /// Replicates the local birds' checkpoints to their new standby nests, after a change of the
     /// hash ring.
     pub(super) fn ensure_all_copies(&mut self) {
-        let view = self.view.clone();
+        let view = self.io.view().clone();
         self.snapshots.standby.lanes.retain(|to, _| view.member(*to).is_some());
         for name in self.snapshots.standby.kept.keys().cloned().collect::<Vec<_>>() {
             self.ensure_copy(&name);
@@ -380,7 +380,7 @@ impl Nest {
     /// Resends checkpoints that weren't acknowledged in time. If a bird hasn't delivered a
     /// requested checkpoint in time, repeats the request. Runs once a second.
     pub(crate) fn retry_checkpoints(&mut self) {
-        let now = self.now;
+        let now = self.io.now();
         let is_late = |lane: &Lane| lane.under_way.values().any(|s| s.at + ANSWER_WITHIN <= now);
         let late = self.snapshots.standby.lanes.iter().filter(|(_, lane)| is_late(lane));
         for to in late.map(|(to, _)| *to).collect::<Vec<_>>() {

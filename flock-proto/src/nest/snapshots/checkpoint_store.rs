@@ -81,14 +81,14 @@ impl Nest {
     pub(crate) fn on_checkpoint(&mut self, from: NestId, checkpoint: Checkpoint) {
         let Checkpoint { life: Life { name, birth, fence }, number, snapshot } = checkpoint;
         let stopped = self.registry.covers(birth) && !self.registry.is_alive(&name, birth);
-        if self.view.member(from).is_none() || stopped {
+        if self.io.view().member(from).is_none() || stopped {
             // Ignore the checkpoint if the sender isn't a member or the bird was stopped. The
             // sender retries until it gets an ack or learns that the bird was stopped.
             return;
         }
         let held = Held { birth, fence, number, runner: from, snapshot };
         let refused = !self.store_copy(&name, held);
-        self.send(from, &Frame::Checkpointed(Checkpointed { name, number, refused }));
+        self.io.send(from, &Frame::Checkpointed(Checkpointed { name, number, refused }));
     }
 
     /// Stores a copy, unless the same or a newer one is stored already. Returns `false` if there is
@@ -99,7 +99,7 @@ impl Nest {
         if known.clone().any(|known| known.snapshot.has(&moment)) {
             return true;
         }
-        let has_room = copies.bytes + held.snapshot.state.len() <= self.config.standby_bytes;
+        let has_room = copies.bytes + held.snapshot.state.len() <= self.io.config.standby_bytes;
         if has_room {
             copies.put(name, held);
         }
@@ -122,7 +122,7 @@ impl Nest {
         let Some(snapshot) = snap.carried.snapshot.clone() else { return };
         let (birth, fence, number) = (snap.birth, snap.fence, snapshot.moment().reach());
         if self.store_copy(name, Held { birth, fence, number, runner, snapshot }) {
-            let until = self.now + self.config.aftermath;
+            let until = self.io.now() + self.io.config.aftermath;
             self.snapshots.copies.given.insert(name.clone(), until);
         }
     }
@@ -130,10 +130,10 @@ impl Nest {
     /// Drops the expired backups of birds that this nest handed over. By now, the new instances
     /// have usually replicated a checkpoint.
     pub(super) fn forget_given(&mut self) {
-        let now = self.now;
+        let now = self.io.now();
         let old = self.snapshots.copies.given.iter().filter(|(_, until)| **until <= now);
         for name in old.map(|(name, _)| name.clone()).collect::<Vec<_>>() {
-            let (copies, view) = (&mut self.snapshots.copies, &self.view);
+            let (copies, view) = (&mut self.snapshots.copies, self.io.view());
             copies.given.remove(&name);
             copies
                 .take(&name, |held| held.number == u64::MAX && view.member(held.runner).is_some());
@@ -155,7 +155,7 @@ impl Nest {
     /// the name now, the bird continues here from the copy. Otherwise the copy is handed over to
     /// the owner.
     pub(crate) fn ensure_copies(&mut self) {
-        let is_lost = |held: &Held| self.view.member(held.runner).is_none();
+        let is_lost = |held: &Held| self.io.view().member(held.runner).is_none();
         let all = self.snapshots.copies.held.iter();
         let lost = all.filter(|(_, copies)| copies.iter().any(is_lost));
         for name in lost.map(|(name, _)| name.clone()).collect::<Vec<_>>() {
@@ -165,7 +165,7 @@ impl Nest {
     }
 
     fn release_copies(&mut self, name: &BirdName) {
-        let view = self.view.clone();
+        let view = self.io.view().clone();
         let lost = |held: &Held| view.member(held.runner).is_none();
         let alive = self.ownership.bird(name).is_some();
         if self.owns_name(name) && !alive {

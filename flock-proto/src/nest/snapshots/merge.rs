@@ -82,7 +82,7 @@ impl Nest {
     /// other instances are dropped before the bird's own.
     pub(crate) fn cap(&mut self, name: &BirdName, carried: &mut Carried) {
         let mut lost = 0;
-        while carried.size() > self.config.carried_bytes {
+        while carried.size() > self.io.config.carried_bytes {
             lost += 1;
             if carried.others.pop().is_none() {
                 carried.snapshot = None;
@@ -91,9 +91,9 @@ impl Nest {
         if lost > 0 {
             let why = format!(
                 "the states that a bird carries are limited to {} bytes",
-                self.config.carried_bytes
+                self.io.config.carried_bytes
             );
-            self.report(Event::StateLost { bird: name.clone(), why });
+            self.io.report(Event::StateLost { bird: name.clone(), why });
         }
     }
 
@@ -105,7 +105,7 @@ impl Nest {
         fence: Fence,
         mut carried: Carried,
     ) -> (Lineage, Option<Bytes>, Vec<Bytes>) {
-        let mut lineage = Lineage::new(LifeId(self.id, fence));
+        let mut lineage = Lineage::new(LifeId(self.io.id(), fence));
         carried.others.extend(self.take_leftovers(&record.name));
         let reads = |snapshot: &Snapshot| snapshot.species == record.species;
         carried.snapshot.take_if(|snapshot| !reads(snapshot));
@@ -145,7 +145,7 @@ impl Nest {
             bird.lineage.unborn().others.push(snapshot.clone());
         }
         bird.lineage.queue(snapshot);
-        self.out.push(Effect::Merge { name: name.clone(), fence, state });
+        self.io.emit(Effect::Merge { name: name.clone(), fence, state });
         self.renew_checkpoint(name);
     }
 
@@ -157,7 +157,7 @@ impl Nest {
 
     /// Keeps a state for the next instance of this bird to merge.
     pub(crate) fn add_leftover(&mut self, name: &BirdName, snapshot: Snapshot) {
-        let leftover = Leftover { snapshot, until: self.now + self.config.aftermath };
+        let leftover = Leftover { snapshot, until: self.io.now() + self.io.config.aftermath };
         self.snapshots.leftovers.get_or_insert_with(name, Vec::new).push(leftover);
     }
 
@@ -172,7 +172,7 @@ impl Nest {
     /// Drops the snapshots of ended instances if no local instance has merged them within
     /// `Config::aftermath`.
     pub(crate) fn forget_leftovers(&mut self) {
-        let now = self.now;
+        let now = self.io.now();
         for leftovers in self.snapshots.leftovers.values_mut() {
             leftovers.retain(|leftover| now < leftover.until);
         }

@@ -34,14 +34,14 @@ impl Nest {
     /// If this nest has issued new operations, schedules a push of them.
     pub(crate) fn schedule_flush(&mut self) {
         if self.registry.last_dot().seq > self.sync.pushed {
-            self.timers.advance(Timer::Flush, self.now + self.config.batch_ops);
+            self.io.timers.advance(Timer::Flush, self.io.now() + self.io.config.batch_ops);
         }
     }
 
     /// Pushes this nest's new operations at once if there are many. Otherwise the log could drop
     /// the first ones before they are pushed.
     pub(crate) fn flush_many(&mut self) {
-        if self.registry.last_dot().seq >= self.sync.pushed + self.config.push_ops {
+        if self.registry.last_dot().seq >= self.sync.pushed + self.io.config.push_ops {
             self.flush();
         }
     }
@@ -50,29 +50,29 @@ impl Nest {
     /// flock, a start or stop can change a name's owner, and peers need the operation to find the
     /// new owner.
     pub(crate) fn flush_owner_changes(&mut self) {
-        if !self.view.is_uniform() {
+        if !self.io.view().is_uniform() {
             self.flush();
         }
     }
 
     /// Pushes this nest's new operations to every member.
     pub(crate) fn flush(&mut self) {
-        self.timers.stop(Timer::Flush);
+        self.io.timers.stop(Timer::Flush);
         let upto = self.registry.last_dot().seq;
         if upto <= self.sync.pushed {
             return;
         }
-        if self.view.others().next().is_none() {
+        if self.io.view().others().next().is_none() {
             self.sync.pushed = upto;
             return;
         }
         let holder = self.next_holder();
-        let members: Vec<NestId> = self.view.others().collect();
+        let members: Vec<NestId> = self.io.view().others().collect();
         while self.sync.pushed < upto {
             // `None` means that the log has already dropped these operations. The other nests will
             // notice that some are missing, and compare registries.
             let Some(delta) = self.registry.delta_to_push(self.sync.pushed) else { break };
-            self.sync.pushed = delta.upto(self.id);
+            self.sync.pushed = delta.upto(self.io.id());
             self.push(&members, holder, delta);
         }
         if holder.is_some() {
@@ -93,9 +93,9 @@ impl Nest {
             }
         }
         if let Some(to) = holder {
-            self.send(to, &Frame::Ops(Ops { delta: delta.clone(), ack: true }));
+            self.io.send(to, &Frame::Ops(Ops { delta: delta.clone(), ack: true }));
         }
-        self.send_to_all(lacking, &Frame::Ops(Ops { delta, ack }));
+        self.io.send_to_all(lacking, &Frame::Ops(Ops { delta, ack }));
     }
 
     /// Requests missing operations from nest `to`, by sending this nest's version vector.
@@ -107,12 +107,12 @@ impl Nest {
     /// vector is sent too, which saves a round trip if the registries differ.
     pub(crate) fn look_at(&mut self, to: NestId) {
         let vector = self.registry.vector();
-        let short = (vector.len() <= self.config.short_vector).then(|| vector.clone());
+        let short = (vector.len() <= self.io.config.short_vector).then(|| vector.clone());
         let wants = !self.is_catching_up();
         if wants && vector.is_empty() {
             // A peer that receives an empty version vector answers with all its operations, so this
             // counts as a request.
-            self.sync.catch_up.requested_at = Some(self.now);
+            self.sync.catch_up.requested_at = Some(self.io.now());
         }
         self.send_status_frame(to, short, true, wants);
     }
@@ -122,14 +122,14 @@ impl Nest {
     fn send_vector(&mut self, to: NestId, answer: bool, wants: bool) {
         let vector = Some(self.registry.vector().clone());
         if wants {
-            self.sync.catch_up.requested_at = Some(self.now);
+            self.sync.catch_up.requested_at = Some(self.io.now());
         }
         self.send_status_frame(to, vector, answer, wants);
     }
 
     fn send_status_frame(&mut self, to: NestId, vector: Option<Vector>, answer: bool, wants: bool) {
         let (known, digest) = (self.registry.vector_digest(), self.registry.digest());
-        self.send(to, &Frame::Status(Status { known, digest, vector, answer, wants }));
+        self.io.send(to, &Frame::Status(Status { known, digest, vector, answer, wants }));
     }
 
     /// Whether missing operations have been requested and are probably on their way.
@@ -139,17 +139,18 @@ impl Nest {
                 .sync
                 .catch_up
                 .requested_at
-                .is_some_and(|at| self.now < at + self.config.ask_every)
+                .is_some_and(|at| self.io.now() < at + self.io.config.ask_every)
     }
 
     /// Runs anti-entropy with one member, and retries or abandons a stalled comparison of
     /// registries. Also runs the other background tasks that are due once a second.
     pub(crate) fn sync(&mut self) {
-        self.timers.set(Timer::Sync, self.now + self.config.sync_every);
+        self.io.timers.set(Timer::Sync, self.io.now() + self.io.config.sync_every);
         if let Some(peer) = self.registry.comparing_with() {
-            if self.now >= self.sync.catch_up.last_progress + self.config.compare_for {
+            if self.io.now() >= self.sync.catch_up.last_progress + self.io.config.compare_for {
                 self.registry.forget_comparison(peer);
-            } else if self.now >= self.sync.catch_up.last_progress + self.config.sync_every {
+            } else if self.io.now() >= self.sync.catch_up.last_progress + self.io.config.sync_every
+            {
                 self.go_on_comparing(peer);
             }
         }
@@ -160,8 +161,7 @@ impl Nest {
             self.send_reminders_digest(with, false);
         }
         self.retire_dead();
-        self.send_system_clock();
-        self.settle_dispute();
+        self.io.compare_clocks();
         self.retry_checkpoints();
         self.maintain_demand();
     }
@@ -170,10 +170,11 @@ impl Nest {
     /// picks the link on which nothing was sent for the longest time. One time in four it picks a
     /// random member, so that members without a link are checked too.
     fn next_to_look_at(&mut self) -> Option<NestId> {
-        if self.rng.one_in(4) {
-            return self.rng.pick(&self.view.others().collect::<Vec<_>>()).copied();
+        if self.io.rng.one_in(4) {
+            return self.io.rng.pick(&self.io.view().others().collect::<Vec<_>>()).copied();
         }
-        let linked = self.connections.links().filter(|(id, _)| self.view.member(**id).is_some());
+        let linked =
+            self.io.peers().links.iter().filter(|(id, _)| self.io.view().member(**id).is_some());
         linked.min_by_key(|(_, link)| link.last_sent).map(|(id, _)| *id)
     }
 
@@ -214,26 +215,26 @@ impl Nest {
         }
         let after = self.registry.lacking(vector);
         if status.answer && !after.is_empty() && !self.is_catching_up() {
-            self.sync.catch_up.requested_at = Some(self.now);
-            self.send(with, &Frame::OpsWanted(OpsWanted { after }));
+            self.sync.catch_up.requested_at = Some(self.io.now());
+            self.io.send(with, &Frame::OpsWanted(OpsWanted { after }));
         }
     }
 
     /// Whether nest `from` is leaving. A leaving nest always needs a reply to its `Status` message,
     /// because it waits until all peers have its operations.
     fn is_peer_leaving(&self, from: NestId) -> bool {
-        self.view.member(from).is_some_and(|m| m.state == NestState::Leaving)
+        self.io.view().member(from).is_some_and(|m| m.state == NestState::Leaving)
     }
 
     fn send_missing(&mut self, to: NestId, delta: Option<Delta>) {
         match delta {
-            Some(delta) => self.send(to, &Frame::Ops(Ops { delta, ack: false })),
-            None => self.send(to, &Frame::Ranges(self.registry.opening(false, false))),
+            Some(delta) => self.io.send(to, &Frame::Ops(Ops { delta, ack: false })),
+            None => self.io.send(to, &Frame::Ranges(self.registry.opening(false, false))),
         }
     }
 
     pub(crate) fn on_ops_wanted(&mut self, from: NestId, wanted: &OpsWanted) {
-        if let Some(&mine) = wanted.after.get(&self.id) {
+        if let Some(&mine) = wanted.after.get(&self.io.id()) {
             self.sync.note_acked(from, mine);
         }
         let delta = self.registry.delta_after(&wanted.after);
@@ -247,7 +248,7 @@ impl Nest {
         }
         if ops.ack {
             let seq = self.registry.vector().seq(from);
-            self.send(from, &Frame::Acked(Acked { seq }));
+            self.io.send(from, &Frame::Acked(Acked { seq }));
         }
         if more {
             self.send_status(from, true);
@@ -298,7 +299,7 @@ impl Nest {
             }
             self.report_divergence(from);
             if opening.wanted {
-                self.send(from, &Frame::Ranges(self.registry.opening(true, false)));
+                self.io.send(from, &Frame::Ranges(self.registry.opening(true, false)));
             }
         }
         let is_repair = self.registry.is_repairing() || repairs.is_some();
@@ -313,14 +314,14 @@ impl Nest {
                 self.on_compared(change, is_repair);
             }
         }
-        self.sync.catch_up.last_progress = self.now;
+        self.sync.catch_up.last_progress = self.io.now();
         match wanted {
             Some(Some(wanted)) => {
-                self.send(from, &Frame::RangesWanted(wanted));
+                self.io.send(from, &Frame::RangesWanted(wanted));
             }
             Some(None) => {}
             None => {
-                self.counters.full_syncs += 1;
+                self.io.counters.full_syncs += 1;
                 self.on_comparison_done(from);
             }
         }
@@ -332,7 +333,7 @@ impl Nest {
         match self.registry.ranges(wanted) {
             Ok(told) => {
                 for ranges in told {
-                    self.send(from, &Frame::Ranges(ranges));
+                    self.io.send(from, &Frame::Ranges(ranges));
                 }
             }
             Err(error) => self.on_bad_ops(from, &error.to_string()),
@@ -363,7 +364,7 @@ impl Nest {
         if self.registry.comparing_with() == Some(with)
             && let Some((_, wanted)) = self.registry.ranges_wanted()
         {
-            self.send(with, &Frame::RangesWanted(wanted));
+            self.io.send(with, &Frame::RangesWanted(wanted));
         }
     }
 
@@ -375,7 +376,7 @@ impl Nest {
         self.sync.sent.remove(&id);
         if self.registry.comparing_with() == Some(id) {
             self.registry.forget_comparison(id);
-            self.timers.set(Timer::Sync, self.now);
+            self.io.timers.set(Timer::Sync, self.io.now());
         }
         self.sync.catch_up.requested_at = None;
     }
@@ -386,7 +387,7 @@ impl Nest {
         if self.sync.catch_up.diverged.contains_key(&with) {
             self.report_divergence(with);
             // Send this at every check while the records differ, because the message may be lost.
-            self.send(with, &Frame::Ranges(self.registry.opening(true, true)));
+            self.io.send(with, &Frame::Ranges(self.registry.opening(true, true)));
         } else {
             self.sync.catch_up.diverged.insert(with, false);
         }
@@ -394,9 +395,9 @@ impl Nest {
 
     fn report_divergence(&mut self, with: NestId) {
         if self.sync.catch_up.diverged.insert(with, true) != Some(true) {
-            self.counters.repairs += 1;
-            if let Some(nest) = self.nest_name(with) {
-                self.report(Event::Diverged { nest });
+            self.io.counters.repairs += 1;
+            if let Some(nest) = self.io.peers().nest_name(with) {
+                self.io.report(Event::Diverged { nest });
             }
         }
     }
@@ -413,7 +414,7 @@ impl Nest {
             && let Some(record) = bird.map(|bird| bird.record(&change.name))
             && record.birth == birth
         {
-            let stamp = self.stamp();
+            let stamp = self.io.stamp();
             let change = self.registry.re_add(&record, stamp);
             self.dirty.insert(change.name);
             return;
@@ -422,8 +423,8 @@ impl Nest {
     }
 
     fn on_bad_ops(&mut self, from: NestId, why: &str) {
-        self.counters.bad_frames += 1;
-        let from = self.roster.card(from).map(|card| card.name.clone());
-        self.report(Event::BadFrame { from, why: why.to_owned() });
+        self.io.counters.bad_frames += 1;
+        let from = self.io.peers().roster.card(from).map(|card| card.name.clone());
+        self.io.report(Event::BadFrame { from, why: why.to_owned() });
     }
 }

@@ -46,7 +46,7 @@ impl Nest {
         if theirs.horizon() > mine.horizon() || theirs.retires_of(mine) {
             self.sync.retirement.ahead = Some(nest);
         }
-        self.sync.note_acked(nest, theirs.seq(self.id));
+        self.sync.note_acked(nest, theirs.seq(self.io.id()));
         self.sync.known.insert(nest, theirs);
     }
 
@@ -71,11 +71,11 @@ impl Nest {
     pub(crate) fn follow_horizon(&mut self) {
         let Some(theirs) = self.vector_ahead() else { return };
         let (horizon, mine) = (theirs.horizon(), self.registry.vector());
-        if theirs.is_retired(self.id) {
+        if theirs.is_retired(self.io.id()) {
             self.renew(horizon.max(mine.horizon()));
         } else if horizon <= mine.horizon() && !theirs.retires_of(mine) {
             self.sync.retirement.ahead = None;
-        } else if self.state != NestState::Joining {
+        } else if self.io.state() != NestState::Joining {
             self.try_follow();
         }
     }
@@ -95,7 +95,7 @@ impl Nest {
         let retired: Vec<NestId> = retired.collect();
         // Don't prune a nest that is still a member. It will notice that peers have pruned its ID,
         // and rewrite its records under a new ID.
-        if retired.iter().any(|&id| self.view.member(id).is_some()) {
+        if retired.iter().any(|&id| self.io.view().member(id).is_some()) {
             return false;
         }
         let theirs = theirs.clone();
@@ -122,7 +122,7 @@ impl Nest {
     /// pruned IDs.
     fn vector_ahead(&self) -> Option<&Vector> {
         let id = self.sync.retirement.ahead?;
-        let is_here = self.connections.is_linked(id) || self.view.member(id).is_some();
+        let is_here = self.io.peers().is_present(id);
         self.sync.known.get(&id).filter(|_| is_here)
     }
 
@@ -132,8 +132,9 @@ impl Nest {
             return;
         }
         self.registry.note_finals(finals);
-        self.counters.retired += gone.len() as u64;
-        self.forget_lost_cards();
+        self.io.counters.retired += gone.len() as u64;
+        let kept = self.io.config.lost_nests;
+        self.io.peers_mut().forget_lost_cards(self.registry.vector(), kept);
         let retirement = &mut self.sync.retirement;
         retirement.gone.retain(|id, _| !gone.contains(id));
         // Retry pending hand-overs. A hand-over stalls while the receiver has pruned more dead
@@ -163,7 +164,7 @@ impl Nest {
     pub(super) fn retire_dead(&mut self) {
         // Never prune without a quorum. The majority is computed without pruned nests, so a
         // minority could turn itself into a majority.
-        if self.state != NestState::Up || self.lacks_quorum() {
+        if self.io.state() != NestState::Up || self.lacks_quorum() {
             return;
         }
         self.find_gone();
@@ -175,14 +176,14 @@ impl Nest {
             self.rewrite_records_of(&due);
         }
         let vector = self.registry.vector();
-        let members = || self.view.ids().chain(self.swim.alive().iter().copied());
+        let members = || self.io.view().ids().chain(self.io.peers().alive().iter().copied());
         // Pruning an ID implicitly prunes every smaller ID that has no entry in the version vector.
         // A live member has no entry until its first operation, so it could be pruned by accident.
         // To prevent that, prune only IDs below `unheard`, the smallest member ID without an entry.
         let unheard = members().filter(|&id| vector.seq(id) == 0).min();
         let agree = |id: NestId| {
             let knows = |theirs: &Vector| theirs.seq(id) == vector.seq(id) || theirs.is_retired(id);
-            members().all(|it| it == self.id || self.sync.known.get(&it).is_some_and(knows))
+            members().all(|it| it == self.io.id() || self.sync.known.get(&it).is_some_and(knows))
         };
         let ready = |&id: &NestId| {
             unheard.is_none_or(|unheard| id < unheard)
@@ -203,28 +204,28 @@ impl Nest {
     /// Records when a member disappeared from the view, so that its ID can be pruned later.
     pub(crate) fn note_gone(&mut self, id: NestId, name: &NestName) {
         self.sync.known.remove(&id);
-        let gone = Gone { since: self.now, name: Some(name.clone()) };
+        let gone = Gone { since: self.io.now(), name: Some(name.clone()) };
         self.sync.retirement.gone.entry(id).or_insert(gone);
     }
 
     fn find_gone(&mut self) {
-        let alive = self.swim.alive();
-        let is_here = |id: NestId| id == self.id || self.view.member(id).is_some();
+        let alive = self.io.peers().alive();
+        let is_here = |id: NestId| id == self.io.id() || self.io.view().member(id).is_some();
         let vector = self.registry.vector();
         self.sync.known.retain(|&id, _| alive.contains(&id) || is_here(id));
         let retirement = &mut self.sync.retirement;
         retirement.gone.retain(|&id, _| vector.seq(id) > 0 && !alive.contains(&id) && !is_here(id));
         let origins = vector.iter().map(|dot| dot.origin);
         for id in without(origins, alive.iter().copied()).filter(|&id| !is_here(id)) {
-            let name = || self.roster.card(id).map(|card| card.name.clone());
-            let gone = || Gone { since: self.now, name: name() };
+            let name = || self.io.peers().roster.card(id).map(|card| card.name.clone());
+            let gone = || Gone { since: self.io.now(), name: name() };
             retirement.gone.entry(id).or_insert_with(gone);
         }
     }
 
     /// True if this incarnation can't come back, because the nest has left or was restarted.
     fn is_gone_for_good(&self, id: NestId, gone: &Gone) -> bool {
-        let card = gone.name.as_ref().and_then(|name| self.roster.named(name));
+        let card = gone.name.as_ref().and_then(|name| self.io.peers().roster.named(name));
         card.is_some_and(|card| card.id > id || (card.id == id && card.left))
     }
 
@@ -237,7 +238,7 @@ impl Nest {
 
     /// The dead nests that are due to be pruned from the version vector.
     pub(crate) fn due(&self) -> Vec<NestId> {
-        let is_old = |gone: &Gone| self.now >= gone.since + self.config.retire_after;
+        let is_old = |gone: &Gone| self.io.now() >= gone.since + self.io.config.retire_after;
         let for_good = |id: NestId, gone: &Gone| self.is_gone_for_good(id, gone);
         let gone = &self.sync.retirement.gone;
         // Prune before `retire_after` only if no missing nest can return. A returning nest may
@@ -254,7 +255,7 @@ impl Nest {
         let from = self.sync.retirement.next;
         // Keep the batch smaller than the log, so that no rewrite is evicted before it is pushed. A
         // nest that missed a rewrite would keep the old record, even after the bird was stopped.
-        let looks = self.config.retire_looks.min(self.config.registry.log_len / 2).max(1);
+        let looks = self.io.config.retire_looks.min(self.io.config.registry.log_len / 2).max(1);
         let (found, next) = self.registry.written_by(|id| dead.contains(&id), from, looks);
         self.sync.retirement.next = next.unwrap_or(0);
         for (name, dot) in found {
@@ -270,7 +271,7 @@ impl Nest {
     /// their version vectors. The birds keep running. Their records are rewritten under the new ID
     /// when this nest becomes `Up`.
     pub(crate) fn renew(&mut self, above: NestId) {
-        if self.state == NestState::Joining && self.registry.last_dot().seq == 0 {
+        if self.io.state() == NestState::Joining && self.registry.last_dot().seq == 0 {
             return self.on_outdated(above);
         }
         let id = self.draw_above(above);
@@ -278,34 +279,40 @@ impl Nest {
             return;
         }
         self.refuse_offers_of(|_, _| true);
-        let gone = Gone { since: self.now, name: Some(self.me.name.clone()) };
-        self.sync.retirement.gone.insert(self.id, gone);
+        let gone = Gone { since: self.io.now(), name: Some(self.io.me.name.clone()) };
+        self.sync.retirement.gone.insert(self.io.id(), gone);
         self.sync.known.clear();
-        self.report(Event::Renewed);
+        self.io.report(Event::Renewed);
         self.forget_view();
         self.forget_requests();
-        self.state = NestState::Joining;
-        self.joining.begin_again(self.now);
+        self.io.peers_mut().state = NestState::Joining;
+        self.io.peers_mut().is_renewed = true;
+        self.joining.begin_again(self.io.now());
         self.adopt_incarnation(id);
-        let others = self.roster.cards().filter(|card| card.id != id && !card.left);
+        let others = self.io.peers().roster.cards().filter(|card| card.id != id && !card.left);
         for address in others.map(|card| card.address.clone()).collect::<Vec<_>>() {
-            self.dial(&address);
+            self.io.dial(&address);
         }
     }
 
     /// Switches to a new nest ID: resets the view, the failure detector and the links, and dials
     /// the seeds.
     pub(crate) fn adopt_incarnation(&mut self, id: NestId) {
-        self.id = id;
-        self.roster.forget(&self.me.name);
-        self.view = std::sync::Arc::new(View::new(id, Vec::new()));
+        self.io.peers_mut().id = id;
+        let name = self.io.me.name.clone();
+        self.io.peers_mut().roster.forget(&name);
+        self.io.peers_mut().view = std::sync::Arc::new(View::new(id, Vec::new()));
         self.forget_ring();
-        self.swim = Swim::new(id, self.me.name.clone(), self.config.swim, self.rng.next_u64());
-        self.connections.forget_links();
+        let seed = self.io.rng.next_u64();
+        self.io.peers_mut().swim = Swim::new(id, name, self.io.config.swim, seed);
+        // The links must be opened again under the new ID.
+        self.io.peers_mut().links.clear();
+        self.io.peers_mut().dialing.clear();
+        self.connections.forget_found();
         // Peers have confirmed that this nest is in their views, but only under its old ID. Drop
         // those confirmations.
         self.joining.forget_held();
-        self.out.push(Effect::Renamed { id });
+        self.io.emit(Effect::Renamed { id });
         self.write_card();
         self.dial_seeds();
     }

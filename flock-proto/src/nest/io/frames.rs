@@ -1,0 +1,95 @@
+//! Sending, receiving and relaying control frames.
+
+use bytes::Bytes;
+
+use crate::nest::io::Io;
+use crate::nest::io::links::Link;
+use crate::wire::{Frame, FrameError, Header, is_replication};
+use crate::{Effect, Event, NestId};
+
+impl Io {
+    /// Handles a frame that has arrived on the link to `from`. Relays it if it is for another nest,
+    /// and counts it if it is invalid. Otherwise returns it.
+    #[inline]
+    pub(crate) fn receive(&mut self, from: NestId, bytes: &Bytes) -> Option<(Header, Frame)> {
+        self.peers.links.get_mut(&from)?.last_received = self.now;
+        let header =
+            Header::decode(bytes).inspect_err(|error| self.on_bad_frame(from, error)).ok()?;
+        if header.hops == 0 && header.author != from {
+            // Reject the frame: it wasn't relayed, but its author isn't the peer at the other end
+            // of the link.
+            self.counters.bad_frames += 1;
+            return None;
+        }
+        if header.dest != self.peers.id {
+            self.pass_on(from, header.dest, bytes);
+            return None;
+        }
+        self.clocks.observe_peer(self.now, &self.peers, &header, &mut self.effects);
+        if is_replication(bytes) {
+            self.counters.replication_received += bytes.len() as u64;
+        }
+        match Frame::decode(bytes) {
+            Ok(frame) => return Some((header, frame)),
+            Err(FrameError::Kind(_)) => self.counters.unknown_frames += 1,
+            Err(error) => self.on_bad_frame(from, &error),
+        }
+        None
+    }
+
+    /// Records that a frame is sent over this link, so that the link needs no heartbeat for a
+    /// while.
+    fn note_frame_sent(&mut self, over: NestId) {
+        if let Some(link) = self.peers.links.get_mut(&over) {
+            link.last_sent = self.now;
+        }
+    }
+
+    /// Sends a frame to a nest, either over a direct link or relayed by a peer. The frame is
+    /// dropped if no route exists. Frames that must arrive are resent when a link opens, or by a
+    /// timer.
+    pub(crate) fn send(&mut self, to: NestId, frame: &Frame) {
+        if to == self.id() {
+            return;
+        }
+        let link = self.peers.links.get(&to);
+        // A link that drops frames silently takes seconds to notice, the more the larger the flock.
+        // Requests can't wait that long, so they take both ways once a link is quiet.
+        let is_quiet = |link: &Link| self.now >= link.last_received + self.config.retry_every;
+        let needs_relay = link.is_none_or(|link| is_quiet(link) && frame.holds_up_a_request());
+        let relay = if needs_relay { self.peers.relay_to(to) } else { None };
+        for over in link.map(|_| to).into_iter().chain(relay) {
+            self.note_frame_sent(over);
+            let frame =
+                frame.encode(Header { hops: 0, stamp: self.stamp(), author: self.id(), dest: to });
+            if is_replication(&frame) {
+                self.counters.replication_sent += frame.len() as u64;
+            }
+            self.emit(Effect::Send { to: over, frame });
+        }
+    }
+
+    pub(crate) fn send_to_all(&mut self, to: impl IntoIterator<Item = NestId>, frame: &Frame) {
+        to.into_iter().for_each(|to| self.send(to, frame));
+    }
+
+    fn pass_on(&mut self, from: NestId, dest: NestId, bytes: &[u8]) {
+        if dest == from || !self.peers.is_linked(dest) {
+            self.counters.undeliverable_frames += 1;
+            return;
+        }
+        match Header::pass_on(bytes) {
+            Some(frame) => {
+                self.note_frame_sent(dest);
+                self.emit(Effect::Send { to: dest, frame });
+            }
+            None => self.counters.undeliverable_frames += 1,
+        }
+    }
+
+    fn on_bad_frame(&mut self, from: NestId, error: &FrameError) {
+        self.counters.bad_frames += 1;
+        let name = self.peers.links.get(&from).map(|link| link.peer.name.clone());
+        self.report(Event::BadFrame { from: name, why: error.to_string() });
+    }
+}

@@ -1,0 +1,245 @@
+//! What this nest knows about the nests of its flock, including itself.
+//!
+//! `connections`, `membership` and the procedures of `Nest` write this. All other topics only read it.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use crate::collections::nest_map::NestMap;
+use crate::membership::{Roster, Swim};
+use crate::nest::io::dials::Failure;
+use crate::nest::io::links::Link;
+use crate::registry::Vector;
+use crate::{
+    Config, DialFailure, Features, Me, Member, NestId, NestName, NestState, Profile, Time, Via,
+    View,
+};
+
+/// The nests of the flock, and the links to them.
+#[derive(Debug)]
+pub(crate) struct Peers {
+    /// This nest's incarnation.
+    pub(crate) id: NestId,
+    pub(crate) state: NestState,
+    /// True if this nest was up before and had to rejoin under a new ID, because the others wrongly
+    /// removed it as dead. Such a nest already runs birds.
+    pub(crate) is_renewed: bool,
+    /// True once a user has told this nest to leave, even if the nest must rejoin after that.
+    pub(crate) is_leaving: bool,
+    /// True once this nest has left. From then on it ignores all inputs.
+    pub(crate) has_left: bool,
+    pub(crate) view: Arc<View>,
+    /// Whether members may have changed since the view was built.
+    pub(crate) changed: bool,
+    /// The failure detector, which says which nests are alive.
+    pub(crate) swim: Swim,
+    /// The cards of all known nests.
+    pub(crate) roster: Roster,
+    pub(crate) links: NestMap<Link>,
+    /// Addresses that are being dialled, each with the time after which it may be dialled again.
+    pub(crate) dialing: BTreeMap<String, Time>,
+    /// The last failed dial of each address. Removed when the address answers.
+    pub(crate) failed: BTreeMap<String, Failure>,
+    /// The protocol features of each linked peer and each other member of the view.
+    pub(crate) features: NestMap<Features>,
+    /// This nest's species, labels and zone.
+    pub(crate) profile: Option<Arc<Profile>>,
+    /// The species, labels and zone of each nest in `features`.
+    pub(crate) profiles: NestMap<Arc<Profile>>,
+    /// The linked peers and members against which this nest has no objection.
+    pub(crate) admitted: BTreeSet<NestId>,
+}
+
+impl Peers {
+    pub(super) fn new(id: NestId, swim: Swim, profile: Option<Arc<Profile>>) -> Self {
+        Self {
+            id,
+            state: NestState::Joining,
+            is_renewed: false,
+            is_leaving: false,
+            has_left: false,
+            view: Arc::new(View::new(id, Vec::new())),
+            changed: true,
+            swim,
+            roster: Roster::default(),
+            links: NestMap::new(),
+            dialing: BTreeMap::new(),
+            failed: BTreeMap::new(),
+            features: NestMap::new(),
+            profile,
+            profiles: NestMap::new(),
+            admitted: BTreeSet::new(),
+        }
+    }
+
+    /// Whether this nest is joining, and has never been up.
+    pub(crate) fn is_first_join(&self) -> bool {
+        self.state == NestState::Joining && !self.is_renewed
+    }
+
+    /// The other nests that are alive, or only suspected to be dead.
+    pub(crate) const fn alive(&self) -> &BTreeSet<NestId> {
+        self.swim.alive()
+    }
+
+    pub(crate) fn is_linked(&self, id: NestId) -> bool {
+        self.links.contains_key(&id)
+    }
+
+    /// The nests that have a link to this one, in ascending order.
+    pub(crate) fn linked(&self) -> impl Iterator<Item = NestId> + '_ {
+        self.links.keys().copied()
+    }
+
+    /// Whether a nest is linked or a member. What other nests send isn't kept, because nothing would drop it.
+    pub(crate) fn is_present(&self, id: NestId) -> bool {
+        self.is_linked(id) || self.view.member(id).is_some()
+    }
+
+    /// Marks the view for an update, because members or links may have changed.
+    pub(crate) const fn note_change(&mut self) {
+        self.changed = true;
+    }
+
+    pub(crate) fn nest_name(&self, id: NestId) -> Option<NestName> {
+        self.roster.card(id).map(|card| card.name.clone())
+    }
+
+    /// Chooses a peer to relay frames to nest `to` when there is no direct link.
+    ///
+    /// The relay is the first linked peer that has its own link to `to`, judging by the `unlinked`
+    /// list that each nest publishes. Always choosing the same peer keeps the frames in order.
+    pub(super) fn relay_to(&self, to: NestId) -> Option<NestId> {
+        if !self.alive().contains(&to) {
+            return None;
+        }
+        self.linked().find(|&over| {
+            over != to
+                && self.alive().contains(&over)
+                && self.roster.card(over).is_some_and(|card| !card.unlinked.contains(&to))
+        })
+    }
+
+    /// The nests that are alive, including this one, sorted by ID.
+    pub(crate) fn members_now(&self) -> Vec<Member> {
+        let others = self.alive().iter().copied().filter(|&id| id != self.id);
+        let cards = others.chain([self.id]).filter_map(|id| self.roster.card(id));
+        let members = cards.filter(|card| !card.left).map(|card| Member {
+            id: card.id,
+            name: card.name.clone(),
+            address: card.address.clone(),
+            state: card.state,
+            weight: card.weight,
+            due: card.due,
+            profile: self.profile_of(card.id).cloned(),
+            via: if card.id == self.id {
+                Via::Me
+            } else if self.is_linked(card.id) {
+                Via::Link
+            } else {
+                self.relay_to(card.id).map_or(Via::Nothing, Via::Relay)
+            },
+        });
+        let mut members: Vec<Member> = members.collect();
+        members.sort_unstable_by_key(|member| member.id);
+        members
+    }
+
+    /// The former members that were declared dead and haven't been forgotten yet.
+    pub(crate) fn lost(&self, vector: &Vector) -> Vec<LostNest> {
+        let lost = self.roster.cards().filter(|card| {
+            let is_alive = card.id == self.id || self.alive().contains(&card.id);
+            let is_forgotten = card.left || vector.is_retired(card.id);
+            card.state != NestState::Joining && !is_alive && !is_forgotten
+        });
+        let lost = lost.map(|card| LostNest {
+            name: card.name.clone(),
+            address: card.address.clone(),
+            has_ended: self.is_port_closed(&card.address),
+        });
+        lost.collect()
+    }
+
+    /// Whether the last dial of this address showed that no process listens there.
+    fn is_port_closed(&self, address: &str) -> bool {
+        self.failed.get(address).is_some_and(|it| it.how == DialFailure::Closed)
+    }
+
+    /// True if this nest is leaving and no other nest can own its birds. The birds then stop
+    /// without a hand-over.
+    pub(crate) fn leaves_nobody(&self) -> bool {
+        self.is_leaving && self.view.ring().is_empty()
+    }
+
+    /// The features that another nest has announced.
+    pub(crate) fn features_of(&self, nest: NestId) -> Features {
+        self.features.get(&nest).copied().unwrap_or_default()
+    }
+
+    /// The features that this nest and all of these members support.
+    pub(crate) fn common_features(&self, own: Features, members: &[Member]) -> Features {
+        let others = members.iter().filter(|member| member.id != self.id);
+        let known = others.map(|m| self.features_of(m.id));
+        known.fold(own, Features::common)
+    }
+
+    pub(crate) fn on_knows(&mut self, from: NestId, features: Features) {
+        if self.is_present(from) {
+            let before = self.features.insert(from, features);
+            self.changed |= before != Some(features);
+        }
+    }
+
+    /// Forgets a nest's features. Does nothing while the nest is linked or in the view, because it
+    /// might never send its features again.
+    pub(crate) fn forget_features(&mut self, of: NestId) {
+        if !self.is_linked(of) && self.view.member(of).is_none() {
+            self.features.remove(&of);
+            self.profiles.remove(&of);
+            self.admitted.remove(&of);
+        }
+    }
+
+    pub(crate) fn profile_of(&self, nest: NestId) -> Option<&Arc<Profile>> {
+        if nest == self.id { self.profile.as_ref() } else { self.profiles.get(&nest) }
+    }
+
+    pub(crate) fn keeps_plain_ring(&self) -> bool {
+        self.profile.as_ref().is_some_and(|it| it.keeps_plain_ring)
+    }
+
+    /// Drops the metadata of dead nests that have been pruned from the version vector. Of the nests
+    /// that disappeared without leaving, the newest `kept` remain. All nests use
+    /// this rule, so they drop the same entries.
+    pub(crate) fn forget_lost_cards(&mut self, vector: &Vector, kept: usize) {
+        let (alive, links) = (self.swim.alive(), &self.links);
+        // A live nest may have been pruned by mistake. Keep its metadata until that nest notices
+        // the mistake and rejoins.
+        let is_lost =
+            |id| vector.is_retired(id) && !alive.contains(&id) && !links.contains_key(&id);
+        self.roster.forget_lost(kept, is_lost);
+    }
+}
+
+/// Builds this nest's profile: its species, labels and zone. `None` if `Features::PROFILES` is off,
+/// to imitate an old release.
+pub(crate) fn own_profile(me: &Me, config: &Config) -> Option<Arc<Profile>> {
+    let (labels, zone) = (me.hosting.labels.clone(), me.hosting.zone.clone());
+    let mut species = me.species.clone();
+    species.retain(|&id| me.hosting.rules(id).labels.iter().all(|&it| labels.contains(it)));
+    let durable = species.iter().copied().filter(|&id| me.hosting.rules(id).durable).collect();
+    let profile = Profile { species, durable, labels, zone, ..Profile::default() };
+    config.features.has(Features::PROFILES).then(|| Arc::new(profile))
+}
+
+/// A former member that was declared dead.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct LostNest {
+    /// The nest's name.
+    pub name: NestName,
+    /// The address on which the nest listened.
+    pub address: Arc<str>,
+    /// True if the nest's host refuses connections, which shows that the process has ended.
+    /// Otherwise the nest may still run behind a network partition.
+    pub has_ended: bool,
+}
