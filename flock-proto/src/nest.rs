@@ -28,10 +28,11 @@ mod io;
 mod membership;
 mod new;
 mod ownership;
+mod procedures;
+mod replication;
 mod requests;
 mod round;
 mod snapshots;
-mod sync;
 mod tick;
 
 use crate::collections::name_sets::NameList;
@@ -48,9 +49,9 @@ pub use crate::nest::ownership::move_log::{Move, MoveReason};
 pub use crate::nest::ownership::move_plan::{Forecast, Moves, Plan, Share, WhatIf, WhatIfError};
 use crate::nest::ownership::rebalance::Balance;
 pub use crate::nest::ownership::suspension::Suspension;
+use crate::nest::replication::Replication;
 use crate::nest::requests::Requests;
 use crate::nest::snapshots::Snapshots;
-use crate::nest::sync::Sync;
 use crate::registry::Registry;
 use crate::wire::Wish;
 use crate::{Effect, Input, Time};
@@ -72,7 +73,7 @@ pub struct Nest {
     requests: Requests,
     demand: Demand,
     snapshots: Snapshots,
-    sync: Sync,
+    replication: Replication,
 }
 
 impl Nest {

@@ -3,6 +3,7 @@
 use crate::bugs::{Bug, planted};
 use crate::membership::Swim;
 use crate::nest::Nest;
+use crate::nest::replication::Replication;
 use crate::wire::Frame;
 use crate::{Effect, Hlc, NestId, Time, wire};
 
@@ -48,12 +49,19 @@ impl Nest {
             Frame::Post(body) => self.io.emit(Effect::Posted { from, body }),
             Frame::Held(held) => self.on_held(from, held),
             Frame::KeptOut(kept_out) => self.on_kept_out(kept_out),
-            Frame::Status(status) => self.on_status(from, status),
-            Frame::Ops(ops) => self.on_ops(from, ops),
-            Frame::Acked(acked) => self.sync.note_acked(from, acked.seq),
-            Frame::Ranges(ranges) => self.on_ranges(from, &ranges),
-            Frame::RangesWanted(wanted) => self.on_ranges_wanted(from, &wanted),
-            Frame::OpsWanted(wanted) => self.on_ops_wanted(from, &wanted),
+            Frame::Status(status) => {
+                self.agreement.note_knowledge(from, status.known);
+                self.replication.on_status(&mut self.io, &mut self.registry, from, status);
+            }
+            Frame::Ops(ops) => self.on_ops(from, &ops),
+            Frame::Acked(acked) => self.replication.note_acked(from, acked.seq),
+            Frame::Ranges(ranges) => self.on_ranges(from, &ranges, &self.joining.held().clone()),
+            Frame::RangesWanted(wanted) => {
+                Replication::on_ranges_wanted(&mut self.io, &self.registry, from, &wanted)
+            }
+            Frame::OpsWanted(wanted) => {
+                self.replication.on_ops_wanted(&mut self.io, &self.registry, from, &wanted)
+            }
             Frame::Listing(part) => self.on_listing(from, part),
             Frame::Seal(seal) => self.on_seal(from, seal),
             Frame::Ready(ready) => self.on_ready(from, ready),

@@ -23,7 +23,6 @@ mod view_change;
 use crate::collections::nest_map::NestMap;
 use crate::nest::membership::leave::Leave;
 use crate::nest::membership::name_claim::NameWait;
-use crate::registry::Vector;
 use crate::wire::Held;
 use crate::{NestId, Time};
 
@@ -90,10 +89,9 @@ impl Joining {
         self.since
     }
 
-    /// The nests that have added this joining nest to their views, each with its version vector at
-    /// that time.
-    pub(super) fn told_vectors(&self) -> impl Iterator<Item = (NestId, &Vector)> {
-        self.held.iter().map(|(id, held)| (*id, &held.vector))
+    /// The confirmations of this nest's join that it has received so far.
+    pub(super) const fn held(&self) -> &NestMap<Held> {
+        &self.held
     }
 
     /// Drops the `Held` messages that the previous incarnation of this nest received.

@@ -9,9 +9,9 @@ use crate::nest::io::Io;
 use crate::nest::membership::{Joining, Membership};
 use crate::nest::ownership::Ownership;
 use crate::nest::ownership::rebalance::Balance;
+use crate::nest::replication::Replication;
 use crate::nest::requests::Requests;
 use crate::nest::snapshots::Snapshots;
-use crate::nest::sync::Sync;
 use crate::registry::Registry;
 use crate::{Config, Me, Time};
 
@@ -32,7 +32,7 @@ impl Nest {
             ownership: Ownership::default(),
             requests: Requests::new(io.rng.next_u64()),
             snapshots: Snapshots::default(),
-            sync: Sync::default(),
+            replication: Replication::default(),
             demand: Demand::default(),
             io,
         };

@@ -26,6 +26,7 @@ pub(super) mod owners;
 pub(super) mod rebalance;
 mod redirects;
 mod registry_changes;
+mod remote_ops;
 pub(super) mod suspension;
 
 use crate::collections::name_map::NameMap;

@@ -48,15 +48,11 @@ pub(crate) struct Requests {
     /// sender first, and the sender lets only one of them execute it (`Claimed`).
     claimed: BTreeMap<Key, BirdName>,
     claims_sent: u64,
-    /// Registry operations that all members must acknowledge before a stop request can continue.
-    /// Sorted by sequence number.
-    barriers: std::collections::VecDeque<two_step_stop::Barrier>,
     askers: NestMap<Asker>,
     responses: NestMap<Vec<Response>>,
     /// Answers to local users, delayed until a second nest has stored the request's registry
     /// operation. The key starts with the operation's sequence number.
     held: BTreeMap<(u64, ReqId), Response>,
-    ack_turn: usize,
     /// Buffered answers, with their senders. Each answer depends on a registry operation from a
     /// third nest, and waits here until that operation arrives.
     early: Vec<(NestId, Response)>,
@@ -96,16 +92,6 @@ impl Requests {
     /// When the next request of a local user is repeated or times out.
     pub(super) fn deadline(&self) -> Time {
         self.ask_times.first().unwrap_or(Time::NEVER)
-    }
-
-    /// When the oldest barrier stops waiting.
-    pub(super) fn barrier_deadline(&self) -> Time {
-        self.barriers.front().map_or(Time::NEVER, |it| it.until)
-    }
-
-    /// Whether every member must acknowledge this nest's operations.
-    pub(super) fn needs_all_acks(&self) -> bool {
-        !self.barriers.is_empty()
     }
 
     fn served(&self, name: &BirdName, key: Key) -> Option<&Served> {

@@ -45,7 +45,7 @@ impl Nest {
         self.check_settled();
         self.check_gained_names();
         self.check_reminders();
-        self.check_stop_barriers();
+        self.dirty.extend(self.replication.passed_barriers(self.io.now(), self.io.view()));
         self.check_awaited_acks();
         // One pass is nearly always enough. Only names that change again while they are handled
         // need another.
@@ -60,14 +60,14 @@ impl Nest {
             }
             self.dirty.reuse(due);
         }
-        self.flush_owner_changes();
+        self.replication.flush_owner_changes(&mut self.io, &self.registry);
         self.replicate_reminders();
         self.send_outdated_seals();
         self.release_held();
         self.retry_early_responses();
         self.flush_batches();
         self.request_awaited_acks();
-        self.schedule_flush();
+        self.replication.schedule_flush(&mut self.io, &self.registry);
         self.try_leave();
         if self.io.peers().roster.has_news() {
             self.tell_news();

@@ -50,7 +50,7 @@ impl Nest {
             Timer::CoolDown => self.share_at(),
             Timer::Move => self.next_queued_move(),
             Timer::Quorum => self.quorum_deadline(),
-            Timer::Barrier => self.requests.barrier_deadline(),
+            Timer::Barrier => self.replication.barrier_deadline(),
             Timer::Reminders => self.reminder_deadline(),
         }
     }
@@ -62,8 +62,8 @@ impl Nest {
             Timer::Heartbeat => self.heartbeat(),
             Timer::Gossip => self.pass_news_on(),
             Timer::Sync => self.sync(),
-            Timer::Flush => self.flush(),
-            Timer::Ack => self.ask_acks(),
+            Timer::Flush => self.replication.flush(&mut self.io, &self.registry),
+            Timer::Ack => self.on_ack_timer(),
             Timer::Probe => self.redial_dead(),
             Timer::NameRetry => self.ask_for_name(),
             Timer::Seeds => self.retry_seeds(),
@@ -79,5 +79,17 @@ impl Nest {
             | Timer::Barrier
             | Timer::Reminders => {}
         }
+    }
+
+    /// The background work of each second.
+    fn sync(&mut self) {
+        self.io.timers.set(Timer::Sync, self.io.now() + self.io.config.sync_every);
+        if let Some(with) = self.replication.anti_entropy(&mut self.io, &mut self.registry) {
+            self.send_reminders_digest(with, false);
+        }
+        self.retire_dead();
+        self.io.compare_clocks();
+        self.retry_checkpoints();
+        self.maintain_demand();
     }
 }

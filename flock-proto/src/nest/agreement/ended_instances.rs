@@ -22,7 +22,7 @@ impl Nest {
         }
         // Send this nest's registry operations first. One of them says why the bird ended, and the
         // owner would otherwise have to ask for it.
-        self.flush();
+        self.replication.flush(&mut self.io, &self.registry);
         self.push_reminders();
         let after = self.registry.last_dot().seq;
         let ended = Ended { name, birth, fence, after, left: None, hatched };
@@ -40,7 +40,7 @@ impl Nest {
         self.agreement.early_ends.push((from, ended));
         self.finish_early_ends();
         if !self.registry.covers(after) {
-            self.send_status(from, true);
+            self.replication.request_ops(&mut self.io, &self.registry, from);
         }
     }
 

@@ -183,8 +183,9 @@ impl Nest {
     fn is_seal_wanted(&self, of: NestId) -> bool {
         let settled = self.is_settled_everywhere();
         let seal = self.agreement.seals.get(&of);
-        seal.is_none_or(|seal| !seal.is_current || (!settled && self.is_behind(of)))
-            || self.is_uninformed(of)
+        seal.is_none_or(|seal| {
+            !seal.is_current || (!settled && self.replication.is_behind(&self.registry, of))
+        }) || self.is_uninformed(of)
     }
 
     /// Whether nest `from` has already delivered a `Seal` message with sequence number `seq` or
@@ -237,7 +238,12 @@ impl Nest {
             // equal. They aren't, so request another `Seal` message with the full vector.
             return self.send_seal_and(from, true);
         }
-        self.note_known(from, seal.vector.as_ref().filter(|_| !same));
+        self.replication.note_known(
+            self.io.peers(),
+            &self.registry,
+            from,
+            seal.vector.as_ref().filter(|_| !same),
+        );
         if seal.rule == 0 {
             self.on_old_nest(from, !self.agreement.seals.contains_key(&from));
         }
@@ -250,14 +256,14 @@ impl Nest {
         // requests a new message.
         let is_current = view == self.io.view().fingerprint() && !is_mistaken;
         let required = self.agreement.late_ops.required.as_ref();
-        let is_informed = required.is_none_or(|required| self.sync.has_all(from, required));
+        let is_informed = required.is_none_or(|required| self.replication.has_all(from, required));
         let sealed =
             Sealed { is_current, is_informed, seq, vector, awaits_ready: !listing.is_empty() };
         self.agreement.seals.insert(from, sealed);
         if is_current {
             self.apply_listing(from, listing, after.unwrap_or(0));
             if after.is_some() {
-                self.send_status(from, true);
+                self.replication.request_ops(&mut self.io, &self.registry, from);
             }
             if wanted {
                 self.send_seal(from);
@@ -334,7 +340,7 @@ impl Nest {
                 // This nest has pruned dead nests from its version vector, but nest `id` hasn't
                 // yet. Wait until `id` has pruned them too and has rewritten their registry
                 // records.
-                || self.is_behind(id)
+                || self.replication.is_behind(&self.registry, id)
         })
     }
 

@@ -9,6 +9,7 @@ use crate::collections::nest_map::without;
 use crate::nest::Nest;
 use crate::nest::io::links::Link;
 use crate::nest::io::timers::Timer;
+use crate::nest::replication::Replication;
 use crate::wire::{Frame, Probe, Probed};
 use crate::{Config, DialFailure, Effect, NestId, NestName, NestState, Peer, Time};
 
@@ -55,7 +56,7 @@ impl Nest {
         self.stop_asking_for_name();
         self.io.peers_mut().note_change();
         self.connections.broken.remove(&id);
-        self.sync.on_link_opened(id);
+        self.replication.on_link_opened(id);
         self.answer_probers(id, false);
         self.drop_earlier_incarnations(id, &name);
         let link = Link::new(peer, self.io.now());
@@ -67,8 +68,8 @@ impl Nest {
         // If the nest is suspected to be dead, inform it at once. It may have been out of contact
         // for a while, and has little time left to refute the suspicion.
         self.io.notify_suspects(|suspect| suspect == id);
-        self.look_at(id);
-        self.go_on_comparing(id);
+        self.replication.send_digests(&mut self.io, &self.registry, id);
+        Replication::go_on_comparing(&mut self.io, &mut self.registry, id);
         self.send_held(id);
         let seals = self.io.view().member(id).is_some_and(|m| m.state != NestState::Joining);
         if seals {

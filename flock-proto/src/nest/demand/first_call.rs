@@ -100,7 +100,7 @@ impl Nest {
             match self.refusal_of(&call) {
                 Some(route) => self.refuse_first_call(name, route),
                 None => {
-                    self.flush_owner_changes();
+                    self.replication.flush_owner_changes(&mut self.io, &self.registry);
                     self.io.send(owner, &Frame::FirstCall(call));
                 }
             }

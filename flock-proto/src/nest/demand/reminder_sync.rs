@@ -86,7 +86,7 @@ impl Nest {
             return;
         }
         // Push registry operations first: peers reject a reminder if they lack its bird's record.
-        self.flush();
+        self.replication.flush(&mut self.io, &self.registry);
         let (new, old): (Vec<NestId>, Vec<NestId>) =
             self.reminder_peers().map(|it| it.id).partition(|&id| self.supports_values(id));
         let outbox = std::mem::take(&mut self.demand.sync.outbox);
@@ -114,7 +114,7 @@ impl Nest {
             }
         }
         if !has_records {
-            return self.send_status(from, true);
+            return self.replication.request_ops(&mut self.io, &self.registry, from);
         }
         if let Some(number) = frame.ack {
             self.io.send(from, &Frame::RemindersStored(number));
@@ -226,7 +226,7 @@ impl Nest {
         if wanted.from >= BUCKETS && self.io.state() == NestState::Leaving {
             self.demand.sync.handed_to.insert(from);
         }
-        self.flush();
+        self.replication.flush(&mut self.io, &self.registry);
         self.io.send(from, &Frame::Reminders(page));
     }
 

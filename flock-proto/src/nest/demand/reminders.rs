@@ -293,7 +293,7 @@ impl Nest {
             .extend(late.map(|it| Effect::Answer { req: it.req, answer: Answer::TimedOut }));
         // Keep tombstones longer while a nest is missing: it could bring deleted reminders back.
         // Once the nest has returned, it needs some time to pull the tombstones.
-        if self.may_any_come_back() {
+        if self.replication.may_any_come_back(self.io.peers()) {
             self.demand.rejoined_by = now + self.io.config.aftermath;
         }
         let is_missing = now < self.demand.rejoined_by;

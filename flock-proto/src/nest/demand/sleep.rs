@@ -139,7 +139,7 @@ impl Nest {
 
     /// Whether a former member is unreachable, but may still be running.
     pub(crate) fn is_cut(&self) -> bool {
-        self.may_any_come_back()
+        self.replication.may_any_come_back(self.io.peers())
             && self.io.peers().lost(self.registry.vector()).iter().any(|it| !it.has_ended)
     }
 

@@ -53,31 +53,6 @@ impl Nest {
         }
     }
 
-    /// Gives this nest a new ID greater than `above`, because peers would ignore its current ID.
-    ///
-    /// A joining nest just replaces its ID, because it owns nothing and has written nothing yet.
-    /// Any other nest must rejoin, and keeps its birds ([`Nest::renew`]).
-    pub(crate) fn on_outdated(&mut self, above: NestId) {
-        if self.io.state() != NestState::Joining || self.registry.last_dot().seq > 0 {
-            // Peers know a greater ID for this nest's name, and would ignore the current one. IDs
-            // contain a timestamp, so this happens if the clock was set back before a restart.
-            if above >= self.io.id() && !self.io.peers().is_leaving {
-                self.renew(above);
-            }
-            return;
-        }
-        let id = self.draw_above(above);
-        self.registry.rename(id);
-        self.adopt_incarnation(id);
-    }
-
-    /// Generates a nest ID greater than `above`.
-    pub(crate) fn draw_above(&mut self, above: NestId) -> NestId {
-        let now = self.io.wall_time();
-        let drawn = NestId::draw(&mut self.io.rng, now);
-        drawn.max(NestId(above.0.saturating_add(1 + self.io.rng.below(1 << 12))))
-    }
-
     /// Whether this joining nest may form a new flock with other joining nests.
     ///
     /// To avoid overlooking an existing flock, this nest waits a while for seeds that haven't
@@ -125,9 +100,9 @@ impl Nest {
         if self.io.state() == NestState::Joining {
             self.joining.kept_out_since = None;
             if !self.registry.vector().covers_all(&held.vector) {
-                self.send_status(from, true);
+                self.replication.request_ops(&mut self.io, &self.registry, from);
             }
-            self.note_known(from, Some(&held.vector));
+            self.replication.note_known(self.io.peers(), &self.registry, from, Some(&held.vector));
             self.joining.held.insert(from, held);
         }
     }

@@ -126,7 +126,7 @@ impl Nest {
         let idle = self.ownership.is_empty()
             && self.requests.is_idle()
             && self.lacking_reminders().is_empty();
-        if !idle || self.registry.last_dot().seq > self.sync.pushed() {
+        if !idle || self.registry.last_dot().seq > self.replication.pushed() {
             return false;
         }
         if !others.iter().all(|id| self.agreement.has_sealed(*id)) {
@@ -142,7 +142,7 @@ impl Nest {
             leave.required = Some(known.clone());
         }
         let has_all = |id: &NestId| {
-            leave.required.as_ref().is_some_and(|required| self.sync.has_all(*id, required))
+            leave.required.as_ref().is_some_and(|required| self.replication.has_all(*id, required))
         };
         let behind: Vec<NestId> = others.into_iter().filter(|id| !has_all(id)).collect();
         let again = self.io.now() + self.io.config.ask_every;
@@ -150,7 +150,7 @@ impl Nest {
             // Some peers still lack operations. Poll them more often than usual, because this nest
             // learns only from their replies that they have caught up.
             for id in &behind {
-                self.look_at(*id);
+                self.replication.send_digests(&mut self.io, &self.registry, *id);
             }
             self.io.timers.set(Timer::Sync, again);
         }

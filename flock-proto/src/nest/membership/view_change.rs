@@ -111,7 +111,7 @@ impl Nest {
         self.note_shares(&before, &view);
         self.io.emit(Effect::Publish(view.clone()));
         for gone in before.members().iter().filter(|m| view.member(m.id).is_none()) {
-            self.note_gone(gone.id, &gone.name);
+            self.replication.note_gone(self.io.now(), gone.id, &gone.name);
             self.await_checkpoints_of(gone.id);
             self.forget_member(gone.id);
         }
@@ -189,7 +189,7 @@ impl Nest {
         self.agreement.forget_view();
         self.ownership.forget_view();
         self.forget_lanes();
-        self.sync.forget_sent();
+        self.replication.forget_sent();
         self.connections.forget_broken();
         self.io.peers_mut().note_change();
     }
@@ -199,7 +199,7 @@ impl Nest {
     fn forget_member(&mut self, id: NestId) {
         self.agreement.forget_member(id);
         self.joining.held.remove(&id);
-        self.forget_peer(id);
+        self.replication.forget_peer(&mut self.io, &mut self.registry, id);
         self.io.forget_clock_of(id);
         self.io.peers_mut().forget_features(id);
         self.unlist_all(id);

@@ -50,7 +50,7 @@ impl Nest {
         }
         // A record from another nest has reached the plain hosts with that nest's operations.
         let is_own = record.dot.origin == self.io.id();
-        let lacks = |host: &NestId| is_own && self.sync.acked_by(*host) < record.dot.seq;
+        let lacks = |host: &NestId| is_own && self.replication.acked_by(*host) < record.dot.seq;
         let lacking: Vec<NestId> =
             self.io.peers().plain_hosts(record.species).filter(lacks).collect();
         if lacking.is_empty() {
@@ -71,7 +71,8 @@ impl Nest {
         else {
             return;
         };
-        if self.io.now() >= *until || from.iter().all(|&host| self.sync.acked_by(host) >= last.seq)
+        if self.io.now() >= *until
+            || from.iter().all(|&host| self.replication.acked_by(host) >= last.seq)
         {
             self.ownership.awaited_acks = AwaitedAcks::default();
             self.check_on_hold();
@@ -88,7 +89,7 @@ impl Nest {
         awaited.request = Some((last, self.io.now() + self.io.config.retry_every));
         for host in awaited.from.clone() {
             // If the log is too short, the host must compare registries before it can acknowledge.
-            let delta = self.registry.delta_of_mine(self.sync.acked_by(host));
+            let delta = self.registry.delta_of_mine(self.replication.acked_by(host));
             if let Some(delta) = delta.or_else(|| self.registry.delta_of_mine(last.seq)) {
                 self.io.send(host, &Frame::Ops(Ops { delta, ack: true }));
             }

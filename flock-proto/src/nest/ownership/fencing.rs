@@ -68,7 +68,7 @@ impl Nest {
     pub(super) fn may_have_rival(&self, name: &BirdName) -> bool {
         self.registry.winner_birth(name).is_some()
             || self.ownership.lost.contains_key(name)
-            || self.may_any_come_back()
+            || self.replication.may_any_come_back(self.io.peers())
     }
 
     /// Like `note_lost`, for an instance that left no state. If an earlier instance left snapshots

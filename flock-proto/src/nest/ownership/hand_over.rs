@@ -22,7 +22,7 @@ impl Nest {
     /// Whether this nest may hand birds over to nest `owner` now. The owner must have sent `Ready`,
     /// and must not be ahead of this nest in pruning dead nests.
     fn may_offer_to(&self, owner: NestId) -> bool {
-        self.agreement.is_ready(owner) && !self.is_ahead(owner)
+        self.agreement.is_ready(owner) && !self.replication.is_ahead(&self.registry, owner)
     }
 
     /// Begins to move a local bird to the owner of its name, if the owner is ready. Queues the bird
@@ -226,7 +226,9 @@ impl Nest {
         let is_alive = self.registry.is_alive(&life.name, life.birth);
         if self.was_accepted(&life.name, from, life.fence) {
             self.io.send(from, &Frame::Hatched(depart.life));
-        } else if !self.is_known(&life.name, life.birth, from) && self.registry.covers(life.birth) {
+        } else if !self.replication.is_known(&self.registry, &life.name, life.birth, from)
+            && self.registry.covers(life.birth)
+        {
             // This nest can't tell whether the bird was stopped. The nest that started the bird is
             // dead, and this nest has pruned it from the version vector. The sender hasn't yet. A
             // new `Seal` message makes the sender prune the dead nest too, and then retry the

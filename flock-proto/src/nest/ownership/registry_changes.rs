@@ -18,7 +18,7 @@ impl Nest {
 
     /// Whether this nest must handle a change. Most changes are starts of birds that other nests
     /// own, and there may be millions of them. They are skipped, unless somebody listens to events.
-    pub(crate) fn matters(&self, change: &Change) -> bool {
+    pub(super) fn matters(&self, change: &Change) -> bool {
         let Change { name, hash, before, after, conflict, .. } = change;
         let is_start = before.is_none() && after.is_some() && conflict.is_none();
         !is_start || self.ownership.audience || self.concerns(name, *hash)
@@ -26,7 +26,7 @@ impl Nest {
 
     /// Handles the change of one name. `own` is true if this nest issued the operation that caused
     /// the change.
-    pub(crate) fn on_change(&mut self, change: Change, own: bool) {
+    pub(super) fn on_change(&mut self, change: Change, own: bool) {
         let Change { name, hash, before, after, cause, fence, conflict } = change;
         let is_idle = cause == Some(Cause::Idle);
         // `ended` is the bird that this change has ended for good, if any. An idle bird hasn't
@@ -168,7 +168,7 @@ impl Nest {
         for change in change {
             self.on_change(change, true);
         }
-        self.flush_many();
+        self.replication.flush_many(&mut self.io, &self.registry);
     }
 
     /// Schedules a check of all names for which something is waiting here, for example calls,

@@ -101,10 +101,10 @@ impl Nest {
     fn send_responses(&mut self, to: NestId, responses: Vec<Response>) {
         let mine = responses.iter().filter_map(|r| r.op).filter(|op| op.origin == self.io.id());
         let last = mine.map(|op| op.seq).max().unwrap_or(0);
-        let known = self.sync.sent_to(to);
+        let known = self.replication.sent_to(to);
         let mut delta = if last > known { self.registry.delta_of_mine(known) } else { None };
         if let Some(delta) = &delta {
-            self.sync.note_sent(to, delta.upto(self.io.id()));
+            self.replication.note_sent(to, delta.upto(self.io.id()));
         }
         for responses in in_frames(responses, Response::size) {
             // Send the registry operations in the first frame, because the answers depend on them.

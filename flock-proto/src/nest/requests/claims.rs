@@ -42,7 +42,7 @@ impl Nest {
     }
 
     pub(super) fn claim(&mut self, (asker, id): Key) {
-        self.flush_owner_changes();
+        self.replication.flush_owner_changes(&mut self.io, &self.registry);
         self.requests.claims_sent += 1;
         let number = Some(self.requests.claims_sent);
         self.io.send(asker, &Frame::Claims(Claims { ids: vec![id], number }));

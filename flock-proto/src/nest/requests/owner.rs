@@ -105,7 +105,7 @@ impl Nest {
     pub(crate) fn on_requests(&mut self, from: NestId, stamp: Hlc, requests: wire::Requests) {
         let wire::Requests { origin, hops, known, oldest, requests } = requests;
         if from == origin && hops == 0 {
-            self.sync.note_acked(from, known);
+            self.replication.note_acked(from, known);
         }
         let asker = self.requests.askers.entry(origin).or_default();
         if asker.oldest < oldest {
@@ -189,7 +189,7 @@ impl Nest {
         let Some(owner) = self.owner_of(&request.name) else { return };
         let hops = hops.saturating_add(1);
         if hops <= MAX_HOPS && (origin != owner || !self.io.view().is_uniform()) {
-            self.flush_owner_changes();
+            self.replication.flush_owner_changes(&mut self.io, &self.registry);
             let oldest = self.requests.askers.get(&origin).map_or(0, |asker| asker.oldest);
             // `known` acknowledges the owner's registry operations. Send 0, because this nest can't
             // acknowledge them on behalf of `origin`.
@@ -241,7 +241,7 @@ impl Nest {
             Stage::Hatching(_, birth)
                 if !self.registry.covers(birth)
                     && self.io.view().member(birth.origin).is_some() => {}
-            Stage::Stopped(op) if self.awaits_members(op) => {}
+            Stage::Stopped(op) if self.replication.awaits_members(self.io.peers(), op) => {}
             Stage::Stopped(op) => self.answer(name, key, Outcome::Stopped, Some(op)),
             // The name has a new owner, and only that nest learns what becomes of the bird. Drop
             // the request: it will be repeated, and the new owner will answer it.
@@ -281,7 +281,9 @@ impl Nest {
     /// Whether the local registry has caught up with all instances of this name that peers have
     /// reported. Otherwise requests would be executed as if these instances didn't exist.
     fn knows_listed(&self, name: &BirdName) -> bool {
-        let known = |(by, listed): (NestId, &Listed)| self.is_known(name, listed.birth, by);
+        let known = |(by, listed): (NestId, &Listed)| {
+            self.replication.is_known(&self.registry, name, listed.birth, by)
+        };
         self.agreement.listed(name).all(known)
     }
 

@@ -8,9 +8,10 @@
 use crate::bugs::{Bug, planted};
 use crate::nest::Nest;
 use crate::nest::io::timers::Timer;
+use crate::nest::replication::Replication;
 use crate::nest::requests::owner::{Key, LATE_FOR};
-use crate::wire::{Frame, Ops, Outcome, Response};
-use crate::{BirdName, Dot, NestId, NestState, ReqId, Time};
+use crate::wire::{Outcome, Response};
+use crate::{BirdName, Dot, ReqId, Time};
 
 impl Nest {
     /// Answers a request. If the result relies on a registry operation, `op` is that operation.
@@ -25,7 +26,7 @@ impl Nest {
             return self.requests.responses.entry(asker).or_default().push(response);
         }
         let own = op.filter(|op| op.origin == self.io.id() && !planted(Bug::OneHolder));
-        let Some(op) = own.filter(|_| self.holders().next().is_some()) else {
+        let Some(op) = own.filter(|_| Replication::has_holders(self.io.peers())) else {
             self.on_response(asker, response);
             return;
         };
@@ -33,7 +34,7 @@ impl Nest {
             ask.is_held = true;
             self.requests.held.insert((op.seq, ReqId(id)), response);
         }
-        if op.seq <= self.sync.pushed() && self.io.timers.get(Timer::Ack) == Time::NEVER {
+        if op.seq <= self.replication.pushed() && self.io.timers.get(Timer::Ack) == Time::NEVER {
             // Wait a little before asking, so that a single acknowledgement covers many requests.
             self.io.timers.set(Timer::Ack, self.io.now() + self.io.config.batch_ops);
         }
@@ -45,7 +46,7 @@ impl Nest {
             return;
         }
         // If there are no other members, send all waiting answers.
-        let upto = self.holders().map(|id| self.sync.acked_by(id)).max().unwrap_or(u64::MAX);
+        let upto = self.replication.acked_by_any(self.io.peers());
         while let Some(first) = self.requests.held.first_entry()
             && first.key().0 <= upto
         {
@@ -57,47 +58,11 @@ impl Nest {
         }
     }
 
-    /// The members that may acknowledge this nest's registry operations. Leaving nests don't count,
-    /// because their copies will soon be gone.
-    fn holders(&self) -> impl Iterator<Item = NestId> {
-        let others = self.io.view().members().iter().filter(|m| m.id != self.io.id());
-        others.filter(|m| m.state != NestState::Leaving).map(|m| m.id)
-    }
-
-    /// Chooses a member, round-robin, to acknowledge the next batch of registry operations. Returns
-    /// `None` if local users have no pending request.
-    pub(crate) fn next_holder(&mut self) -> Option<NestId> {
-        if self.requests.asks.is_empty() {
-            return None;
-        }
-        let holders: Vec<NestId> = self.holders().collect();
-        self.requests.ack_turn += 1;
-        holders.get(self.requests.ack_turn % holders.len().max(1)).copied()
-    }
-
-    /// Starts the timeout for a member's acknowledgement of this nest's operations. When it
-    /// expires, another member is asked.
-    pub(crate) fn expect_ack(&mut self) {
-        self.io.timers.set(Timer::Ack, self.io.now() + self.io.config.retry_every / 2);
-    }
-
-    /// Asks one member to acknowledge this nest's operations.
-    pub(crate) fn ask_acks(&mut self) {
+    /// Asks another member for an acknowledgement, if answers still wait for one.
+    pub(crate) fn on_ack_timer(&mut self) {
         self.io.timers.stop(Timer::Ack);
-        if self.requests.held.is_empty() {
-            return;
+        if !self.requests.held.is_empty() {
+            self.replication.request_ack(&mut self.io, &self.registry);
         }
-        let Some(to) = self.next_holder() else { return };
-        let delta = self.registry.delta_of_mine(self.sync.acked_by(to)).or_else(|| {
-            // Some operations that the member lacks are missing from the log, so the member must
-            // get them by comparing registries. Send an empty delta anyway, to ask for an
-            // acknowledgement.
-            self.look_at(to);
-            self.registry.delta_of_mine(self.registry.last_dot().seq)
-        });
-        if let Some(delta) = delta {
-            self.io.send(to, &Frame::Ops(Ops { delta, ack: true }));
-        }
-        self.expect_ack();
     }
 }

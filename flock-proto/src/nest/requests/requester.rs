@@ -77,6 +77,7 @@ impl Nest {
             is_held: false,
         };
         self.requests.asks.push(req.0, ask);
+        self.replication.want_ack(true);
         self.send_ask_until_answered(req);
     }
 
@@ -196,7 +197,7 @@ impl Nest {
             lacking |= !self.on_response(from, response);
         }
         if lacking {
-            self.send_status(from, true);
+            self.replication.request_ops(&mut self.io, &self.registry, from);
         }
     }
 
@@ -244,6 +245,7 @@ impl Nest {
         if let Some(mut ask) = self.requests.asks.remove(req.0) {
             ask.free_room(&mut self.requests.lanes);
             self.requests.ask_times.remove(ask.due);
+            self.replication.want_ack(!self.requests.asks.is_empty());
         }
     }
 }

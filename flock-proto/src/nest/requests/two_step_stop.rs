@@ -20,43 +20,19 @@
 use crate::nest::Nest;
 use crate::nest::requests::owner::{Key, Stage};
 use crate::registry::Record;
-use crate::{BirdName, Dot, Hlc, Time};
-
-/// How long a stop request waits for all members to acknowledge an operation.
-const BARRIER_FOR: std::time::Duration = std::time::Duration::from_secs(1);
-
-/// An operation of this nest that all members must acknowledge.
-#[derive(Debug)]
-pub(super) struct Barrier {
-    seq: u64,
-    pub(super) until: Time,
-    name: BirdName,
-}
+use crate::{BirdName, Dot, Hlc};
 
 impl Nest {
     /// Pauses a stop request until all members have acknowledged this nest's last registry
     /// operation. Applies only to birds that start on demand.
     fn add_barrier(&mut self, record: &Record) {
-        if self.is_on_demand(record) && self.io.view().others().next().is_some() {
-            let (seq, until) = (self.registry.last_dot().seq, self.io.now() + BARRIER_FOR);
-            self.requests.barriers.push_back(Barrier { seq, until, name: record.name.clone() });
-        }
-    }
-
-    pub(super) fn awaits_members(&self, op: Dot) -> bool {
-        op.origin == self.io.id()
-            && self.requests.barriers.binary_search_by_key(&op.seq, |it| it.seq).is_ok()
-    }
-
-    pub(crate) fn check_stop_barriers(&mut self) {
-        if self.requests.barriers.is_empty() {
-            return;
-        }
-        let acked =
-            self.io.view().others().map(|id| self.sync.acked_by(id)).min().unwrap_or(u64::MAX);
-        let is_passed = |it: &mut Barrier| it.seq <= acked || it.until <= self.io.now();
-        while let Some(barrier) = self.requests.barriers.pop_front_if(is_passed) {
-            self.dirty.insert(barrier.name);
+        if self.is_on_demand(record) {
+            self.replication.await_all_acks(
+                self.io.now(),
+                self.io.view(),
+                &self.registry,
+                &record.name,
+            );
         }
     }
 
@@ -95,7 +71,7 @@ impl Nest {
     /// Completes a two-step stop: removes the bird's record after its last instance has ended.
     pub(crate) fn finish_stop(&mut self, record: &Record) {
         let (name, birth) = (&record.name, record.birth);
-        if self.awaits_members(record.dot) {
+        if self.replication.awaits_members(self.io.peers(), record.dot) {
             return;
         }
         let at = if self.is_on_demand(record) { self.io.stamp() } else { Hlc(0) };

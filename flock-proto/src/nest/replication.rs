@@ -4,18 +4,23 @@
 //! - `retirement.rs`: pruning dead nests from version vectors, and rejoining after being pruned by
 //!   mistake.
 
-mod replication;
+mod acks;
+pub(super) mod anti_entropy;
+mod push;
 mod retirement;
+
+use std::collections::VecDeque;
 
 use crate::NestId;
 use crate::collections::nest_map::NestMap;
-use crate::nest::sync::replication::CatchUp;
-use crate::nest::sync::retirement::Retirement;
+use crate::nest::replication::acks::Barrier;
+use crate::nest::replication::anti_entropy::CatchUp;
+use crate::nest::replication::retirement::Retirement;
 use crate::registry::Vector;
 
 /// Tracks how far the registry has been replicated to each peer.
 #[derive(Debug, Default)]
-pub(crate) struct Sync {
+pub(crate) struct Replication {
     /// This nest has pushed its operations to all members up to this sequence number.
     pushed: u64,
     /// For each peer, the sequence number up to which it has acknowledged this nest's operations.
@@ -25,11 +30,18 @@ pub(crate) struct Sync {
     /// For each peer, the highest sequence number of this nest's operations sent over the current
     /// link.
     sent: NestMap<u64>,
+    /// Registry operations that all members must acknowledge before a stop request can continue.
+    /// Sorted by sequence number.
+    barriers: VecDeque<Barrier>,
+    /// Whether local users wait for answers, so that one member must acknowledge each push.
+    wants_ack: bool,
+    /// Selects that member, round-robin.
+    ack_turn: usize,
     catch_up: CatchUp,
     retirement: Retirement,
 }
 
-impl Sync {
+impl Replication {
     pub(super) const fn pushed(&self) -> u64 {
         self.pushed
     }
@@ -70,6 +82,8 @@ impl Sync {
     pub(super) fn forget_sent(&mut self) {
         self.pushed = 0;
         self.acked.clear();
+        self.barriers.clear();
+        self.ack_turn = 0;
         self.sent.clear();
     }
 }

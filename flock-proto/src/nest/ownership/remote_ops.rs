@@ -1,0 +1,82 @@
+//! Applies the registry operations and records that peers send, and reacts to the changes.
+
+use crate::NestId;
+use crate::collections::nest_map::NestMap;
+use crate::nest::Nest;
+use crate::nest::replication::anti_entropy::Difference;
+use crate::registry::{Change, Delta, Ranges};
+use crate::wire::{Held, Ops};
+
+impl Nest {
+    pub(crate) fn on_ops(&mut self, from: NestId, ops: &Ops) {
+        if self.join(from, &ops.delta) {
+            self.replication.answer_ops(&mut self.io, &self.registry, from, ops);
+        }
+    }
+
+    /// Applies operations that were received from another nest. Returns `false` if earlier
+    /// operations are missing here, or if the received ones are invalid.
+    pub(crate) fn join(&mut self, from: NestId, delta: &Delta) -> bool {
+        let Some(changes) =
+            self.replication.apply_delta(&mut self.io, &mut self.registry, from, delta)
+        else {
+            return false;
+        };
+        self.on_changes(changes);
+        self.remove_outdone();
+        self.finish_early_ends();
+        true
+    }
+
+    /// Handles a part of a peer's registry. `held` are the confirmations of this nest's join.
+    pub(crate) fn on_ranges(&mut self, from: NestId, told: &Ranges, held: &NestMap<Held>) {
+        let Some(Difference { changes, is_repair, next }) =
+            self.replication.compare(&mut self.io, &mut self.registry, from, told)
+        else {
+            return;
+        };
+        for change in changes {
+            if self.matters(&change) {
+                self.on_compared(change, is_repair);
+            }
+        }
+        let held = held.iter().map(|(id, held)| (*id, &held.vector));
+        self.replication.continue_comparison(
+            &mut self.io,
+            &self.registry,
+            from,
+            next,
+            self.agreement.sealed_vectors().chain(held),
+        );
+        self.remove_outdone();
+        self.finish_early_ends();
+    }
+
+    /// Handles a change that resulted from comparing registries.
+    ///
+    /// `is_repair` means that the two nests have the same operations but different records. A
+    /// record that only this nest has is then ambiguous: the peer may have lost it, or this nest
+    /// may have failed to remove it. If the bird still runs here, this nest restores the record.
+    fn on_compared(&mut self, change: Change, is_repair: bool) {
+        let lost = change.before.filter(|_| is_repair && change.after.is_none());
+        let bird = self.ownership.bird(&change.name).filter(|bird| bird.is_alive());
+        if let Some((birth, _)) = lost
+            && let Some(record) = bird.map(|bird| bird.record(&change.name))
+            && record.birth == birth
+        {
+            let stamp = self.io.stamp();
+            let change = self.registry.re_add(&record, stamp);
+            self.dirty.insert(change.name);
+            return;
+        }
+        self.on_change(change, false);
+    }
+
+    fn remove_outdone(&mut self) {
+        for change in self.registry.remove_outdone() {
+            // Treat the removal as remote (`own = false`), because it only repeats another nest's
+            // removal.
+            self.on_change(change, false);
+        }
+    }
+}

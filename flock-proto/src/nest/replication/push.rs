@@ -1,0 +1,83 @@
+//! Pushes this nest's registry operations to all members, in batches.
+
+use crate::NestId;
+use crate::nest::io::Io;
+use crate::nest::io::timers::Timer;
+use crate::nest::replication::Replication;
+use crate::registry::{Delta, Registry};
+use crate::wire::{Frame, Ops};
+
+impl Replication {
+    /// If this nest has issued new operations, schedules a push of them.
+    pub(crate) fn schedule_flush(&self, io: &mut Io, registry: &Registry) {
+        if registry.last_dot().seq > self.pushed {
+            io.timers.advance(Timer::Flush, io.now() + io.config.batch_ops);
+        }
+    }
+
+    /// Pushes this nest's new operations at once if there are many. Otherwise the log could drop
+    /// the first ones before they are pushed.
+    pub(crate) fn flush_many(&mut self, io: &mut Io, registry: &Registry) {
+        if registry.last_dot().seq >= self.pushed + io.config.push_ops {
+            self.flush(io, registry);
+        }
+    }
+
+    /// Pushes new registry operations at once if nests have different species or labels. In such a
+    /// flock, a start or stop can change a name's owner, and peers need the operation to find the
+    /// new owner.
+    pub(crate) fn flush_owner_changes(&mut self, io: &mut Io, registry: &Registry) {
+        if !io.view().is_uniform() {
+            self.flush(io, registry);
+        }
+    }
+
+    /// Pushes this nest's new operations to every member.
+    pub(crate) fn flush(&mut self, io: &mut Io, registry: &Registry) {
+        io.timers.stop(Timer::Flush);
+        let upto = registry.last_dot().seq;
+        if upto <= self.pushed {
+            return;
+        }
+        if io.view().others().next().is_none() {
+            self.pushed = upto;
+            return;
+        }
+        let holder = self.next_holder(io.peers());
+        let members: Vec<NestId> = io.view().others().collect();
+        while self.pushed < upto {
+            // `None` means that the log has already dropped these operations. The other nests will
+            // notice that some are missing, and compare registries.
+            let Some(delta) = registry.delta_to_push(self.pushed) else { break };
+            self.pushed = delta.upto(io.id());
+            self.push(io, &members, holder, delta);
+        }
+        if holder.is_some() {
+            Self::expect_ack(io);
+        }
+        self.pushed = upto;
+    }
+
+    pub(crate) fn push(
+        &mut self,
+        io: &mut Io,
+        members: &[NestId],
+        holder: Option<NestId>,
+        delta: Delta,
+    ) {
+        let upto = self.pushed;
+        let (mut lacking, ack) = (Vec::new(), !self.barriers.is_empty());
+        for &to in members {
+            let sent = self.sent.entry(to).or_default();
+            // Skip nests that already got these operations piggybacked on a response. The exception
+            // is a push that all members must acknowledge.
+            if (std::mem::replace(sent, upto.max(*sent)) < upto || ack) && holder != Some(to) {
+                lacking.push(to);
+            }
+        }
+        if let Some(to) = holder {
+            io.send(to, &Frame::Ops(Ops { delta: delta.clone(), ack: true }));
+        }
+        io.send_to_all(lacking, &Frame::Ops(Ops { delta, ack }));
+    }
+}
