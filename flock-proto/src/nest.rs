@@ -22,11 +22,16 @@
 mod agreement;
 pub(super) mod connections;
 pub(super) mod demand;
+mod fencing;
+mod forecast;
 mod frames;
 mod inspect;
+mod instances;
 mod io;
 mod membership;
+mod moves;
 mod new;
+mod owners;
 mod ownership;
 mod procedures;
 mod replication;
@@ -39,16 +44,19 @@ use crate::collections::name_sets::NameList;
 use crate::nest::agreement::Agreement;
 use crate::nest::connections::Connections;
 use crate::nest::demand::Demand;
+use crate::nest::fencing::Fences;
+pub use crate::nest::forecast::{Forecast, Moves, Plan, Share, WhatIf, WhatIfError};
 pub use crate::nest::inspect::{BirdInfo, BirdSummary};
+use crate::nest::instances::Instances;
+pub use crate::nest::instances::instance::Suspension;
 use crate::nest::io::Io;
 pub use crate::nest::io::counters::Counters;
 pub use crate::nest::io::peers::LostNest;
 use crate::nest::membership::{Joining, Membership};
+use crate::nest::moves::Departures;
+pub use crate::nest::moves::{Move, MoveReason};
 use crate::nest::ownership::Ownership;
-pub use crate::nest::ownership::move_log::{Move, MoveReason};
-pub use crate::nest::ownership::move_plan::{Forecast, Moves, Plan, Share, WhatIf, WhatIfError};
 use crate::nest::ownership::rebalance::Balance;
-pub use crate::nest::ownership::suspension::Suspension;
 use crate::nest::replication::Replication;
 use crate::nest::requests::Requests;
 use crate::nest::snapshots::Snapshots;
@@ -74,6 +82,9 @@ pub struct Nest {
     demand: Demand,
     snapshots: Snapshots,
     replication: Replication,
+    instances: Instances,
+    moves: Departures,
+    fences: Fences,
 }
 
 impl Nest {

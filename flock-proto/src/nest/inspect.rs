@@ -4,9 +4,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use crate::nest::Nest;
+use crate::nest::instances::in_transit::Snap;
+use crate::nest::instances::instance::{Phase, Suspension};
 use crate::nest::io::counters::Counters;
 use crate::nest::io::peers::LostNest;
-use crate::nest::ownership::bird_lifecycle::Phase;
+use crate::nest::moves::Move;
 use crate::registry::Record;
 use crate::{BirdName, Dot, Features, Hlc, NestId, NestName, NestState, SpeciesId, View};
 
@@ -175,12 +177,12 @@ impl Nest {
     /// Lists every bird instance on this nest: its name, the registry operation that started the
     /// bird, and its fencing token. Includes instances that are hatching, ending, or about to move.
     pub fn lives(&self) -> impl Iterator<Item = (&BirdName, Dot, crate::Fence)> {
-        self.ownership.birds().map(|(name, bird)| (name, bird.birth, bird.fence))
+        self.instances.birds().map(|(name, bird)| (name, bird.birth, bird.fence))
     }
 
     /// Birds that run here, as reported by the driver.
     pub fn running(&self) -> impl Iterator<Item = &BirdName> {
-        self.ownership.birds().filter(|(_, b)| b.phase == Phase::Running).map(|(name, _)| name)
+        self.instances.birds().filter(|(_, b)| b.phase == Phase::Running).map(|(name, _)| name)
     }
 
     /// Returns `(digest of the registry, number of names)`, for comparing nests in tests.
@@ -242,7 +244,15 @@ impl Nest {
         let inbound = self.registry.comparing_with().into_iter().count();
         let sizes = [("registries being compared", inbound)].into_iter();
         let sizes = sizes.chain(self.connections.sizes()).chain(self.joining.sizes());
-        sizes.chain(self.agreement.sizes()).chain(self.ownership.sizes()).collect()
+        let in_transit =
+            self.instances.snaps.keys().filter(|it| !self.ownership.unplaced.contains(it));
+        let birds = [
+            ("wanted", self.ownership.callers.len()),
+            ("on hold", self.ownership.on_hold.len()),
+            ("in transit", in_transit.count()),
+            ("offered", self.instances.offers.len()),
+        ];
+        sizes.chain(self.agreement.sizes()).chain(birds).chain(self.moves.move_sizes()).collect()
     }
 
     /// True if this nest is leaving and no other nest can own its birds. The birds then stop
@@ -271,5 +281,45 @@ impl Nest {
     /// data frames.
     pub const fn last_stamp(&self) -> Hlc {
         self.io.last_stamp()
+    }
+
+    /// How many birds this nest owns although it can't run them.
+    pub fn unplaced(&self) -> usize {
+        self.ownership.unplaced.len()
+    }
+
+    /// The birds that this nest owns although it can't run them.
+    pub fn unplaced_birds(&self) -> impl Iterator<Item = &BirdName> {
+        self.ownership.unplaced.iter()
+    }
+
+    /// The owner of a name, as far as this nest knows. `None` if the ring is empty.
+    pub fn owner_of(&self, name: &BirdName) -> Option<NestId> {
+        self.owner_at(name, name.hash64())
+    }
+
+    #[cfg(feature = "sim")]
+    pub(super) fn snaps(&self) -> impl Iterator<Item = (&BirdName, &Snap)> {
+        self.instances.snaps()
+    }
+
+    /// Why this bird was told to depart. `None` unless it has an instance here that is departing.
+    pub fn suspension_of(&self, name: &BirdName) -> Option<Suspension> {
+        self.instances.suspension_of(name)
+    }
+
+    /// The birds that are moving away from this nest.
+    pub fn moves(&self) -> impl Iterator<Item = Move> {
+        self.moves.moves(self.io.now(), self.io.view(), &self.registry)
+    }
+
+    /// The move of this bird, if the bird is moving away from this nest.
+    pub fn move_of(&self, name: &BirdName) -> Option<Move> {
+        self.moves.move_of(self.io.now(), self.io.view(), &self.registry, name)
+    }
+
+    /// How many birds are moving away from this nest, and how many more wait for the rate limit.
+    pub fn move_counts(&self) -> (usize, usize) {
+        self.moves.move_counts()
     }
 }

@@ -5,8 +5,11 @@ use crate::nest::Nest;
 use crate::nest::agreement::Agreement;
 use crate::nest::connections::Connections;
 use crate::nest::demand::Demand;
+use crate::nest::fencing::Fences;
+use crate::nest::instances::Instances;
 use crate::nest::io::Io;
 use crate::nest::membership::{Joining, Membership};
+use crate::nest::moves::Departures;
 use crate::nest::ownership::Ownership;
 use crate::nest::ownership::rebalance::Balance;
 use crate::nest::replication::Replication;
@@ -22,6 +25,9 @@ impl Nest {
     pub fn new(me: Me, config: Config, seed: u64, now: Time) -> Self {
         let mut io = Io::new(me, config, seed, now);
         let mut nest = Self {
+            fences: Fences::default(),
+            moves: Departures::default(),
+            instances: Instances::default(),
             registry: Registry::new(io.id(), io.config.registry),
             dirty: NameList::new(),
             connections: Connections::default(),

@@ -7,7 +7,6 @@
 
 mod checkpoint_sender;
 mod checkpoint_store;
-pub(super) mod lineage;
 mod merge;
 
 use crate::collections::name_map::NameMap;

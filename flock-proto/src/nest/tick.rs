@@ -48,7 +48,7 @@ impl Nest {
             Timer::Swim => self.io.peers().swim.deadline(),
             Timer::Requests => self.requests.deadline(),
             Timer::CoolDown => self.share_at(),
-            Timer::Move => self.next_queued_move(),
+            Timer::Move => self.moves.next_queued_move(&self.io),
             Timer::Quorum => self.quorum_deadline(),
             Timer::Barrier => self.replication.barrier_deadline(),
             Timer::Reminders => self.reminder_deadline(),

@@ -3,6 +3,7 @@
 
 use crate::bugs::{Bug, planted};
 use crate::nest::Nest;
+use crate::nest::fencing::Lost;
 use crate::wire::{Ended, Frame, Life, Listed, Snapshot};
 use crate::{BirdName, Dot, NestId};
 
@@ -15,7 +16,7 @@ impl Nest {
         let owner = self.owner_of(&name).filter(|&owner| owner != self.io.id());
         // Notify former owners too, because they may still be waiting for this instance to end.
         // Removing the bird's record may have changed the owner a moment ago.
-        let mut waiting = self.ownership.unlist_except(&name, owner);
+        let mut waiting = self.instances.unlist_except(&name, owner);
 
         if owner.is_none() && waiting.is_empty() {
             return;
@@ -35,7 +36,13 @@ impl Nest {
 
     pub(crate) fn on_listed_ended(&mut self, from: NestId, ended: Ended) {
         // The fence can't wait with the rest of the message, which a later `Seal` may discard.
-        self.on_ended_elsewhere(&ended.name, from, ended.fence);
+        self.fences.on_ended_elsewhere(
+            &mut self.io,
+            &mut self.instances,
+            &ended.name,
+            from,
+            ended.fence,
+        );
         let after = Dot { origin: from, seq: ended.after };
         self.agreement.early_ends.push((from, ended));
         self.finish_early_ends();
@@ -101,9 +108,45 @@ impl Nest {
                 self.agreement.listed.remove(name);
             }
             if let Some(listed) = listed {
-                self.on_ended_elsewhere(name, from, listed.fence);
+                self.fences.on_ended_elsewhere(
+                    &mut self.io,
+                    &mut self.instances,
+                    name,
+                    from,
+                    listed.fence,
+                );
             }
         }
         self.dirty.insert(name.clone());
+    }
+
+    /// Raises the fencing tokens of all local birds after peers have wrongly declared this nest
+    /// dead, for example while it was frozen. The peers may have hatched the same birds.
+    pub(crate) fn on_declared_dead(&mut self) {
+        self.fences.raise_all_fences(&mut self.io, &mut self.instances);
+        self.report_lost(None);
+    }
+
+    /// Reports instances that ended here to the owners of their names. If `to` is given, reports
+    /// only to that owner. Repeated when a link opens, because earlier reports may have been lost.
+    pub(crate) fn report_lost(&mut self, to: Option<NestId>) {
+        let is_due = |name: &&BirdName| to.is_none() || self.owner_of(name) == to;
+        for name in self.fences.lost_names().filter(is_due).cloned().collect::<Vec<_>>() {
+            self.report_lost_instance(&name);
+        }
+    }
+
+    /// If an instance of this name ended here, reports it to the owner of the name. A new bird of
+    /// this name needs a greater fencing token than that instance had.
+    pub(crate) fn report_lost_instance(&mut self, name: &BirdName) {
+        let Some(Lost { life, left, .. }) = self.fences.lost_instance(name).cloned() else {
+            return;
+        };
+        if !self.instances.is_here(name) {
+            if self.owns_name(name) && self.registry.winner_birth(name).is_some() {
+                left.iter().for_each(|state| self.merge(name, state.clone()));
+            }
+            self.report_ended(life, left, false);
+        }
     }
 }

@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use crate::nest::ownership::owners::owner_in;
+use crate::nest::owners::owner_in;
 use crate::placement::ring;
 use crate::registry::Registry;
 use crate::{BirdName, View};

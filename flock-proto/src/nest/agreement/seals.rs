@@ -22,7 +22,7 @@ use std::sync::Arc;
 
 use crate::collections::nest_map::NestMap;
 use crate::nest::Nest;
-use crate::nest::ownership::owners::owner_in;
+use crate::nest::owners::owner_in;
 use crate::placement::ring;
 use crate::registry::Vector;
 use crate::wire::{Ended, Frame, Listed, Listing, Ready, Seal};
@@ -72,7 +72,7 @@ impl Nest {
     pub(crate) fn enter_ring(&mut self, before: &Arc<View>, view: &View) {
         self.agreement.gained.add(before, view);
         // The moves that this ring causes don't belong to an earlier heal whose moves are done.
-        self.note_away();
+        self.moves.note_away(self.instances.has_birds_to_move());
         let is_new = |id: &NestId| {
             before.member(*id).is_none_or(|member| member.state == NestState::Joining)
                 || self.agreement.newcomers.contains(id)
@@ -81,7 +81,12 @@ impl Nest {
         if !self.agreement.newcomers.is_empty() {
             let strangers = self.agreement.strangers.len();
             self.agreement.strangers.retain(|id| !self.agreement.newcomers.contains(id));
-            self.on_reunion(self.agreement.strangers.len() < strangers);
+            let merged = self.agreement.strangers.len() < strangers;
+            if merged {
+                self.moves.on_partition_ended();
+                self.ownership.duplicates_until = self.io.now() + self.io.config.aftermath;
+            }
+            self.fences.on_reunion(&mut self.io, &mut self.instances, merged);
         }
         self.report_lost(None);
         for (_, seal) in &mut self.agreement.seals {
@@ -133,7 +138,7 @@ impl Nest {
         // Send a long list in parts, because it doesn't fit into one frame. If nest `to` has just
         // joined, it may own the names of half a million birds that run here.
         let most = self.io.config.listed_at_once.max(1);
-        let (mut rest, mut parts) = (self.listing_for(to).into_iter(), 0);
+        let (mut rest, mut parts) = (self.instances.listing_for(to).into_iter(), 0);
         while rest.len() > most {
             let listing = rest.by_ref().take(most).collect();
             let part = Listing { seal: self.agreement.seal_seq, part: parts, listing };
@@ -152,18 +157,6 @@ impl Nest {
             rule: self.io.peers().profile_of(self.io.id()).map_or(0, |_| view_rule),
         };
         self.io.send(to, &Frame::Seal(seal));
-    }
-
-    /// The running and suspended birds that this nest must still hand over to nest `to`.
-    fn listing_for(&self, to: NestId) -> Vec<Listed> {
-        let mut listing = Vec::new();
-        for name in self.ownership.away(to) {
-            let bird = self.ownership.bird(name).map(|bird| (bird.birth, bird.fence));
-            let snap = self.ownership.snap(name).map(|snap| (snap.birth, snap.fence));
-            let life = bird.or(snap);
-            listing.extend(life.map(|(birth, fence)| Listed { name: name.clone(), birth, fence }));
-        }
-        listing
     }
 
     /// Resends this nest's `Seal` message to each member that hasn't confirmed the view, and asks
@@ -285,7 +278,7 @@ impl Nest {
         let may_own = !self.io.view().is_uniform();
         listing.retain(|entry| {
             (may_own || self.owns_name(&entry.name))
-                && !self.was_accepted(&entry.name, from, entry.fence)
+                && !self.instances.was_accepted(&entry.name, from, entry.fence)
         });
         let mut over = self.listed_by(from);
         if !over.is_empty() {
@@ -418,7 +411,7 @@ impl Nest {
     pub(crate) fn on_ready(&mut self, from: NestId, ready: Ready) {
         if ready.seal > self.agreement.entered && ready.view == self.io.view().fingerprint() {
             self.agreement.ready.insert(from);
-            self.dirty.extend(self.ownership.away(from).cloned());
+            self.dirty.extend(self.instances.away(from).cloned());
         }
     }
 

@@ -14,7 +14,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::nest::Nest;
-use crate::nest::ownership::owners::owner_in;
+use crate::nest::owners::owner_in;
 use crate::{BirdName, Member, NestId, NestName, NestState, Policy, SpeciesId, Time, View};
 
 /// A nest that was up and disappeared without leaving.

@@ -261,7 +261,9 @@ impl Nest {
         self.repeat_over_relays();
         self.judge_peers_without_profile();
         self.send_held_to_joiners();
-        self.forget_aftermath();
+        self.fences.forget_old_fences(&self.io);
+        self.instances.forget_accepted(self.io.now());
+        self.forget_leftovers();
     }
 
     /// Resends important messages to members without a direct link. Their frames go through a

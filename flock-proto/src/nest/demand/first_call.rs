@@ -91,7 +91,7 @@ impl Nest {
             // Nothing to start here: any waiting calls are forwarded to the name's owner.
             self.demand.first_calls.remove(name);
         } else if !is_free {
-            if !has_callers || self.ownership.bird(name).is_some() || self.runs_on(name).is_some() {
+            if !has_callers || self.instances.bird(name).is_some() || self.runs_on(name).is_some() {
                 self.demand.first_calls.remove(name);
             }
         } else if !is_mine {

@@ -6,7 +6,7 @@
 use crate::collections::name_sets::NameSet;
 use crate::nest::Nest;
 use crate::nest::demand::reminder_pages::{PAGE, fitting};
-use crate::nest::ownership::bird_lifecycle::Phase;
+use crate::nest::instances::instance::Phase;
 use crate::wire::{Frame, ReminderEntry, ReminderValue, Reminders};
 use crate::{
     Answer, BirdName, Dot, Effect, Features, Firing, Hlc, NestId, NestState, ReminderRequest,
@@ -97,7 +97,7 @@ impl Nest {
     /// contains the reply: an error, or the requested list.
     fn entry_for(&mut self, request: ReminderRequest) -> Result<ReminderEntry, Answer> {
         let ReminderRequest { name, fence, wish, .. } = request;
-        let bird = self.ownership.bird(&name).filter(|bird| fence >= bird.first_fence());
+        let bird = self.instances.bird(&name).filter(|bird| fence >= bird.first_fence());
         let bird = bird.filter(|bird| !bird.ends_here && self.registry.is_alive(&name, bird.birth));
         let (birth, species) = bird.map(|it| (it.birth, it.species)).ok_or(Answer::NoSuchBird)?;
         let has_values = self.io.view().features().has(Features::REMINDER_VALUES);
@@ -181,7 +181,7 @@ impl Nest {
         self.serve_reminder_requests();
         let now = self.io.calendar_time();
         self.dirty.extend(std::iter::from_fn(|| self.demand.map.pop_due(now)).take(PAGE));
-        let has_instance = |name: &BirdName| self.ownership.bird(name).is_some();
+        let has_instance = |name: &BirdName| self.instances.bird(name).is_some();
         self.dirty.extend(self.demand.wake_ups.take_turns(self.io.now(), has_instance));
     }
 
@@ -217,7 +217,7 @@ impl Nest {
         if self.demand.map.count() == 0 || !self.has_due_reminder(name) {
             return;
         }
-        let bird = self.ownership.bird(name).filter(|bird| bird.phase == Phase::Running);
+        let bird = self.instances.bird(name).filter(|bird| bird.phase == Phase::Running);
         let Some(birth) = bird.map(|bird| bird.birth) else { return };
         if !self.knows_all_reminders() {
             self.demand.requests.delayed.insert(name.clone());

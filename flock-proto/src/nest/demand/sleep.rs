@@ -45,7 +45,7 @@ impl Nest {
         if self.io.now() < self.demand.healed_at || self.is_cut() {
             // Remember this instance, because another instance of the bird may be running on the
             // other side of a partition.
-            self.note_lost_fence(bird.life(&name));
+            self.fences.note_lost_fence(self.io.now(), &self.io.config, bird.life(&name));
         }
         if !bird.lineage.past().is_empty() {
             let (past, until) = self.demand.merged.get_or_insert_with(&name, Default::default);

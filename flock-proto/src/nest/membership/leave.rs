@@ -50,7 +50,7 @@ impl Nest {
         };
         let (req, late) = (leave.req, self.io.now() >= self.io.timers.get(Timer::Leave));
         let goes = if leave.cut_short.is_some() {
-            late || self.ownership.is_birdless()
+            late || self.instances.is_birdless()
         } else {
             self.may_leave() || (late && self.cut_short())
         };
@@ -58,9 +58,9 @@ impl Nest {
             return;
         }
         let mut left_behind: BTreeSet<BirdName> = self
-            .ownership
+            .instances
             .names()
-            .chain(self.ownership.offers().map(|(name, _)| name))
+            .chain(self.instances.offers().map(|(name, _)| name))
             .cloned()
             .collect();
         self.io.peers_mut().has_left = true;
@@ -81,12 +81,12 @@ impl Nest {
     /// there are no such birds, so that this nest can leave at once.
     fn cut_short(&mut self) -> bool {
         let names: BTreeSet<BirdName> =
-            self.ownership.birds().map(|(name, _)| name.clone()).collect();
+            self.instances.birds().map(|(name, _)| name.clone()).collect();
         if names.is_empty() {
             return true;
         }
         for name in &names {
-            self.end(name, EndWhy::LeftBehind);
+            self.instances.end(&mut self.io, name, EndWhy::LeftBehind);
         }
         if let Some(leave) = &mut self.membership.leave {
             leave.cut_short = Some(names);
@@ -121,9 +121,9 @@ impl Nest {
         if self.io.view().ring().is_empty() {
             // No nest can take the birds over, so this nest only waits until they have finished
             // their calls.
-            return self.ownership.is_birdless();
+            return self.instances.is_birdless();
         }
-        let idle = self.ownership.is_empty()
+        let idle = self.instances.is_empty()
             && self.requests.is_idle()
             && self.lacking_reminders().is_empty();
         if !idle || self.registry.last_dot().seq > self.replication.pushed() {

@@ -187,7 +187,8 @@ impl Nest {
             self.forget_member(id);
         }
         self.agreement.forget_view();
-        self.ownership.forget_view();
+        self.instances.forget_owners();
+        self.moves.forget_moves();
         self.forget_lanes();
         self.replication.forget_sent();
         self.connections.forget_broken();

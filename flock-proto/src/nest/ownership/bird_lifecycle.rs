@@ -10,103 +10,24 @@ use crate::bugs::{Bug, planted};
 use crate::collections::nest_map::NestMap;
 use crate::nest::Nest;
 use crate::nest::demand::first_call::origin;
-use crate::nest::ownership::in_transit::Snap;
-use crate::nest::ownership::suspension::Suspension;
-use crate::nest::snapshots::lineage::Lineage;
+use crate::nest::instances::in_transit::Snap;
+use crate::nest::instances::instance::{Bird, Phase, Suspension};
 use crate::placement::profile::without_labels;
 use crate::registry::{Grounding, Record};
 use crate::wire::{Carried, Life, Snapshot};
-use crate::{BirdName, Cause, Dot, Effect, EndWhy, Event, Fence, Hlc, SpeciesId, Why};
+use crate::{BirdName, Cause, Dot, Effect, EndWhy, Event, Fence, SpeciesId, Why};
 
 /// The prefix of the `grounded` reason that version 0.1.0 writes when it can't decode a bird's
 /// arguments and gives up on the bird. Later versions clear `grounded` and try to hatch the bird
 /// again.
 const UNDECODABLE: &str = "its arguments are not decodable";
 
-/// An instance of a bird on this nest.
-#[derive(Debug)]
-pub(crate) struct Bird {
-    // The first four fields are copied from the bird's record, because the record may be removed
-    // while the bird still runs.
-    pub(crate) birth: Dot,
-    pub(crate) species: SpeciesId,
-    pub(crate) token: u64,
-    args: Bytes,
-    /// The current fencing token. It is raised after a partition if the bird ran on both sides.
-    pub(crate) fence: Fence,
-    pub(crate) lineage: Lineage,
-    pub(crate) phase: Phase,
-    /// True if this instance has hatched.
-    pub(crate) born: bool,
-    /// True if no earlier instance of this bird has hatched on any nest.
-    first: bool,
-    /// True if the bird is gone for good, because it was stopped or ended itself. If its name is
-    /// started again, that is a different bird.
-    pub(crate) ends_here: bool,
-}
-
-impl Bird {
-    /// True if the instance is hatching or running, and hasn't been told to end or to move.
-    pub(crate) const fn is_alive(&self) -> bool {
-        matches!(self.phase, Phase::Hatching | Phase::Running)
-    }
-
-    /// True if the bird was started but has never hatched on any nest.
-    pub(crate) fn is_unhatched(&self) -> bool {
-        !self.born && self.first
-    }
-
-    pub(crate) fn needs(&self) -> crate::Needs<'_> {
-        crate::Needs::new(self.species, &self.args)
-    }
-
-    /// The fencing token with which this instance hatched.
-    pub(crate) const fn first_fence(&self) -> Fence {
-        self.lineage.own.1
-    }
-
-    /// Identifies this instance by the bird's name, the operation that started the bird, and the
-    /// current fencing token.
-    pub(crate) fn life(&self, name: &BirdName) -> Life {
-        Life { name: name.clone(), birth: self.birth, fence: self.fence }
-    }
-
-    /// The bird's registry record, rebuilt from this instance. Needed if another nest has removed
-    /// the record.
-    pub(crate) fn record(&self, name: &BirdName) -> Record {
-        Record {
-            dot: self.birth,
-            birth: self.birth,
-            hlc: Hlc(0),
-            name: name.clone(),
-            species: self.species,
-            args: self.args.clone(),
-            token: self.token,
-            grounded: None,
-            anew: false,
-        }
-    }
-}
-
-/// The lifecycle phase of an instance.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Phase {
-    /// The bird was told to hatch, and hasn't reported yet that it did.
-    Hatching,
-    /// The bird has hatched.
-    Running,
-    /// The instance was told to end.
-    Ending,
-    /// The bird was told to stop here and keep its state, so that it can continue on another nest.
-    Departing(Suspension),
-}
-
 impl Nest {
     pub(crate) fn consider(&mut self, name: &BirdName, hash: u64) {
         if !self.io.view().is_uniform() {
             self.follow_owner(name, hash);
         }
-        let bird = self.ownership.birds.get(name);
+        let bird = self.instances.birds.get(name);
         match bird.map(|bird| (bird.phase, bird.birth)) {
             None => self.consider_absent(name, hash),
             Some((Phase::Ending, _)) => {}
@@ -140,7 +61,7 @@ impl Nest {
             return self.move_on(name, hash);
         }
         if self.is_stopped() {
-            if self.ownership.snaps.contains_key(name) {
+            if self.instances.snaps.contains_key(name) {
                 // The bird is suspended, and its inbox may still hold calls. Add the name to
                 // `callers`, so that these calls get an answer.
                 self.ownership.callers.insert(name.clone(), None);
@@ -170,20 +91,20 @@ impl Nest {
             self.dirty.insert(name.clone());
             return;
         }
-        if let Some(snap) = self.ownership.snaps.get(name) {
-            let mut offers = self.ownership.offers.get(name).into_iter().flatten();
+        if let Some(snap) = self.instances.snaps.get(name) {
+            let mut offers = self.instances.offers.get(name).into_iter().flatten();
             if snap.sent_to.is_some() && !offers.any(|(_, offer)| offer.fence >= snap.fence) {
                 // This nest has offered the bird to another nest, which may already run it. Wait
                 // for the answer.
                 return;
             }
         }
-        if let Some(snap) = self.ownership.snaps.remove(name) {
-            self.release_window(name);
+        if let Some(snap) = self.instances.snaps.remove(name) {
+            self.moves.release_window(name);
             // The bird's inbox may still hold calls. Add the name to `callers`, so that these calls
             // get an answer even if the bird doesn't hatch again.
             self.ownership.callers.insert(name.clone(), None);
-            self.ownership.offers.get_or_insert_with(name, NestMap::new).insert(self.io.id(), snap);
+            self.instances.offers.get_or_insert_with(name, NestMap::new).insert(self.io.id(), snap);
         }
         let (snap, givers) = self.take_offers(name, winner.as_ref().map(|winner| winner.birth));
         if let Some(record) = &winner
@@ -236,7 +157,7 @@ impl Nest {
     /// nests are about to enter the ring.
     fn may_run_elsewhere(&self, winner: &Record) -> bool {
         let (name, birth) = (&winner.name, winner.birth);
-        let mut offers = self.ownership.offers.get(name).into_iter().flatten();
+        let mut offers = self.instances.offers.get(name).into_iter().flatten();
         if offers.any(|(_, offer)| offer.birth == birth) {
             return false;
         }
@@ -245,7 +166,7 @@ impl Nest {
             // hand-over and hatched the bird, and its reply may have been lost.
             return true;
         }
-        let kept = || self.ownership.snaps.get(name).is_some_and(|snap| snap.birth == birth);
+        let kept = || self.instances.snaps.get(name).is_some_and(|snap| snap.birth == birth);
         self.io.joins_wait()
             && !(kept()
                 || self.is_demanded(winner)
@@ -259,7 +180,7 @@ impl Nest {
         let fence = if planted(Bug::LowFences) {
             Fence(self.io.stamp().0)
         } else {
-            self.next_fence(&name, snap.fence)
+            self.fences.next_fence(&mut self.io, &name, snap.fence)
         };
         self.ownership.callers.remove(&name);
         self.note_awake(&name);
@@ -294,36 +215,29 @@ impl Nest {
         let (born, first, ends_here) = (false, why == Why::Start, false);
         let bird =
             Bird { birth, species, token, args, fence, lineage, phase, born, first, ends_here };
-        self.ownership.birds.insert(name, Box::new(bird));
+        self.instances.birds.insert(name, Box::new(bird));
     }
 
     /// Ends the local instance of a bird whose registry record is marked as stopping.
     fn end_stopped(&mut self, name: &BirdName) {
-        if let Some(bird) = self.ownership.bird_mut(name).filter(|bird| bird.is_alive()) {
+        if let Some(bird) = self.instances.bird_mut(name).filter(|bird| bird.is_alive()) {
             bird.ends_here = true;
-            self.end(name, EndWhy::Stopped);
+            self.instances.end(&mut self.io, name, EndWhy::Stopped);
         }
-    }
-
-    pub(crate) fn end(&mut self, name: &BirdName, why: EndWhy) {
-        let Some(bird) = self.ownership.birds.get_mut(name) else { return };
-        bird.phase = Phase::Ending;
-        let fence = bird.fence;
-        self.io.emit(Effect::End { name: name.clone(), fence, why });
     }
 
     /// Removes and returns the local instance of this name. Returns `None` if `fence` is the token
     /// of an earlier instance.
     pub(crate) fn take_bird(&mut self, name: &BirdName, fence: Fence) -> Option<Bird> {
-        self.ownership.bird(name).filter(|bird| fence >= bird.first_fence())?;
-        let bird = self.ownership.birds.remove(name)?;
-        self.note_fence(name, bird.fence);
+        self.instances.bird(name).filter(|bird| fence >= bird.first_fence())?;
+        let bird = self.instances.birds.remove(name)?;
+        self.fences.note_fence(&self.io, name, bird.fence);
         Some(*bird)
     }
 
     pub(crate) fn on_hatched(&mut self, name: BirdName, fence: Fence) {
         let hash = name.hash64();
-        if let Some(bird) = self.ownership.birds.get_mut(&name)
+        if let Some(bird) = self.instances.birds.get_mut(&name)
             && fence >= bird.first_fence()
         {
             // Set `born` even if the bird has already begun to move. Otherwise the move would carry
@@ -359,7 +273,7 @@ impl Nest {
     /// instance lost a name conflict, `left` holds its snapshots for the winner to merge.
     pub(crate) fn forget_instance(&mut self, life: Life, left: Vec<Snapshot>, has_hatched: bool) {
         // If the bird was moving, free its slot in the limit on concurrent moves.
-        self.release_window(&life.name);
+        self.moves.release_window(&life.name);
         self.stop_keeping(&life.name);
         self.dirty.insert(life.name.clone());
         self.report_ended(life, left, has_hatched);
@@ -367,8 +281,13 @@ impl Nest {
 
     /// Cleans up after an instance that failed. It may have used its fencing token before that.
     fn forget_failed(&mut self, life: Life) {
-        if self.may_have_rival(&life.name) {
-            self.note_lost_fence(life.clone());
+        if self.fences.may_have_rival(
+            self.io.peers(),
+            &self.registry,
+            &self.replication,
+            &life.name,
+        ) {
+            self.fences.note_lost_fence(self.io.now(), &self.io.config, life.clone());
         }
         self.forget_instance(life, Vec::new(), false);
     }
@@ -409,7 +328,13 @@ impl Nest {
             }
         }
         let left = self.left_by(&name, &mut bird, state);
-        self.note_lost(bird.life(&name), left.clone());
+        self.fences.note_lost(
+            &self.io,
+            &self.registry,
+            &self.replication,
+            bird.life(&name),
+            left.clone(),
+        );
         self.forget_instance(bird.life(&name), left, has_hatched);
     }
 

@@ -10,7 +10,7 @@
 
 use crate::bugs::{Bug, planted};
 use crate::nest::Nest;
-use crate::nest::ownership::bird_lifecycle::Phase;
+use crate::nest::instances::instance::Phase;
 use crate::registry::Grounding;
 use crate::{BirdName, Dot, EndWhy};
 
@@ -25,11 +25,15 @@ impl Nest {
                 return;
             }
             // A stop would end a durable bird in its store, too, so it must be certain.
-            let may_live_on = self.ownership.bird(name).is_some_and(|bird| {
+            let may_live_on = self.instances.bird(name).is_some_and(|bird| {
                 !bird.ends_here && self.io.me.hosting.rules(bird.species).durable
             });
             let why = if may_live_on { EndWhy::Unregistered } else { EndWhy::Stopped };
-            return self.end(name, if lost { EndWhy::LostConflict } else { why });
+            return self.instances.end(
+                &mut self.io,
+                name,
+                if lost { EndWhy::LostConflict } else { why },
+            );
         }
         if self.is_stopped() || self.io.peers().leaves_nobody() {
             return self.suspend(name);
@@ -47,9 +51,9 @@ impl Nest {
         if !sound && !self.is_winner(name, birth) && !planted(Bug::LivingLosers) {
             // This bird's record lost a conflict with another bird's record. Once this instance has
             // ended, the other bird can hatch.
-            return self.end(name, EndWhy::LostConflict);
+            return self.instances.end(&mut self.io, name, EndWhy::LostConflict);
         }
-        if self.ownership.bird(name).is_some_and(|bird| !self.can_run(bird.needs())) {
+        if self.instances.bird(name).is_some_and(|bird| !self.can_run(bird.needs())) {
             // This nest lacks the bird's species or labels. The bird could hatch here only because
             // a member ran version 0.1.0 at the time, so placement ignored species and labels.
             return self.suspend(name);
@@ -58,7 +62,7 @@ impl Nest {
         // After a name conflict, keep the losers' records until this bird has hatched. If the hatch
         // fails, one of the losers gets the name.
         let hatched =
-            self.ownership.birds.get(name).is_some_and(|bird| bird.phase == Phase::Running);
+            self.instances.birds.get(name).is_some_and(|bird| bird.phase == Phase::Running);
         if !sound && hatched && self.registry.siblings(name).len() > 1 {
             self.rewrite(name, None);
         }

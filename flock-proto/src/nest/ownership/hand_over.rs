@@ -10,11 +10,10 @@ use std::time::Duration;
 use bytes::Bytes;
 
 use crate::bugs::{Bug, planted};
-use crate::collections::name_sets::NameSet;
 use crate::collections::nest_map::NestMap;
 use crate::nest::Nest;
-use crate::nest::ownership::bird_lifecycle::Bird;
-use crate::nest::ownership::in_transit::Snap;
+use crate::nest::instances::in_transit::Snap;
+use crate::nest::instances::instance::Bird;
 use crate::wire::{Carried, Depart, Frame, Life, LifeId, Refused, Snapshot};
 use crate::{BirdName, Dot, Effect, Event, Fence, Hlc, NestId, Route};
 
@@ -32,28 +31,9 @@ impl Nest {
         if !self.may_offer_to(owner) && !planted(Bug::EarlyDeparts) {
             return;
         }
-        if !self.may_depart(owner) {
-            self.ownership.queue.entry(owner).or_default().insert(name.clone());
-            return;
+        if self.moves.begin_move(&self.io, name, owner) {
+            self.suspend(name);
         }
-        self.ownership.in_flight.entry(owner).or_default().insert(name.clone());
-        self.note_departure();
-        self.log_move_begun(name);
-        self.suspend(name);
-    }
-
-    /// Frees a bird's slot in the limit on concurrent moves, after its move has finished or was
-    /// cancelled.
-    pub(super) fn release_window(&mut self, name: &BirdName) {
-        self.free_slot(name);
-        self.ownership.moving.remove(name);
-    }
-
-    pub(super) fn free_slot(&mut self, name: &BirdName) {
-        for (_, names) in &mut self.ownership.in_flight {
-            names.remove(name);
-        }
-        self.ownership.in_flight.retain(|_, names| !names.is_empty());
     }
 
     pub(crate) fn on_departed(
@@ -68,7 +48,7 @@ impl Nest {
         let unhatched = bird.is_unhatched();
         let Bird { birth, fence, ends_here, .. } = bird;
         let snap = Snap { crashes, unhatched, ends_here, ..Snap::new(birth, fence, carried) };
-        self.ownership.snaps.insert(name.clone(), snap);
+        self.instances.snaps.insert(name.clone(), snap);
         self.note_departed(&name);
         self.dirty.insert(name);
     }
@@ -77,7 +57,7 @@ impl Nest {
     /// drops the hand-over data instead.
     pub(super) fn move_on(&mut self, name: &BirdName, hash: u64) {
         let Some(owner) = self.owner_at(name, hash) else { return };
-        let snap = self.ownership.snaps.get(name);
+        let snap = self.instances.snaps.get(name);
         let Some(snap) = snap.filter(|snap| snap.sent_to.is_none()) else { return };
         if !self.registry.is_alive(name, snap.birth) {
             return self.abandon_snap(name, Route::To(owner));
@@ -85,36 +65,32 @@ impl Nest {
         // Offer the bird only to an owner with the same view. Otherwise the two nests could send
         // the bird back and forth.
         if self.may_offer_to(owner) {
-            if self.is_too_much(name, owner) {
-                self.ownership.held_back.entry(owner).or_default().insert(name.clone());
+            if self.instances.is_too_much(&self.io.config, name, owner) {
+                self.moves.hold_back_for(owner, name);
                 return;
             }
-            self.ownership.snaps.offer(name, owner);
+            self.instances.snaps.offer(name, owner);
             self.send_depart(name, owner);
         }
     }
 
-    /// Whether too many bytes of state are already in transit to this owner.
-    fn is_too_much(&self, name: &BirdName, owner: NestId) -> bool {
-        let size = self.ownership.snaps.get(name).map_or(0, |snap| snap.carried.size());
-        let under_way = self.ownership.snaps.under_way_to(owner);
-        size > 0 && under_way > 0 && under_way + size > self.io.config.depart_bytes
-    }
-
     /// Offers birds that were held back because too many bytes of state were in transit. Stops when
     /// the limit is reached again.
-    pub(super) fn send_held_back(&mut self) {
-        for owner in self.ownership.held_back.keys().copied().collect::<Vec<_>>() {
-            let first = |nest: &Self| nest.ownership.held_back.get(&owner)?.first().cloned();
-            while let Some(name) = first(self).filter(|name| !self.is_too_much(name, owner)) {
-                pop(&mut self.ownership.held_back, owner);
+    fn send_held_back(&mut self) {
+        for owner in self.moves.held_back_owners() {
+            while let Some(name) = self
+                .moves
+                .first_held_back(owner)
+                .filter(|name| !self.instances.is_too_much(&self.io.config, name, owner))
+            {
+                self.moves.release_held_back(owner);
                 self.move_on(&name, name.hash64());
             }
         }
     }
 
     fn send_depart(&mut self, name: &BirdName, to: NestId) {
-        let Some(snap) = self.ownership.snaps.get(name) else { return };
+        let Some(snap) = self.instances.snaps.get(name) else { return };
         let mut depart = snap.depart(name);
         if planted(Bug::ForgottenCrashes) {
             depart.crashes.clear();
@@ -123,36 +99,26 @@ impl Nest {
         self.io.send(to, &Frame::Depart(depart));
     }
 
-    pub(crate) fn sent_to(&self, nest: NestId) -> Vec<BirdName> {
-        let sent = self.ownership.snaps.iter().filter(|(_, snap)| snap.is_sent_to(nest));
-        sent.map(|(name, _)| name.clone()).collect()
-    }
-
     /// Repeats all offers of birds that nest `to` hasn't answered, because they may have been lost.
     pub(crate) fn resend_departs(&mut self, to: NestId) {
-        for name in self.sent_to(to) {
+        for name in self.instances.sent_to(to) {
             self.send_depart(&name, to);
         }
-    }
-
-    /// The nests to which this nest has offered birds, and that haven't answered yet.
-    pub(crate) fn offered_to(&self) -> BTreeSet<NestId> {
-        self.ownership.snaps.values().filter_map(|snap| snap.sent_to).collect()
     }
 
     /// Withdraws the hand-over offers to a nest that is gone, so that the birds can move elsewhere
     /// or hatch here.
     pub(crate) fn free_snaps_sent_to(&mut self, id: NestId) {
-        for name in self.sent_to(id) {
-            self.ownership.snaps.take_back(&name);
+        for name in self.instances.sent_to(id) {
+            self.instances.snaps.take_back(&name);
             self.dirty.insert(name);
         }
     }
 
     /// Drops a bird's hand-over data, because the bird continues elsewhere or won't hatch again.
     fn drop_snap(&mut self, name: &BirdName, route: Route, left: Vec<Snapshot>) {
-        let Some(snap) = self.ownership.snaps.remove(name) else { return };
-        self.release_window(name);
+        let Some(snap) = self.instances.snaps.remove(name) else { return };
+        self.moves.release_window(name);
         let route = if self.io.view().is_uniform() { route } else { Route::Outdated };
         self.io.emit(Effect::Route { name: name.clone(), route });
         self.stop_keeping(name);
@@ -162,30 +128,25 @@ impl Nest {
         self.dirty.insert(name.clone());
     }
 
-    fn is_my_snap(&self, life: &Life) -> bool {
-        let snap = self.ownership.snaps.get(&life.name);
-        snap.is_some_and(|snap| (snap.birth, snap.fence) == (life.birth, life.fence))
-    }
-
     /// Completes a hand-over that nest `from` has accepted.
     pub(crate) fn on_taken_over(&mut self, from: NestId, life: Life) {
-        if !self.is_my_snap(&life) {
+        if !self.instances.is_my_snap(&life) {
             return;
         }
         self.keep_for(&life.name, from);
-        let is_copy = self.ownership.snaps.get(&life.name).is_some_and(|snap| snap.carried.copy);
+        let is_copy = self.instances.snaps.get(&life.name).is_some_and(|snap| snap.carried.copy);
         if let Some(to) = self.io.view().member(from).filter(|_| !is_copy).map(|m| m.name.clone()) {
             self.io.report(Event::Moved { bird: life.name.clone(), to });
         }
-        self.log_move_done(&life.name);
-        self.forget_lost_fence(&life.name);
+        self.moves.log_move_done(&mut self.io, &life.name);
+        self.fences.forget_lost_fence(&life.name);
         self.drop_snap(&life.name, Route::To(from), Vec::new());
     }
 
     /// Cancels a hand-over that nest `from` has declined because the bird was stopped or lost a
     /// name conflict.
     pub(crate) fn on_gone(&mut self, from: NestId, life: Life) {
-        if self.is_my_snap(&life) {
+        if self.instances.is_my_snap(&life) {
             self.abandon_snap(&life.name, Route::To(from));
         }
     }
@@ -193,7 +154,7 @@ impl Nest {
     /// Drops the hand-over data of a bird that won't hatch again. If the bird lost a name conflict,
     /// its state is merged into the winner.
     fn abandon_snap(&mut self, name: &BirdName, route: Route) {
-        let Some(snap) = self.ownership.snaps.get(name) else { return };
+        let Some(snap) = self.instances.snaps.get(name) else { return };
         let life = snap.life(name);
         let outdone = !snap.ends_here
             && !snap.carried.copy
@@ -206,16 +167,16 @@ impl Nest {
             if self.owns_name(name) {
                 left.iter().for_each(|state| self.merge(name, state.clone()));
             }
-            self.note_lost(life, left);
+            self.fences.note_lost(&self.io, &self.registry, &self.replication, life, left);
         }
     }
 
     pub(crate) fn on_refused(&mut self, from: NestId, Refused { life, .. }: Refused) {
-        if !self.is_my_snap(&life) {
+        if !self.instances.is_my_snap(&life) {
             return;
         }
-        if self.ownership.snaps.get(&life.name).is_some_and(|snap| snap.is_sent_to(from)) {
-            self.ownership.snaps.take_back(&life.name);
+        if self.instances.snaps.get(&life.name).is_some_and(|snap| snap.is_sent_to(from)) {
+            self.instances.snaps.take_back(&life.name);
             self.dirty.insert(life.name);
         }
         self.void_seal(from);
@@ -224,7 +185,7 @@ impl Nest {
     pub(crate) fn on_depart(&mut self, from: NestId, depart: Depart) {
         let life = &depart.life;
         let is_alive = self.registry.is_alive(&life.name, life.birth);
-        if self.was_accepted(&life.name, from, life.fence) {
+        if self.instances.was_accepted(&life.name, from, life.fence) {
             self.io.send(from, &Frame::Hatched(depart.life));
         } else if !self.replication.is_known(&self.registry, &life.name, life.birth, from)
             && self.registry.covers(life.birth)
@@ -240,7 +201,7 @@ impl Nest {
         } else if self.owns_name(&life.name) {
             let (name, offer) = Snap::offered(depart);
             self.dirty.insert(name.clone());
-            self.ownership.offers.get_or_insert_with(&name, NestMap::new).insert(from, offer);
+            self.instances.offers.get_or_insert_with(&name, NestMap::new).insert(from, offer);
         } else {
             self.refuse(from, depart.life);
         }
@@ -251,14 +212,6 @@ impl Nest {
         self.io.send(from, &Frame::Refused(Refused { life, view }));
     }
 
-    /// Whether this nest has already accepted this instance from nest `from`. The fencing token
-    /// alone doesn't identify an instance, because two nests may have issued the same one before
-    /// they met.
-    pub(crate) fn was_accepted(&self, name: &BirdName, from: NestId, fence: Fence) -> bool {
-        let mut accepted = self.ownership.accepted.get(name).into_iter().flatten();
-        accepted.any(|(life, _)| *life == LifeId(from, fence))
-    }
-
     /// Whether a hand-over offer has arrived from every peer that is known to run this bird.
     pub(super) fn offers_complete(&self, name: &BirdName) -> bool {
         self.runs_on(name).is_none()
@@ -266,7 +219,7 @@ impl Nest {
 
     /// A peer that is known to run this bird and hasn't sent a hand-over offer yet.
     pub(crate) fn runs_on(&self, name: &BirdName) -> Option<NestId> {
-        let offers = self.ownership.offers.get(name);
+        let offers = self.instances.offers.get(name);
         let mut nests = self.agreement.listed(name).map(|(by, _)| by);
         nests.find(|by| offers.is_none_or(|offers| !offers.contains_key(by)))
     }
@@ -284,7 +237,7 @@ impl Nest {
         name: &BirdName,
         winner: Option<Dot>,
     ) -> (Option<Snap>, BTreeSet<NestId>) {
-        let Some(offers) = self.ownership.offers.remove(name) else {
+        let Some(offers) = self.instances.offers.remove(name) else {
             return (None, BTreeSet::new());
         };
         let mut offers: Vec<(NestId, Snap)> = offers.into_iter().collect();
@@ -296,8 +249,7 @@ impl Nest {
                 self.io.send(*from, &Frame::Gone(offer.life(name)));
                 continue;
             }
-            let taken = (LifeId(*from, offer.fence), self.io.now());
-            self.ownership.accepted.get_or_insert_with(name, Vec::new).push(taken);
+            self.instances.note_accepted(self.io.now(), name, LifeId(*from, offer.fence));
             // Fencing tokens are timestamps. Move this nest's clock past the token of the offered
             // bird, so that the next token is greater.
             self.io.observe(Hlc(offer.fence.0));
@@ -306,7 +258,7 @@ impl Nest {
         // The new fencing token must be greater than those of all offered instances. This includes
         // instances whose records lost a conflict, because they wrote to the same database.
         if let Some(last) = offers.iter().map(|(_, offer)| offer.fence).max() {
-            self.note_fence(name, last);
+            self.fences.note_fence(&self.io, name, last);
         }
         let winners = || offers.iter().filter(|(_, offer)| wins(offer));
         let givers = winners().filter(|(from, offer)| offer.carried.standby && *from != me);
@@ -324,11 +276,11 @@ impl Nest {
 
     /// Merges the states of all offered instances into the instance that runs here.
     pub(super) fn merge_offers(&mut self, name: &BirdName, birth: Dot) {
-        if !self.ownership.offers.contains_key(name) {
+        if !self.instances.offers.contains_key(name) {
             return;
         }
         let (latest, givers) = self.take_offers(name, Some(birth));
-        self.raise_fence(name, Fence(0));
+        self.fences.raise_fence(&mut self.io, &mut self.instances, name, Fence(0));
         if let Some(Snap { carried, .. }) = latest {
             // Report a merge only if two instances ran at the same time. That isn't the case if the
             // offer carries a checkpoint (`copy`): checkpoints are offered only after their
@@ -344,9 +296,16 @@ impl Nest {
         self.note_givers(name, givers);
     }
 
-    /// Refuses the hand-over offers for every name that matches the predicate `which`.
-    pub(crate) fn refuse_offers_of(&mut self, which: fn(&Self, &BirdName) -> bool) {
-        let names = self.ownership.offers.keys().filter(|name| which(self, name));
+    /// Refuses all hand-over offers.
+    pub(crate) fn refuse_all_offers(&mut self) {
+        for name in self.instances.offers.keys().cloned().collect::<Vec<_>>() {
+            self.refuse_offers(&name);
+        }
+    }
+
+    /// Refuses the hand-over offers for names that this nest doesn't own.
+    fn refuse_foreign_offers(&mut self) {
+        let names = self.instances.offers.keys().filter(|name| !self.owns_name(name));
         for name in names.cloned().collect::<Vec<_>>() {
             self.refuse_offers(&name);
         }
@@ -358,12 +317,11 @@ impl Nest {
     /// only copy of the bird's state. This nest then keeps the state and offers it to the name's
     /// owner. The refusal is still sent, in case the sender is alive.
     pub(super) fn refuse_offers(&mut self, name: &BirdName) {
-        for (from, offer) in self.ownership.offers.remove(name).into_iter().flatten() {
+        for (from, offer) in self.instances.offers.remove(name).into_iter().flatten() {
             self.refuse(from, offer.life(name));
-            let has_another =
-                self.ownership.snaps.contains_key(name) || self.ownership.birds.contains_key(name);
+            let has_another = self.instances.is_here(name);
             if self.io.view().member(from).is_none() && !has_another {
-                self.ownership.snaps.insert(name.clone(), offer);
+                self.instances.snaps.insert(name.clone(), offer);
             }
         }
     }
@@ -376,28 +334,18 @@ impl Nest {
         self.check_local_names();
         // Refuse hand-over offers before computing `away`. If an offer's sender is gone, this nest
         // keeps the bird's state, so `away` must include that bird.
-        self.refuse_offers_of(|nest, name| !nest.owns_name(name));
+        self.refuse_foreign_offers();
         self.ensure_copies();
-        let here = self.ownership.birds.keys().chain(self.ownership.snaps.keys());
-        let mut away = NestMap::<NameSet>::new();
-        for name in here {
-            if let Some(owner) = self.owner_of(name).filter(|&owner| owner != self.io.id()) {
-                away.entry(owner).or_default().insert(name.clone());
-            }
-        }
-        self.ownership.away = away;
-        self.note_away();
-        self.ownership.queue.clear();
-        self.ownership.held_back.clear();
+        self.instances.group_by_owner(self.io.view(), &self.registry);
+        self.moves.note_away(self.instances.has_birds_to_move());
+        self.moves.clear_queues();
     }
-}
 
-/// Removes and returns the first name in `names[of]`. Drops that set if it becomes empty.
-pub(crate) fn pop(names: &mut NestMap<NameSet>, of: NestId) -> Option<BirdName> {
-    let its = names.get_mut(&of)?;
-    let name = its.pop_first();
-    if its.is_empty() {
-        names.remove(&of);
+    /// Starts as many queued moves as the limits allow, round-robin by destination.
+    pub(crate) fn start_queued_moves(&mut self) {
+        self.send_held_back();
+        while let Some(name) = self.moves.next_queued(&self.io) {
+            self.consider(&name, name.hash64());
+        }
     }
-    name
 }

@@ -1,41 +1,13 @@
-//! Finds the owner of a name: the one nest that may hatch its bird and execute requests for it.
-//!
-//! An unused name belongs to its *ring owner*: the nest that the name hashes to. An existing bird
-//! belongs to its *runner*: the first nest on the ring with the required species and labels.
-//!
-//! The ring owner and the runner can be different nests. In that case, adding the bird's record
-//! transfers the name to the runner, and removing the record transfers it back. Only the current
-//! owner adds or removes the record, so a nest always knows when it has given a name away. A nest
-//! with a stale registry therefore forwards a request instead of answering it wrongly.
+//! Whether this nest owns a name and can run its bird. `nest/owners.rs` has the rule.
 
 use crate::nest::Nest;
-use crate::nest::ownership::in_transit::Snap;
-use crate::registry::{Record, Registry};
+use crate::nest::instances::in_transit::Snap;
+use crate::nest::owners::owner_in;
+use crate::registry::Record;
 use crate::wire::Carried;
-use crate::{BirdName, Event, Fence, Needs, NestId, View, Why};
-
-/// The owner of a name in this view. `None` if the ring is empty.
-#[inline]
-pub(crate) fn owner_in(
-    view: &View,
-    registry: &Registry,
-    name: &BirdName,
-    hash: u64,
-) -> Option<NestId> {
-    if !view.is_uniform()
-        && let Some(needs) = registry.needs(hash, name)
-    {
-        return view.owner_for(hash, needs);
-    }
-    view.owner(hash)
-}
+use crate::{BirdName, Event, Fence, Needs, NestId, Why};
 
 impl Nest {
-    /// The owner of a name, as far as this nest knows. `None` if the ring is empty.
-    pub fn owner_of(&self, name: &BirdName) -> Option<NestId> {
-        self.owner_at(name, name.hash64())
-    }
-
     pub(crate) fn owner_at(&self, name: &BirdName, hash: u64) -> Option<NestId> {
         owner_in(self.io.view(), &self.registry, name, hash)
     }
@@ -55,16 +27,6 @@ impl Nest {
             && (!needs.is_durable() || self.io.me.hosting.rules(needs.species).durable)
     }
 
-    /// How many birds this nest owns although it can't run them.
-    pub fn unplaced(&self) -> usize {
-        self.ownership.unplaced.len()
-    }
-
-    /// The birds that this nest owns although it can't run them.
-    pub fn unplaced_birds(&self) -> impl Iterator<Item = &BirdName> {
-        self.ownership.unplaced.iter()
-    }
-
     /// Reports a bird that can't run here, and keeps its state for the next owner.
     pub(super) fn keep_unplaced(&mut self, record: &Record, mut snap: Option<Snap>) {
         let name = &record.name;
@@ -80,9 +42,9 @@ impl Nest {
             snap.unhatched = false;
             // Issue a new fencing token. With the old token, the next owner could mistake the
             // hand-over for a duplicate.
-            snap.fence = self.next_fence(name, snap.fence);
+            snap.fence = self.fences.next_fence(&mut self.io, name, snap.fence);
             self.cap(name, &mut snap.carried);
-            self.ownership.snaps.insert(name.clone(), snap);
+            self.instances.snaps.insert(name.clone(), snap);
         }
         if self.ownership.unplaced.insert(name.clone()) {
             let event = if self.io.view().has_profiles() {
@@ -101,15 +63,15 @@ impl Nest {
         if owner.is_some() {
             self.refuse_offers(name);
         }
-        let ownership = &mut self.ownership;
-        if !ownership.birds.contains_key(name) && !ownership.snaps.contains_key(name) {
+
+        if !self.instances.is_here(name) {
             return;
         }
-        for former in ownership.unlist_except(name, owner) {
+        for former in self.instances.unlist_except(name, owner) {
             self.agreement.reseal(former);
         }
         if let Some(owner) = owner
-            && ownership.away.entry(owner).or_default().insert(name.clone())
+            && self.instances.away.entry(owner).or_default().insert(name.clone())
         {
             self.agreement.reseal(owner);
         }

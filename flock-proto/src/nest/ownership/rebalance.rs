@@ -6,16 +6,11 @@
 //! separately, in the field `due`. Each nest decides by itself when to stop waiting. It then
 //! publishes its configured weight, enters the ring, and takes over its share of the birds.
 
-use std::time::Duration;
-
 use crate::bugs::{Bug, planted};
-use crate::collections::name_sets::NameSet;
 use crate::nest::Nest;
-use crate::nest::ownership::hand_over::pop;
-use crate::nest::ownership::move_log::MoveReason;
 use crate::{Answer, Config, Event, Member, NestId, NestState, Rebalancing, ReqId, Time, View};
 
-/// This nest's weight in the hash ring, and the state of the rate limit for moves.
+/// This nest's weight in the hash ring.
 #[derive(Debug)]
 pub(crate) struct Balance {
     /// This nest's configured weight. While `waits` is true, the nest publishes 0 instead.
@@ -29,18 +24,7 @@ pub(crate) struct Balance {
     calls: u64,
     /// When the ring last changed in this nest's view.
     changed: Time,
-    /// True if a partition ended and birds may still run on both sides. Such birds move without a
-    /// rate limit.
-    reunited: bool,
-    /// The earliest time at which the rate limit lets another bird leave this nest.
-    next: Time,
-    /// The destination of the last queued move. Destinations are served round-robin.
-    turn: NestId,
 }
-
-/// The burst allowance of the rate limit on moves. If a timer fires late by at most this much, all
-/// overdue moves start at once.
-const LATE: Duration = Duration::from_millis(10);
 
 impl Balance {
     pub(crate) const fn new(weight: u32, config: &Config) -> Self {
@@ -50,9 +34,6 @@ impl Balance {
             called: false,
             calls: 0,
             changed: Time::NEVER,
-            reunited: false,
-            next: Time::from_micros(0),
-            turn: NestId(0),
         }
     }
 
@@ -214,86 +195,5 @@ impl Nest {
         self.balance.waits &= weight > 0;
         self.write_card();
         self.io.answer(req, Answer::Weighed);
-    }
-
-    /// Lifts the rate limit on moves after a partition has healed. A bird that ran on both sides
-    /// has two instances until one of them has moved.
-    pub(super) const fn on_partition_ended(&mut self) {
-        self.balance.reunited = true;
-    }
-
-    /// Restores the rate limit on moves once all local birds that had to move are gone. The limit
-    /// is lifted when a partition heals.
-    pub(crate) fn note_away(&mut self) {
-        self.balance.reunited &= self.ownership.has_birds_to_move();
-    }
-
-    pub(super) fn move_reason(&self) -> MoveReason {
-        match self.io.state() {
-            NestState::Leaving => MoveReason::Leave,
-            _ if self.balance.reunited => MoveReason::Heal,
-            _ => MoveReason::Rebalance,
-        }
-    }
-
-    /// Whether moves are throttled. They aren't while this nest leaves, or while birds may have two
-    /// instances after a partition.
-    fn may_delay_moves(&self) -> bool {
-        self.io.state() == NestState::Up && !self.balance.reunited
-    }
-
-    /// Whether the limits on concurrent moves allow one more move to `owner`.
-    pub(crate) fn has_room(&self, owner: NestId) -> bool {
-        let in_flight = &self.ownership.in_flight;
-        let all: usize = in_flight.values().map(NameSet::len).sum();
-        in_flight.get(&owner).map_or(0, NameSet::len) < self.io.config.depart_window
-            && (all < self.io.config.moves_at_once.max(1) || !self.may_delay_moves())
-            // Suspended birds that are still queued for this owner have priority.
-            && !self.ownership.held_back.contains_key(&owner)
-    }
-
-    /// The earliest time at which the rate limit lets another bird leave.
-    fn next_departure(&self) -> Time {
-        let late = self.io.now().as_micros().saturating_sub(LATE.as_micros() as u64);
-        if self.may_delay_moves() {
-            self.balance.next.max(Time::from_micros(late))
-        } else {
-            self.io.now()
-        }
-    }
-
-    /// Whether a bird may move to `owner` now. Otherwise it must wait in the queue.
-    pub(super) fn may_depart(&self, owner: NestId) -> bool {
-        self.has_room(owner) && self.next_departure() <= self.io.now()
-    }
-
-    /// Counts a departing bird for the rate limit.
-    pub(super) fn note_departure(&mut self) {
-        if let Some(most) = self.io.config.moves_per_second {
-            self.balance.next = self.next_departure() + Duration::from_secs(1) / most.max(1);
-        }
-    }
-
-    /// Starts as many queued moves as the limits allow, round-robin by destination.
-    pub(crate) fn start_queued_moves(&mut self) {
-        self.send_held_back();
-        loop {
-            let owners = self.ownership.queue.keys().copied();
-            let next = owners.filter(|&owner| self.may_depart(owner));
-            let Some(owner) = next.min_by_key(|&owner| (owner <= self.balance.turn, owner)) else {
-                return;
-            };
-            self.balance.turn = owner;
-            if let Some(name) = pop(&mut self.ownership.queue, owner) {
-                self.consider(&name, name.hash64());
-            }
-        }
-    }
-
-    /// When the rate limit lets the next queued bird move. The other limits need no timer: only an
-    /// input can change them.
-    pub(crate) fn next_queued_move(&self) -> Time {
-        let waits = self.ownership.queue.keys().any(|&owner| self.has_room(owner));
-        if waits { self.next_departure().max(self.io.now()) } else { Time::NEVER }
     }
 }

@@ -34,14 +34,14 @@ impl Nest {
 
     /// Fails the calls that wait for this name.
     pub(crate) fn answer_callers(&mut self, name: &BirdName, route: Route) {
-        if !self.ownership.birds.contains_key(name) && self.ownership.callers.remove(name).is_some()
+        if !self.instances.birds.contains_key(name) && self.ownership.callers.remove(name).is_some()
         {
             self.io.emit(Effect::Route { name: name.clone(), route });
         }
     }
 
     fn route_of(&self, name: &BirdName, hash: u64) -> Option<Route> {
-        if self.ownership.birds.contains_key(name) || self.awaits_first_hatch(name) {
+        if self.instances.birds.contains_key(name) || self.awaits_first_hatch(name) {
             return None;
         }
         match self.owner_at(name, hash) {
@@ -75,8 +75,8 @@ impl Nest {
             });
         }
         if !settled
-            || self.ownership.offers.contains_key(name)
-            || self.ownership.snaps.contains_key(name)
+            || self.instances.offers.contains_key(name)
+            || self.instances.snaps.contains_key(name)
         {
             return None;
         }

@@ -37,11 +37,11 @@ impl Nest {
             self.note_stopped(&name, crate::Hlc(fence.0));
         }
         if let Some((birth, _)) = before.filter(|_| cause.is_some() && !is_idle) {
-            let bird = self.ownership.bird_mut(&name);
+            let bird = self.instances.bird_mut(&name);
             if let Some(bird) = bird.filter(|bird| bird.birth == birth) {
                 bird.ends_here = true;
             }
-            self.ownership.snaps.note_end(&name, birth);
+            self.instances.snaps.note_end(&name, birth);
             self.note_start_stopped(&name, birth);
         }
         self.forget_stopped(&name);
@@ -75,7 +75,13 @@ impl Nest {
                     self.announce_reminders(&name);
                 } else {
                     if !own {
-                        self.on_removed(&name, birth);
+                        self.fences.on_removed(
+                            self.io.now(),
+                            &self.io.config,
+                            &self.instances,
+                            &name,
+                            birth,
+                        );
                     }
                     self.io.report(Event::Ended(name.clone(), cause));
                 }
@@ -98,7 +104,7 @@ impl Nest {
         }
         self.prune_reminders(&name, ended.map(|(birth, _)| birth));
         if let Some((winner, loser)) = conflict {
-            self.on_conflict(&name, winner);
+            self.fences.on_conflict(&mut self.io, &mut self.instances, &name, winner);
             let (winner, loser) =
                 (self.io.peers().nest_name(winner.origin), self.io.peers().nest_name(loser.origin));
             let is_same_bird = self.registry.winner(&name).is_some_and(|it| it.token == ON_DEMAND);
@@ -114,12 +120,8 @@ impl Nest {
 
     /// Invalidates the driver's cached route for a name, because the owner may have changed.
     fn forget_route(&mut self, name: &BirdName) {
-        let ownership = &self.ownership;
         // Names in `callers` get a new route anyway.
-        if !(ownership.callers.contains_key(name)
-            || ownership.birds.contains_key(name)
-            || ownership.snaps.contains_key(name))
-        {
+        if !self.ownership.callers.contains_key(name) && !self.instances.is_here(name) {
             self.io.emit(Effect::Route { name: name.clone(), route: Route::Outdated });
         }
     }
@@ -128,21 +130,20 @@ impl Nest {
     /// here: when a later view gives this nest new names, it checks all of them.
     fn concerns(&self, name: &BirdName, hash: u64) -> bool {
         self.owns(name, hash)
-            || self.ownership.birds.contains_key(name)
-            || self.ownership.snaps.contains_key(name)
-            || self.ownership.offers.contains_key(name)
+            || self.instances.is_here(name)
+            || self.instances.offers.contains_key(name)
             || self.ownership.callers.contains_key(name)
             || self.requests.concern(name)
             || self.demand.concerns(name)
             || self.ownership.unplaced.contains(name)
-            || self.ownership.lost.contains_key(name)
+            || self.fences.lost_instance(name).is_some()
     }
 
     /// Restores a bird's record if the bird still runs here, although another instance of it has
     /// ended itself. For example, the bird may have shut down as idle on one side of a partition
     /// while it was busy on the other. Returns whether the record was restored.
     fn restore_if_running(&mut self, name: &BirdName, cause: &Cause, fence: Fence) -> bool {
-        let bird = self.ownership.bird(name).filter(|bird| bird.is_alive());
+        let bird = self.instances.bird(name).filter(|bird| bird.is_alive());
         let bird = bird.filter(|_| matches!(cause, Cause::Ended | Cause::Idle));
         let Some(record) = bird.map(|bird| bird.record(name)) else { return false };
         let nest = self.io.peers().nest_name(record.birth.origin);
@@ -155,11 +156,11 @@ impl Nest {
                 loser: nest,
             });
         }
-        if let Some(bird) = self.ownership.birds.get_mut(name) {
+        if let Some(bird) = self.instances.birds.get_mut(name) {
             bird.ends_here = false;
         }
         self.renew_checkpoint(name);
-        self.raise_fence(name, fence);
+        self.fences.raise_fence(&mut self.io, &mut self.instances, name, fence);
         self.dirty.insert(change.name);
         true
     }
@@ -175,8 +176,8 @@ impl Nest {
     /// offered birds or requests. Running birds aren't checked.
     pub(crate) fn check_waiting_names(&mut self) {
         self.dirty.extend(self.agreement.listed_names().cloned());
-        self.dirty.extend(self.ownership.offers.keys().cloned());
-        self.dirty.extend(self.ownership.snaps.keys().cloned());
+        self.dirty.extend(self.instances.offers.keys().cloned());
+        self.dirty.extend(self.instances.snaps.keys().cloned());
         self.dirty.extend(self.ownership.callers.keys().cloned());
         self.dirty.extend(self.requests.names().cloned());
         self.check_on_hold();
@@ -185,7 +186,7 @@ impl Nest {
     /// Schedules a check of all names that have an instance here, or for which calls, offers or
     /// requests are waiting.
     pub(crate) fn check_local_names(&mut self) {
-        self.dirty.extend(self.ownership.birds.keys().cloned());
+        self.dirty.extend(self.instances.birds.keys().cloned());
         self.dirty.extend(self.ownership.unplaced.iter().cloned());
         self.check_sleepers();
         self.check_waiting_names();

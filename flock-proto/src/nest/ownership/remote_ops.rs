@@ -59,7 +59,7 @@ impl Nest {
     /// may have failed to remove it. If the bird still runs here, this nest restores the record.
     fn on_compared(&mut self, change: Change, is_repair: bool) {
         let lost = change.before.filter(|_| is_repair && change.after.is_none());
-        let bird = self.ownership.bird(&change.name).filter(|bird| bird.is_alive());
+        let bird = self.instances.bird(&change.name).filter(|bird| bird.is_alive());
         if let Some((birth, _)) = lost
             && let Some(record) = bird.map(|bird| bird.record(&change.name))
             && record.birth == birth

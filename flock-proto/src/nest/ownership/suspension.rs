@@ -2,40 +2,14 @@
 //! the new owner waits for it. In all other cases it must stop taking calls at once.
 
 use crate::nest::Nest;
-use crate::nest::ownership::bird_lifecycle::Phase;
+use crate::nest::instances::instance::Suspension;
 use crate::{BirdName, Effect, NestState};
 
-/// The reason for an [`Effect::Depart`].
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-#[non_exhaustive]
-pub enum Suspension {
-    /// The bird moves to another nest, which doesn't run it until this instance has ended.
-    Move,
-    /// The bird moves just after a partition, so its new nest may be running it already.
-    Heal,
-    /// This nest has lost its quorum. Other nests will take the bird over without asking.
-    NoQuorum,
-    /// This nest leaves, and no other nest can take the bird.
-    LastNest,
-    /// The bird was stopped while it was moving.
-    Stopped,
-    /// Another bird won the name while this one was moving.
-    LostConflict,
-}
-
 impl Nest {
-    /// Why this bird was told to depart. `None` unless it has an instance here that is departing.
-    pub fn suspension_of(&self, name: &BirdName) -> Option<Suspension> {
-        match self.ownership.bird(name)?.phase {
-            Phase::Departing(why) => Some(why),
-            _ => None,
-        }
-    }
-
     /// Tells the driver to stop an instance and return its state. The state stays on this nest
     /// until the bird resumes here or another nest accepts it.
     pub(super) fn suspend(&mut self, name: &BirdName) {
-        if let Some(fence) = self.set_suspension(name, self.reason_to_suspend(name)) {
+        if let Some(fence) = self.instances.set_suspension(name, self.reason_to_suspend(name)) {
             self.io.emit(Effect::Depart { name: name.clone(), fence });
         }
     }
@@ -44,7 +18,7 @@ impl Nest {
     pub(super) fn review_move(&mut self, name: &BirdName) {
         let why = self.reason_to_suspend(name);
         if why != Suspension::Move
-            && let Some(fence) = self.set_suspension(name, why)
+            && let Some(fence) = self.instances.set_suspension(name, why)
         {
             self.io.emit(Effect::Hurry { name: name.clone(), fence });
         }
@@ -54,18 +28,12 @@ impl Nest {
     /// they would wait for these calls in batches, and the last would be left behind.
     pub(crate) fn on_lingers(&mut self, name: &BirdName) {
         if self.io.state() == NestState::Leaving {
-            self.free_slot(name);
+            self.moves.free_slot(name);
         }
     }
 
-    fn set_suspension(&mut self, name: &BirdName, why: Suspension) -> Option<crate::Fence> {
-        let bird = self.ownership.bird_mut(name)?;
-        bird.phase = Phase::Departing(why);
-        Some(bird.fence)
-    }
-
     fn reason_to_suspend(&self, name: &BirdName) -> Suspension {
-        let bird = self.ownership.bird(name);
+        let bird = self.instances.bird(name);
         let removed = bird.filter(|bird| !self.registry.is_alive(name, bird.birth));
         match removed {
             _ if self.is_stopped() => Suspension::NoQuorum,

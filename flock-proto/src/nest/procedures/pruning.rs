@@ -101,8 +101,8 @@ impl Nest {
         self.replication.note_retired(gone);
         // Retry pending hand-overs. A hand-over stalls while the receiver has pruned more dead
         // nests than the sender, and this nest may now have caught up.
-        self.dirty.extend(self.ownership.names().cloned());
-        for to in self.offered_to() {
+        self.dirty.extend(self.instances.names().cloned());
+        for to in self.instances.offered_to() {
             self.send_seal(to);
             self.resend_departs(to);
         }

@@ -34,7 +34,7 @@ impl Nest {
         if !self.registry.renew(id) {
             return;
         }
-        self.refuse_offers_of(|_, _| true);
+        self.refuse_all_offers();
         self.replication.give_up_own_id(&self.io);
         self.io.report(Event::Renewed);
         self.forget_view();

@@ -10,7 +10,7 @@ use std::time::Duration;
 use litemap::LiteMap;
 
 use crate::nest::Nest;
-use crate::nest::ownership::bird_lifecycle::Phase;
+use crate::nest::instances::instance::Phase;
 use crate::registry::Grounding;
 use crate::wire::{Frame, Listed, MAX_HOPS, Outcome, Request, Response, Wish};
 use crate::{BirdName, Cause, Dot, Hlc, NestId, SpeciesId, Time, wire};
@@ -218,7 +218,7 @@ impl Nest {
             return;
         }
         let (stage, mine) = (served.stage, self.owns(name, hash));
-        let bird = || self.ownership.bird(name);
+        let bird = || self.instances.bird(name);
         let runs =
             |birth| bird().is_some_and(|bird| bird.birth == birth && bird.phase == Phase::Running);
         match stage {
@@ -271,8 +271,8 @@ impl Nest {
     /// Whether no stopped bird of this name still has an instance. A newer bird of the same name
     /// may be running.
     fn is_over(&self, name: &BirdName) -> bool {
-        let bird = self.ownership.bird(name).map(|bird| bird.birth);
-        let snap = self.ownership.snap(name).map(|snap| snap.birth);
+        let bird = self.instances.bird(name).map(|bird| bird.birth);
+        let snap = self.instances.snap(name).map(|snap| snap.birth);
         let listed = self.agreement.listed(name).map(|(_, listed)| listed.birth);
         let mut births = bird.into_iter().chain(snap).chain(listed);
         births.all(|birth| self.registry.is_alive(name, birth))
@@ -437,7 +437,7 @@ impl Nest {
             // registry, and hatches once a suitable nest joins.
             return self.finish_start(name, key, birth);
         }
-        let hatches = self.ownership.bird(name).is_some_and(|bird| bird.birth == birth);
+        let hatches = self.instances.bird(name).is_some_and(|bird| bird.birth == birth);
         if hatches || self.registry.is_alive(name, birth) || !self.may_decide(name, hash) {
             return;
         }
@@ -519,7 +519,7 @@ impl Nest {
 
     /// Whether this bird was started but has never hatched, as far as this nest knows.
     pub(crate) fn is_unhatched(&self, name: &BirdName, birth: Dot) -> bool {
-        match self.ownership.bird(name).filter(|bird| bird.birth == birth) {
+        match self.instances.bird(name).filter(|bird| bird.birth == birth) {
             Some(bird) => bird.is_unhatched(),
             None => self.is_start_open(name, birth),
         }

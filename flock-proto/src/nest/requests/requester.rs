@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use crate::nest::Nest;
 use crate::nest::io::timers::Timer;
-use crate::nest::ownership::owners::owner_in;
+use crate::nest::owners::owner_in;
 use crate::nest::requests::Requests;
 use crate::wire::{Outcome, Request, Response, Responses, Wish};
 use crate::{Answer, BirdName, Hlc, NestId, NestState, ReqId, Rng, Time};

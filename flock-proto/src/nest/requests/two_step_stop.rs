@@ -48,7 +48,7 @@ impl Nest {
         let is_simple = self.io.view().owner(name.hash64()) == Some(self.io.id())
             && !self.agreement.is_new_on_ring(name.hash64())
             && self.agreement.listed(name).next().is_none()
-            && self.ownership.snap(name).is_none()
+            && self.instances.snap(name).is_none()
             && !self.is_on_demand(&record);
         if is_simple || !self.io.view().has_profiles() {
             return false;

@@ -20,7 +20,7 @@ use crate::collections::name_map::NameMap;
 use crate::collections::name_sets::NameSet;
 use crate::collections::nest_map::NestMap;
 use crate::nest::Nest;
-use crate::nest::ownership::bird_lifecycle::Phase;
+use crate::nest::instances::instance::Phase;
 use crate::nest::snapshots::merge::snapshot_of;
 use crate::wire::{Checkpoint, Checkpointed, Forget, Frame, Life};
 use crate::{BirdName, Effect, Event, Fence, NestId, NestState, Time, Unheld};
@@ -128,7 +128,7 @@ impl Nest {
     /// one that is waiting for a rebalancing.
     fn next_after_me(&self, name: &BirdName) -> Option<NestId> {
         let (needs, ring, hash) =
-            (self.ownership.bird(name)?.needs(), self.io.view().ring(), name.hash64());
+            (self.instances.bird(name)?.needs(), self.io.view().ring(), name.hash64());
         let spread = self.io.me.hosting.rules(needs.species).spread;
         let may_hold = |nest| nest != self.io.id() && (!spread || self.is_in_other_zone(nest));
         ring.first(hash, &|nest| may_hold(nest) && self.io.view().is_eligible(nest, needs))
@@ -168,7 +168,7 @@ impl Nest {
         if givers.is_empty() {
             return;
         }
-        let Some(bird) = self.ownership.bird(name) else {
+        let Some(bird) = self.instances.bird(name) else {
             return;
         };
         let life = Life { name: name.clone(), birth: bird.birth, fence: bird.fence };
@@ -186,7 +186,7 @@ impl Nest {
         state: Option<Bytes>,
     ) {
         self.snapshots.standby.asked.remove(&name);
-        let bird = self.ownership.bird(&name).filter(|bird| fence >= bird.first_fence());
+        let bird = self.instances.bird(&name).filter(|bird| fence >= bird.first_fence());
         if let Some(bird) = bird
             && let Some(snapshot) = snapshot_of(bird, Some(number), state)
         {
@@ -210,7 +210,7 @@ impl Nest {
         }
         let next = self.next_after_me(name);
         let Some(kept) = self.snapshots.standby.kept.get_mut(name) else { return };
-        let Some(bird) = self.ownership.bird(name) else { return };
+        let Some(bird) = self.instances.bird(name) else { return };
         let Some(next) = next else {
             kept.holder = None;
             if let Some(Checkpoint { number, .. }) = kept.latest.take() {
@@ -250,7 +250,7 @@ impl Nest {
         while standby.asked.len() < ASKED_AT_ONCE
             && let Some(name) = standby.to_ask.pop_first()
         {
-            if let Some(bird) = self.ownership.bird(&name)
+            if let Some(bird) = self.instances.bird(&name)
                 && !standby.asked.contains_key(&name)
             {
                 standby.asked.insert(name.clone(), self.io.now());
@@ -300,7 +300,7 @@ impl Nest {
                 let why = Unheld::Full.to_string();
                 self.io.report(Event::NotCheckpointed { bird: name.clone(), why });
             }
-            if let Some(fence) = self.ownership.bird(&name).map(|bird| bird.fence) {
+            if let Some(fence) = self.instances.bird(&name).map(|bird| bird.fence) {
                 self.io.emit(Effect::Checkpointed { name: name.clone(), fence, number, by });
             }
             self.io.send_to_all(outdated, &Frame::Forget(Forget { life, number }));

@@ -9,7 +9,7 @@ use bytes::Bytes;
 
 use crate::collections::name_map::NameMap;
 use crate::nest::Nest;
-use crate::nest::ownership::in_transit::Snap;
+use crate::nest::instances::in_transit::Snap;
 use crate::registry::Record;
 use crate::wire::{Checkpoint, Checkpointed, Forget, Frame, Life, Snapshot};
 use crate::{BirdName, Dot, Fence, NestId, Time, Why};
@@ -116,7 +116,7 @@ impl Nest {
     /// Keeps the last state of a bird that was handed over to nest `runner`, as a backup until the
     /// new instance's first checkpoint is replicated.
     pub(crate) fn keep_for(&mut self, name: &BirdName, runner: NestId) {
-        let Some(snap) = self.ownership.snap(name).filter(|snap| snap.carried.standby) else {
+        let Some(snap) = self.instances.snap(name).filter(|snap| snap.carried.standby) else {
             return;
         };
         let Some(snapshot) = snap.carried.snapshot.clone() else { return };
@@ -167,7 +167,7 @@ impl Nest {
     fn release_copies(&mut self, name: &BirdName) {
         let view = self.io.view().clone();
         let lost = |held: &Held| view.member(held.runner).is_none();
-        let alive = self.ownership.bird(name).is_some();
+        let alive = self.instances.bird(name).is_some();
         if self.owns_name(name) && !alive {
             self.dirty.insert(name.clone());
             return;
@@ -177,12 +177,12 @@ impl Nest {
         if alive {
             // The local instance didn't hatch from these copies, so merge their states into it.
             copies.into_iter().for_each(|held| self.merge(name, held.snapshot));
-        } else if self.ownership.snap(name).is_none()
+        } else if self.instances.snap(name).is_none()
             && let Some(Held { birth, fence, snapshot, .. }) = copies.pop()
         {
             let mut snap = Snap::of_copy(birth, fence, snapshot);
             snap.carried.others.extend(copies.into_iter().map(|held| held.snapshot));
-            self.ownership.add_snap(name.clone(), snap);
+            self.instances.snaps.insert(name.clone(), snap);
         }
     }
 

@@ -9,8 +9,8 @@ use bytes::Bytes;
 
 use crate::bugs::{Bug, planted};
 use crate::nest::Nest;
-use crate::nest::ownership::bird_lifecycle::Bird;
-use crate::nest::snapshots::lineage::Lineage;
+use crate::nest::instances::instance::Bird;
+use crate::nest::instances::lineage::Lineage;
 use crate::registry::Record;
 use crate::wire::{Carried, LifeId, Snapshot};
 use crate::{BirdName, Effect, Event, Fence, Time};
@@ -133,7 +133,7 @@ impl Nest {
         if self.was_merged_before_idle(name, &snapshot) {
             return;
         }
-        let alive = self.ownership.bird_mut(name).filter(|bird| bird.is_alive());
+        let alive = self.instances.bird_mut(name).filter(|bird| bird.is_alive());
         let Some(bird) = alive else { return self.add_leftover(name, snapshot) };
         let known = bird.lineage.has(&snapshot);
         if snapshot.species != bird.species || known {
@@ -150,7 +150,7 @@ impl Nest {
     }
 
     pub(crate) fn on_merge_received(&mut self, name: &BirdName, fence: Fence) {
-        if let Some(bird) = self.ownership.bird_mut(name).filter(|it| fence >= it.first_fence()) {
+        if let Some(bird) = self.instances.bird_mut(name).filter(|it| fence >= it.first_fence()) {
             bird.lineage.dequeue();
         }
     }
@@ -187,12 +187,12 @@ impl Nest {
         &self,
         dead: Option<crate::NestId>,
     ) -> Vec<(crate::Dot, Bytes)> {
-        let birds = self.ownership.birds();
+        let birds = self.instances.birds();
         let birds = birds.filter_map(|(_, bird)| Some((bird.birth, bird.lineage.to_hatch_from()?)));
-        let kept = self.ownership.snaps().map(|(_, snap)| snap);
+        let kept = self.instances.snaps().map(|(_, snap)| snap);
         let kept = kept.filter(move |snap| !dead.is_some_and(|dead| snap.is_sent_to(dead)));
         let snaps = kept.map(|snap| (snap.birth, &snap.carried));
-        let offers = self.ownership.offers().map(|(_, offer)| (offer.birth, &offer.carried));
+        let offers = self.instances.offers().map(|(_, offer)| (offer.birth, &offer.carried));
         let carried = birds.chain(snaps).chain(offers);
         let carried =
             carried.flat_map(|(birth, c)| c.clone().into_all().map(move |s| (birth, s.state)));

@@ -23,12 +23,12 @@ pub(crate) struct Snap {
     /// started again, that is a different bird.
     pub(crate) ends_here: bool,
     /// The nest to which the bird was offered, if that nest hasn't answered yet.
-    pub(super) sent_to: Option<NestId>,
+    pub(crate) sent_to: Option<NestId>,
 }
 
 impl Snap {
     /// Creates hand-over data that hasn't been offered to any nest.
-    pub(super) fn new(birth: Dot, fence: Fence, carried: Carried) -> Self {
+    pub(crate) fn new(birth: Dot, fence: Fence, carried: Carried) -> Self {
         let (crashes, unhatched, ends_here, sent_to) = (Vec::new(), false, false, None);
         Self { birth, fence, crashes, carried, unhatched, ends_here, sent_to }
     }
@@ -40,13 +40,13 @@ impl Snap {
     }
 
     /// Splits a received `Depart` message into the bird's name and its hand-over data.
-    pub(super) fn offered(depart: Depart) -> (BirdName, Self) {
+    pub(crate) fn offered(depart: Depart) -> (BirdName, Self) {
         let Depart { life: Life { name, birth, fence }, crashes, carried, unhatched } = depart;
         (name, Self { crashes, unhatched, ..Self::new(birth, fence, carried) })
     }
 
     /// The message that offers the bird to another nest.
-    pub(super) fn depart(&self, name: &BirdName) -> Depart {
+    pub(crate) fn depart(&self, name: &BirdName) -> Depart {
         let (crashes, carried) = (self.crashes.clone(), self.carried.clone());
         Depart { life: self.life(name), crashes, carried, unhatched: self.unhatched }
     }
@@ -98,14 +98,14 @@ impl Snaps {
 
     /// Records that this bird is gone for good, because it was stopped or ended itself. `birth` is
     /// the operation that started it.
-    pub(super) fn note_end(&mut self, name: &BirdName, birth: Dot) {
+    pub(crate) fn note_end(&mut self, name: &BirdName, birth: Dot) {
         if let Some(snap) = self.all.get_mut(name).filter(|snap| snap.birth == birth) {
             snap.ends_here = true;
         }
     }
 
     /// Records that the bird is offered to nest `to`, and counts its state as bytes in transit.
-    pub(super) fn offer(&mut self, name: &BirdName, to: NestId) {
+    pub(crate) fn offer(&mut self, name: &BirdName, to: NestId) {
         self.take_back(name);
         if let Some(snap) = self.all.get_mut(name) {
             snap.sent_to = Some(to);
@@ -114,7 +114,7 @@ impl Snaps {
     }
 
     /// Withdraws a bird's hand-over offer, so that the bird can be offered to another nest.
-    pub(super) fn take_back(&mut self, name: &BirdName) {
+    pub(crate) fn take_back(&mut self, name: &BirdName) {
         let Some(snap) = self.all.get_mut(name) else { return };
         let Some(to) = snap.sent_to.take() else { return };
         if let Some(bytes) = self.under_way.get_mut(&to) {

@@ -26,7 +26,7 @@ struct More {
 }
 
 impl Lineage {
-    pub(super) const fn new(own: LifeId) -> Self {
+    pub(crate) const fn new(own: LifeId) -> Self {
         Self { own, more: None }
     }
 
@@ -35,7 +35,7 @@ impl Lineage {
     }
 
     /// The snapshots that this instance will restore or merge when it hatches. Empty afterwards.
-    pub(super) fn unborn(&mut self) -> &mut Carried {
+    pub(crate) fn unborn(&mut self) -> &mut Carried {
         &mut self.more.get_or_insert_default().unborn
     }
 
@@ -51,7 +51,7 @@ impl Lineage {
     }
 
     #[cfg(feature = "sim")]
-    pub(super) fn to_hatch_from(&self) -> Option<&Carried> {
+    pub(crate) fn to_hatch_from(&self) -> Option<&Carried> {
         self.more.as_deref().map(|more| &more.unborn)
     }
 
@@ -72,7 +72,7 @@ impl Lineage {
     }
 
     /// Records that this instance has restored or merged `snapshot`.
-    pub(super) fn take_in(&mut self, snapshot: &Snapshot) {
+    pub(crate) fn take_in(&mut self, snapshot: &Snapshot) {
         let all = &mut self.more.get_or_insert_default().past;
         // Keep one entry per source instance, for its newest snapshot. Move that entry to the end,
         // because entries are evicted from the front.

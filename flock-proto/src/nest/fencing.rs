@@ -1,0 +1,261 @@
+//! Raises the fencing token of a bird that had two instances. The survivor's new token must be
+//! greater than both old tokens.
+//!
+//! Tokens are timestamps of a hybrid logical clock, so a fresh timestamp is usually enough. It can
+//! be too small in two cases:
+//!
+//! - An old token came from a clock that was far ahead. Other nests don't advance their clocks to
+//!   such timestamps.
+//! - The survivor's nest hasn't heard of the other token, because the other instance's end was
+//!   reported to a nest that doesn't own the name.
+
+use std::time::Duration;
+
+use crate::collections::name_map::NameMap;
+use crate::nest::instances::Instances;
+use crate::nest::io::Io;
+use crate::nest::io::peers::Peers;
+use crate::nest::replication::Replication;
+use crate::registry::Registry;
+use crate::wire::{Life, LifeId, Snapshot};
+use crate::{BirdName, Config, Dot, Effect, Fence, NestId, Time};
+
+/// An instance that ended on this nest, while another instance of the same name may still run on
+/// another nest.
+#[derive(Clone, Debug)]
+pub(crate) struct Lost {
+    pub(crate) life: Life,
+    pub(crate) left: Vec<Snapshot>,
+    until: Time,
+}
+
+/// The instances on other nests whose ends were reported recently. Such reports are repeated.
+#[derive(Debug, Default)]
+struct HeardEnds(NameMap<Vec<(LifeId, Time)>>);
+
+impl HeardEnds {
+    /// Returns whether this end is new.
+    pub(super) fn insert(&mut self, name: &BirdName, life: LifeId, now: Time) -> bool {
+        let heard = self.0.get_or_insert_with(name, Vec::new);
+        let is_new = heard.iter().all(|(other, _)| *other != life);
+        heard.extend(is_new.then_some((life, now)));
+        is_new
+    }
+
+    fn forget_older_than(&mut self, age: Duration, now: Time) {
+        self.0.retain(|_, heard| {
+            heard.retain(|(_, at)| now < *at + age);
+            !heard.is_empty()
+        });
+    }
+}
+
+/// Issues fencing tokens, and remembers those that later tokens must exceed.
+#[derive(Debug, Default)]
+pub(crate) struct Fences {
+    /// The greatest known fencing token of each bird. The bird's next instance must get a greater
+    /// one. Tokens are timestamps, so only tokens ahead of this nest's clock need to be stored.
+    floors: NameMap<Fence>,
+    heard_ends: HeardEnds,
+    /// Instances that ended here, kept because another instance of the same name may still be
+    /// running elsewhere.
+    lost: NameMap<Lost>,
+    /// Until this time, this nest raises the fencing tokens of all local birds whenever a member
+    /// joins. Set when a local bird wins a name conflict, because the loser may have had a greater
+    /// token that this nest doesn't know yet.
+    contested_until: Time,
+}
+
+impl Fences {
+    /// Raises the fencing token of the bird that won a name conflict, if that bird runs here.
+    pub(super) fn on_conflict(
+        &mut self,
+        io: &mut Io,
+        instances: &mut Instances,
+        name: &BirdName,
+        winner: Dot,
+    ) {
+        if instances.birds.get(name).is_some_and(|bird| bird.birth == winner) {
+            self.contested_until = io.now() + io.config.aftermath;
+            self.raise_fence(io, instances, name, Fence(0));
+        }
+    }
+
+    /// Remembers an instance that ended here, if a bird of the same name may still run on another
+    /// nest. The name's owner must learn the ended instance's fencing token, so that the surviving
+    /// bird gets a greater one.
+    pub(super) fn note_lost(
+        &mut self,
+        io: &Io,
+        registry: &Registry,
+        replication: &Replication,
+        life: Life,
+        left: Vec<Snapshot>,
+    ) {
+        if self.may_have_rival(io.peers(), registry, replication, &life.name) {
+            self.remember_lost(io.now(), &io.config, life, left);
+        }
+    }
+
+    /// Even if the local registry has no bird of this name, a nest outside the view may run one.
+    pub(super) fn may_have_rival(
+        &self,
+        peers: &Peers,
+        registry: &Registry,
+        replication: &Replication,
+        name: &BirdName,
+    ) -> bool {
+        registry.winner_birth(name).is_some()
+            || self.lost.contains_key(name)
+            || replication.may_any_come_back(peers)
+    }
+
+    /// Like `note_lost`, for an instance that left no state. If an earlier instance left snapshots
+    /// behind, they are kept, because another nest may still have to merge them.
+    pub(super) fn note_lost_fence(&mut self, now: Time, config: &Config, life: Life) {
+        let earlier = self.lost.remove(&life.name);
+        self.remember_lost(now, config, life, earlier.map(|it| it.left).unwrap_or_default());
+    }
+
+    fn remember_lost(&mut self, now: Time, config: &Config, life: Life, left: Vec<Snapshot>) {
+        let until = now + config.aftermath;
+        self.lost.insert(life.name.clone(), Lost { life, left, until });
+    }
+
+    /// Stops reporting an earlier instance, because a later one has taken a greater token along.
+    pub(super) fn forget_lost_fence(&mut self, name: &BirdName) {
+        if self.lost.get(name).is_some_and(|lost| lost.left.is_empty()) {
+            self.lost.remove(name);
+        }
+    }
+
+    /// Remembers the fencing token of a local instance whose record another nest has removed. That
+    /// nest may have started a new bird of the same name, which needs a greater token.
+    pub(super) fn on_removed(
+        &mut self,
+        now: Time,
+        config: &Config,
+        instances: &Instances,
+        name: &BirdName,
+        birth: Dot,
+    ) {
+        let bird = instances.birds.get(name).filter(|bird| bird.birth == birth);
+        if let Some(life) = bird.map(|bird| bird.life(name)) {
+            self.remember_lost(now, config, life, Vec::new());
+        }
+    }
+
+    /// Raises the fencing tokens of local birds if new members make that necessary. `merged` is true
+    /// if some of them were already up, which means that a partition has healed.
+    pub(super) fn on_reunion(&mut self, io: &mut Io, instances: &mut Instances, merged: bool) {
+        // Raise all local fencing tokens in two cases:
+        //
+        // - A partition has healed. Any of these birds may have had an instance with a greater
+        //   token on the other side, even if no nest has reported one.
+        // - A local bird recently won a name conflict. This nest may not know the loser's token,
+        //   because the loser's end may have been reported to the wrong nest.
+        if merged || io.now() < self.contested_until {
+            self.raise_all_fences(io, instances);
+        }
+    }
+
+    pub(super) fn raise_all_fences(&mut self, io: &mut Io, instances: &mut Instances) {
+        for name in instances.birds.keys().cloned().collect::<Vec<_>>() {
+            self.raise_fence(io, instances, &name, Fence(0));
+        }
+    }
+
+    /// Forgets ended instances and tokens that can no longer matter.
+    pub(super) fn forget_old_fences(&mut self, io: &Io) {
+        let (now, passed) = (io.now(), io.last_stamp().0);
+        self.lost.retain(|_, lost| now < lost.until);
+
+        self.heard_ends.forget_older_than(io.config.aftermath * 2, now);
+
+        self.floors.retain(|_, fence| fence.0 > passed);
+    }
+
+    /// Handles the end of an instance with this fencing token on nest `from`.
+    pub(super) fn on_ended_elsewhere(
+        &mut self,
+        io: &mut Io,
+        instances: &mut Instances,
+        name: &BirdName,
+        from: NestId,
+        fence: Fence,
+    ) {
+        // An instance that was handed over had ended before the one here began. So had one whose
+        // end is reported again.
+        let is_news = !instances.was_accepted(name, from, fence)
+            && self.heard_ends.insert(name, LifeId(from, fence), io.now());
+        self.ensure_fence_above(io, instances, name, fence);
+        if let Some(bird) = instances.bird(name).filter(|bird| is_news && bird.is_alive()) {
+            io.emit(Effect::Rivalled { name: name.clone(), fence: bird.fence });
+        }
+    }
+
+    /// Raises the local instance's fencing token if it is below `fence`, the token of an ended
+    /// instance of the same name. If no instance runs here, ensures that the next instance gets a
+    /// token above `fence`.
+    fn ensure_fence_above(
+        &mut self,
+        io: &mut Io,
+        instances: &mut Instances,
+        name: &BirdName,
+        fence: Fence,
+    ) {
+        match instances.bird(name).filter(|bird| bird.is_alive()) {
+            Some(bird) if bird.fence >= fence => {}
+            Some(_) => self.raise_fence(io, instances, name, fence),
+            None => self.note_fence(io, name, fence),
+        }
+    }
+
+    /// Gives the local instance a new fencing token. The new token exceeds the current token,
+    /// `other`, and every token recorded for this name.
+    pub(super) fn raise_fence(
+        &mut self,
+        io: &mut Io,
+        instances: &mut Instances,
+        name: &BirdName,
+        other: Fence,
+    ) {
+        let bird = instances.bird(name).filter(|bird| bird.is_alive());
+        let Some(old) = bird.map(|bird| bird.fence) else {
+            return;
+        };
+        let new = self.next_fence(io, name, old.max(other));
+        if let Some(bird) = instances.bird_mut(name) {
+            bird.fence = new;
+        }
+        io.emit(Effect::SetFence { name: name.clone(), old, new });
+    }
+
+    /// Issues a fencing token that is greater than `last` and than all tokens that were recorded
+    /// for this name.
+    pub(super) fn next_fence(&mut self, io: &mut Io, name: &BirdName, last: Fence) -> Fence {
+        let noted = self.floors.remove(name).unwrap_or_default();
+        // A new timestamp alone may not be greater, because one of these fencing tokens may come
+        // from a clock that was far ahead.
+        Fence(io.fence_stamp().0.max(last.max(noted).0.saturating_add(1)))
+    }
+
+    /// Makes sure that the next instance of this name gets a greater fencing token than `fence`.
+    /// Tokens are timestamps, so nothing needs to be stored if this nest's clock is already past
+    /// `fence`.
+    pub(super) fn note_fence(&mut self, io: &Io, name: &BirdName, fence: Fence) {
+        if fence.0 > io.last_stamp().0 {
+            let floor = self.floors.get_or_insert_with(name, Fence::default);
+            *floor = fence.max(*floor);
+        }
+    }
+
+    /// The names of the instances that ended here and must still be reported.
+    pub(super) fn lost_names(&self) -> impl Iterator<Item = &BirdName> {
+        self.lost.keys()
+    }
+
+    pub(super) fn lost_instance(&self, name: &BirdName) -> Option<&Lost> {
+        self.lost.get(name)
+    }
+}

@@ -1,0 +1,202 @@
+//! The birds on this nest, and those that move to or from it. A table without rules.
+//!
+//! - `instance.rs`: one instance, and its phases.
+//! - `lineage.rs`: which snapshots an instance has already restored or merged.
+//! - `in_transit.rs`: the state and other data of a bird while it moves.
+
+pub(super) mod in_transit;
+pub(super) mod instance;
+pub(super) mod lineage;
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use crate::collections::name_map::NameMap;
+use crate::collections::name_sets::NameSet;
+use crate::collections::nest_map::NestMap;
+use crate::nest::instances::in_transit::{Snap, Snaps};
+use crate::nest::instances::instance::{Bird, Phase, Suspension};
+use crate::nest::io::Io;
+use crate::nest::owners::owner_of;
+use crate::registry::Registry;
+use crate::wire::{Life, LifeId, Listed};
+use crate::{BirdName, Config, Effect, EndWhy, Fence, NestId, Time, View};
+
+#[derive(Debug, Default)]
+pub(crate) struct Instances {
+    // Boxed, because an `IndexMap` reserves memory for more entries than it holds, and a `Bird` is
+    // large.
+    pub(crate) birds: NameMap<Box<Bird>>,
+    pub(crate) snaps: Snaps,
+    /// Birds that other nests want to hand over to this one.
+    pub(crate) offers: NameMap<NestMap<Snap>>,
+    /// Instances that this nest took over from other nests, each with the time of the hand-over.
+    accepted: NameMap<Vec<(LifeId, Time)>>,
+    /// Local birds, running or suspended, that must move to other nests. Grouped by new owner, and
+    /// rebuilt when this nest enters a view.
+    pub(crate) away: NestMap<NameSet>,
+}
+
+impl Instances {
+    pub(super) fn bird(&self, name: &BirdName) -> Option<&Bird> {
+        self.birds.get(name).map(Box::as_ref)
+    }
+
+    pub(super) fn bird_mut(&mut self, name: &BirdName) -> Option<&mut Bird> {
+        self.birds.get_mut(name).map(Box::as_mut)
+    }
+
+    pub(super) fn birds(&self) -> impl Iterator<Item = (&BirdName, &Bird)> {
+        self.birds.iter().map(|(name, bird)| (name, bird.as_ref()))
+    }
+
+    /// Whether this nest runs no birds. Birds in transit don't count.
+    pub(super) fn is_birdless(&self) -> bool {
+        self.birds.is_empty()
+    }
+
+    /// Whether this nest has no birds, neither running nor in transit to or from it.
+    pub(super) fn is_empty(&self) -> bool {
+        self.birds.is_empty() && self.snaps.is_empty() && self.offers.is_empty()
+    }
+
+    /// The names of all birds on this nest, running or in transit.
+    pub(super) fn names(&self) -> impl Iterator<Item = &BirdName> {
+        self.birds.keys().chain(self.snaps.keys())
+    }
+
+    /// The hand-over data of a bird that was suspended here: state, crash times and fencing token.
+    pub(super) fn snap(&self, name: &BirdName) -> Option<&Snap> {
+        self.snaps.get(name)
+    }
+
+    #[cfg(feature = "sim")]
+    pub(super) fn snaps(&self) -> impl Iterator<Item = (&BirdName, &Snap)> {
+        self.snaps.iter()
+    }
+
+    /// The birds that other nests want to hand over to this one.
+    pub(super) fn offers(&self) -> impl Iterator<Item = (&BirdName, &Snap)> {
+        self.offers.iter().flat_map(|(name, by)| by.values().map(move |offer| (name, offer)))
+    }
+
+    /// The local birds that must move to nest `owner`.
+    pub(super) fn away(&self, owner: NestId) -> impl Iterator<Item = &BirdName> {
+        self.away.get(&owner).into_iter().flat_map(NameSet::iter)
+    }
+
+    /// Whether a bird that must move to another nest is still here.
+    pub(super) fn has_birds_to_move(&self) -> bool {
+        self.away.values().flat_map(NameSet::iter).any(|name| self.is_here(name))
+    }
+
+    /// Removes `name` from the `away` set of each nest other than `owner`. Returns the nests whose
+    /// sets contained the name.
+    pub(super) fn unlist_except(&mut self, name: &BirdName, owner: Option<NestId>) -> Vec<NestId> {
+        let others = self.away.iter_mut().filter(|(id, _)| Some(**id) != owner);
+        others.filter_map(|(id, names)| names.remove(name).then_some(*id)).collect()
+    }
+
+    /// Whether the bird runs here, or is suspended here.
+    pub(super) fn is_here(&self, name: &BirdName) -> bool {
+        self.birds.contains_key(name) || self.snaps.contains_key(name)
+    }
+
+    /// Finds the local birds that belong to other nests in this view.
+    pub(super) fn group_by_owner(&mut self, view: &View, registry: &Registry) {
+        let mut away = NestMap::<NameSet>::new();
+        for name in self.names() {
+            let owner = owner_of(view, registry, name);
+            if let Some(owner) = owner.filter(|&owner| owner != view.me()) {
+                away.entry(owner).or_default().insert(name.clone());
+            }
+        }
+        self.away = away;
+    }
+
+    /// Records that this nest has taken an instance over from another nest.
+    pub(super) fn note_accepted(&mut self, now: Time, name: &BirdName, instance: LifeId) {
+        self.accepted.get_or_insert_with(name, Vec::new).push((instance, now));
+    }
+
+    /// Forgets the hand-overs that are too old to be repeated.
+    pub(super) fn forget_accepted(&mut self, now: Time) {
+        self.accepted.retain(|_, taken| {
+            taken.retain(|&(_, at)| now < at + Duration::from_secs(60));
+            !taken.is_empty()
+        });
+    }
+
+    /// Clears the state of the current view, before this nest rejoins the flock.
+    pub(super) fn forget_owners(&mut self) {
+        self.away.clear();
+        self.accepted.clear();
+    }
+
+    /// Whether this nest has already accepted this instance from nest `from`. The fencing token
+    /// alone doesn't identify an instance, because two nests may have issued the same one before
+    /// they met.
+    pub(super) fn was_accepted(&self, name: &BirdName, from: NestId, fence: Fence) -> bool {
+        let mut accepted = self.accepted.get(name).into_iter().flatten();
+        accepted.any(|(life, _)| *life == LifeId(from, fence))
+    }
+
+    /// The running and suspended birds that this nest must still hand over to nest `to`.
+    pub(super) fn listing_for(&self, to: NestId) -> Vec<Listed> {
+        let mut listing = Vec::new();
+        for name in self.away(to) {
+            let bird = self.bird(name).map(|bird| (bird.birth, bird.fence));
+            let snap = self.snap(name).map(|snap| (snap.birth, snap.fence));
+            let life = bird.or(snap);
+            listing.extend(life.map(|(birth, fence)| Listed { name: name.clone(), birth, fence }));
+        }
+        listing
+    }
+
+    pub(super) fn sent_to(&self, nest: NestId) -> Vec<BirdName> {
+        let sent = self.snaps.iter().filter(|(_, snap)| snap.is_sent_to(nest));
+        sent.map(|(name, _)| name.clone()).collect()
+    }
+
+    /// The nests to which this nest has offered birds, and that haven't answered yet.
+    pub(super) fn offered_to(&self) -> BTreeSet<NestId> {
+        self.snaps.values().filter_map(|snap| snap.sent_to).collect()
+    }
+
+    pub(super) fn is_my_snap(&self, life: &Life) -> bool {
+        let snap = self.snaps.get(&life.name);
+        snap.is_some_and(|snap| (snap.birth, snap.fence) == (life.birth, life.fence))
+    }
+
+    /// Whether too many bytes of state are already in transit to this owner.
+    pub(super) fn is_too_much(&self, config: &Config, name: &BirdName, owner: NestId) -> bool {
+        let size = self.snaps.get(name).map_or(0, |snap| snap.carried.size());
+        let under_way = self.snaps.under_way_to(owner);
+        size > 0 && under_way > 0 && under_way + size > config.depart_bytes
+    }
+
+    pub(super) fn end(&mut self, io: &mut Io, name: &BirdName, why: EndWhy) {
+        let Some(bird) = self.birds.get_mut(name) else { return };
+        bird.phase = Phase::Ending;
+        let fence = bird.fence;
+        io.emit(Effect::End { name: name.clone(), fence, why });
+    }
+
+    pub(super) fn set_suspension(
+        &mut self,
+        name: &BirdName,
+        why: Suspension,
+    ) -> Option<crate::Fence> {
+        let bird = self.bird_mut(name)?;
+        bird.phase = Phase::Departing(why);
+        Some(bird.fence)
+    }
+
+    /// Why this bird was told to depart. `None` unless it has an instance here that is departing.
+    pub(super) fn suspension_of(&self, name: &BirdName) -> Option<Suspension> {
+        match self.bird(name)?.phase {
+            Phase::Departing(why) => Some(why),
+            _ => None,
+        }
+    }
+}

@@ -1,0 +1,104 @@
+//! An instance of a bird on this nest.
+
+use bytes::Bytes;
+
+use crate::nest::instances::lineage::Lineage;
+use crate::registry::Record;
+use crate::wire::Life;
+use crate::{BirdName, Dot, Fence, Hlc, SpeciesId};
+
+/// An instance of a bird on this nest.
+#[derive(Debug)]
+pub(crate) struct Bird {
+    // The first four fields are copied from the bird's record, because the record may be removed
+    // while the bird still runs.
+    pub(crate) birth: Dot,
+    pub(crate) species: SpeciesId,
+    pub(crate) token: u64,
+    pub(crate) args: Bytes,
+    /// The current fencing token. It is raised after a partition if the bird ran on both sides.
+    pub(crate) fence: Fence,
+    pub(crate) lineage: Lineage,
+    pub(crate) phase: Phase,
+    /// True if this instance has hatched.
+    pub(crate) born: bool,
+    /// True if no earlier instance of this bird has hatched on any nest.
+    pub(crate) first: bool,
+    /// True if the bird is gone for good, because it was stopped or ended itself. If its name is
+    /// started again, that is a different bird.
+    pub(crate) ends_here: bool,
+}
+
+impl Bird {
+    /// True if the instance is hatching or running, and hasn't been told to end or to move.
+    pub(crate) const fn is_alive(&self) -> bool {
+        matches!(self.phase, Phase::Hatching | Phase::Running)
+    }
+
+    /// True if the bird was started but has never hatched on any nest.
+    pub(crate) fn is_unhatched(&self) -> bool {
+        !self.born && self.first
+    }
+
+    pub(crate) fn needs(&self) -> crate::Needs<'_> {
+        crate::Needs::new(self.species, &self.args)
+    }
+
+    /// The fencing token with which this instance hatched.
+    pub(crate) const fn first_fence(&self) -> Fence {
+        self.lineage.own.1
+    }
+
+    /// Identifies this instance by the bird's name, the operation that started the bird, and the
+    /// current fencing token.
+    pub(crate) fn life(&self, name: &BirdName) -> Life {
+        Life { name: name.clone(), birth: self.birth, fence: self.fence }
+    }
+
+    /// The bird's registry record, rebuilt from this instance. Needed if another nest has removed
+    /// the record.
+    pub(crate) fn record(&self, name: &BirdName) -> Record {
+        Record {
+            dot: self.birth,
+            birth: self.birth,
+            hlc: Hlc(0),
+            name: name.clone(),
+            species: self.species,
+            args: self.args.clone(),
+            token: self.token,
+            grounded: None,
+            anew: false,
+        }
+    }
+}
+
+/// The lifecycle phase of an instance.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Phase {
+    /// The bird was told to hatch, and hasn't reported yet that it did.
+    Hatching,
+    /// The bird has hatched.
+    Running,
+    /// The instance was told to end.
+    Ending,
+    /// The bird was told to stop here and keep its state, so that it can continue on another nest.
+    Departing(Suspension),
+}
+
+/// The reason for an [`Effect::Depart`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[non_exhaustive]
+pub enum Suspension {
+    /// The bird moves to another nest, which doesn't run it until this instance has ended.
+    Move,
+    /// The bird moves just after a partition, so its new nest may be running it already.
+    Heal,
+    /// This nest has lost its quorum. Other nests will take the bird over without asking.
+    NoQuorum,
+    /// This nest leaves, and no other nest can take the bird.
+    LastNest,
+    /// The bird was stopped while it was moving.
+    Stopped,
+    /// Another bird won the name while this one was moving.
+    LostConflict,
+}

@@ -1,0 +1,260 @@
+//! Limits how many birds move away from this nest at a time and in a second, and records why they
+//! move and how long that takes.
+
+use std::time::Duration;
+
+use crate::collections::name_map::NameMap;
+use crate::collections::name_sets::NameSet;
+use crate::collections::nest_map::NestMap;
+use crate::nest::io::Io;
+use crate::nest::io::peers::Peers;
+use crate::nest::owners::owner_of;
+use crate::registry::Registry;
+use crate::{BirdName, Config, NestId, NestState, Time, View};
+
+/// Why a bird moves to another nest.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum MoveReason {
+    /// A nest has joined, or a weight has changed.
+    Rebalance,
+    /// This nest leaves the flock.
+    Leave,
+    /// A partition has ended. If the other side ran the bird too, the two instances are merged.
+    Heal,
+}
+
+impl MoveReason {
+    /// All reasons, in the order of their declaration.
+    pub const ALL: [Self; 3] = [Self::Rebalance, Self::Leave, Self::Heal];
+
+    /// The reason as one lower-case word.
+    pub const fn as_str(self) -> &'static str {
+        match self {
+            Self::Rebalance => "rebalance",
+            Self::Leave => "leave",
+            Self::Heal => "heal",
+        }
+    }
+}
+
+/// A move that has begun, and that the new nest hasn't confirmed yet.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Move {
+    /// The bird that moves.
+    pub bird: BirdName,
+    /// The nest that owns the bird's name.
+    pub to: Option<NestId>,
+    /// Why the bird moves.
+    pub reason: MoveReason,
+    /// The time since the bird stopped taking messages.
+    pub elapsed: Duration,
+}
+
+/// The burst allowance of the rate limit on moves. If a timer fires late by at most this much, all
+/// overdue moves start at once.
+const LATE: Duration = Duration::from_millis(10);
+
+/// The moves from this nest that are under way or wait for their turn.
+#[derive(Debug, Default)]
+pub(crate) struct Departures {
+    /// Birds that will move once the limits on moves allow it, grouped by new owner.
+    queue: NestMap<NameSet>,
+    in_flight: NestMap<NameSet>,
+    /// When and why each bird in `in_flight` began to move.
+    moving: NameMap<(Time, MoveReason)>,
+    /// Birds that have stopped here and wait to be sent, grouped by new owner. They wait because
+    /// too many bytes of state are already on their way to that owner.
+    held_back: NestMap<NameSet>,
+    /// True if a partition ended and birds may still run on both sides. Such birds move without a
+    /// rate limit.
+    reunited: bool,
+    /// The earliest time at which the rate limit lets another bird leave this nest.
+    next: Time,
+    /// The destination of the last queued move. Destinations are served round-robin.
+    turn: NestId,
+}
+
+impl Departures {
+    /// The birds that are moving away from this nest.
+    pub(super) fn moves(
+        &self,
+        now: Time,
+        view: &View,
+        registry: &Registry,
+    ) -> impl Iterator<Item = Move> {
+        self.moving.keys().filter_map(move |name| self.move_of(now, view, registry, name))
+    }
+
+    /// The move of this bird, if the bird is moving away from this nest.
+    pub(super) fn move_of(
+        &self,
+        now: Time,
+        view: &View,
+        registry: &Registry,
+        name: &BirdName,
+    ) -> Option<Move> {
+        let &(since, reason) = self.moving.get(name)?;
+        let (to, elapsed) = (owner_of(view, registry, name), now.since(since));
+        Some(Move { bird: name.clone(), to, reason, elapsed })
+    }
+
+    /// How many birds are moving away from this nest, and how many more wait for the rate limit.
+    pub(super) fn move_counts(&self) -> (usize, usize) {
+        (self.moving.len(), self.queue.values().map(NameSet::len).sum())
+    }
+
+    pub(super) fn log_move_done(&self, io: &mut Io, name: &BirdName) {
+        io.counters.moves += 1;
+        let now = io.now();
+        if let Some(&(since, reason)) = self.moving.get(name)
+            && let Some(times) = io.counters.move_times.get_mut(reason as usize)
+        {
+            times.add(now.since(since), 1);
+        }
+    }
+
+    /// Whether a bird may begin to move to `owner` now. If not, it is queued, and
+    /// [`next_queued`](Self::next_queued) returns it later.
+    pub(super) fn begin_move(&mut self, io: &Io, name: &BirdName, owner: NestId) -> bool {
+        if !self.may_depart(io, owner) {
+            self.queue.entry(owner).or_default().insert(name.clone());
+            return false;
+        }
+        self.in_flight.entry(owner).or_default().insert(name.clone());
+        self.note_departure(io);
+        let reason = self.move_reason(io.peers());
+        self.moving.insert(name.clone(), (io.now(), reason));
+        true
+    }
+
+    /// Takes a queued bird that the limits now let move, round-robin by destination.
+    pub(super) fn next_queued(&mut self, io: &Io) -> Option<BirdName> {
+        let owners = self.queue.keys().copied().filter(|&owner| self.may_depart(io, owner));
+        self.turn = owners.min_by_key(|&owner| (owner <= self.turn, owner))?;
+        pop(&mut self.queue, self.turn)
+    }
+
+    /// Forgets the birds that wait, because they may have new owners.
+    pub(super) fn clear_queues(&mut self) {
+        self.queue.clear();
+        self.held_back.clear();
+    }
+
+    /// Forgets all moves, before this nest rejoins the flock.
+    pub(super) fn forget_moves(&mut self) {
+        self.in_flight.clear();
+        self.moving.clear();
+        self.queue.clear();
+    }
+
+    /// Frees a bird's slot in the limit on concurrent moves, after its move has finished or was
+    /// cancelled.
+    pub(super) fn release_window(&mut self, name: &BirdName) {
+        self.free_slot(name);
+        self.moving.remove(name);
+    }
+
+    pub(super) fn free_slot(&mut self, name: &BirdName) {
+        for (_, names) in &mut self.in_flight {
+            names.remove(name);
+        }
+        self.in_flight.retain(|_, names| !names.is_empty());
+    }
+
+    /// Lifts the rate limit on moves after a partition has healed. A bird that ran on both sides
+    /// has two instances until one of them has moved.
+    pub(super) const fn on_partition_ended(&mut self) {
+        self.reunited = true;
+    }
+
+    /// Restores the rate limit on moves once all local birds that had to move are gone. The limit
+    /// is lifted when a partition heals.
+    pub(super) fn note_away(&mut self, has_birds_to_move: bool) {
+        self.reunited &= has_birds_to_move;
+    }
+
+    /// When the rate limit lets the next queued bird move. The other limits need no timer: only an
+    /// input can change them.
+    pub(super) fn next_queued_move(&self, io: &Io) -> Time {
+        let waits = self.queue.keys().any(|&owner| self.has_room(io.peers(), &io.config, owner));
+        if waits { self.next_departure(io.now(), io.peers()).max(io.now()) } else { Time::NEVER }
+    }
+
+    /// Whether a bird may move to `owner` now. Otherwise it must wait in the queue.
+    fn may_depart(&self, io: &Io, owner: NestId) -> bool {
+        self.has_room(io.peers(), &io.config, owner)
+            && self.next_departure(io.now(), io.peers()) <= io.now()
+    }
+
+    /// Whether the limits on concurrent moves allow one more move to `owner`.
+    pub(super) fn has_room(&self, peers: &Peers, config: &Config, owner: NestId) -> bool {
+        let in_flight = &self.in_flight;
+        let all: usize = in_flight.values().map(NameSet::len).sum();
+        in_flight.get(&owner).map_or(0, NameSet::len) < config.depart_window
+            && (all < config.moves_at_once.max(1) || !self.may_delay_moves(peers))
+            // Suspended birds that are still queued for this owner have priority.
+            && !self.held_back.contains_key(&owner)
+    }
+
+    /// The earliest time at which the rate limit lets another bird leave.
+    fn next_departure(&self, now: Time, peers: &Peers) -> Time {
+        let late = now.as_micros().saturating_sub(LATE.as_micros() as u64);
+        if self.may_delay_moves(peers) { self.next.max(Time::from_micros(late)) } else { now }
+    }
+
+    /// Counts a departing bird for the rate limit.
+    fn note_departure(&mut self, io: &Io) {
+        if let Some(most) = io.config.moves_per_second {
+            self.next =
+                self.next_departure(io.now(), io.peers()) + Duration::from_secs(1) / most.max(1);
+        }
+    }
+
+    /// Whether moves are throttled. They aren't while this nest leaves, or while birds may have two
+    /// instances after a partition.
+    fn may_delay_moves(&self, peers: &Peers) -> bool {
+        peers.state == NestState::Up && !self.reunited
+    }
+
+    fn move_reason(&self, peers: &Peers) -> MoveReason {
+        match peers.state {
+            NestState::Leaving => MoveReason::Leave,
+            _ if self.reunited => MoveReason::Heal,
+            _ => MoveReason::Rebalance,
+        }
+    }
+
+    /// The sizes of tables for work in progress: see [`Nest::sizes`](crate::Nest::sizes).
+    pub(super) fn move_sizes(&self) -> [(&'static str, usize); 2] {
+        let count = |names: &NestMap<NameSet>| names.values().map(NameSet::len).sum();
+        [("departing", count(&self.in_flight)), ("queued", count(&self.queue))]
+    }
+
+    /// Queues a suspended bird, because too many bytes of state are on their way to its owner.
+    pub(super) fn hold_back_for(&mut self, owner: NestId, name: &BirdName) {
+        self.held_back.entry(owner).or_default().insert(name.clone());
+    }
+
+    pub(super) fn held_back_owners(&self) -> Vec<NestId> {
+        self.held_back.keys().copied().collect()
+    }
+
+    pub(super) fn first_held_back(&self, owner: NestId) -> Option<BirdName> {
+        self.held_back.get(&owner)?.first().cloned()
+    }
+
+    /// Removes the bird that [`first_held_back`](Self::first_held_back) has returned.
+    pub(super) fn release_held_back(&mut self, owner: NestId) {
+        pop(&mut self.held_back, owner);
+    }
+}
+
+/// Removes and returns the first name in `names[of]`. Drops that set if it becomes empty.
+fn pop(names: &mut NestMap<NameSet>, of: NestId) -> Option<BirdName> {
+    let its = names.get_mut(&of)?;
+    let name = its.pop_first();
+    if its.is_empty() {
+        names.remove(&of);
+    }
+    name
+}
