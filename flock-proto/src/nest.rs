@@ -59,7 +59,9 @@ use crate::nest::ownership::Ownership;
 use crate::nest::ownership::rebalance::Balance;
 use crate::nest::replication::Replication;
 use crate::nest::requests::Requests;
-use crate::nest::snapshots::Snapshots;
+use crate::nest::snapshots::checkpoint_sender::Standby;
+use crate::nest::snapshots::checkpoint_store::Copies;
+use crate::nest::snapshots::merge::Merges;
 use crate::registry::Registry;
 use crate::wire::Wish;
 use crate::{Effect, Input, Time};
@@ -80,11 +82,13 @@ pub struct Nest {
     balance: Balance,
     requests: Requests,
     demand: Demand,
-    snapshots: Snapshots,
     replication: Replication,
     instances: Instances,
     moves: Departures,
     fences: Fences,
+    standby: Standby,
+    copies: Copies,
+    merges: Merges,
 }
 
 impl Nest {
@@ -140,7 +144,9 @@ impl Nest {
             Input::Wanted { name } => self.on_wanted(name),
             Input::FirstCall(call) => self.on_first_call(call),
             Input::Idled { name, fence, called } => self.on_idled(name, fence, called),
-            Input::MergeReceived { name, fence } => self.on_merge_received(&name, fence),
+            Input::MergeReceived { name, fence } => {
+                Merges::on_merge_received(&mut self.instances, &name, fence)
+            }
             Input::Reminder(request) => self.on_reminder_request(*request),
             Input::Reminded { fired, outcome } => self.on_reminded(*fired, outcome),
             Input::Hatched { name, fence } => self.on_hatched(name, fence),
@@ -157,7 +163,14 @@ impl Nest {
             }
             Input::Lingers { name } => self.on_lingers(&name),
             Input::Checkpoint { name, fence, number, snapshot } => {
-                self.on_checkpoint_taken(name, fence, number, snapshot);
+                self.standby.on_checkpoint_taken(
+                    &mut self.io,
+                    &self.instances,
+                    name,
+                    fence,
+                    number,
+                    snapshot,
+                );
             }
             Input::Observed { stamp } => self.io.observe(stamp),
             Input::SystemClock { ahead } => {

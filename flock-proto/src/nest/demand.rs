@@ -36,9 +36,6 @@ pub(crate) struct Demand {
     /// The time from which the last partition counts as healed. Until then, idle birds stay in the
     /// registry.
     healed_at: Time,
-    /// Remembers which snapshots a bird had merged before it went to sleep, so that none is merged
-    /// twice. Each entry has the snapshots' IDs and an expiry time.
-    merged: NameMap<(Vec<crate::wire::Moment>, Time)>,
     map: reminder_map::ReminderMap,
     /// Until this time, a nest that was recently unreachable may not have learnt which reminders
     /// were deleted. Their tombstones are kept longer for that nest.
@@ -66,7 +63,7 @@ impl Nest {
         self.dirty.extend(expired.map(|(name, _)| name.clone()));
         self.demand.first_calls.retain(|_, (_, until)| now < *until);
         self.demand.stopped.retain(|_, (_, until)| now < *until);
-        self.demand.merged.retain(|_, (_, until)| now < *until);
+        self.merges.forget_merged(self.io.now());
         self.maintain_sleepers();
         self.maintain_reminders();
     }

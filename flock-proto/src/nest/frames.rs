@@ -70,9 +70,13 @@ impl Nest {
             Frame::Refused(refused) => self.on_refused(from, refused),
             Frame::Gone(life) => self.on_gone(from, life),
             Frame::Ended(ended) => self.on_listed_ended(from, ended),
-            Frame::Checkpoint(checkpoint) => self.on_checkpoint(from, checkpoint),
-            Frame::Checkpointed(answer) => self.on_checkpointed(from, answer),
-            Frame::Forget(forget) => self.on_forget(from, &forget),
+            Frame::Checkpoint(checkpoint) => {
+                self.copies.on_checkpoint(&mut self.io, &self.registry, from, checkpoint)
+            }
+            Frame::Checkpointed(answer) => {
+                self.standby.on_checkpointed(&mut self.io, &self.instances, from, answer)
+            }
+            Frame::Forget(forget) => self.copies.on_forget(from, &forget),
             Frame::Requests(requests) => self.on_requests(from, stamp, requests),
             Frame::Responses(responses) => self.on_responses(from, responses),
             Frame::Claims(claims) => self.on_claims(from, claims),

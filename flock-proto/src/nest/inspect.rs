@@ -3,7 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use bytes::Bytes;
+
 use crate::nest::Nest;
+#[cfg(feature = "sim")]
 use crate::nest::instances::in_transit::Snap;
 use crate::nest::instances::instance::{Phase, Suspension};
 use crate::nest::io::counters::Counters;
@@ -321,5 +324,29 @@ impl Nest {
     /// How many birds are moving away from this nest, and how many more wait for the rate limit.
     pub fn move_counts(&self) -> (usize, usize) {
         self.moves.move_counts()
+    }
+
+    /// The number of birds whose checkpoints this nest stores for other nests, and the total size
+    /// of these checkpoints in bytes.
+    pub fn copies(&self) -> (usize, usize) {
+        self.copies.copies()
+    }
+
+    /// The stored checkpoints of birds that ran on a nest outside `alive`. Each is paired with the
+    /// registry operation that started its bird.
+    #[cfg(feature = "sim")]
+    pub(crate) fn copies_of_lost(&self, alive: &BTreeSet<NestId>) -> Vec<(Dot, Bytes)> {
+        self.copies.copies_of_lost(alive)
+    }
+
+    /// The states on this nest that are waiting for an instance to hatch. Each is paired with the
+    /// registry operation that started its bird. States offered to nest `dead` are omitted: that
+    /// nest may have accepted them before it died, so they count as lost.
+    #[cfg(feature = "sim")]
+    pub(crate) fn states_on_the_way(
+        &self,
+        dead: Option<crate::NestId>,
+    ) -> Vec<(crate::Dot, Bytes)> {
+        self.merges.states_on_the_way(&self.registry, &self.instances, dead)
     }
 }

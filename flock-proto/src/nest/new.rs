@@ -14,7 +14,9 @@ use crate::nest::ownership::Ownership;
 use crate::nest::ownership::rebalance::Balance;
 use crate::nest::replication::Replication;
 use crate::nest::requests::Requests;
-use crate::nest::snapshots::Snapshots;
+use crate::nest::snapshots::checkpoint_sender::Standby;
+use crate::nest::snapshots::checkpoint_store::Copies;
+use crate::nest::snapshots::merge::Merges;
 use crate::registry::Registry;
 use crate::{Config, Me, Time};
 
@@ -25,6 +27,9 @@ impl Nest {
     pub fn new(me: Me, config: Config, seed: u64, now: Time) -> Self {
         let mut io = Io::new(me, config, seed, now);
         let mut nest = Self {
+            merges: Merges::default(),
+            copies: Copies::default(),
+            standby: Standby::default(),
             fences: Fences::default(),
             moves: Departures::default(),
             instances: Instances::default(),
@@ -37,7 +42,6 @@ impl Nest {
             agreement: Agreement::default(),
             ownership: Ownership::default(),
             requests: Requests::new(io.rng.next_u64()),
-            snapshots: Snapshots::default(),
             replication: Replication::default(),
             demand: Demand::default(),
             io,

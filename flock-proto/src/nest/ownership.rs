@@ -20,6 +20,7 @@ mod durable_records;
 mod hand_over;
 mod owners;
 pub(super) mod rebalance;
+mod recovery;
 mod redirects;
 mod registry_changes;
 mod remote_ops;

@@ -89,7 +89,8 @@ impl Nest {
         }
         self.retire_dead();
         self.io.compare_clocks();
-        self.retry_checkpoints();
+        self.standby.retry_checkpoints(&mut self.io, &self.instances);
+        self.copies.forget_given(self.io.now(), self.io.view());
         self.maintain_demand();
     }
 }

@@ -83,7 +83,7 @@ impl Nest {
             && (self.owns_name(&name) || !self.io.view().is_uniform())
             && self.registry.winner_birth(&name).is_some()
         {
-            self.merge(&name, left);
+            self.merges.merge(&mut self.io, &mut self.instances, &mut self.standby, &name, left);
             self.dirty.insert(name);
         }
     }
@@ -144,7 +144,15 @@ impl Nest {
         };
         if !self.instances.is_here(name) {
             if self.owns_name(name) && self.registry.winner_birth(name).is_some() {
-                left.iter().for_each(|state| self.merge(name, state.clone()));
+                left.iter().for_each(|state| {
+                    self.merges.merge(
+                        &mut self.io,
+                        &mut self.instances,
+                        &mut self.standby,
+                        name,
+                        state.clone(),
+                    )
+                });
             }
             self.report_ended(life, left, false);
         }

@@ -76,8 +76,8 @@ impl Nest {
             self.send_seal(id);
         }
         self.resend_departs(id);
-        self.resend_checkpoints(id);
-        self.resend_forgets(id);
+        self.standby.resend_checkpoints(&mut self.io, &self.instances, id);
+        self.standby.resend_forgets(&mut self.io, id);
         self.report_lost(Some(id));
         self.resend_asks(Some(id));
     }
@@ -263,7 +263,7 @@ impl Nest {
         self.send_held_to_joiners();
         self.fences.forget_old_fences(&self.io);
         self.instances.forget_accepted(self.io.now());
-        self.forget_leftovers();
+        self.merges.forget_leftovers(self.io.now());
     }
 
     /// Resends important messages to members without a direct link. Their frames go through a

@@ -13,7 +13,6 @@ use crate::bugs::{Bug, planted};
 use crate::nest::Nest;
 use crate::nest::demand::first_call::ON_DEMAND;
 use crate::registry::Record;
-use crate::wire::Snapshot;
 use crate::{BirdName, Cause, Fence, Time, Why};
 
 /// How long idle birds stay registered after a partition. Gossip reports a returning nest as alive
@@ -32,49 +31,13 @@ pub(super) struct Sleeper {
 }
 
 impl Nest {
-    /// Handles the end of an idle instance. `called` is true if calls have arrived meanwhile.
-    pub(crate) fn on_idled(&mut self, name: BirdName, fence: Fence, called: bool) {
-        let Some(mut bird) = self.take_bird(&name, fence) else { return };
-        self.io.counters.idle_ends += 1;
-        // These states were queued for merging after the instance had saved its own state. Store
-        // them, which wakes the bird again to merge them.
-        while let Some(state) = bird.lineage.dequeue() {
-            self.add_leftover(&name, state);
-        }
-        self.repeat_forgets(&name);
-        if self.io.now() < self.demand.healed_at || self.is_cut() {
-            // Remember this instance, because another instance of the bird may be running on the
-            // other side of a partition.
-            self.fences.note_lost_fence(self.io.now(), &self.io.config, bird.life(&name));
-        }
-        if !bird.lineage.past().is_empty() {
-            let (past, until) = self.demand.merged.get_or_insert_with(&name, Default::default);
-            past.extend(bird.lineage.past());
-            *until = self.io.now() + self.io.config.aftermath;
-        }
-        if called {
-            self.ownership.add_callers(&name);
-        }
-        let sleeper =
-            Sleeper { record: bird.record(&name), until: Time::NEVER, orphan_until: None };
-        self.demand.asleep.insert(name.clone(), sleeper);
-        self.forget_instance(bird.life(&name), Vec::new(), true);
-    }
-
-    /// Whether the bird had already merged this snapshot before it went to sleep. Peers may resend
-    /// a snapshot, and it must not be merged twice.
-    pub(crate) fn was_merged_before_idle(&self, name: &BirdName, state: &Snapshot) -> bool {
-        self.demand
-            .merged
-            .get(name)
-            .is_some_and(|(past, _)| past.iter().any(|it| it.covers(&state.moment())))
-    }
-
     /// Decides whether to hatch a bird that this nest owns. The bird must be neither running nor
     /// moving. Returns the reason to hatch, or `None` to let the bird sleep.
     pub(crate) fn wake_or_sleep(&mut self, record: &Record) -> Option<Why> {
         let (name, rules) = (&record.name, self.io.me.hosting.rules(record.species));
-        let Some(idle_after) = rules.idle_after.filter(|_| !self.snapshots.has_state_of(name))
+        let Some(idle_after) = rules
+            .idle_after
+            .filter(|_| !self.merges.has_leftovers(name) && !self.copies.contains(name))
         else {
             return Some(Why::NestLost);
         };
@@ -190,5 +153,25 @@ impl Nest {
     /// Whether this nest owns the bird, and the bird is asleep.
     pub fn is_asleep(&self, name: &BirdName) -> bool {
         self.demand.asleep.get(name).is_some_and(|it| it.until == Time::NEVER)
+    }
+
+    /// Handles the end of an idle instance. `called` is true if calls have arrived meanwhile.
+    pub(crate) fn on_idled(&mut self, name: BirdName, fence: Fence, called: bool) {
+        let Some(mut bird) = self.take_bird(&name, fence) else { return };
+        self.io.counters.idle_ends += 1;
+        self.merges.keep_after_idle(self.io.now(), &self.io.config, &name, &mut bird.lineage);
+        self.standby.repeat_forgets(self.io.now(), &self.io.config, &name);
+        if self.io.now() < self.demand.healed_at || self.is_cut() {
+            // Remember this instance, because another instance of the bird may be running on the
+            // other side of a partition.
+            self.fences.note_lost_fence(self.io.now(), &self.io.config, bird.life(&name));
+        }
+        if called {
+            self.ownership.add_callers(&name);
+        }
+        let sleeper =
+            Sleeper { record: bird.record(&name), until: Time::NEVER, orphan_until: None };
+        self.demand.asleep.insert(name.clone(), sleeper);
+        self.forget_instance(bird.life(&name), Vec::new(), true);
     }
 }

@@ -4,7 +4,7 @@ use bytes::Bytes;
 
 use crate::nest::instances::lineage::Lineage;
 use crate::registry::Record;
-use crate::wire::Life;
+use crate::wire::{Life, Snapshot};
 use crate::{BirdName, Dot, Fence, Hlc, SpeciesId};
 
 /// An instance of a bird on this nest.
@@ -69,6 +69,14 @@ impl Bird {
             grounded: None,
             anew: false,
         }
+    }
+
+    /// Builds the snapshot of this instance. `number` is the checkpoint's sequence number, or `None` for
+    /// the final state of an ended instance.
+    pub(crate) fn snapshot(&self, number: Option<u64>, state: Option<Bytes>) -> Option<Snapshot> {
+        let (species, life) = (self.species, self.lineage.own);
+        let past = self.lineage.past().to_vec();
+        state.map(|state| Snapshot { species, life, number, past, state })
     }
 }
 

@@ -189,7 +189,7 @@ impl Nest {
         self.agreement.forget_view();
         self.instances.forget_owners();
         self.moves.forget_moves();
-        self.forget_lanes();
+        self.standby.forget_lanes();
         self.replication.forget_sent();
         self.connections.forget_broken();
         self.io.peers_mut().note_change();

@@ -146,10 +146,10 @@ impl Nest {
             why
         };
         let snap = snap.unwrap_or_else(|| Snap::new(birth, Fence(0), Carried::default()));
-        let snap = self.with_copy(&winner, why, snap);
+        let snap = self.copies.with_copy(&winner, why, snap);
         let why = if snap.carried.copy { Why::NestLost } else { why };
         self.hatch(winner, why, snap);
-        self.note_givers(name, givers);
+        self.standby.note_givers(&mut self.io, &self.instances, name, givers);
     }
 
     /// Whether hatching must wait because another nest may run the bird without having reported it.
@@ -186,9 +186,10 @@ impl Nest {
         self.note_awake(&name);
         self.io.counters.hatches += 1;
         if snap.carried.standby {
-            self.begin_keeping(Life { name: name.clone(), birth: record.birth, fence });
+            self.standby.begin_keeping(Life { name: name.clone(), birth: record.birth, fence });
         }
-        let (lineage, snapshot, merges) = self.inherit(&record, fence, snap.carried);
+        let (lineage, snapshot, merges) =
+            self.merges.inherit(self.io.peers(), &record, fence, snap.carried);
         self.io.emit(Effect::Hatch {
             name: name.clone(),
             birth: record.birth,
@@ -246,7 +247,7 @@ impl Nest {
             bird.lineage.forget_unborn();
             if bird.phase == Phase::Hatching {
                 bird.phase = Phase::Running;
-                self.ensure_copy(&name);
+                self.standby.ensure_copy(&mut self.io, &self.instances, &name);
             }
         }
         self.dirty.insert_at(hash, name);
@@ -274,7 +275,7 @@ impl Nest {
     pub(crate) fn forget_instance(&mut self, life: Life, left: Vec<Snapshot>, has_hatched: bool) {
         // If the bird was moving, free its slot in the limit on concurrent moves.
         self.moves.release_window(&life.name);
-        self.stop_keeping(&life.name);
+        self.standby.stop_keeping(&mut self.io, &self.instances, &life.name);
         self.dirty.insert(life.name.clone());
         self.report_ended(life, left, has_hatched);
     }
@@ -356,5 +357,34 @@ impl Nest {
             self.rewrite(&name, Some(Grounding { reason, crashes }));
         }
         self.forget_failed(bird.life(&name));
+    }
+
+    /// If an ended instance lost a name conflict, returns its snapshots for the winner to merge.
+    ///
+    /// If this nest owns the name, the snapshots also go to the current or next local instance.
+    /// That isn't always enough, because the winner may run on a nest that this nest hasn't met
+    /// yet. So the caller must still forward the snapshots if the name gets a new owner.
+    fn left_by(&mut self, name: &BirdName, bird: &mut Bird, state: Option<Bytes>) -> Vec<Snapshot> {
+        let winner = self.registry.winner_birth(name);
+        if bird.ends_here || winner.is_none_or(|(winner, _)| winner == bird.birth) {
+            return Vec::new();
+        }
+        let left: Vec<Snapshot> = self
+            .merges
+            .carried_by(&mut self.io, &self.standby, name, bird, state)
+            .into_all()
+            .collect();
+        if self.owns_name(name) {
+            left.iter().for_each(|state| {
+                self.merges.merge(
+                    &mut self.io,
+                    &mut self.instances,
+                    &mut self.standby,
+                    name,
+                    state.clone(),
+                )
+            });
+        }
+        left
     }
 }

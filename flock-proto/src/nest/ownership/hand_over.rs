@@ -44,7 +44,7 @@ impl Nest {
         state: Option<Bytes>,
     ) {
         let Some(mut bird) = self.take_bird(&name, fence) else { return };
-        let carried = self.carried_by(&name, &mut bird, state);
+        let carried = self.merges.carried_by(&mut self.io, &self.standby, &name, &mut bird, state);
         let unhatched = bird.is_unhatched();
         let Bird { birth, fence, ends_here, .. } = bird;
         let snap = Snap { crashes, unhatched, ends_here, ..Snap::new(birth, fence, carried) };
@@ -121,7 +121,7 @@ impl Nest {
         self.moves.release_window(name);
         let route = if self.io.view().is_uniform() { route } else { Route::Outdated };
         self.io.emit(Effect::Route { name: name.clone(), route });
-        self.stop_keeping(name);
+        self.standby.stop_keeping(&mut self.io, &self.instances, name);
         // Report that the instance has ended, because the name's current owner may still be waiting
         // for that.
         self.report_ended(snap.life(name), left, !snap.unhatched);
@@ -133,7 +133,7 @@ impl Nest {
         if !self.instances.is_my_snap(&life) {
             return;
         }
-        self.keep_for(&life.name, from);
+        self.copies.keep_for(self.io.now(), &self.io.config, &self.instances, &life.name, from);
         let is_copy = self.instances.snaps.get(&life.name).is_some_and(|snap| snap.carried.copy);
         if let Some(to) = self.io.view().member(from).filter(|_| !is_copy).map(|m| m.name.clone()) {
             self.io.report(Event::Moved { bird: life.name.clone(), to });
@@ -165,7 +165,15 @@ impl Nest {
         self.drop_snap(name, route, left.clone());
         if !left.is_empty() {
             if self.owns_name(name) {
-                left.iter().for_each(|state| self.merge(name, state.clone()));
+                left.iter().for_each(|state| {
+                    self.merges.merge(
+                        &mut self.io,
+                        &mut self.instances,
+                        &mut self.standby,
+                        name,
+                        state.clone(),
+                    )
+                });
             }
             self.fences.note_lost(&self.io, &self.registry, &self.replication, life, left);
         }
@@ -269,7 +277,9 @@ impl Nest {
         let latest = latest.map(|(_, offer)| Snap { unhatched, ..offer });
         if winner.is_some() {
             let others = offers.into_iter().flat_map(|(_, offer)| offer.carried.into_all());
-            others.for_each(|state| self.merge(name, state));
+            others.for_each(|state| {
+                self.merges.merge(&mut self.io, &mut self.instances, &mut self.standby, name, state)
+            });
         }
         (latest, givers)
     }
@@ -286,14 +296,16 @@ impl Nest {
             // offer carries a checkpoint (`copy`): checkpoints are offered only after their
             // instance is gone.
             let gave_way = !carried.copy;
-            carried.into_all().for_each(|state| self.merge(name, state));
+            carried.into_all().for_each(|state| {
+                self.merges.merge(&mut self.io, &mut self.instances, &mut self.standby, name, state)
+            });
             if gave_way {
                 // Report this only after the states were merged, so that a listener finds them in
                 // the bird.
                 self.io.report(Event::Merged(name.clone()));
             }
         }
-        self.note_givers(name, givers);
+        self.standby.note_givers(&mut self.io, &self.instances, name, givers);
     }
 
     /// Refuses all hand-over offers.

@@ -3,6 +3,7 @@
 use crate::nest::Nest;
 use crate::nest::instances::in_transit::Snap;
 use crate::nest::owners::owner_in;
+use crate::nest::snapshots::merge::Merges;
 use crate::registry::Record;
 use crate::wire::Carried;
 use crate::{BirdName, Event, Fence, Needs, NestId, Why};
@@ -30,20 +31,20 @@ impl Nest {
     /// Reports a bird that can't run here, and keeps its state for the next owner.
     pub(super) fn keep_unplaced(&mut self, record: &Record, mut snap: Option<Snap>) {
         let name = &record.name;
-        for state in self.take_leftovers(name) {
+        for state in self.merges.take_leftovers(name) {
             let empty = || Snap::new(record.birth, Fence(0), Carried::default());
             snap.get_or_insert_with(empty).carried.others.push(state);
         }
         if let Some(snap) = snap {
             // Include any checkpoint stored here, because it may be newer than the state that
             // another nest has offered.
-            let mut snap = self.with_copy(record, Why::Move, snap);
+            let mut snap = self.copies.with_copy(record, Why::Move, snap);
             // The start of such a bird succeeds without a hatch, so a failed hatch must not undo it.
             snap.unhatched = false;
             // Issue a new fencing token. With the old token, the next owner could mistake the
             // hand-over for a duplicate.
             snap.fence = self.fences.next_fence(&mut self.io, name, snap.fence);
-            self.cap(name, &mut snap.carried);
+            Merges::cap(&mut self.io, name, &mut snap.carried);
             self.instances.snaps.insert(name.clone(), snap);
         }
         if self.ownership.unplaced.insert(name.clone()) {

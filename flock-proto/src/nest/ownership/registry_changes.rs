@@ -44,7 +44,7 @@ impl Nest {
             self.instances.snaps.note_end(&name, birth);
             self.note_start_stopped(&name, birth);
         }
-        self.forget_stopped(&name);
+        self.copies.forget_stopped(&self.registry, &name);
         if !self.io.view().is_uniform() {
             self.forget_route(&name);
         }
@@ -159,7 +159,7 @@ impl Nest {
         if let Some(bird) = self.instances.birds.get_mut(name) {
             bird.ends_here = false;
         }
-        self.renew_checkpoint(name);
+        self.standby.renew_checkpoint(&mut self.io, &self.instances, name);
         self.fences.raise_fence(&mut self.io, &mut self.instances, name, fence);
         self.dirty.insert(change.name);
         true

@@ -19,11 +19,12 @@ use xxhash_rust::xxh3::xxh3_64_with_seed;
 use crate::collections::name_map::NameMap;
 use crate::collections::name_sets::NameSet;
 use crate::collections::nest_map::NestMap;
-use crate::nest::Nest;
+use crate::nest::instances::Instances;
 use crate::nest::instances::instance::Phase;
-use crate::nest::snapshots::merge::snapshot_of;
+use crate::nest::io::Io;
+use crate::nest::io::peers::Peers;
 use crate::wire::{Checkpoint, Checkpointed, Forget, Frame, Life};
-use crate::{BirdName, Effect, Event, Fence, NestId, NestState, Time, Unheld};
+use crate::{BirdName, Config, Effect, Event, Fence, Me, NestId, NestState, Time, Unheld};
 
 /// How many birds are asked for a checkpoint at the same time. After a change of the ring, half of
 /// all birds may need a copy on another nest, and each checkpoint takes memory here until it is
@@ -120,21 +121,26 @@ impl Lane {
     }
 }
 
-impl Nest {
+impl Standby {
     /// Chooses the bird's standby nest: the nest that would own the name if this nest were gone.
     /// For a species with `spread`, only nests in other zones are candidates.
     ///
     /// If no candidate can run the bird, falls back to any candidate in the hash ring, and then to
     /// one that is waiting for a rebalancing.
-    fn next_after_me(&self, name: &BirdName) -> Option<NestId> {
-        let (needs, ring, hash) =
-            (self.instances.bird(name)?.needs(), self.io.view().ring(), name.hash64());
-        let spread = self.io.me.hosting.rules(needs.species).spread;
-        let may_hold = |nest| nest != self.io.id() && (!spread || self.is_in_other_zone(nest));
-        ring.first(hash, &|nest| may_hold(nest) && self.io.view().is_eligible(nest, needs))
+    fn next_after_me(
+        peers: &Peers,
+        me: &Me,
+        instances: &Instances,
+        name: &BirdName,
+    ) -> Option<NestId> {
+        let (needs, ring, hash) = (instances.bird(name)?.needs(), peers.view.ring(), name.hash64());
+        let spread = me.hosting.rules(needs.species).spread;
+        let may_hold =
+            |nest| nest != peers.id && (!spread || Self::is_in_other_zone(peers, me, nest));
+        ring.first(hash, &|nest| may_hold(nest) && peers.view.is_eligible(nest, needs))
             .or_else(|| ring.first(hash, &may_hold))
             .or_else(|| {
-                let members = self.io.view().members().iter();
+                let members = peers.view.members().iter();
                 let waiting = members.filter(|it| it.state == NestState::Up && it.due > 0);
                 let holders = waiting.map(|it| it.id).filter(|&id| may_hold(id));
                 // Use rendezvous hashing to spread the checkpoints over the nests that are waiting
@@ -143,148 +149,152 @@ impl Nest {
             })
     }
 
-    fn is_in_other_zone(&self, nest: NestId) -> bool {
-        let theirs = self.io.peers().profile_of(nest).and_then(|it| it.zone.as_ref());
-        theirs.zip(self.io.me.hosting.zone.as_ref()).is_some_and(|(theirs, mine)| theirs != mine)
+    fn is_in_other_zone(peers: &Peers, me: &Me, nest: NestId) -> bool {
+        let theirs = peers.profile_of(nest).and_then(|it| it.zone.as_ref());
+        theirs.zip(me.hosting.zone.as_ref()).is_some_and(|(theirs, mine)| theirs != mine)
     }
 
     /// Whether this bird's checkpoints are replicated to a standby nest.
     pub(super) fn is_kept(&self, name: &BirdName) -> bool {
-        self.snapshots.standby.kept.contains_key(name)
+        self.kept.contains_key(name)
     }
 
     /// Starts to track the checkpoints of a new local instance that needs a standby copy.
     pub(crate) fn begin_keeping(&mut self, life: Life) {
-        let standby = &mut self.snapshots.standby;
-        standby.withdraw(&life.name);
-        let before = standby.kept.remove(&life.name);
+        self.withdraw(&life.name);
+        let before = self.kept.remove(&life.name);
         let before = before.into_iter().flat_map(|before| before.holders);
-        standby.keep(life).holders.extend(before);
+        self.keep(life).holders.extend(before);
     }
 
     /// Records the nests that handed this bird over, and requests a new checkpoint. These nests
     /// keep their states of the bird as backups until that checkpoint is replicated.
-    pub(crate) fn note_givers(&mut self, name: &BirdName, givers: BTreeSet<NestId>) {
+    pub(crate) fn note_givers(
+        &mut self,
+        io: &mut Io,
+        instances: &Instances,
+        name: &BirdName,
+        givers: BTreeSet<NestId>,
+    ) {
         if givers.is_empty() {
             return;
         }
-        let Some(bird) = self.instances.bird(name) else {
+        let Some(bird) = instances.bird(name) else {
             return;
         };
         let life = Life { name: name.clone(), birth: bird.birth, fence: bird.fence };
-        self.snapshots.standby.keep(life).holders.extend(givers);
-        self.renew_checkpoint(name);
+        self.keep(life).holders.extend(givers);
+        self.renew_checkpoint(io, instances, name);
     }
 
     /// Replicates a checkpoint that the driver has taken. `state` is `None` if the driver couldn't
     /// get the bird's state.
     pub(crate) fn on_checkpoint_taken(
         &mut self,
+        io: &mut Io,
+        instances: &Instances,
         name: BirdName,
         fence: Fence,
         number: u64,
         state: Option<Bytes>,
     ) {
-        self.snapshots.standby.asked.remove(&name);
-        let bird = self.instances.bird(&name).filter(|bird| fence >= bird.first_fence());
+        self.asked.remove(&name);
+        let bird = instances.bird(&name).filter(|bird| fence >= bird.first_fence());
         if let Some(bird) = bird
-            && let Some(snapshot) = snapshot_of(bird, Some(number), state)
+            && let Some(snapshot) = bird.snapshot(Some(number), state)
         {
             let life = Life { name: name.clone(), birth: bird.birth, fence: bird.fence };
-            let kept = self.snapshots.standby.keep(life.clone());
+            let kept = self.keep(life.clone());
             kept.life = life.clone();
             kept.latest = Some(Checkpoint { life, number, snapshot });
             kept.due = false;
-            self.ensure_copy(&name);
+            self.ensure_copy(io, instances, &name);
         }
-        self.request_queued();
+        self.request_queued(io, instances);
     }
 
     /// Ensures that the standby nest has the last checkpoint of a local bird. If necessary, sends
     /// the checkpoint, or asks the bird for one. Does nothing while a checkpoint is in transit.
-    pub(crate) fn ensure_copy(&mut self, name: &BirdName) {
+    pub(crate) fn ensure_copy(&mut self, io: &mut Io, instances: &Instances, name: &BirdName) {
         if !self.is_kept(name) {
             // Most birds need no copy. This is checked first, because finding the standby nest is
             // slow in a small ring.
             return;
         }
-        let next = self.next_after_me(name);
-        let Some(kept) = self.snapshots.standby.kept.get_mut(name) else { return };
-        let Some(bird) = self.instances.bird(name) else { return };
+        let next = Self::next_after_me(io.peers(), &io.me, instances, name);
+        let Some(kept) = self.kept.get_mut(name) else { return };
+        let Some(bird) = instances.bird(name) else { return };
         let Some(next) = next else {
             kept.holder = None;
             if let Some(Checkpoint { number, .. }) = kept.latest.take() {
-                let spread = self.io.me.hosting.rules(bird.species).spread;
+                let spread = io.me.hosting.rules(bird.species).spread;
                 let (fence, why) =
                     (bird.fence, if spread { Unheld::NoOtherZone } else { Unheld::Alone });
-                self.io.emit(Effect::Checkpointed {
-                    name: name.clone(),
-                    fence,
-                    number,
-                    by: Err(why),
-                });
-                if spread && kept.refused_by.replace(self.io.id()) != Some(self.io.id()) {
-                    self.io.report(Event::NotCheckpointed {
-                        bird: name.clone(),
-                        why: why.to_string(),
-                    });
+                io.emit(Effect::Checkpointed { name: name.clone(), fence, number, by: Err(why) });
+                if spread && kept.refused_by.replace(io.id()) != Some(io.id()) {
+                    io.report(Event::NotCheckpointed { bird: name.clone(), why: why.to_string() });
                 }
             }
             return;
         };
-        let lane = self.snapshots.standby.lanes.get(&next);
+        let lane = self.lanes.get(&next);
         if lane.is_some_and(|lane| lane.under_way.contains_key(name)) {
             return;
         }
         let lacks = kept.due || (kept.holder != Some(next) && kept.refused_by != Some(next));
         if kept.latest.is_some() {
-            self.send_checkpoint(name, next);
+            self.send_checkpoint(io, name, next);
         } else if lacks && bird.phase == Phase::Running {
-            self.snapshots.standby.to_ask.insert(name.clone());
-            self.request_queued();
+            self.to_ask.insert(name.clone());
+            self.request_queued(io, instances);
         }
     }
 
-    fn request_queued(&mut self) {
-        let standby = &mut self.snapshots.standby;
-        while standby.asked.len() < ASKED_AT_ONCE
-            && let Some(name) = standby.to_ask.pop_first()
+    fn request_queued(&mut self, io: &mut Io, instances: &Instances) {
+        while self.asked.len() < ASKED_AT_ONCE
+            && let Some(name) = self.to_ask.pop_first()
         {
-            if let Some(bird) = self.instances.bird(&name)
-                && !standby.asked.contains_key(&name)
+            if let Some(bird) = instances.bird(&name)
+                && !self.asked.contains_key(&name)
             {
-                standby.asked.insert(name.clone(), self.io.now());
-                self.io.emit(Effect::Checkpoint { name, fence: bird.fence });
+                self.asked.insert(name.clone(), io.now());
+                io.emit(Effect::Checkpoint { name, fence: bird.fence });
             }
         }
     }
 
-    fn send_checkpoint(&mut self, name: &BirdName, to: NestId) {
-        let Some(kept) = self.snapshots.standby.kept.get_mut(name) else { return };
+    fn send_checkpoint(&mut self, io: &mut Io, name: &BirdName, to: NestId) {
+        let Some(kept) = self.kept.get_mut(name) else { return };
         let Some(checkpoint) = kept.latest.clone() else { return };
         let size = checkpoint.snapshot.state.len();
-        let lane = self.snapshots.standby.lanes.entry(to).or_default();
-        if lane.bytes > 0 && lane.bytes + size > self.io.config.depart_bytes {
+        let lane = self.lanes.entry(to).or_default();
+        if lane.bytes > 0 && lane.bytes + size > io.config.depart_bytes {
             lane.waiting.insert(name.clone());
             return;
         }
         lane.waiting.remove(name);
         lane.bytes += size;
-        let sent = Sent { number: checkpoint.number, size, at: self.io.now() };
+        let sent = Sent { number: checkpoint.number, size, at: io.now() };
         lane.under_way.insert(name.clone(), sent);
         kept.holders.insert(to);
-        self.io.send(to, &Frame::Checkpoint(checkpoint));
+        io.send(to, &Frame::Checkpoint(checkpoint));
     }
 
-    pub(crate) fn on_checkpointed(&mut self, from: NestId, answer: Checkpointed) {
+    pub(crate) fn on_checkpointed(
+        &mut self,
+        io: &mut Io,
+        instances: &Instances,
+        from: NestId,
+        answer: Checkpointed,
+    ) {
         let Checkpointed { name, number, refused } = answer;
-        let Some(lane) = self.snapshots.standby.lanes.get_mut(&from) else { return };
+        let Some(lane) = self.lanes.get_mut(&from) else { return };
         if lane.under_way.get(&name).is_none_or(|sent| sent.number != number) {
             return;
         }
         lane.take(&name);
-        let is_next = self.next_after_me(&name) == Some(from);
-        if let Some(kept) = self.snapshots.standby.kept.get_mut(&name) {
+        let is_next = Self::next_after_me(io.peers(), &io.me, instances, &name) == Some(from);
+        if let Some(kept) = self.kept.get_mut(&name) {
             kept.latest.take_if(|latest| latest.number <= number);
             let first = refused && kept.refused_by != Some(from);
             kept.refused_by = refused.then_some(from);
@@ -295,123 +305,120 @@ impl Nest {
                 outdated.remove(&from);
             }
             let life = kept.life.clone();
-            let by = self.io.peers().nest_name(from).filter(|_| !refused).ok_or(Unheld::Full);
+            let by = io.peers().nest_name(from).filter(|_| !refused).ok_or(Unheld::Full);
             if first {
                 let why = Unheld::Full.to_string();
-                self.io.report(Event::NotCheckpointed { bird: name.clone(), why });
+                io.report(Event::NotCheckpointed { bird: name.clone(), why });
             }
-            if let Some(fence) = self.instances.bird(&name).map(|bird| bird.fence) {
-                self.io.emit(Effect::Checkpointed { name: name.clone(), fence, number, by });
+            if let Some(fence) = instances.bird(&name).map(|bird| bird.fence) {
+                io.emit(Effect::Checkpointed { name: name.clone(), fence, number, by });
             }
-            self.io.send_to_all(outdated, &Frame::Forget(Forget { life, number }));
-            self.ensure_copy(&name);
+            io.send_to_all(outdated, &Frame::Forget(Forget { life, number }));
+            self.ensure_copy(io, instances, &name);
         }
-        self.send_queued(from);
+        self.send_queued(io, instances, from);
     }
 
     /// Sends the checkpoints that are queued for nest `to`, until the limit on bytes in transit is
     /// reached.
-    fn send_queued(&mut self, to: NestId) {
-        while let Some(lane) = self.snapshots.standby.lanes.get_mut(&to)
+    fn send_queued(&mut self, io: &mut Io, instances: &Instances, to: NestId) {
+        while let Some(lane) = self.lanes.get_mut(&to)
             && let Some(name) = lane.waiting.pop_first()
         {
-            self.ensure_copy(&name);
-            let lane = self.snapshots.standby.lanes.get(&to);
+            self.ensure_copy(io, instances, &name);
+            let lane = self.lanes.get(&to);
             if lane.is_some_and(|lane| lane.waiting.contains(&name)) {
                 // The limit is reached, so the other checkpoints must wait too.
                 break;
             }
         }
         let is_used = |lane: &Lane| !lane.under_way.is_empty() || !lane.waiting.is_empty();
-        self.snapshots.standby.lanes.retain(|_, lane| is_used(lane));
+        self.lanes.retain(|_, lane| is_used(lane));
     }
 
     /// Stops replicating an ended instance, and tells the nests that store its checkpoints to drop
     /// them.
-    pub(crate) fn stop_keeping(&mut self, name: &BirdName) {
-        let standby = &mut self.snapshots.standby;
-        let Some(Kept { life, holders, .. }) = standby.kept.remove(name) else { return };
-        standby.withdraw(name);
-        standby.asked.remove(name);
-        self.io.send_to_all(holders, &Frame::Forget(Forget { life, number: u64::MAX }));
-        self.request_queued();
+    pub(crate) fn stop_keeping(&mut self, io: &mut Io, instances: &Instances, name: &BirdName) {
+        let Some(Kept { life, holders, .. }) = self.kept.remove(name) else { return };
+        self.withdraw(name);
+        self.asked.remove(name);
+        io.send_to_all(holders, &Frame::Forget(Forget { life, number: u64::MAX }));
+        self.request_queued(io, instances);
     }
 
     /// Remembers an instance that ended because it was idle, so that its `Forget` frames can be
     /// resent after a link breaks. These frames tell other nests to drop the instance's
     /// checkpoints. A leftover checkpoint could later replace the newer state that the bird has
     /// saved.
-    pub(crate) fn repeat_forgets(&mut self, name: &BirdName) {
-        let standby = &mut self.snapshots.standby;
-        if let Some(kept) = standby.kept.get(name) {
-            let until = self.io.now() + self.io.config.aftermath;
-            standby.idled.push_back((until, kept.life.clone(), kept.holders.clone()));
+    pub(crate) fn repeat_forgets(&mut self, now: Time, config: &Config, name: &BirdName) {
+        if let Some(kept) = self.kept.get(name) {
+            let until = now + config.aftermath;
+            self.idled.push_back((until, kept.life.clone(), kept.holders.clone()));
         }
     }
 
     /// Repeats the `Forget` frames that nest `to` may have missed. Called when a link to it opens.
-    pub(crate) fn resend_forgets(&mut self, to: NestId) {
-        let idled = self.snapshots.standby.idled.iter().filter(|(.., nests)| nests.contains(&to));
+    pub(crate) fn resend_forgets(&self, io: &mut Io, to: NestId) {
+        let idled = self.idled.iter().filter(|(.., nests)| nests.contains(&to));
         for life in idled.map(|(_, life, _)| life.clone()).collect::<Vec<_>>() {
-            self.io.send(to, &Frame::Forget(Forget { life, number: u64::MAX }));
+            io.send(to, &Frame::Forget(Forget { life, number: u64::MAX }));
         }
     }
 
     /// Replicates the local birds' checkpoints to their new standby nests, after a change of the
     /// hash ring.
-    pub(super) fn ensure_all_copies(&mut self) {
-        let view = self.io.view().clone();
-        self.snapshots.standby.lanes.retain(|to, _| view.member(*to).is_some());
-        for name in self.snapshots.standby.kept.keys().cloned().collect::<Vec<_>>() {
-            self.ensure_copy(&name);
+    pub(crate) fn ensure_all_copies(&mut self, io: &mut Io, instances: &Instances) {
+        let view = io.view().clone();
+        self.lanes.retain(|to, _| view.member(*to).is_some());
+        for name in self.kept.keys().cloned().collect::<Vec<_>>() {
+            self.ensure_copy(io, instances, &name);
         }
     }
 
     /// Requests a new checkpoint of a bird, because it has merged a state, or because other nests
     /// may have dropped its copies.
-    pub(crate) fn renew_checkpoint(&mut self, name: &BirdName) {
-        if let Some(kept) = self.snapshots.standby.kept.get_mut(name) {
+    pub(crate) fn renew_checkpoint(&mut self, io: &mut Io, instances: &Instances, name: &BirdName) {
+        if let Some(kept) = self.kept.get_mut(name) {
             kept.holder = None;
             kept.due = true;
-            self.ensure_copy(name);
+            self.ensure_copy(io, instances, name);
         }
     }
 
     /// Resends checkpoints that weren't acknowledged in time. If a bird hasn't delivered a
     /// requested checkpoint in time, repeats the request. Runs once a second.
-    pub(crate) fn retry_checkpoints(&mut self) {
-        let now = self.io.now();
+    pub(crate) fn retry_checkpoints(&mut self, io: &mut Io, instances: &Instances) {
+        let now = io.now();
         let is_late = |lane: &Lane| lane.under_way.values().any(|s| s.at + ANSWER_WITHIN <= now);
-        let late = self.snapshots.standby.lanes.iter().filter(|(_, lane)| is_late(lane));
+        let late = self.lanes.iter().filter(|(_, lane)| is_late(lane));
         for to in late.map(|(to, _)| *to).collect::<Vec<_>>() {
-            self.resend_checkpoints(to);
+            self.resend_checkpoints(io, instances, to);
         }
-        self.forget_given();
-        let standby = &mut self.snapshots.standby;
-        while standby.idled.pop_front_if(|(until, ..)| *until <= now).is_some() {}
-        let silent = standby.asked.iter().filter(|(_, at)| **at + ASK_FOR <= now);
+
+        while self.idled.pop_front_if(|(until, ..)| *until <= now).is_some() {}
+        let silent = self.asked.iter().filter(|(_, at)| **at + ASK_FOR <= now);
         for name in silent.map(|(name, _)| name.clone()).collect::<Vec<_>>() {
-            self.snapshots.standby.asked.remove(&name);
-            self.ensure_copy(&name);
+            self.asked.remove(&name);
+            self.ensure_copy(io, instances, &name);
         }
     }
 
     /// Resends all checkpoints that nest `to` hasn't acknowledged. Called after a timeout, and when
     /// a link to that nest opens, because the checkpoints may have been lost.
-    pub(crate) fn resend_checkpoints(&mut self, to: NestId) {
-        let Some(lane) = self.snapshots.standby.lanes.get_mut(&to) else { return };
+    pub(crate) fn resend_checkpoints(&mut self, io: &mut Io, instances: &Instances, to: NestId) {
+        let Some(lane) = self.lanes.get_mut(&to) else { return };
         lane.bytes = 0;
         for (name, _) in std::mem::take(&mut lane.under_way).into_entries() {
-            self.ensure_copy(&name);
+            self.ensure_copy(io, instances, &name);
         }
-        self.send_queued(to);
+        self.send_queued(io, instances, to);
     }
 
     /// Forgets which checkpoints are in transit or acknowledged, so that all birds are replicated
     /// again after this nest has rejoined.
     pub(crate) fn forget_lanes(&mut self) {
-        self.snapshots.standby.lanes.clear();
-        for kept in self.snapshots.standby.kept.values_mut() {
+        self.lanes.clear();
+        for kept in self.kept.values_mut() {
             kept.holder = None;
         }
     }

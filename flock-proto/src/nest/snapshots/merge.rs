@@ -8,37 +8,43 @@
 use bytes::Bytes;
 
 use crate::bugs::{Bug, planted};
-use crate::nest::Nest;
+use crate::collections::name_map::NameMap;
+use crate::nest::instances::Instances;
 use crate::nest::instances::instance::Bird;
 use crate::nest::instances::lineage::Lineage;
+use crate::nest::io::Io;
+use crate::nest::io::peers::Peers;
+use crate::nest::snapshots::checkpoint_sender::Standby;
 use crate::registry::Record;
-use crate::wire::{Carried, LifeId, Snapshot};
-use crate::{BirdName, Effect, Event, Fence, Time};
+#[cfg(feature = "sim")]
+use crate::registry::Registry;
+use crate::wire::{Carried, LifeId, Moment, Snapshot};
+use crate::{BirdName, Config, Effect, Event, Fence, Time};
 
 /// The state of an instance that ended. This nest keeps it for the bird's next instance to merge.
 #[derive(Debug)]
-pub(crate) struct Leftover {
+struct Leftover {
     snapshot: Snapshot,
     until: Time,
 }
 
-/// Builds the snapshot of an instance. `number` is the checkpoint's sequence number, or `None` for
-/// the final state of an ended instance.
-pub(crate) fn snapshot_of(
-    bird: &Bird,
-    number: Option<u64>,
-    state: Option<Bytes>,
-) -> Option<Snapshot> {
-    let (species, life) = (bird.species, bird.lineage.own);
-    let past = bird.lineage.past().to_vec();
-    state.map(|state| Snapshot { species, life, number, past, state })
+/// The states that wait to be merged.
+#[derive(Debug, Default)]
+pub(crate) struct Merges {
+    /// States of instances that ended, for the next instance of each name.
+    leftovers: NameMap<Vec<Leftover>>,
+    /// Remembers which snapshots a bird had merged before it went to sleep, so that none is merged
+    /// twice. Each entry has the snapshots' IDs and an expiry time.
+    merged: NameMap<(Vec<Moment>, Time)>,
 }
 
-impl Nest {
+impl Merges {
     /// The states that a bird takes along when it moves. `state` is the last state of its instance,
     /// as reported by the driver.
     pub(crate) fn carried_by(
         &mut self,
+        io: &mut Io,
+        standby: &Standby,
         name: &BirdName,
         bird: &mut Bird,
         state: Option<Bytes>,
@@ -48,41 +54,19 @@ impl Nest {
         } else if planted(Bug::ForgottenStates) {
             Carried::default()
         } else {
-            Carried { snapshot: snapshot_of(bird, None, state), ..Carried::default() }
+            Carried { snapshot: bird.snapshot(None, state), ..Carried::default() }
         };
         carried.others.extend(self.take_leftovers(name));
-        carried.standby |= self.is_kept(name);
-        self.cap(name, &mut carried);
+        carried.standby |= standby.is_kept(name);
+        Self::cap(io, name, &mut carried);
         carried
-    }
-
-    /// If an ended instance lost a name conflict, returns its snapshots for the winner to merge.
-    ///
-    /// If this nest owns the name, the snapshots also go to the current or next local instance.
-    /// That isn't always enough, because the winner may run on a nest that this nest hasn't met
-    /// yet. So the caller must still forward the snapshots if the name gets a new owner.
-    pub(crate) fn left_by(
-        &mut self,
-        name: &BirdName,
-        bird: &mut Bird,
-        state: Option<Bytes>,
-    ) -> Vec<Snapshot> {
-        let winner = self.registry.winner_birth(name);
-        if bird.ends_here || winner.is_none_or(|(winner, _)| winner == bird.birth) {
-            return Vec::new();
-        }
-        let left: Vec<Snapshot> = self.carried_by(name, bird, state).into_all().collect();
-        if self.owns_name(name) {
-            left.iter().for_each(|state| self.merge(name, state.clone()));
-        }
-        left
     }
 
     /// Drops snapshots until `carried` fits into `Config::carried_bytes`. Unmerged snapshots of
     /// other instances are dropped before the bird's own.
-    pub(crate) fn cap(&mut self, name: &BirdName, carried: &mut Carried) {
+    pub(crate) fn cap(io: &mut Io, name: &BirdName, carried: &mut Carried) {
         let mut lost = 0;
-        while carried.size() > self.io.config.carried_bytes {
+        while carried.size() > io.config.carried_bytes {
             lost += 1;
             if carried.others.pop().is_none() {
                 carried.snapshot = None;
@@ -91,9 +75,9 @@ impl Nest {
         if lost > 0 {
             let why = format!(
                 "the states that a bird carries are limited to {} bytes",
-                self.io.config.carried_bytes
+                io.config.carried_bytes
             );
-            self.io.report(Event::StateLost { bird: name.clone(), why });
+            io.report(Event::StateLost { bird: name.clone(), why });
         }
     }
 
@@ -101,11 +85,12 @@ impl Nest {
     /// This nest keeps copies of these states until the bird has hatched.
     pub(crate) fn inherit(
         &mut self,
+        peers: &Peers,
         record: &Record,
         fence: Fence,
         mut carried: Carried,
     ) -> (Lineage, Option<Bytes>, Vec<Bytes>) {
-        let mut lineage = Lineage::new(LifeId(self.io.id(), fence));
+        let mut lineage = Lineage::new(LifeId(peers.id, fence));
         carried.others.extend(self.take_leftovers(&record.name));
         let reads = |snapshot: &Snapshot| snapshot.species == record.species;
         carried.snapshot.take_if(|snapshot| !reads(snapshot));
@@ -129,12 +114,21 @@ impl Nest {
 
     /// Merges the state of another instance of this name into the instance here. If there is no
     /// instance here, the state is kept for the next one.
-    pub(crate) fn merge(&mut self, name: &BirdName, snapshot: Snapshot) {
+    pub(crate) fn merge(
+        &mut self,
+        io: &mut Io,
+        instances: &mut Instances,
+        standby: &mut Standby,
+        name: &BirdName,
+        snapshot: Snapshot,
+    ) {
         if self.was_merged_before_idle(name, &snapshot) {
             return;
         }
-        let alive = self.instances.bird_mut(name).filter(|bird| bird.is_alive());
-        let Some(bird) = alive else { return self.add_leftover(name, snapshot) };
+        let alive = instances.bird_mut(name).filter(|bird| bird.is_alive());
+        let Some(bird) = alive else {
+            return self.add_leftover(io.now(), &io.config, name, snapshot);
+        };
         let known = bird.lineage.has(&snapshot);
         if snapshot.species != bird.species || known {
             return;
@@ -145,38 +139,37 @@ impl Nest {
             bird.lineage.unborn().others.push(snapshot.clone());
         }
         bird.lineage.queue(snapshot);
-        self.io.emit(Effect::Merge { name: name.clone(), fence, state });
-        self.renew_checkpoint(name);
+        io.emit(Effect::Merge { name: name.clone(), fence, state });
+        standby.renew_checkpoint(io, instances, name);
     }
 
-    pub(crate) fn on_merge_received(&mut self, name: &BirdName, fence: Fence) {
-        if let Some(bird) = self.instances.bird_mut(name).filter(|it| fence >= it.first_fence()) {
+    pub(crate) fn on_merge_received(instances: &mut Instances, name: &BirdName, fence: Fence) {
+        if let Some(bird) = instances.bird_mut(name).filter(|it| fence >= it.first_fence()) {
             bird.lineage.dequeue();
         }
     }
 
     /// Keeps a state for the next instance of this bird to merge.
-    pub(crate) fn add_leftover(&mut self, name: &BirdName, snapshot: Snapshot) {
-        let leftover = Leftover { snapshot, until: self.io.now() + self.io.config.aftermath };
-        self.snapshots.leftovers.get_or_insert_with(name, Vec::new).push(leftover);
+    fn add_leftover(&mut self, now: Time, config: &Config, name: &BirdName, snapshot: Snapshot) {
+        let leftover = Leftover { snapshot, until: now + config.aftermath };
+        self.leftovers.get_or_insert_with(name, Vec::new).push(leftover);
     }
 
     pub(crate) fn take_leftovers(
         &mut self,
         name: &BirdName,
     ) -> impl Iterator<Item = Snapshot> + use<> {
-        let leftovers = self.snapshots.leftovers.remove(name).unwrap_or_default();
+        let leftovers = self.leftovers.remove(name).unwrap_or_default();
         leftovers.into_iter().map(|leftover| leftover.snapshot)
     }
 
     /// Drops the snapshots of ended instances if no local instance has merged them within
     /// `Config::aftermath`.
-    pub(crate) fn forget_leftovers(&mut self) {
-        let now = self.io.now();
-        for leftovers in self.snapshots.leftovers.values_mut() {
+    pub(crate) fn forget_leftovers(&mut self, now: Time) {
+        for leftovers in self.leftovers.values_mut() {
             leftovers.retain(|leftover| now < leftover.until);
         }
-        self.snapshots.leftovers.retain(|_, leftovers| !leftovers.is_empty());
+        self.leftovers.retain(|_, leftovers| !leftovers.is_empty());
     }
 
     /// The states on this nest that are waiting for an instance to hatch. Each is paired with the
@@ -185,21 +178,60 @@ impl Nest {
     #[cfg(feature = "sim")]
     pub(crate) fn states_on_the_way(
         &self,
+        registry: &Registry,
+        instances: &Instances,
         dead: Option<crate::NestId>,
     ) -> Vec<(crate::Dot, Bytes)> {
-        let birds = self.instances.birds();
+        let birds = instances.birds();
         let birds = birds.filter_map(|(_, bird)| Some((bird.birth, bird.lineage.to_hatch_from()?)));
-        let kept = self.instances.snaps().map(|(_, snap)| snap);
+        let kept = instances.snaps().map(|(_, snap)| snap);
         let kept = kept.filter(move |snap| !dead.is_some_and(|dead| snap.is_sent_to(dead)));
         let snaps = kept.map(|snap| (snap.birth, &snap.carried));
-        let offers = self.instances.offers().map(|(_, offer)| (offer.birth, &offer.carried));
+        let offers = instances.offers().map(|(_, offer)| (offer.birth, &offer.carried));
         let carried = birds.chain(snaps).chain(offers);
         let carried =
             carried.flat_map(|(birth, c)| c.clone().into_all().map(move |s| (birth, s.state)));
-        let left = self.snapshots.leftovers.iter().flat_map(|(name, left)| {
-            let winner = self.registry.winner_birth(name);
+        let left = self.leftovers.iter().flat_map(|(name, left)| {
+            let winner = registry.winner_birth(name);
             left.iter().filter_map(move |left| Some((winner?.0, left.snapshot.state.clone())))
         });
         carried.chain(left).collect()
+    }
+
+    /// Keeps what the next instance of a bird must know about an instance that ended because it was idle.
+    pub(crate) fn keep_after_idle(
+        &mut self,
+        now: Time,
+        config: &Config,
+        name: &BirdName,
+        lineage: &mut Lineage,
+    ) {
+        // These states were queued for merging after the instance had saved its own state. Store
+        // them, which wakes the bird again to merge them.
+        while let Some(state) = lineage.dequeue() {
+            self.add_leftover(now, config, name, state);
+        }
+        if !lineage.past().is_empty() {
+            let (past, until) = self.merged.get_or_insert_with(name, Default::default);
+            past.extend(lineage.past());
+            *until = now + config.aftermath;
+        }
+    }
+
+    pub(crate) fn has_leftovers(&self, name: &BirdName) -> bool {
+        self.leftovers.contains_key(name)
+    }
+
+    /// Forgets what birds had merged before they went to sleep, once no peer resends it.
+    pub(crate) fn forget_merged(&mut self, now: Time) {
+        self.merged.retain(|_, (_, until)| now < *until);
+    }
+
+    /// Whether the bird had already merged this snapshot before it went to sleep. Peers may resend
+    /// a snapshot, and it must not be merged twice.
+    fn was_merged_before_idle(&self, name: &BirdName, state: &Snapshot) -> bool {
+        self.merged
+            .get(name)
+            .is_some_and(|(past, _)| past.iter().any(|it| it.covers(&state.moment())))
     }
 }
