@@ -42,6 +42,9 @@ mod tick;
 
 use crate::collections::name_sets::NameList;
 use crate::nest::agreement::Agreement;
+use crate::nest::agreement::elsewhere::Elsewhere;
+use crate::nest::agreement::quorum::Quorum;
+use crate::nest::agreement::unreachable::Missing;
 use crate::nest::connections::Connections;
 use crate::nest::demand::Demand;
 use crate::nest::fencing::Fences;
@@ -89,6 +92,9 @@ pub struct Nest {
     standby: Standby,
     copies: Copies,
     merges: Merges,
+    elsewhere: Elsewhere,
+    quorum: Quorum,
+    missing: Missing,
 }
 
 impl Nest {
@@ -140,7 +146,7 @@ impl Nest {
             Input::Leave { req } => self.on_leave(req),
             Input::Rebalance { req } => self.on_rebalance(req),
             Input::Weigh { req, weight } => self.on_weigh(req, weight),
-            Input::Forget { req, nest } => self.on_give_up(req, &nest),
+            Input::Forget { req, nest } => self.declare_gone(req, &nest),
             Input::Wanted { name } => self.on_wanted(name),
             Input::FirstCall(call) => self.on_first_call(call),
             Input::Idled { name, fence, called } => self.on_idled(name, fence, called),

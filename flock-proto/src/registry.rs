@@ -198,6 +198,12 @@ impl Registry {
         self.live.total().records as usize
     }
 
+    /// The length of a range of hashes that contains about this many names.
+    pub(crate) fn span_of(&self, names: usize) -> u64 {
+        let each = u64::MAX / (self.records() as u64).max(1);
+        each.saturating_mul(names as u64)
+    }
+
     /// Whether the registry contains no name.
     pub const fn is_empty(&self) -> bool {
         self.len() == 0

@@ -8,22 +8,19 @@
 //! - `unreachable.rs`: nests that disappeared and may still be running.
 //! - `quorum.rs`: whether this nest has the quorum that it needs to keep its birds running.
 
-mod ended_instances;
+pub(super) mod elsewhere;
 mod gained;
 mod late_ops;
-mod quorum;
-mod seals;
-mod unreachable;
+pub(super) mod quorum;
+pub(super) mod seals;
+pub(super) mod unreachable;
 
 use std::collections::{BTreeSet, VecDeque};
 
-use crate::collections::name_map::NameMap;
 use crate::collections::nest_map::NestMap;
-use crate::nest::agreement::quorum::Quorum;
 use crate::nest::agreement::seals::{Parts, Sealed};
-use crate::nest::agreement::unreachable::Missing;
-use crate::registry::Vector;
-use crate::wire::{Ended, Listed};
+use crate::placement::ring;
+use crate::registry::{Registry, Vector};
 use crate::{BirdName, NestId};
 
 /// Tracks which members have confirmed this nest's view, and which of this nest's birds are still
@@ -58,28 +55,10 @@ pub(crate) struct Agreement {
     entered: u64,
     /// The nests that have sent a `Ready` message in this view, and so can take over birds.
     ready: BTreeSet<NestId>,
-    /// Birds that other nests still run although this nest owns the names, grouped by name.
-    listed: NameMap<NestMap<Listed>>,
-    /// Buffered `Ended` messages with their senders. Each message waits for registry operations
-    /// that haven't arrived yet.
-    early_ends: Vec<(NestId, Ended)>,
-    quorum: Quorum,
     late_ops: late_ops::LateOps,
-    /// Nests that disappeared and may still be running.
-    missing: Vec<Missing>,
 }
 
 impl Agreement {
-    /// The instances of this bird that peers have reported as running, each with the peer's ID.
-    pub(super) fn listed(&self, name: &BirdName) -> impl Iterator<Item = (NestId, &Listed)> {
-        self.listed.get(name).into_iter().flatten().map(|(id, listed)| (*id, listed))
-    }
-
-    /// The names of this nest's birds that may still be running on other nests.
-    pub(super) fn listed_names(&self) -> impl Iterator<Item = &BirdName> {
-        self.listed.keys()
-    }
-
     /// Whether nest `id` has confirmed the current view with a `Seal` message.
     pub(super) fn has_sealed(&self, id: NestId) -> bool {
         self.seals.get(&id).is_some_and(|seal| seal.is_current)
@@ -141,7 +120,6 @@ impl Agreement {
         self.ready.remove(&id);
         self.newcomers.remove(&id);
         self.strangers.remove(&id);
-        self.early_ends.retain(|(by, _)| *by != id);
     }
 
     /// Clears the state of the current view, before this nest rejoins the flock.
@@ -149,15 +127,25 @@ impl Agreement {
         self.gained = gained::Gained::default();
         self.newcomers.clear();
         self.strangers.clear();
-        self.listed.clear();
     }
 
     /// The sizes of tables for work in progress: see [`Nest::sizes`](crate::Nest::sizes).
-    pub(super) fn sizes(&self) -> [(&'static str, usize); 3] {
-        [
-            ("listed", self.listed.len()),
-            ("early ends", self.early_ends.len()),
-            ("partial lists", self.parts.len()),
-        ]
+    pub(super) fn sizes(&self) -> [(&'static str, usize); 1] {
+        [("partial lists", self.parts.len())]
+    }
+
+    /// Schedules a scan of all names for birds to hatch.
+    pub(super) fn scan_all(&mut self) {
+        self.unchecked.extend(ring::Arc::whole().ranges());
+    }
+
+    /// Makes all names wait until the members have confirmed the view.
+    pub(super) const fn confirm_again(&mut self) {
+        self.gained.add_all();
+    }
+
+    /// Whether all members have reported if they run this bird. Assumes that this nest owns the name.
+    pub(super) fn covers(&self, registry: &Registry, name: &BirdName, hash: u64) -> bool {
+        self.newcomers.is_empty() && !self.gained.contains(registry, name, hash)
     }
 }

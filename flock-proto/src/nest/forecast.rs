@@ -142,7 +142,7 @@ impl Nest {
             return None;
         }
         if let Some(first) = forecast.next {
-            let last = first.saturating_add(self.span_of(names));
+            let last = first.saturating_add(self.registry.span_of(names));
             for (hash, needs) in self.registry.needs_in(first..=last) {
                 let owners =
                     (forecast.now.owner_for(hash, needs), forecast.then.owner_for(hash, needs));

@@ -3,8 +3,9 @@
 use crate::bugs::{Bug, planted};
 use crate::membership::Swim;
 use crate::nest::Nest;
+use crate::nest::agreement::seals::Received;
 use crate::nest::replication::Replication;
-use crate::wire::Frame;
+use crate::wire::{Frame, Seal};
 use crate::{Effect, Hlc, NestId, Time, wire};
 
 impl Nest {
@@ -62,7 +63,7 @@ impl Nest {
             Frame::OpsWanted(wanted) => {
                 self.replication.on_ops_wanted(&mut self.io, &self.registry, from, &wanted)
             }
-            Frame::Listing(part) => self.on_listing(from, part),
+            Frame::Listing(part) => self.agreement.on_listing(self.io.peers(), from, part),
             Frame::Seal(seal) => self.on_seal(from, seal),
             Frame::Ready(ready) => self.on_ready(from, ready),
             Frame::Depart(depart) => self.on_depart(from, depart),
@@ -97,6 +98,28 @@ impl Nest {
     fn on_suspected(&mut self, incarnation: u16) {
         if !planted(Bug::UnansweredSuspicion) {
             self.with_swim(|swim, now| swim.refute(now, incarnation));
+        }
+    }
+
+    fn on_seal(&mut self, from: NestId, seal: Seal) {
+        let is_old_nest = seal.rule == 0;
+        match self.agreement.receive_seal(
+            self.io.peers(),
+            &self.registry,
+            &mut self.replication,
+            from,
+            seal,
+        ) {
+            Received::Ignored => {}
+            Received::LacksVector => self.send_seal_and(from, true),
+            Received::Stored { is_first, confirmation } => {
+                if is_old_nest {
+                    self.on_old_nest(from, is_first);
+                }
+                if let Some(confirmation) = confirmation {
+                    self.on_confirmation(from, confirmation);
+                }
+            }
         }
     }
 }

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+#[cfg(feature = "sim")]
 use bytes::Bytes;
 
 use crate::nest::Nest;
@@ -13,7 +14,7 @@ use crate::nest::io::counters::Counters;
 use crate::nest::io::peers::LostNest;
 use crate::nest::moves::Move;
 use crate::registry::Record;
-use crate::{BirdName, Dot, Features, Hlc, NestId, NestName, NestState, SpeciesId, View};
+use crate::{BirdName, Dot, Features, Hlc, NestId, NestName, NestState, SpeciesId, Time, View};
 
 /// A bird as [`Nest::scan`] lists it.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -165,7 +166,7 @@ impl Nest {
     #[cfg(feature = "sim")]
     pub(crate) fn has_denied(&self, name: &BirdName) -> bool {
         let just_now = |record: crate::registry::Record| record.dot == self.registry.last_dot();
-        let mut listed = self.agreement.listed(name);
+        let mut listed = self.elsewhere.listed(name);
         // Check this first: it is cheap, and nearly always false.
         listed.any(|(_, listed)| !self.registry.covers(listed.birth))
             && self.registry.winner(name).is_some_and(just_now)
@@ -255,7 +256,12 @@ impl Nest {
             ("in transit", in_transit.count()),
             ("offered", self.instances.offers.len()),
         ];
-        sizes.chain(self.agreement.sizes()).chain(birds).chain(self.moves.move_sizes()).collect()
+        sizes
+            .chain(self.agreement.sizes())
+            .chain(self.elsewhere.listed_sizes())
+            .chain(birds)
+            .chain(self.moves.move_sizes())
+            .collect()
     }
 
     /// True if this nest is leaving and no other nest can own its birds. The birds then stop
@@ -348,5 +354,20 @@ impl Nest {
         dead: Option<crate::NestId>,
     ) -> Vec<(crate::Dot, Bytes)> {
         self.merges.states_on_the_way(&self.registry, &self.instances, dead)
+    }
+
+    #[cfg(feature = "sim")]
+    pub(crate) fn quorum_lost_since(&self) -> Option<Time> {
+        self.quorum.quorum_lost_since()
+    }
+
+    /// True if this nest has no quorum, so that it must not start any birds.
+    pub fn lacks_quorum(&self) -> bool {
+        self.quorum.lacks_quorum()
+    }
+
+    /// True if this nest has suspended its birds because it has no quorum.
+    pub fn is_stopped(&self) -> bool {
+        self.quorum.is_stopped()
     }
 }

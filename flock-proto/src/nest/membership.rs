@@ -14,6 +14,7 @@
 
 mod admission;
 mod card_gossip;
+mod cards;
 mod join;
 mod leave;
 mod name_claim;

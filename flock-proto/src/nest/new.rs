@@ -3,6 +3,9 @@
 use crate::collections::name_sets::NameList;
 use crate::nest::Nest;
 use crate::nest::agreement::Agreement;
+use crate::nest::agreement::elsewhere::Elsewhere;
+use crate::nest::agreement::quorum::Quorum;
+use crate::nest::agreement::unreachable::Missing;
 use crate::nest::connections::Connections;
 use crate::nest::demand::Demand;
 use crate::nest::fencing::Fences;
@@ -27,6 +30,9 @@ impl Nest {
     pub fn new(me: Me, config: Config, seed: u64, now: Time) -> Self {
         let mut io = Io::new(me, config, seed, now);
         let mut nest = Self {
+            missing: Missing::default(),
+            quorum: Quorum::default(),
+            elsewhere: Elsewhere::default(),
             merges: Merges::default(),
             copies: Copies::default(),
             standby: Standby::default(),

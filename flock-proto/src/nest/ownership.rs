@@ -17,6 +17,7 @@
 mod bird_lifecycle;
 mod conflicts;
 mod durable_records;
+mod ended_instances;
 mod hand_over;
 mod owners;
 pub(super) mod rebalance;
@@ -24,7 +25,9 @@ mod recovery;
 mod redirects;
 mod registry_changes;
 mod remote_ops;
+mod seals;
 mod suspension;
+mod view_changes;
 
 use crate::collections::name_map::NameMap;
 use crate::collections::name_sets::NameSet;

@@ -40,10 +40,15 @@ impl Nest {
             self.refresh_view();
         }
         self.report_gone();
-        self.check_quorum();
-        self.check_missing();
-        self.check_settled();
-        self.check_gained_names();
+        self.check_reachable();
+        if self.agreement.check_settled(&mut self.io, &self.registry, &self.replication) {
+            self.check_waiting_names();
+        }
+        self.dirty.extend(self.agreement.next_gained_names(
+            self.io.view(),
+            &self.io.config,
+            &self.registry,
+        ));
         self.check_reminders();
         self.dirty.extend(self.replication.passed_barriers(self.io.now(), self.io.view()));
         self.check_awaited_acks();

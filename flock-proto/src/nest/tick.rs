@@ -1,9 +1,9 @@
 //! When each [`Timer`] is due, and what it does.
 
-use crate::Time;
 use crate::membership::Swim;
 use crate::nest::Nest;
 use crate::nest::io::timers::Timer;
+use crate::{NestState, Time};
 
 impl Nest {
     /// The time at which the driver must send [`Input::Tick`](crate::Input::Tick), unless it sends another input
@@ -49,7 +49,11 @@ impl Nest {
             Timer::Requests => self.requests.deadline(),
             Timer::CoolDown => self.share_at(),
             Timer::Move => self.moves.next_queued_move(&self.io),
-            Timer::Quorum => self.quorum_deadline(),
+            // A joining nest has no birds to suspend or take over.
+            Timer::Quorum if self.io.state() == NestState::Joining => Time::NEVER,
+            Timer::Quorum => {
+                self.quorum.quorum_deadline(&self.io.config).min(self.missing.missing_deadline())
+            }
             Timer::Barrier => self.replication.barrier_deadline(),
             Timer::Reminders => self.reminder_deadline(),
         }

@@ -8,9 +8,9 @@
 //! After receiving late operations, a nest therefore stops hatching. It resumes when all members
 //! have received these operations and have reported their running birds again.
 
-use crate::nest::Nest;
-use crate::registry::Vector;
-use crate::{NestId, NestState, Policy};
+use crate::nest::agreement::Agreement;
+use crate::registry::{Registry, Vector};
+use crate::{Config, NestId, NestState, Policy, View};
 
 #[derive(Debug, Default)]
 pub(crate) struct LateOps {
@@ -23,30 +23,29 @@ pub(crate) struct LateOps {
     pub(super) required: Option<Vector>,
 }
 
-impl Nest {
-    pub(super) fn check_late_ops(&mut self) {
-        if self.io.config.policy == Policy::Available || self.io.view().is_uniform() {
-            self.agreement.late_ops = LateOps::default();
+impl Agreement {
+    pub(super) fn check_late_ops(&mut self, view: &View, config: &Config, registry: &Registry) {
+        if config.policy == Policy::Available || view.is_uniform() {
+            self.late_ops = LateOps::default();
             return;
         }
-        let is_outside =
-            |id| self.io.view().member(id).is_none_or(|it| it.state == NestState::Joining);
-        let outside = self.registry.vector().iter().filter(|last| is_outside(last.origin));
+        let is_outside = |id| view.member(id).is_none_or(|it| it.state == NestState::Joining);
+        let outside = registry.vector().iter().filter(|last| is_outside(last.origin));
         let count = outside.fold(0, |sum: u64, last| sum.wrapping_add(last.seq));
-        if self.agreement.late_ops.seen.replace(count) != Some(count) {
-            self.agreement.late_ops.required = Some(self.registry.vector().clone());
-            self.agreement.gained.add_all();
-            self.agreement.seals.iter_mut().for_each(|(_, seal)| seal.is_informed = false);
+        if self.late_ops.seen.replace(count) != Some(count) {
+            self.late_ops.required = Some(registry.vector().clone());
+            self.gained.add_all();
+            self.seals.iter_mut().for_each(|(_, seal)| seal.is_informed = false);
             // Queue the `Seal` messages instead of sending them now. They list the birds to hand
             // over, and these lists may still change while the current input is processed.
-            self.agreement.outdated.extend(self.agreement.seals.keys());
+            self.outdated.extend(self.seals.keys());
         }
     }
 
     /// Whether `member` must confirm the view again. That is the case until the member sends a
     /// `Seal` message after catching up with `late_ops.required`.
     pub(super) fn is_uninformed(&self, member: NestId) -> bool {
-        self.agreement.late_ops.required.is_some()
-            && self.agreement.seals.get(&member).is_none_or(|seal| !seal.is_informed)
+        self.late_ops.required.is_some()
+            && self.seals.get(&member).is_none_or(|seal| !seal.is_informed)
     }
 }

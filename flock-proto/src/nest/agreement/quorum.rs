@@ -16,14 +16,11 @@
 use std::collections::BTreeSet;
 
 use crate::bugs::{Bug, planted};
-use crate::nest::Nest;
+use crate::nest::io::Io;
+use crate::nest::io::peers::Peers;
+use crate::registry::Registry;
 use crate::wire::KeptOut;
-use crate::{Answer, Event, NestId, NestName, NestState, Policy, ReqId, Time};
-
-/// When a user declares a nest dead, the version of that nest's metadata is raised by this much.
-/// The nest may be alive behind a partition and keep publishing new versions. A large increase
-/// ensures that the user's declaration overrides those versions.
-const VERSION_LEAP: u64 = 1 << 32;
+use crate::{Config, Event, NestId, NestName, NestState, Policy, Time, View};
 
 /// Tracks whether this nest has the quorum that it needs to keep its birds running.
 #[derive(Debug, Default)]
@@ -41,31 +38,38 @@ pub(crate) struct Quorum {
     computed_from: Option<(u64, u64, NestId)>,
 }
 
-impl Nest {
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum QuorumChange {
+    /// This nest has lacked a quorum for `stable_after`, and must suspend its birds.
+    Lost,
+    Regained,
+}
+
+impl Quorum {
     /// The names of the nests that are up in this nest's view.
-    fn present(&self) -> impl Iterator<Item = &NestName> {
-        let up = self.io.view().members().iter().filter(|nest| nest.state == NestState::Up);
+    fn present(view: &View) -> impl Iterator<Item = &NestName> {
+        let up = view.members().iter().filter(|nest| nest.state == NestState::Up);
         up.map(|nest| &nest.name)
     }
 
-    fn enough(&self) -> bool {
-        let (present, counted) = (self.present().count(), self.agreement.quorum.counted.len());
-        match self.io.config.policy {
+    fn enough(&self, view: &View, config: &Config) -> bool {
+        let (present, counted) = (Self::present(view).count(), self.counted.len());
+        match config.policy {
             Policy::Available => true,
             Policy::Quorum(nests) => present >= nests as usize,
-            Policy::Majority => present * 2 > counted.max(self.io.config.expected_nests as usize),
+            Policy::Majority => present * 2 > counted.max(config.expected_nests as usize),
         }
     }
 
-    fn count_nests(&mut self) {
-        let (vector, view) = (self.registry.vector(), self.io.view());
+    fn count_nests(&mut self, peers: &Peers, registry: &Registry) {
+        let (vector, view) = (registry.vector(), &peers.view);
         // Don't count again if nothing has changed, because this function runs after every input.
-        let by = (self.io.peers().roster.digest(), view.fingerprint().0, vector.horizon());
-        if self.agreement.quorum.computed_from.replace(by) == Some(by) {
+        let by = (peers.roster.digest(), view.fingerprint().0, vector.horizon());
+        if self.computed_from.replace(by) == Some(by) {
             return;
         }
-        let counted = &mut self.agreement.quorum.counted;
-        let roster = &self.io.peers().roster;
+        let counted = &mut self.counted;
+        let roster = &peers.roster;
         counted.retain(|name| roster.named(name).is_some());
         for card in roster.cards() {
             let is_forgotten = vector.is_retired(card.id) && view.member(card.id).is_none();
@@ -86,104 +90,80 @@ impl Nest {
     /// Whether a joining nest may become `Up`. Under the majority policy, the minority side of a
     /// partition admits only former members. If it admitted new nests, it could turn itself into a
     /// second majority.
-    pub(crate) fn may_admit(&mut self, joiner: NestId) -> bool {
-        if self.io.config.policy != Policy::Majority || self.io.state() == NestState::Joining {
+    pub(crate) fn may_admit(
+        &mut self,
+        peers: &Peers,
+        config: &Config,
+        registry: &Registry,
+        joiner: NestId,
+    ) -> bool {
+        if config.policy != Policy::Majority || peers.state == NestState::Joining {
             return true;
         }
-        self.count_nests();
-        let counted = &self.agreement.quorum.counted;
-        let was_there =
-            self.io.peers().roster.card(joiner).is_some_and(|card| counted.contains(&card.name));
-        was_there || self.present().count() * 2 > counted.len()
+        self.count_nests(peers, registry);
+        let counted = &self.counted;
+        let was_there = peers.roster.card(joiner).is_some_and(|card| counted.contains(&card.name));
+        was_there || Self::present(&peers.view).count() * 2 > counted.len()
     }
 
     /// How many nests are up, and which are missing. Users see this when too few nests are up to
     /// run birds or to admit a joining nest.
-    pub(crate) fn kept_out(&self) -> KeptOut {
-        let counted = self.agreement.quorum.counted.iter();
-        let missing = counted.filter(|name| !self.present().any(|present| present == *name));
+    pub(crate) fn kept_out(&self, view: &View) -> KeptOut {
+        let counted = self.counted.iter();
+        let missing = counted.filter(|name| !Self::present(view).any(|present| present == *name));
         let missing = missing.take(KeptOut::MAX_MISSING).cloned().collect();
-        KeptOut { up: u32::try_from(self.present().count()).unwrap_or(u32::MAX), missing }
+        KeptOut { up: u32::try_from(Self::present(view).count()).unwrap_or(u32::MAX), missing }
     }
 
-    /// Suspends this nest's birds after `stable_after` without a quorum, and resumes them when the
-    /// quorum is back.
-    pub(crate) fn check_quorum(&mut self) {
-        if self.io.config.policy == Policy::Available || self.io.state() == NestState::Joining {
-            return;
+    /// Counts the nests that are up, and reports changes to the user.
+    pub(crate) fn check_quorum(
+        &mut self,
+        io: &mut Io,
+        registry: &Registry,
+    ) -> Option<QuorumChange> {
+        if io.config.policy == Policy::Available || io.state() == NestState::Joining {
+            return None;
         }
-        self.count_nests();
-        let now = self.io.now();
-        if self.enough() || planted(Bug::NoQuorum) {
-            if self.agreement.quorum.lost.take().is_some() {
-                // This nest has regained its quorum. The nests that are still unreachable may have
-                // had a quorum until just now, so their birds may still be running. Wait before
-                // hatching those birds here.
-                self.note_absent();
-                if std::mem::take(&mut self.agreement.quorum.stopped) {
-                    self.io.report(Event::QuorumFound);
-                }
-                self.check_all_names();
+        self.count_nests(io.peers(), registry);
+        let now = io.now();
+        if self.enough(io.view(), &io.config) || planted(Bug::NoQuorum) {
+            self.lost.take()?;
+            if std::mem::take(&mut self.stopped) {
+                io.report(Event::QuorumFound);
             }
-            return;
+            return Some(QuorumChange::Regained);
         }
-        if self.agreement.quorum.lost.is_none() {
-            let KeptOut { up, missing } = self.kept_out();
-            self.io.report(Event::Outnumbered { up, missing });
+        if self.lost.is_none() {
+            let KeptOut { up, missing } = self.kept_out(io.view());
+            io.report(Event::Outnumbered { up, missing });
         }
-        let since = *self.agreement.quorum.lost.get_or_insert(now);
-        if now >= since + self.io.config.stable_after && !self.agreement.quorum.stopped {
-            self.agreement.quorum.stopped = true;
-            self.io.report(Event::QuorumLost);
-            self.check_local_names();
+        let since = *self.lost.get_or_insert(now);
+        if now >= since + io.config.stable_after && !self.stopped {
+            self.stopped = true;
+            io.report(Event::QuorumLost);
+            return Some(QuorumChange::Lost);
         }
-    }
-
-    /// Handles a user's request to declare a nest permanently dead. The majority is then computed
-    /// without that nest.
-    pub(crate) fn on_give_up(&mut self, req: ReqId, name: &NestName) {
-        let card = self.io.peers().roster.named(name).cloned();
-        let is_here = |id| id == self.io.id() || self.io.peers().alive().contains(&id);
-        let answer = match card {
-            None => Answer::NoSuchNest,
-            Some(card) if !card.left && is_here(card.id) => Answer::NestAlive,
-            Some(mut card) => {
-                if !card.left {
-                    // Mark the nest as having left, in its gossiped metadata. If the nest is alive
-                    // after all, it receives the update and rejoins.
-                    card.left = true;
-                    card.version = card.version.saturating_add(VERSION_LEAP);
-                    self.io.peers_mut().roster.put(card);
-                    self.io.peers_mut().note_change();
-                }
-                Answer::Forgotten
-            }
-        };
-        self.io.answer(req, answer);
+        None
     }
 
     #[cfg(feature = "sim")]
     pub(crate) const fn quorum_lost_since(&self) -> Option<Time> {
-        self.agreement.quorum.lost
+        self.lost
     }
 
     /// True if this nest has no quorum, so that it must not start any birds.
-    pub fn lacks_quorum(&self) -> bool {
-        self.agreement.quorum.lost.is_some()
+    pub(crate) fn lacks_quorum(&self) -> bool {
+        self.lost.is_some()
     }
 
     /// True if this nest has suspended its birds because it has no quorum.
-    pub const fn is_stopped(&self) -> bool {
-        self.agreement.quorum.stopped
+    pub(crate) const fn is_stopped(&self) -> bool {
+        self.stopped
     }
 
-    /// When [`Nest::check_quorum`] or [`Nest::check_missing`] must run again.
-    pub(crate) fn quorum_deadline(&self) -> Time {
-        if self.io.state() == NestState::Joining || self.io.peers().has_left {
-            return Time::NEVER;
-        }
-        let stop = self.agreement.quorum.lost.filter(|_| !self.agreement.quorum.stopped);
-        let stop = stop.map_or(Time::NEVER, |since| since + self.io.config.stable_after);
-        stop.min(self.missing_deadline())
+    /// When this nest must suspend its birds for lack of a quorum.
+    pub(crate) fn quorum_deadline(&self, config: &Config) -> Time {
+        let stop = self.lost.filter(|_| !self.stopped);
+        stop.map_or(Time::NEVER, |since| since + config.stable_after)
     }
 }

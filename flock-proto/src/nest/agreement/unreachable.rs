@@ -13,13 +13,15 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::nest::Nest;
+use crate::nest::io::Io;
+use crate::nest::io::peers::Peers;
 use crate::nest::owners::owner_in;
-use crate::{BirdName, Member, NestId, NestName, NestState, Policy, SpeciesId, Time, View};
+use crate::registry::Registry;
+use crate::{BirdName, Me, Member, NestId, NestName, NestState, Policy, SpeciesId, Time, View};
 
 /// A nest that was up and disappeared without leaving.
 #[derive(Debug)]
-pub(crate) struct Missing {
+struct MissingNest {
     id: NestId,
     name: NestName,
     /// When the birds of the missing nest may hatch on other nests.
@@ -31,95 +33,111 @@ pub(crate) struct Missing {
     view: Option<Arc<View>>,
 }
 
-impl Nest {
-    /// Records the members that disappeared from the view without leaving.
-    pub(crate) fn note_disappeared(&mut self, before: &Arc<View>, after: &View) {
-        if self.io.state() == NestState::Joining {
+/// The nests that disappeared and may still be running.
+#[derive(Debug, Default)]
+pub(crate) struct Missing(Vec<MissingNest>);
+
+impl Missing {
+    /// Records the members that disappeared from the view without leaving. `owes` says
+    /// whether a member may have had birds to hand over.
+    pub(crate) fn note_disappeared(
+        &mut self,
+        io: &Io,
+        before: &Arc<View>,
+        owes: impl Fn(NestId) -> bool,
+    ) {
+        let after = io.view();
+        if io.state() == NestState::Joining {
             return;
         }
         for member in before.members() {
-            let left = self.io.peers().roster.card(member.id).is_none_or(|card| card.left);
+            let left = io.peers().roster.card(member.id).is_none_or(|card| card.left);
             let renamed = after.members().iter().any(|other| other.name == member.name);
             let was_up = member.state != NestState::Joining;
             if was_up && !left && !renamed && after.member(member.id).is_none() {
                 // The view shows only the names that the missing nest owned. That nest may also be
                 // running birds that it no longer owned but hadn't handed over yet.
-                let owed = !self.is_settled_everywhere() || !self.listed_by(member.id).is_empty();
-                self.add_missing(member.id, &member.name, (!owed).then_some(before));
+
+                self.add_missing(io, member.id, &member.name, (!owes(member.id)).then_some(before));
             }
         }
     }
 
     /// Records the nests that are unreachable when this nest comes up or regains its quorum. Any
     /// bird may still run on one of them.
-    pub(crate) fn note_absent(&mut self) {
-        let gone =
-            |id| self.io.view().member(id).is_none() && !self.io.peers().alive().contains(&id);
-        let cards = self.io.peers().roster.cards();
+    pub(crate) fn note_absent(&mut self, io: &Io) {
+        let gone = |id| io.view().member(id).is_none() && !io.peers().alive().contains(&id);
+        let cards = io.peers().roster.cards();
         let missed = cards.filter(|c| c.state == NestState::Up && !c.left && gone(c.id));
         for (id, name) in missed.map(|card| (card.id, card.name.clone())).collect::<Vec<_>>() {
-            self.add_missing(id, &name, None);
+            self.add_missing(io, id, &name, None);
         }
     }
 
-    fn add_missing(&mut self, id: NestId, name: &NestName, view: Option<&Arc<View>>) {
-        let missing = &mut self.agreement.missing;
+    fn add_missing(&mut self, io: &Io, id: NestId, name: &NestName, view: Option<&Arc<View>>) {
+        let missing = &mut self.0;
         missing.retain(|it| it.id != id);
-        let by_policy = match self.io.config.policy {
+        let by_policy = match io.config.policy {
             Policy::Available => Duration::ZERO,
-            _ => self.io.config.take_over_after,
+            _ => io.config.take_over_after,
         };
-        let fenced =
-            if self.io.me.fenced.is_empty() { Duration::ZERO } else { self.io.config.clock_skew };
+        let fenced = if io.me.fenced.is_empty() { Duration::ZERO } else { io.config.clock_skew };
         for (wait, only_fenced) in [(by_policy, false), (fenced, true)] {
             if !wait.is_zero() {
-                let (name, until, view) = (name.clone(), self.io.now() + wait, view.cloned());
-                missing.push(Missing { id, name, until, only_fenced, view });
+                let (name, until, view) = (name.clone(), io.now() + wait, view.cloned());
+                missing.push(MissingNest { id, name, until, only_fenced, view });
             }
         }
     }
 
-    /// Stops waiting for missing nests that are back, or that have been gone for long enough. Then
-    /// checks the birds that had to wait.
-    pub(crate) fn check_missing(&mut self) {
-        let (now, roster, members) =
-            (self.io.now(), &self.io.peers().roster, self.io.view().members());
-        let before = self.agreement.missing.len();
-        self.agreement.missing.retain(|it| {
+    /// Stops waiting for missing nests that are back, or that have been gone for long enough. Returns
+    /// whether there were any.
+    pub(crate) fn check_missing(&mut self, now: Time, peers: &Peers) -> bool {
+        let (roster, members) = (&peers.roster, peers.view.members());
+        let before = self.0.len();
+        self.0.retain(|it| {
             // Stop waiting for a nest that is back, because it now reports its running birds
             // itself. Match it by name, because a restarted nest has a new ID.
             let is_back = |nest: &Member| nest.state != NestState::Joining && nest.name == it.name;
             let left = || roster.named(&it.name).is_none_or(|card| card.id == it.id && card.left);
             now < it.until && !members.iter().any(is_back) && !left()
         });
-        if self.agreement.missing.len() < before {
-            self.check_all_names();
-        }
+        self.0.len() < before
     }
 
     /// Whether a missing nest owned this name, and may still run its bird.
-    pub(super) fn may_run_on_missing_nest(&self, name: &BirdName) -> bool {
-        self.is_owned_by_missing_nest(name, false)
+    pub(crate) fn may_run_on_missing_nest(&self, registry: &Registry, name: &BirdName) -> bool {
+        self.is_owned_by_missing_nest(registry, name, false)
     }
 
     /// Whether an unreachable nest may have issued a greater fencing token for this bird than this
     /// nest would issue now. Tokens are timestamps, and the other nest's clock may be ahead.
-    pub(crate) fn may_have_greater_fence(&self, name: &BirdName, species: SpeciesId) -> bool {
-        self.io.me.fenced.contains(&species) && self.is_owned_by_missing_nest(name, true)
+    pub(crate) fn may_have_greater_fence(
+        &self,
+        me: &Me,
+        registry: &Registry,
+        name: &BirdName,
+        species: SpeciesId,
+    ) -> bool {
+        me.fenced.contains(&species) && self.is_owned_by_missing_nest(registry, name, true)
     }
 
-    fn is_owned_by_missing_nest(&self, name: &BirdName, only_fenced: bool) -> bool {
-        let owned = |it: &Missing| {
+    fn is_owned_by_missing_nest(
+        &self,
+        registry: &Registry,
+        name: &BirdName,
+        only_fenced: bool,
+    ) -> bool {
+        let owned = |it: &MissingNest| {
             it.view.as_ref().is_none_or(|view| {
                 let hash = name.hash64();
-                [view.owner(hash), owner_in(view, &self.registry, name, hash)]
-                    .contains(&Some(it.id))
+                [view.owner(hash), owner_in(view, registry, name, hash)].contains(&Some(it.id))
             })
         };
-        self.agreement.missing.iter().any(|it| it.only_fenced == only_fenced && owned(it))
+        self.0.iter().any(|it| it.only_fenced == only_fenced && owned(it))
     }
 
-    pub(super) fn missing_deadline(&self) -> Time {
-        self.agreement.missing.iter().map(|it| it.until).min().unwrap_or(Time::NEVER)
+    pub(crate) fn missing_deadline(&self) -> Time {
+        self.0.iter().map(|it| it.until).min().unwrap_or(Time::NEVER)
     }
 }

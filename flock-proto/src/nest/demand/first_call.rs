@@ -68,7 +68,7 @@ impl Nest {
         let needs = Needs::new(call.species, &call.args);
         match self.stopped_at(&call.name) {
             Some(at) if call.made <= at => Some(Route::Stopped { at }),
-            _ if self.lacks_quorum() => Some(Route::NoQuorum),
+            _ if self.quorum.lacks_quorum() => Some(Route::NoQuorum),
             _ if self.io.view().ring().is_empty() => None,
             _ => self
                 .io

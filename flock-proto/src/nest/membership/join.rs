@@ -80,8 +80,8 @@ impl Nest {
         if self.awaits_admission(to) {
             return;
         }
-        if !self.may_admit(to) {
-            let kept_out = self.kept_out();
+        if !self.quorum.may_admit(self.io.peers(), &self.io.config, &self.registry, to) {
+            let kept_out = self.quorum.kept_out(self.io.view());
             return self.io.send(to, &Frame::KeptOut(kept_out));
         }
         let vector = self.registry.vector().clone();
@@ -128,7 +128,7 @@ impl Nest {
         self.joining.may_form_before = may_form;
         if !self.joining.is_excluded && self.may_be_up() && self.try_follow() {
             self.registry.arrive();
-            self.note_absent();
+            self.missing.note_absent(&self.io);
             self.io.peers_mut().state =
                 if self.io.peers().is_leaving { NestState::Leaving } else { NestState::Up };
             self.joining.held.clear();

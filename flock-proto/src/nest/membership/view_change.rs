@@ -102,11 +102,15 @@ impl Nest {
         if new_ring {
             // A member stops counting as new once it has confirmed a view. Check for confirmations
             // of the old view before replacing it.
-            self.drop_sealed_newcomers();
+            if self.agreement.drop_sealed_newcomers(&self.registry, &self.replication) {
+                self.check_waiting_names();
+            }
         }
         let view = Arc::new(next);
         let before = std::mem::replace(&mut self.io.peers_mut().view, view.clone());
-        self.note_disappeared(&before, &view);
+        let is_settled = self.agreement.is_complete();
+        let owes = |id| !is_settled || !self.elsewhere.listed_by(id).is_empty();
+        self.missing.note_disappeared(&self.io, &before, owes);
         self.tell_members(&before, &view);
         self.note_shares(&before, &view);
         self.io.emit(Effect::Publish(view.clone()));
@@ -129,7 +133,7 @@ impl Nest {
             }
         }
         if new_ring {
-            self.enter_ring(&before, &view);
+            self.enter_ring(&before);
         }
     }
 
@@ -187,6 +191,7 @@ impl Nest {
             self.forget_member(id);
         }
         self.agreement.forget_view();
+        self.elsewhere.forget_listed();
         self.instances.forget_owners();
         self.moves.forget_moves();
         self.standby.forget_lanes();
@@ -199,6 +204,7 @@ impl Nest {
     /// that it has handed over to this nest stay.
     fn forget_member(&mut self, id: NestId) {
         self.agreement.forget_member(id);
+        self.elsewhere.drop_ends_from(id);
         self.joining.held.remove(&id);
         self.replication.forget_peer(&mut self.io, &mut self.registry, id);
         self.io.forget_clock_of(id);

@@ -60,7 +60,7 @@ impl Nest {
             self.ownership.unplaced.remove(name);
             return self.move_on(name, hash);
         }
-        if self.is_stopped() {
+        if self.quorum.is_stopped() {
             if self.instances.snaps.contains_key(name) {
                 // The bird is suspended, and its inbox may still hold calls. Add the name to
                 // `callers`, so that these calls get an answer.
@@ -161,7 +161,14 @@ impl Nest {
         if offers.any(|(_, offer)| offer.birth == birth) {
             return false;
         }
-        if self.lacks_quorum() || self.may_have_greater_fence(name, winner.species) {
+        if self.quorum.lacks_quorum()
+            || self.missing.may_have_greater_fence(
+                &self.io.me,
+                &self.registry,
+                name,
+                winner.species,
+            )
+        {
             // Wait even if the bird's state is still here. Another nest may have accepted a
             // hand-over and hatched the bird, and its reply may have been lost.
             return true;

@@ -35,7 +35,7 @@ impl Nest {
                 if lost { EndWhy::LostConflict } else { why },
             );
         }
-        if self.is_stopped() || self.io.peers().leaves_nobody() {
+        if self.quorum.is_stopped() || self.io.peers().leaves_nobody() {
             return self.suspend(name);
         }
         if !self.owns(name, hash) {

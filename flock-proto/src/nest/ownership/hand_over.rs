@@ -228,7 +228,7 @@ impl Nest {
     /// A peer that is known to run this bird and hasn't sent a hand-over offer yet.
     pub(crate) fn runs_on(&self, name: &BirdName) -> Option<NestId> {
         let offers = self.instances.offers.get(name);
-        let mut nests = self.agreement.listed(name).map(|(by, _)| by);
+        let mut nests = self.elsewhere.listed(name).map(|(by, _)| by);
         nests.find(|by| offers.is_none_or(|offers| !offers.contains_key(by)))
     }
 
@@ -316,7 +316,7 @@ impl Nest {
     }
 
     /// Refuses the hand-over offers for names that this nest doesn't own.
-    fn refuse_foreign_offers(&mut self) {
+    pub(super) fn refuse_foreign_offers(&mut self) {
         let names = self.instances.offers.keys().filter(|name| !self.owns_name(name));
         for name in names.cloned().collect::<Vec<_>>() {
             self.refuse_offers(&name);
@@ -336,21 +336,6 @@ impl Nest {
                 self.instances.snaps.insert(name.clone(), offer);
             }
         }
-    }
-
-    /// Recomputes which local birds must move after a change of the hash ring, and refuses offers
-    /// for names that this nest no longer owns.
-    pub(crate) fn on_new_owners(&mut self) {
-        // Check the local names again. A name may have a new owner, or its next step may have been
-        // blocked by a nest that is now gone.
-        self.check_local_names();
-        // Refuse hand-over offers before computing `away`. If an offer's sender is gone, this nest
-        // keeps the bird's state, so `away` must include that bird.
-        self.refuse_foreign_offers();
-        self.ensure_copies();
-        self.instances.group_by_owner(self.io.view(), &self.registry);
-        self.moves.note_away(self.instances.has_birds_to_move());
-        self.moves.clear_queues();
     }
 
     /// Starts as many queued moves as the limits allow, round-robin by destination.

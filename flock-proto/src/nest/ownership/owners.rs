@@ -77,4 +77,10 @@ impl Nest {
             self.agreement.reseal(owner);
         }
     }
+
+    /// Whether this nest may hatch and stop this bird. Assumes that this nest owns the name.
+    pub(crate) fn is_settled(&self, name: &BirdName, hash: u64) -> bool {
+        self.agreement.covers(&self.registry, name, hash)
+            && !self.missing.may_run_on_missing_nest(&self.registry, name)
+    }
 }

@@ -9,7 +9,7 @@ impl Nest {
         let callers = &mut self.ownership.callers;
         // Limit how many names can have waiting calls. The limit doesn't apply to birds that a peer
         // has reported as still running, because their number is already bounded.
-        let is_listed = self.agreement.listed(&name).next().is_some();
+        let is_listed = self.elsewhere.listed(&name).next().is_some();
         if callers.len() < self.io.config.wanted_cap || is_listed {
             callers.insert(name.clone(), None);
             self.dirty.insert(name);
@@ -53,7 +53,7 @@ impl Nest {
             Some(_) => {}
             None => return None,
         }
-        if self.is_stopped() {
+        if self.quorum.is_stopped() {
             return Some(Route::NoQuorum);
         }
         // Another nest still runs this bird. It handles the calls until it offers to hand the bird

@@ -175,7 +175,7 @@ impl Nest {
     /// Schedules a check of all names for which something is waiting here, for example calls,
     /// offered birds or requests. Running birds aren't checked.
     pub(crate) fn check_waiting_names(&mut self) {
-        self.dirty.extend(self.agreement.listed_names().cloned());
+        self.dirty.extend(self.elsewhere.listed_names().cloned());
         self.dirty.extend(self.instances.offers.keys().cloned());
         self.dirty.extend(self.instances.snaps.keys().cloned());
         self.dirty.extend(self.ownership.callers.keys().cloned());
@@ -185,7 +185,7 @@ impl Nest {
 
     /// Schedules a check of all names that have an instance here, or for which calls, offers or
     /// requests are waiting.
-    pub(crate) fn check_local_names(&mut self) {
+    pub(super) fn check_local_names(&mut self) {
         self.dirty.extend(self.instances.birds.keys().cloned());
         self.dirty.extend(self.ownership.unplaced.iter().cloned());
         self.check_sleepers();
@@ -196,5 +196,12 @@ impl Nest {
     /// yet allowed to hatch or stop their birds.
     pub(crate) fn check_on_hold(&mut self) {
         self.dirty.append(&mut self.ownership.on_hold);
+    }
+
+    /// Schedules a check of all names in the registry, to find birds that aren't running anywhere
+    /// and must hatch.
+    pub(super) fn check_all_names(&mut self) {
+        self.check_local_names();
+        self.agreement.scan_all();
     }
 }

@@ -36,7 +36,7 @@ impl Nest {
         let bird = self.instances.bird(name);
         let removed = bird.filter(|bird| !self.registry.is_alive(name, bird.birth));
         match removed {
-            _ if self.is_stopped() => Suspension::NoQuorum,
+            _ if self.quorum.is_stopped() => Suspension::NoQuorum,
             Some(bird) if bird.ends_here => Suspension::Stopped,
             Some(_) if self.registry.winner_birth(name).is_some() => Suspension::LostConflict,
             Some(_) => Suspension::Stopped,

@@ -10,7 +10,7 @@ impl Nest {
     pub(crate) fn retire_dead(&mut self) {
         // Never prune without a quorum. The majority is computed without pruned nests, so a
         // minority could turn itself into a majority.
-        if self.io.state() != NestState::Up || self.lacks_quorum() {
+        if self.io.state() != NestState::Up || self.quorum.lacks_quorum() {
             return;
         }
         let due = self.replication.due_to_retire(&self.io, &self.registry);

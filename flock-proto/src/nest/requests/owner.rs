@@ -273,7 +273,7 @@ impl Nest {
     fn is_over(&self, name: &BirdName) -> bool {
         let bird = self.instances.bird(name).map(|bird| bird.birth);
         let snap = self.instances.snap(name).map(|snap| snap.birth);
-        let listed = self.agreement.listed(name).map(|(_, listed)| listed.birth);
+        let listed = self.elsewhere.listed(name).map(|(_, listed)| listed.birth);
         let mut births = bird.into_iter().chain(snap).chain(listed);
         births.all(|birth| self.registry.is_alive(name, birth))
     }
@@ -284,7 +284,7 @@ impl Nest {
         let known = |(by, listed): (NestId, &Listed)| {
             self.replication.is_known(&self.registry, name, listed.birth, by)
         };
-        self.agreement.listed(name).all(known)
+        self.elsewhere.listed(name).all(known)
     }
 
     /// Executes a request. `made` is the time at which the user made it, if that is known.
@@ -293,7 +293,7 @@ impl Nest {
         let again = request.again;
         match request.wish {
             Wish::Undo { start, token } => self.decide_undo(name, key, (start, token), again),
-            _ if self.lacks_quorum() => self.answer(name, key, Outcome::NoQuorum, None),
+            _ if self.quorum.lacks_quorum() => self.answer(name, key, Outcome::NoQuorum, None),
             Wish::Start { .. } => self.decide_start(name, key),
             Wish::Stop => {
                 let spares = again && made.is_some_and(|made| self.is_younger(name, made));

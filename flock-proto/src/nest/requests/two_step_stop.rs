@@ -47,7 +47,7 @@ impl Nest {
         let Some(record) = self.registry.winner(name) else { return false };
         let is_simple = self.io.view().owner(name.hash64()) == Some(self.io.id())
             && !self.agreement.is_new_on_ring(name.hash64())
-            && self.agreement.listed(name).next().is_none()
+            && self.elsewhere.listed(name).next().is_none()
             && self.instances.snap(name).is_none()
             && !self.is_on_demand(&record);
         if is_simple || !self.io.view().has_profiles() {

@@ -1,7 +1,6 @@
 //! Sends and handles `Ended` messages, which tell a bird's owner that an instance on another nest
 //! has ended. Until the message arrives, the owner assumes that the instance still runs.
 
-use crate::bugs::{Bug, planted};
 use crate::nest::Nest;
 use crate::nest::fencing::Lost;
 use crate::wire::{Ended, Frame, Life, Listed, Snapshot};
@@ -11,7 +10,7 @@ impl Nest {
     /// Tells the name's owner that a local instance has ended. The owner may be waiting for this
     /// before it hatches the bird. `left` holds the snapshots that the instance left behind, which
     /// another instance must merge.
-    pub(crate) fn report_ended(&mut self, life: Life, left: Vec<Snapshot>, hatched: bool) {
+    pub(super) fn report_ended(&mut self, life: Life, left: Vec<Snapshot>, hatched: bool) {
         let Life { name, birth, fence } = life;
         let owner = self.owner_of(&name).filter(|&owner| owner != self.io.id());
         // Notify former owners too, because they may still be waiting for this instance to end.
@@ -44,22 +43,10 @@ impl Nest {
             ended.fence,
         );
         let after = Dot { origin: from, seq: ended.after };
-        self.agreement.early_ends.push((from, ended));
+        self.elsewhere.buffer_end(from, ended);
         self.finish_early_ends();
         if !self.registry.covers(after) {
             self.replication.request_ops(&mut self.io, &self.registry, from);
-        }
-    }
-
-    /// Handles the buffered `Ended` messages that are ready. A message is ready once this nest has
-    /// all registry operations that the sender issued before the message.
-    pub(crate) fn finish_early_ends(&mut self) {
-        let known = |(from, ended): &mut (NestId, Ended)| {
-            self.registry.covers(Dot { origin: *from, seq: ended.after }) || planted(Bug::EarlyEnds)
-        };
-        let due: Vec<_> = self.agreement.early_ends.extract_if(.., known).collect();
-        for (from, ended) in due {
-            self.handle_end(from, ended);
         }
     }
 
@@ -74,7 +61,7 @@ impl Nest {
         // Remove the ended instance from the list of running birds. If the list already shows a
         // later instance, leave that entry alone.
         let is_that = |listed: &Listed| listed.birth == birth && listed.fence <= fence;
-        if self.agreement.listed.get(&name).and_then(|by| by.get(&from)).is_some_and(is_that) {
+        if self.elsewhere.listed(&name).any(|(by, listed)| by == from && is_that(listed)) {
             self.unlist(&name, from);
         }
         // If nests have different species or labels, keep the state even if this nest doesn't own
@@ -90,32 +77,21 @@ impl Nest {
 
     /// Stops waiting for the birds on nest `from` to end, because that nest is gone.
     pub(crate) fn unlist_all(&mut self, from: NestId) {
-        for entry in self.listed_by(from) {
+        for entry in self.elsewhere.listed_by(from) {
             self.unlist(&entry.name, from);
         }
     }
 
-    /// The birds that belong to this nest but are still running on nest `from`.
-    pub(super) fn listed_by(&self, from: NestId) -> Vec<Listed> {
-        self.agreement.listed.values().filter_map(|by| by.get(&from)).cloned().collect()
-    }
-
     /// Records that nest `from` no longer runs this bird, which has ended or was handed over.
-    pub(crate) fn unlist(&mut self, name: &BirdName, from: NestId) {
-        if let Some(by) = self.agreement.listed.get_mut(name) {
-            let listed = by.remove(&from);
-            if by.is_empty() {
-                self.agreement.listed.remove(name);
-            }
-            if let Some(listed) = listed {
-                self.fences.on_ended_elsewhere(
-                    &mut self.io,
-                    &mut self.instances,
-                    name,
-                    from,
-                    listed.fence,
-                );
-            }
+    pub(super) fn unlist(&mut self, name: &BirdName, from: NestId) {
+        if let Some(listed) = self.elsewhere.remove_listed(name, from) {
+            self.fences.on_ended_elsewhere(
+                &mut self.io,
+                &mut self.instances,
+                name,
+                from,
+                listed.fence,
+            );
         }
         self.dirty.insert(name.clone());
     }
@@ -138,7 +114,7 @@ impl Nest {
 
     /// If an instance of this name ended here, reports it to the owner of the name. A new bird of
     /// this name needs a greater fencing token than that instance had.
-    pub(crate) fn report_lost_instance(&mut self, name: &BirdName) {
+    pub(super) fn report_lost_instance(&mut self, name: &BirdName) {
         let Some(Lost { life, left, .. }) = self.fences.lost_instance(name).cloned() else {
             return;
         };
@@ -155,6 +131,14 @@ impl Nest {
                 });
             }
             self.report_ended(life, left, false);
+        }
+    }
+
+    /// Handles the buffered `Ended` messages that are ready. A message is ready once this nest has
+    /// all registry operations that the sender issued before the message.
+    pub(super) fn finish_early_ends(&mut self) {
+        for (from, ended) in self.elsewhere.take_ready_ends(&self.registry) {
+            self.handle_end(from, ended);
         }
     }
 }

@@ -1,0 +1,109 @@
+//! The birds whose names this nest owns, but which other nests still run. Peers list them in their
+//! seals, and report their ends.
+
+use std::collections::BTreeSet;
+
+use crate::bugs::{Bug, planted};
+use crate::collections::name_map::NameMap;
+use crate::collections::nest_map::NestMap;
+use crate::nest::owners::owner_of;
+use crate::registry::Registry;
+use crate::wire::{Ended, Listed};
+use crate::{BirdName, Dot, NestId, View};
+
+#[derive(Debug, Default)]
+pub(crate) struct Elsewhere {
+    /// Birds that other nests still run although this nest owns the names, grouped by name.
+    listed: NameMap<NestMap<Listed>>,
+    /// Buffered `Ended` messages with their senders. Each message waits for registry operations
+    /// that haven't arrived yet.
+    early_ends: Vec<(NestId, Ended)>,
+}
+
+impl Elsewhere {
+    /// The instances of this bird that peers have reported as running, each with the peer's ID.
+    pub(crate) fn listed(&self, name: &BirdName) -> impl Iterator<Item = (NestId, &Listed)> {
+        self.listed.get(name).into_iter().flatten().map(|(id, listed)| (*id, listed))
+    }
+
+    /// The names of this nest's birds that may still be running on other nests.
+    pub(crate) fn listed_names(&self) -> impl Iterator<Item = &BirdName> {
+        self.listed.keys()
+    }
+
+    /// The birds that belong to this nest but are still running on nest `from`.
+    pub(crate) fn listed_by(&self, from: NestId) -> Vec<Listed> {
+        self.listed.values().filter_map(|by| by.get(&from)).cloned().collect()
+    }
+
+    pub(crate) fn buffer_end(&mut self, from: NestId, ended: Ended) {
+        self.early_ends.push((from, ended));
+    }
+
+    /// Takes the buffered `Ended` messages whose registry operations have arrived.
+    pub(crate) fn take_ready_ends(&mut self, registry: &Registry) -> Vec<(NestId, Ended)> {
+        let known = |(from, ended): &mut (NestId, Ended)| {
+            registry.covers(Dot { origin: *from, seq: ended.after }) || planted(Bug::EarlyEnds)
+        };
+        self.early_ends.extract_if(.., known).collect()
+    }
+
+    /// Drops the buffered `Ended` messages of a nest that is gone.
+    pub(crate) fn drop_ends_from(&mut self, id: NestId) {
+        self.early_ends.retain(|(by, _)| *by != id);
+    }
+
+    /// Records that nest `from` no longer runs this bird. Returns the instance that it ran.
+    pub(crate) fn remove_listed(&mut self, name: &BirdName, from: NestId) -> Option<Listed> {
+        let by = self.listed.get_mut(name)?;
+        let listed = by.remove(&from);
+        if by.is_empty() {
+            self.listed.remove(name);
+        }
+        listed
+    }
+
+    /// Keeps only the names that this nest owns in the current view. The new owners of the others
+    /// keep track of those birds themselves.
+    pub(crate) fn retain_owned(&mut self, view: &View, registry: &Registry) {
+        self.listed.retain(|name, _| owner_of(view, registry, name) == Some(view.me()));
+    }
+
+    pub(crate) fn forget_listed(&mut self) {
+        self.listed.clear();
+    }
+
+    /// The sizes of tables for work in progress: see [`Nest::sizes`](crate::Nest::sizes).
+    pub(crate) fn listed_sizes(&self) -> [(&'static str, usize); 2] {
+        [("listed", self.listed.len()), ("early ends", self.early_ends.len())]
+    }
+
+    /// Replaces the list of birds that nest `from` runs.
+    ///
+    /// A bird that is missing from the new list has ended, and the sender's registry operations say
+    /// why. So this nest handles the ended bird only once it has those operations, up to sequence
+    /// number `after`.
+    pub(crate) fn replace_listing(&mut self, from: NestId, listing: Vec<Listed>, after: u64) {
+        // The new list replaces earlier reports of ended birds from the same nest. Reports that
+        // contain a bird's state are kept, because each state is sent only once.
+        self.early_ends.retain(|(by, ended)| *by != from || ended.left.is_some());
+        let mut over = self.listed_by(from);
+        if !over.is_empty() {
+            let still: BTreeSet<&BirdName> = listing.iter().map(|entry| &entry.name).collect();
+            over.retain(|entry| !still.contains(&entry.name));
+        }
+        for entry in listing {
+            let listed = self.listed.get_or_insert_with(&entry.name, NestMap::new);
+            listed.insert(from, entry);
+        }
+        let ended = |Listed { name, birth, fence }| Ended {
+            name,
+            birth,
+            fence,
+            after,
+            left: None,
+            hatched: false,
+        };
+        self.early_ends.extend(over.into_iter().map(|entry| (from, ended(entry))));
+    }
+}

@@ -1,0 +1,75 @@
+//! What a new view, or the loss of a quorum, means for the birds.
+
+use std::sync::Arc;
+
+use crate::nest::Nest;
+use crate::nest::agreement::Agreement;
+use crate::nest::agreement::quorum::QuorumChange;
+use crate::{NestId, View};
+
+impl Nest {
+    /// Handles a new hash ring: finds the birds that must move, and lists them in new seals.
+    pub(crate) fn enter_ring(&mut self, before: &Arc<View>) {
+        let arrivals = self.agreement.begin_agreement(self.io.peers(), before);
+        // The moves that this ring causes don't belong to an earlier heal whose moves are done.
+        self.moves.note_away(self.instances.has_birds_to_move());
+        if arrivals.from_partition {
+            self.moves.on_partition_ended();
+            self.ownership.duplicates_until = self.io.now() + self.io.config.aftermath;
+        }
+        if arrivals.any {
+            self.fences.on_reunion(&mut self.io, &mut self.instances, arrivals.from_partition);
+        }
+        self.report_lost(None);
+        self.elsewhere.retain_owned(self.io.view(), &self.registry);
+        self.on_new_owners();
+        for id in Agreement::sealing(self.io.peers()).collect::<Vec<_>>() {
+            self.send_seal(id);
+        }
+        self.resend_asks(None);
+    }
+
+    /// Suspends or resumes birds if the quorum has changed, and checks the names that no missing nest
+    /// can run any more.
+    pub(crate) fn check_reachable(&mut self) {
+        match self.quorum.check_quorum(&mut self.io, &self.registry) {
+            Some(QuorumChange::Lost) => self.check_local_names(),
+            Some(QuorumChange::Regained) => {
+                // The nests that are still unreachable may have had a quorum until just now, so their
+                // birds may still be running. Wait before hatching those birds here.
+                self.missing.note_absent(&self.io);
+                self.check_all_names();
+            }
+            None => {}
+        }
+        if self.missing.check_missing(self.io.now(), self.io.peers()) {
+            self.check_all_names();
+        }
+    }
+
+    /// Makes this nest wait for new `Seal` messages if the nest `gone` disappeared before it had
+    /// handed over all its birds.
+    ///
+    /// This nest already owns those birds, so it would otherwise hatch them at once. But their
+    /// checkpoints may be on a third nest, which lists them in its next `Seal` message.
+    pub(crate) fn await_checkpoints_of(&mut self, gone: NestId) {
+        if !self.elsewhere.listed_by(gone).is_empty() {
+            self.agreement.confirm_again();
+        }
+    }
+
+    /// Recomputes which local birds must move after a change of the hash ring, and refuses offers
+    /// for names that this nest no longer owns.
+    fn on_new_owners(&mut self) {
+        // Check the local names again. A name may have a new owner, or its next step may have been
+        // blocked by a nest that is now gone.
+        self.check_local_names();
+        // Refuse hand-over offers before computing `away`. If an offer's sender is gone, this nest
+        // keeps the bird's state, so `away` must include that bird.
+        self.refuse_foreign_offers();
+        self.ensure_copies();
+        self.instances.group_by_owner(self.io.view(), &self.registry);
+        self.moves.note_away(self.instances.has_birds_to_move());
+        self.moves.clear_queues();
+    }
+}
