@@ -74,7 +74,7 @@ pub use crate::interface::rng::Rng;
 pub use crate::interface::sanitize::Shown;
 pub use crate::interface::time::{Clock, Hlc, Time};
 pub use crate::nest::connections::hints::MAX_HINTS;
-pub use crate::nest::demand::reminders::MAX_REMINDERS;
+pub use crate::nest::reminders::firing::MAX_REMINDERS;
 pub use crate::nest::{
     BirdInfo, BirdSummary, Counters, Forecast, LostNest, Move, MoveReason, Moves, Nest, Plan,
     Share, Suspension, WhatIf, WhatIfError,

@@ -21,7 +21,7 @@
 
 mod agreement;
 pub(super) mod connections;
-pub(super) mod demand;
+mod demand;
 mod fencing;
 mod forecast;
 mod frames;
@@ -34,6 +34,7 @@ mod new;
 mod owners;
 mod ownership;
 mod procedures;
+pub(super) mod reminders;
 mod replication;
 mod requests;
 mod round;
@@ -60,6 +61,7 @@ use crate::nest::moves::Departures;
 pub use crate::nest::moves::{Move, MoveReason};
 use crate::nest::ownership::Ownership;
 use crate::nest::ownership::rebalance::Balance;
+use crate::nest::reminders::Reminders;
 use crate::nest::replication::Replication;
 use crate::nest::requests::Requests;
 use crate::nest::snapshots::checkpoint_sender::Standby;
@@ -95,6 +97,7 @@ pub struct Nest {
     elsewhere: Elsewhere,
     quorum: Quorum,
     missing: Missing,
+    reminders: Reminders,
 }
 
 impl Nest {
@@ -153,8 +156,16 @@ impl Nest {
             Input::MergeReceived { name, fence } => {
                 Merges::on_merge_received(&mut self.instances, &name, fence)
             }
-            Input::Reminder(request) => self.on_reminder_request(*request),
-            Input::Reminded { fired, outcome } => self.on_reminded(*fired, outcome),
+            Input::Reminder(request) => self.reminders.on_reminder_request(
+                &mut self.io,
+                &self.registry,
+                &self.instances,
+                &mut self.dirty,
+                *request,
+            ),
+            Input::Reminded { fired, outcome } => {
+                self.reminders.on_reminded(&mut self.io, &mut self.dirty, *fired, outcome)
+            }
             Input::Hatched { name, fence } => self.on_hatched(name, fence),
             Input::Displaced { name, fence, species } => self.on_displaced(name, fence, species),
             Input::HatchFailed { name, fence, reason } => {

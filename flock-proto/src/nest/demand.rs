@@ -10,13 +10,7 @@
 //! - `wake_ups.rs`: how many birds wake for their reminders at the same time.
 
 pub(super) mod first_call;
-mod reminder_digests;
-mod reminder_map;
-mod reminder_pages;
-mod reminder_sync;
-pub(crate) mod reminders;
 mod sleep;
-mod wake_ups;
 
 use crate::collections::name_map::NameMap;
 use crate::nest::Nest;
@@ -36,13 +30,6 @@ pub(crate) struct Demand {
     /// The time from which the last partition counts as healed. Until then, idle birds stay in the
     /// registry.
     healed_at: Time,
-    map: reminder_map::ReminderMap,
-    /// Until this time, a nest that was recently unreachable may not have learnt which reminders
-    /// were deleted. Their tombstones are kept longer for that nest.
-    rejoined_by: Time,
-    sync: reminder_sync::ReminderSync,
-    requests: reminders::OpenRequests,
-    wake_ups: wake_ups::WakeUps,
 }
 
 impl Demand {
@@ -65,6 +52,6 @@ impl Nest {
         self.demand.stopped.retain(|_, (_, until)| now < *until);
         self.merges.forget_merged(self.io.now());
         self.maintain_sleepers();
-        self.maintain_reminders();
+        self.reminders.maintain_reminders(&mut self.io, &self.replication);
     }
 }

@@ -42,9 +42,19 @@ impl Nest {
             Frame::Delegated(start) => self.on_delegated(start),
             Frame::FirstCall(call) => self.note_first_call(call),
             Frame::Reminders(reminders) => self.on_reminders(from, reminders),
-            Frame::RemindersStored(number) => self.on_reminders_stored(number),
-            Frame::RemindersDigest(digest) => self.on_reminders_digest(from, digest),
-            Frame::RemindersWanted(wanted) => self.on_reminders_wanted(from, &wanted),
+            Frame::RemindersStored(number) => {
+                self.reminders.on_reminders_stored(&mut self.io, number)
+            }
+            Frame::RemindersDigest(digest) => {
+                self.reminders.on_reminders_digest(self.io.peers(), &self.io.config, from, digest)
+            }
+            Frame::RemindersWanted(wanted) => self.reminders.on_reminders_wanted(
+                &mut self.io,
+                &self.registry,
+                &mut self.replication,
+                from,
+                &wanted,
+            ),
             Frame::Suspected(suspected) => self.on_suspected(suspected.incarnation),
             Frame::SystemClock(clock) => self.io.on_peers_system_clock(from, clock),
             Frame::Post(body) => self.io.emit(Effect::Posted { from, body }),

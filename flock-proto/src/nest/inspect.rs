@@ -6,6 +6,8 @@ use std::sync::Arc;
 #[cfg(feature = "sim")]
 use bytes::Bytes;
 
+#[cfg(feature = "sim")]
+use crate::Time;
 use crate::nest::Nest;
 #[cfg(feature = "sim")]
 use crate::nest::instances::in_transit::Snap;
@@ -14,7 +16,8 @@ use crate::nest::io::counters::Counters;
 use crate::nest::io::peers::LostNest;
 use crate::nest::moves::Move;
 use crate::registry::Record;
-use crate::{BirdName, Dot, Features, Hlc, NestId, NestName, NestState, SpeciesId, Time, View};
+use crate::wire::ReminderEntry;
+use crate::{BirdName, Dot, Features, Hlc, NestId, NestName, NestState, SpeciesId, View};
 
 /// A bird as [`Nest::scan`] lists it.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -369,5 +372,15 @@ impl Nest {
     /// True if this nest has suspended its birds because it has no quorum.
     pub fn is_stopped(&self) -> bool {
         self.quorum.is_stopped()
+    }
+
+    /// The number of reminders in the flock.
+    pub fn reminder_count(&self) -> usize {
+        self.reminders.reminder_count()
+    }
+
+    /// The reminders of a bird, the earliest first.
+    pub fn reminders_of(&self, name: &BirdName) -> Vec<ReminderEntry> {
+        self.reminders.reminders_of(name)
     }
 }

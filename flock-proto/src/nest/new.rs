@@ -15,6 +15,7 @@ use crate::nest::membership::{Joining, Membership};
 use crate::nest::moves::Departures;
 use crate::nest::ownership::Ownership;
 use crate::nest::ownership::rebalance::Balance;
+use crate::nest::reminders::Reminders;
 use crate::nest::replication::Replication;
 use crate::nest::requests::Requests;
 use crate::nest::snapshots::checkpoint_sender::Standby;
@@ -30,6 +31,7 @@ impl Nest {
     pub fn new(me: Me, config: Config, seed: u64, now: Time) -> Self {
         let mut io = Io::new(me, config, seed, now);
         let mut nest = Self {
+            reminders: Reminders::default(),
             missing: Missing::default(),
             quorum: Quorum::default(),
             elsewhere: Elsewhere::default(),

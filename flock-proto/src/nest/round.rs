@@ -49,7 +49,12 @@ impl Nest {
             &self.io.config,
             &self.registry,
         ));
-        self.check_reminders();
+        self.reminders.check_reminders(
+            &mut self.io,
+            &self.registry,
+            &self.instances,
+            &mut self.dirty,
+        );
         self.dirty.extend(self.replication.passed_barriers(self.io.now(), self.io.view()));
         self.check_awaited_acks();
         // One pass is nearly always enough. Only names that change again while they are handled
@@ -66,7 +71,7 @@ impl Nest {
             self.dirty.reuse(due);
         }
         self.replication.flush_owner_changes(&mut self.io, &self.registry);
-        self.replicate_reminders();
+        self.reminders.replicate_reminders(&mut self.io, &self.registry, &mut self.replication);
         self.send_outdated_seals();
         self.release_held();
         self.retry_early_responses();
@@ -97,7 +102,7 @@ impl Nest {
         self.check_sleeper(name, hash);
         self.serve_first_call(name, hash);
         self.consider(name, hash);
-        self.fire_reminders(name);
+        self.reminders.fire_reminders(&mut self.io, &self.instances, name);
         self.serve_name(name, hash);
         self.route_name(name, hash);
     }

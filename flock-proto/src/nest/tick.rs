@@ -55,7 +55,7 @@ impl Nest {
                 self.quorum.quorum_deadline(&self.io.config).min(self.missing.missing_deadline())
             }
             Timer::Barrier => self.replication.barrier_deadline(),
-            Timer::Reminders => self.reminder_deadline(),
+            Timer::Reminders => self.reminders.reminder_deadline(&self.io),
         }
     }
 
@@ -86,10 +86,10 @@ impl Nest {
     }
 
     /// The background work of each second.
-    fn sync(&mut self) {
+    pub(super) fn sync(&mut self) {
         self.io.timers.set(Timer::Sync, self.io.now() + self.io.config.sync_every);
         if let Some(with) = self.replication.anti_entropy(&mut self.io, &mut self.registry) {
-            self.send_reminders_digest(with, false);
+            self.reminders.send_reminders_digest(&mut self.io, with, false);
         }
         self.retire_dead();
         self.io.compare_clocks();

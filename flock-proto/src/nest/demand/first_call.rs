@@ -131,7 +131,7 @@ impl Nest {
         record.token == ON_DEMAND
             && self.demand.first_calls.contains_key(&record.name)
             && !self.demand.asleep.contains_key(&record.name)
-            && !self.has_reminders(&record.name)
+            && !self.reminders.has_reminders(&record.name)
             && self.io.view().owner(record.name.hash64()) == Some(record.birth.origin)
             && self.io.wall_time().since(record.hlc.before_yielding().time()) < KEPT_FOR
     }

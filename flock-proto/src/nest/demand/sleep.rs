@@ -13,7 +13,7 @@ use crate::bugs::{Bug, planted};
 use crate::nest::Nest;
 use crate::nest::demand::first_call::ON_DEMAND;
 use crate::registry::Record;
-use crate::{BirdName, Cause, Fence, Time, Why};
+use crate::{BirdName, Cause, Fence, NestId, Time, Why, wire};
 
 /// How long idle birds stay registered after a partition. Gossip reports a returning nest as alive
 /// before that nest has sent its reminders.
@@ -42,7 +42,8 @@ impl Nest {
             return Some(Why::NestLost);
         };
         let is_recreated = record.token == ON_DEMAND || rules.durable;
-        let is_removable = is_recreated && (!self.has_reminders(name) || planted(Bug::IdleDeletes));
+        let is_removable =
+            is_recreated && (!self.reminders.has_reminders(name) || planted(Bug::IdleDeletes));
         let sleeper = self.demand.asleep.get(name);
         let orphan_until = match sleeper {
             Some(sleeper) => sleeper.orphan_until,
@@ -54,8 +55,7 @@ impl Nest {
         if may_lack_row
             || self.ownership.has_callers(name)
             || self.is_hatch_awaited(name)
-            || (self.has_due_reminder(name)
-                && self.demand.wake_ups.admit(record.species, name, self.io.now()))
+            || self.reminders.wakes(&self.io, record.species, name)
         {
             let is_lost = orphan_until.is_some() && self.may_have_lost_nest(record);
             return Some(if is_lost { Why::NestLost } else { Why::Wake });
@@ -63,7 +63,7 @@ impl Nest {
         if is_removable && orphan_until.is_none() {
             if self.may_remove_sleepers() && !self.keeps_off_plain_hosts(record) {
                 self.demand.asleep.remove(name);
-                self.push_reminders();
+                self.reminders.push_reminders(&mut self.io, &self.registry, &mut self.replication);
                 // After a partition the bird may have a record from each side.
                 let mut records = self.registry.siblings(name);
                 records.retain(|it| (it.token, it.species) == (record.token, record.species));
@@ -92,7 +92,10 @@ impl Nest {
     /// some of their reminders, for example during a partition.
     fn may_remove_sleepers(&self) -> bool {
         let is_healing = self.io.now() < self.demand.healed_at;
-        self.io.view().has_profiles() && self.knows_all_reminders() && !is_healing && !self.is_cut()
+        self.io.view().has_profiles()
+            && self.reminders.knows_all_reminders(self.io.view())
+            && !is_healing
+            && !self.is_cut()
     }
 
     /// Whether this record must stay, because a nest without a store would start the bird anew.
@@ -143,7 +146,7 @@ impl Nest {
     /// Restores a sleeping bird's record after another nest removed it as idle, but only if the
     /// bird has reminders. Returns whether the record was restored.
     pub(crate) fn restore_sleeper(&mut self, name: &BirdName) -> bool {
-        let sleeper = self.demand.asleep.get(name).filter(|_| self.has_reminders(name));
+        let sleeper = self.demand.asleep.get(name).filter(|_| self.reminders.has_reminders(name));
         let Some(record) = sleeper.map(|it| it.record.clone()) else { return false };
         let stamp = self.io.stamp().yielding();
         self.registry.re_add(&record, stamp);
@@ -173,5 +176,20 @@ impl Nest {
             Sleeper { record: bird.record(&name), until: Time::NEVER, orphan_until: None };
         self.demand.asleep.insert(name.clone(), sleeper);
         self.forget_instance(bird.life(&name), Vec::new(), true);
+    }
+
+    pub(crate) fn on_reminders(&mut self, from: NestId, frame: wire::Reminders) {
+        for name in self.reminders.receive_reminders(
+            &mut self.io,
+            &self.registry,
+            &mut self.replication,
+            from,
+            frame,
+        ) {
+            // A sleeping bird that has lost its last reminder may leave the registry.
+            if self.is_asleep(&name) {
+                self.dirty.insert(name);
+            }
+        }
     }
 }

@@ -67,7 +67,7 @@ impl Nest {
         if let Some(leave) = &mut self.membership.leave {
             left_behind.extend(leave.cut_short.take().unwrap_or_default());
         }
-        self.report_lost_reminders();
+        self.reminders.report_lost_reminders(&mut self.io);
         self.write_card();
         self.tell_news();
         self.with_swim(Swim::leave);
@@ -125,7 +125,7 @@ impl Nest {
         }
         let idle = self.instances.is_empty()
             && self.requests.is_idle()
-            && self.lacking_reminders().is_empty();
+            && self.reminders.lacking_reminders(self.io.peers()).is_empty();
         if !idle || self.registry.last_dot().seq > self.replication.pushed() {
             return false;
         }

@@ -23,7 +23,7 @@ impl Nest {
         // Send this nest's registry operations first. One of them says why the bird ended, and the
         // owner would otherwise have to ask for it.
         self.replication.flush(&mut self.io, &self.registry);
-        self.push_reminders();
+        self.reminders.push_reminders(&mut self.io, &self.registry, &mut self.replication);
         let after = self.registry.last_dot().seq;
         let ended = Ended { name, birth, fence, after, left: None, hatched };
         waiting.extend(owner.filter(|_| left.is_empty()));

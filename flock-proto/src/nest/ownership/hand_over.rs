@@ -95,7 +95,7 @@ impl Nest {
         if planted(Bug::ForgottenCrashes) {
             depart.crashes.clear();
         }
-        self.push_reminders();
+        self.reminders.push_reminders(&mut self.io, &self.registry, &mut self.replication);
         self.io.send(to, &Frame::Depart(depart));
     }
 

@@ -72,7 +72,7 @@ impl Nest {
                     && (self.restore_if_running(&name, &cause, fence)
                         || (is_idle && self.restore_sleeper(&name)));
                 if is_restored {
-                    self.announce_reminders(&name);
+                    self.reminders.announce_reminders(&mut self.io, &name);
                 } else {
                     if !own {
                         self.fences.on_removed(
@@ -102,7 +102,12 @@ impl Nest {
         if before.zip(after).is_some_and(|(old, new)| old.0 != new.0) {
             self.report_lost_instance(&name);
         }
-        self.prune_reminders(&name, ended.map(|(birth, _)| birth));
+        self.reminders.prune_reminders(
+            self.io.now(),
+            &self.registry,
+            &name,
+            ended.map(|(birth, _)| birth),
+        );
         if let Some((winner, loser)) = conflict {
             self.fences.on_conflict(&mut self.io, &mut self.instances, &name, winner);
             let (winner, loser) =

@@ -11,7 +11,7 @@ impl Nest {
         if to == self.io.id() || self.io.state() == NestState::Joining {
             return;
         }
-        self.send_reminders_digest(to, true);
+        self.reminders.send_reminders_digest(&mut self.io, to, true);
         self.agreement.write_seal(
             &mut self.io,
             &self.registry,

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use xxhash_rust::xxh3::xxh3_64;
 
-use crate::nest::demand::reminder_digests::{Digests, Id, bucket_of, first_id_in};
+use crate::nest::reminders::digests::{Digests, Id, bucket_of, first_id_in};
 use crate::wire::ReminderEntry;
 use crate::{BirdName, Time};
 

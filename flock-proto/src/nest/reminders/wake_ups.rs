@@ -101,7 +101,7 @@ impl Lane {
 
 #[cfg(test)]
 mod tests {
-    use crate::nest::demand::wake_ups::*;
+    use crate::nest::reminders::wake_ups::*;
 
     const OWL: SpeciesId = SpeciesId::of("owl");
     const NOW: Time = Time::from_micros(1 << 50);

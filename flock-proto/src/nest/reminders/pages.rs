@@ -1,9 +1,10 @@
 //! Limits the frames that carry reminders, by the number of entries and by the size of their
 //! values.
 
-use crate::nest::demand::reminder_digests::BUCKETS;
-use crate::nest::demand::reminder_map::ReminderMap;
-use crate::wire::{ReminderEntry, Reminders, RemindersWanted};
+use crate::nest::reminders::digests::BUCKETS;
+use crate::nest::reminders::map::ReminderMap;
+use crate::wire;
+use crate::wire::{ReminderEntry, RemindersWanted};
 
 /// Approximate maximum number of entries in one frame.
 pub(super) const PAGE: usize = 1024;
@@ -39,7 +40,7 @@ pub(super) fn fitting<'a>(mut entries: impl Iterator<Item = &'a ReminderEntry>) 
 }
 
 /// Answers a pull with the next entries of the buckets that differ.
-pub(super) fn page(map: &ReminderMap, wanted: &RemindersWanted) -> Reminders {
+pub(super) fn page(map: &ReminderMap, wanted: &RemindersWanted) -> wire::Reminders {
     let (ours, mut theirs) = (map.digests(wanted.with_values), wanted.digests.iter().peekable());
     let (mut entries, mut load, mut next) = (Vec::new(), Load::default(), wanted.from);
     while next < BUCKETS && !load.is_full() {
@@ -49,7 +50,7 @@ pub(super) fn page(map: &ReminderMap, wanted: &RemindersWanted) -> Reminders {
                 // values can't resume within a bucket, but all the entries that it gets are small.
                 if wanted.with_values && load.is_full() {
                     let page = Some((wanted.from, next));
-                    return Reminders { entries, ack: None, page, resume: Some(id) };
+                    return wire::Reminders { entries, ack: None, page, resume: Some(id) };
                 }
                 let entry = entry.for_peer(wanted.with_values);
                 load.add(&entry);
@@ -58,12 +59,12 @@ pub(super) fn page(map: &ReminderMap, wanted: &RemindersWanted) -> Reminders {
         }
         next += 1;
     }
-    Reminders { entries, ack: None, page: Some((wanted.from, next)), resume: None }
+    wire::Reminders { entries, ack: None, page: Some((wanted.from, next)), resume: None }
 }
 
 #[cfg(test)]
 mod tests {
-    use crate::nest::demand::reminder_pages::*;
+    use crate::nest::reminders::pages::*;
     use crate::wire::{Frame, Header, ReminderValue};
     use crate::{BirdName, Dot, Hlc, MAX_REMINDER_VALUE, NestId, SpeciesId, Time};
 

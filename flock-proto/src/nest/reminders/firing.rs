@@ -1,0 +1,362 @@
+//! Sets, fires and deletes reminders.
+//!
+//! A reminder belongs to one bird, identified by the operation that started it. Every nest deletes
+//! the reminder when that bird's record is removed, so no reminder can bring a stopped bird back.
+
+use crate::collections::name_sets::{NameList, NameSet};
+use crate::nest::instances::Instances;
+use crate::nest::instances::instance::Phase;
+use crate::nest::io::Io;
+use crate::nest::io::peers::Peers;
+use crate::nest::reminders::Reminders;
+use crate::nest::reminders::pages::{PAGE, fitting};
+use crate::nest::replication::Replication;
+use crate::registry::Registry;
+use crate::wire::{Frame, ReminderEntry, ReminderValue};
+use crate::{
+    Answer, BirdName, Dot, Effect, Features, Firing, Hlc, NestId, NestState, ReminderRequest,
+    ReminderWish, ReqId, SpeciesId, Time, reminder_backoff, wire,
+};
+
+/// The maximum number of reminders that one bird can set.
+pub const MAX_REMINDERS: usize = 64;
+
+#[derive(Debug, Default)]
+pub(super) struct OpenRequests {
+    /// Requests that wait until the local replica of the reminders is up to date.
+    waiting: Vec<ReminderRequest>,
+    /// Birds with overdue reminders, which can't fire until the local replica is up to date.
+    delayed: NameSet,
+    /// Changes to reminders that still have to be sent to a peer. Each change must be acknowledged
+    /// by one peer.
+    unsent: Vec<Unconfirmed>,
+    /// Batches of reminder changes that wait for an ack: `(frame number, retry time, changes)`.
+    sent: Vec<(u64, Time, Vec<Unconfirmed>)>,
+    frames: u64,
+}
+
+#[derive(Debug)]
+struct Unconfirmed {
+    req: ReqId,
+    deadline: Time,
+    entry: ReminderEntry,
+}
+
+impl Reminders {
+    /// The number of reminders in the flock.
+    pub(crate) fn reminder_count(&self) -> usize {
+        self.map.count()
+    }
+
+    /// The reminders of a bird, the earliest first.
+    pub(crate) fn reminders_of(&self, name: &BirdName) -> Vec<ReminderEntry> {
+        let mut all: Vec<_> = self.map.of(name).map(|it| it.entry.clone()).collect();
+        all.sort_unstable_by_key(|it| it.due);
+        all
+    }
+
+    pub(crate) fn has_reminders(&self, name: &BirdName) -> bool {
+        self.map.of(name).next().is_some()
+    }
+
+    fn has_due_reminder(&self, io: &Io, name: &BirdName) -> bool {
+        self.map.of(name).any(|it| it.fire_at <= io.calendar_time())
+    }
+
+    pub(crate) fn on_reminder_request(
+        &mut self,
+        io: &mut Io,
+        registry: &Registry,
+        instances: &Instances,
+        dirty: &mut NameList,
+        request: ReminderRequest,
+    ) {
+        self.requests.waiting.push(request);
+        self.serve_reminder_requests(io, registry, instances, dirty);
+    }
+
+    fn serve_reminder_requests(
+        &mut self,
+        io: &mut Io,
+        registry: &Registry,
+        instances: &Instances,
+        dirty: &mut NameList,
+    ) {
+        if !self.knows_all_reminders(io.view()) {
+            return;
+        }
+        dirty.append(&mut self.requests.delayed);
+        for request in std::mem::take(&mut self.requests.waiting) {
+            let (req, deadline) = (request.req, request.deadline);
+            match self.entry_for(io, registry, instances, request) {
+                Ok(entry) => {
+                    self.fire_replaced(io, &entry);
+                    self.write_reminder(io.now(), entry.clone());
+                    self.requests.unsent.push(Unconfirmed { req, deadline, entry });
+                }
+                Err(answer) => io.answer(req, answer),
+            }
+        }
+    }
+
+    /// Fires the reminder that `new` replaces, if that reminder is due and hasn't fired yet.
+    /// Otherwise a bird that sets its reminders in `hatch` would lose the one that woke it.
+    fn fire_replaced(&self, io: &mut Io, new: &ReminderEntry) {
+        let now = io.calendar_time();
+        let old = self.map.of(&new.bird).find(|it| {
+            it.entry.key == new.key && it.entry.due <= now.as_micros() && it.fire_at != Time::NEVER
+        });
+        if let Some(old) = old.filter(|old| new.is_live() && old.entry.birth == new.birth) {
+            io.emit(Effect::Remind(Box::new(old.entry.clone())));
+        }
+    }
+
+    /// Builds the reminder or tombstone to store for a request. If there is nothing to store, `Err`
+    /// contains the reply: an error, or the requested list.
+    fn entry_for(
+        &self,
+        io: &mut Io,
+        registry: &Registry,
+        instances: &Instances,
+        request: ReminderRequest,
+    ) -> Result<ReminderEntry, Answer> {
+        let ReminderRequest { name, fence, wish, .. } = request;
+        let bird = instances.bird(&name).filter(|bird| fence >= bird.first_fence());
+        let bird = bird.filter(|bird| !bird.ends_here && registry.is_alive(&name, bird.birth));
+        let (birth, species) = bird.map(|it| (it.birth, it.species)).ok_or(Answer::NoSuchBird)?;
+        let has_values = io.view().features().has(Features::REMINDER_VALUES);
+        let (key, due, every, value) = match wish {
+            ReminderWish::List => {
+                // A placeholder never fires. If it were listed, its bird wouldn't set it again.
+                let mut all = self.reminders_of(&name);
+                all.retain(|it| !it.is_placeholder());
+                return Err(Answer::Reminders(all));
+            }
+            ReminderWish::Cancel { key } => (key, ReminderEntry::DELETED, 0, None),
+            ReminderWish::Set { .. } if !io.view().has_profiles() => {
+                return Err(Answer::OldNests);
+            }
+            ReminderWish::Set { value: Some(_), .. } if !has_values => {
+                return Err(Answer::OldNests);
+            }
+            ReminderWish::Set { key, due, every, value } => {
+                if self.map.of(&name).filter(|it| it.entry.key != key).count() >= MAX_REMINDERS {
+                    return Err(Answer::TooManyReminders);
+                }
+                (key, due.min(ReminderEntry::NEVER - 1), every, value.map(Box::new))
+            }
+        };
+        // The new timestamp must exceed the old entry's, even if the old writer's clock was ahead.
+        let after = self.map.get(&name, &key).map_or(0, |old| old.set.0.saturating_add(1));
+        let set = io.stamp().max(Hlc(after));
+        Ok(ReminderEntry { bird: name, key, birth, species, set, due, every, value })
+    }
+
+    /// Sends each batch of new reminder changes to a random member, and requests an ack.
+    fn request_confirmations(&mut self, io: &mut Io) {
+        while !self.requests.unsent.is_empty() {
+            let unsent = &mut self.requests.unsent;
+            let count = fitting(unsent.iter().rev().map(|it| &it.entry));
+            let changes = unsent.split_off(unsent.len() - count);
+            let holders = Self::reminder_holders(
+                io.peers(),
+                changes.iter().any(|it| it.entry.value.is_some()),
+            );
+            self.requests.frames += 1;
+            let number = self.requests.frames;
+            let holder = io.rng.pick(&holders);
+            if let Some(&to) = holder {
+                let with_values = Self::supports_values(io.peers(), to);
+                let entries = changes.iter().map(|it| it.entry.for_peer(with_values)).collect();
+                let frame =
+                    wire::Reminders { entries, ack: Some(number), ..wire::Reminders::default() };
+                io.send(to, &Frame::Reminders(frame));
+            }
+            self.requests.sent.push((number, io.now() + io.config.retry_every, changes));
+            if holder.is_none() {
+                self.on_reminders_stored(io, number);
+            }
+        }
+    }
+
+    /// The members that may confirm a batch of changes. An old nest may have joined since the
+    /// values were accepted. It can't store them, so it is asked only if there is no other.
+    fn reminder_holders(peers: &Peers, of_values: bool) -> Vec<NestId> {
+        let staying = Self::reminder_peers(peers).filter(|it| it.state != NestState::Leaving);
+        let mut holders: Vec<NestId> = staying.map(|it| it.id).collect();
+        if of_values && holders.iter().any(|&id| Self::supports_values(peers, id)) {
+            holders.retain(|&id| Self::supports_values(peers, id));
+        }
+        holders
+    }
+
+    pub(crate) fn on_reminders_stored(&mut self, io: &mut Io, number: u64) {
+        let stored = self.requests.sent.extract_if(.., |it| it.0 == number).flat_map(|it| it.2);
+        io.effects()
+            .extend(stored.map(|it| Effect::Answer { req: it.req, answer: Answer::Stored }));
+    }
+
+    /// Schedules a check of the birds whose reminders have become due, or whose turn to wake has come.
+    pub(crate) fn check_reminders(
+        &mut self,
+        io: &mut Io,
+        registry: &Registry,
+        instances: &Instances,
+        dirty: &mut NameList,
+    ) {
+        self.serve_reminder_requests(io, registry, instances, dirty);
+        let now = io.calendar_time();
+        dirty.extend(std::iter::from_fn(|| self.map.pop_due(now)).take(PAGE));
+        let has_instance = |name: &BirdName| instances.bird(name).is_some();
+        dirty.extend(self.wake_ups.take_turns(io.now(), has_instance));
+    }
+
+    /// Pushes changed reminders, retries unacknowledged changes, and pulls missing reminders.
+    pub(crate) fn replicate_reminders(
+        &mut self,
+        io: &mut Io,
+        registry: &Registry,
+        replication: &mut Replication,
+    ) {
+        self.push_reminders(io, registry, replication);
+        let (open, now) = (&mut self.requests, io.now());
+        for change in open.sent.extract_if(.., |it| it.1 <= now).flat_map(|it| it.2) {
+            if now < change.deadline {
+                open.unsent.push(change);
+            } else {
+                io.answer(change.req, Answer::TimedOut);
+            }
+        }
+        self.request_confirmations(io);
+        self.pull_reminders(io);
+    }
+
+    pub(crate) fn reminder_deadline(&self, io: &Io) -> Time {
+        let retry = self.requests.sent.first().map_or(Time::NEVER, |it| it.1);
+        // Cap the wait, so that `now + wait` can't overflow for a reminder in the far future.
+        let wait = self.map.next_timer().since(io.calendar_time()).min(io.config.aftermath);
+        retry.min(io.now() + wait).min(self.wake_ups.deadline(io.now()))
+    }
+
+    /// Fires the due reminders of a bird that runs here.
+    pub(crate) fn fire_reminders(&mut self, io: &mut Io, instances: &Instances, name: &BirdName) {
+        if self.map.count() == 0 || !self.has_due_reminder(io, name) {
+            return;
+        }
+        let bird = instances.bird(name).filter(|bird| bird.phase == Phase::Running);
+        let Some(birth) = bird.map(|bird| bird.birth) else { return };
+        if !self.knows_all_reminders(io.view()) {
+            self.requests.delayed.insert(name.clone());
+            return;
+        }
+        let now = io.calendar_time();
+        let due = self.map.of(name).filter(|it| it.fire_at <= now && it.entry.birth == birth);
+        let mut due: Vec<_> = due.map(|it| it.entry.clone()).collect();
+        due.sort_unstable_by_key(|it| it.due);
+        for entry in due {
+            self.map.postpone(&entry, Time::NEVER);
+            self.wake_ups.on_fired(entry.species, name, io.now());
+            io.emit(Effect::Remind(Box::new(entry)));
+        }
+    }
+
+    /// Handles the result of a fired reminder.
+    pub(crate) fn on_reminded(
+        &mut self,
+        io: &mut Io,
+        dirty: &mut NameList,
+        mut fired: ReminderEntry,
+        outcome: Firing,
+    ) {
+        io.counters.reminders += u64::from(outcome != Firing::Undelivered);
+        self.wake_ups.on_handled(fired.species, &fired.bird);
+        if self.map.get(&fired.bird, &fired.key) != Some(&fired) {
+            return;
+        }
+        let now = io.calendar_time();
+        match (outcome, &mut fired.value) {
+            (Firing::Handled, _) => {
+                dirty.insert(fired.bird.clone());
+                self.write_reminder(io.now(), after_firing(fired, now));
+            }
+            // Errors are replicated, so that the attempts and the pause go on after a move.
+            (Firing::Failed, Some(value)) if value.errors < u32::MAX => {
+                value.errors += 1;
+                value.retry_at = (now + reminder_backoff(value.errors)).as_micros();
+                self.write_reminder(io.now(), fired);
+            }
+            _ => {
+                let failures = self.map.count_undelivered(&fired);
+                self.map.postpone(&fired, now + reminder_backoff(failures));
+            }
+        }
+    }
+
+    /// Deletes or transfers the reminders left behind by earlier birds of this name.
+    ///
+    /// `ended` identifies a bird that was stopped or that ended itself. Its reminders are deleted.
+    /// If an earlier bird is gone for another reason, such as a lost name conflict, the current
+    /// bird inherits its reminders, provided that both have the same species.
+    pub(crate) fn prune_reminders(
+        &mut self,
+        now: Time,
+        registry: &Registry,
+        name: &BirdName,
+        ended: Option<Dot>,
+    ) {
+        if self.map.count() == 0 {
+            return;
+        }
+        for entry in self.reminders_of(name) {
+            if registry.is_alive(name, entry.birth) {
+                continue;
+            }
+            self.map.remove(&entry);
+            let passes = ended != Some(entry.birth);
+            if let Some(heir) =
+                registry.winner(name).filter(|it| passes && it.species == entry.species)
+            {
+                let set = Hlc(entry.set.0.saturating_add(1));
+                self.write_reminder(now, ReminderEntry { birth: heir.birth, set, ..entry });
+            }
+        }
+    }
+
+    pub(crate) fn maintain_reminders(&mut self, io: &mut Io, replication: &Replication) {
+        let now = io.now();
+        let late = self.requests.waiting.extract_if(.., |it| it.deadline <= now);
+        io.effects()
+            .extend(late.map(|it| Effect::Answer { req: it.req, answer: Answer::TimedOut }));
+        // Keep tombstones longer while a nest is missing: it could bring deleted reminders back.
+        // Once the nest has returned, it needs some time to pull the tombstones.
+        if replication.may_any_come_back(io.peers()) {
+            self.rejoined_by = now + io.config.aftermath;
+        }
+        let is_missing = now < self.rejoined_by;
+        let kept = if is_missing { io.config.retire_after } else { io.config.aftermath };
+        self.map.drop_tombstones(|arrived| arrived + kept <= now);
+        self.report_members_without_values(io);
+        if io.state() == NestState::Leaving {
+            self.lacking_reminders(io.peers())
+                .into_iter()
+                .for_each(|to| self.send_reminders_digest(io, to, false));
+        }
+    }
+
+    /// Whether a sleeping bird must wake now for a reminder. If too many are waking, its name is
+    /// checked again when its turn has come.
+    pub(crate) fn wakes(&mut self, io: &Io, species: SpeciesId, name: &BirdName) -> bool {
+        self.has_due_reminder(io, name) && self.wake_ups.admit(species, name, io.now())
+    }
+}
+
+/// The entry that follows a handled reminder: its next period, or its tombstone.
+fn after_firing(fired: ReminderEntry, now: Time) -> ReminderEntry {
+    let late = now.as_micros().saturating_sub(fired.due);
+    let due = late.checked_div(fired.every).map_or(ReminderEntry::DELETED, |missed| {
+        fired.due.saturating_add(fired.every.saturating_mul(missed + 1))
+    });
+    let value = fired.value.filter(|_| due != ReminderEntry::DELETED);
+    let value = value.map(|it| Box::new(ReminderValue { errors: 0, retry_at: 0, ..*it }));
+    ReminderEntry { due, value, ..fired }
+}
