@@ -64,6 +64,7 @@ use crate::nest::ownership::rebalance::Balance;
 use crate::nest::reminders::Reminders;
 use crate::nest::replication::Replication;
 use crate::nest::requests::Requests;
+use crate::nest::requests::requester::UserRequest;
 use crate::nest::snapshots::checkpoint_sender::Standby;
 use crate::nest::snapshots::checkpoint_store::Copies;
 use crate::nest::snapshots::merge::Merges;
@@ -125,7 +126,7 @@ impl Nest {
             Input::Many(inputs) => self.handle_many(inputs),
             Input::Frame { from, frame } => {
                 if let Some((header, frame)) = self.io.receive(from, &frame) {
-                    self.on_frame(header.author, header.stamp, frame);
+                    self.on_frame(&header, frame);
                 }
             }
             Input::LinkOpened { peer, dialled } => self.on_link_opened(peer, dialled),
@@ -138,13 +139,42 @@ impl Nest {
             Input::Outdated { above } => self.on_outdated(above),
             Input::NameTaken { soon_free, silent_for } => self.on_name_taken(soon_free, silent_for),
             Input::Start { req, name, species, args, or_get, deadline } => {
-                self.ask(req, name, Wish::Start { species, args, or_get }, deadline);
+                self.requests.submit(
+                    &mut self.io,
+                    &self.registry,
+                    &mut self.replication,
+                    &mut self.dirty,
+                    UserRequest {
+                        req,
+                        name,
+                        wish: Wish::Start { species, args, or_get },
+                        deadline,
+                    },
+                );
             }
-            Input::Stop { req, name, deadline } => self.ask(req, name, Wish::Stop, deadline),
-            Input::Revive { req, name, deadline } => self.ask(req, name, Wish::Revive, deadline),
+            Input::Stop { req, name, deadline } => self.requests.submit(
+                &mut self.io,
+                &self.registry,
+                &mut self.replication,
+                &mut self.dirty,
+                UserRequest { req, name, wish: Wish::Stop, deadline },
+            ),
+            Input::Revive { req, name, deadline } => self.requests.submit(
+                &mut self.io,
+                &self.registry,
+                &mut self.replication,
+                &mut self.dirty,
+                UserRequest { req, name, wish: Wish::Revive, deadline },
+            ),
             Input::Undo { req, start, name, deadline } => {
-                let token = self.token(start);
-                self.ask(req, name, Wish::Undo { start: start.0, token }, deadline);
+                let token = self.requests.token(start);
+                self.requests.submit(
+                    &mut self.io,
+                    &self.registry,
+                    &mut self.replication,
+                    &mut self.dirty,
+                    UserRequest { req, name, wish: Wish::Undo { start: start.0, token }, deadline },
+                );
             }
             Input::Leave { req } => self.on_leave(req),
             Input::Rebalance { req } => self.on_rebalance(req),

@@ -5,8 +5,8 @@ use crate::membership::Swim;
 use crate::nest::Nest;
 use crate::nest::agreement::seals::Received;
 use crate::nest::replication::Replication;
-use crate::wire::{Frame, Seal};
-use crate::{Effect, Hlc, NestId, Time, wire};
+use crate::wire::{Frame, Header, Seal};
+use crate::{Effect, NestId, Time, wire};
 
 impl Nest {
     /// Runs `act` on SWIM, the failure detector. Then sends the packets that SWIM has produced, and
@@ -29,7 +29,8 @@ impl Nest {
         result
     }
 
-    pub(super) fn on_frame(&mut self, from: NestId, stamp: Hlc, frame: Frame) {
+    pub(super) fn on_frame(&mut self, header: &Header, frame: Frame) {
+        let from = header.author;
         match frame {
             Frame::Heartbeat(heartbeat) => self.on_heartbeat(from, heartbeat),
             Frame::Swim(swim) => self.on_swim(from, &swim),
@@ -39,7 +40,9 @@ impl Nest {
             Frame::Goodbye(()) => self.on_goodbye(from),
             Frame::Knows(knows) => self.io.peers_mut().on_knows(from, knows.features),
             Frame::Profile(profile) => self.on_profile(from, profile),
-            Frame::Delegated(start) => self.on_delegated(start),
+            Frame::Delegated(start) => {
+                self.requests.on_delegated(self.io.now(), &mut self.dirty, start)
+            }
             Frame::FirstCall(call) => self.note_first_call(call),
             Frame::Reminders(reminders) => self.on_reminders(from, reminders),
             Frame::RemindersStored(number) => {
@@ -88,10 +91,19 @@ impl Nest {
                 self.standby.on_checkpointed(&mut self.io, &self.instances, from, answer)
             }
             Frame::Forget(forget) => self.copies.on_forget(from, &forget),
-            Frame::Requests(requests) => self.on_requests(from, stamp, requests),
+            Frame::Requests(requests) => self.requests.on_requests(
+                &mut self.io,
+                &self.registry,
+                &mut self.replication,
+                &mut self.dirty,
+                header,
+                requests,
+            ),
             Frame::Responses(responses) => self.on_responses(from, responses),
-            Frame::Claims(claims) => self.on_claims(from, claims),
-            Frame::Claimed(claimed) => self.on_claimed(from, stamp, claimed),
+            Frame::Claims(claims) => {
+                self.requests.on_claims(&mut self.io, &self.registry, from, claims)
+            }
+            Frame::Claimed(claimed) => self.on_claimed(from, header.stamp, claimed),
         }
     }
 

@@ -18,6 +18,7 @@ mod bird_lifecycle;
 mod conflicts;
 mod durable_records;
 mod ended_instances;
+mod execution;
 mod hand_over;
 mod owners;
 pub(super) mod rebalance;
@@ -26,7 +27,10 @@ mod redirects;
 mod registry_changes;
 mod remote_ops;
 mod seals;
+mod starts;
+mod stops;
 mod suspension;
+mod two_step_stop;
 mod view_changes;
 
 use crate::collections::name_map::NameMap;

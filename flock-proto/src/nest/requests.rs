@@ -11,10 +11,9 @@
 mod batching;
 mod claims;
 mod delegation;
-mod owner;
+pub(super) mod owner;
 mod replicated_ack;
-mod requester;
-mod two_step_stop;
+pub(super) mod requester;
 
 use std::collections::BTreeMap;
 
@@ -94,11 +93,11 @@ impl Requests {
         self.ask_times.first().unwrap_or(Time::NEVER)
     }
 
-    fn served(&self, name: &BirdName, key: Key) -> Option<&Served> {
+    pub(super) fn served(&self, name: &BirdName, key: Key) -> Option<&Served> {
         self.served.get(name)?.get(&key).map(Box::as_ref)
     }
 
-    fn served_mut(&mut self, name: &BirdName, key: Key) -> Option<&mut Served> {
+    pub(super) fn served_mut(&mut self, name: &BirdName, key: Key) -> Option<&mut Served> {
         self.served.get_mut(name)?.get_mut(&key).map(Box::as_mut)
     }
 

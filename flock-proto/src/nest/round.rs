@@ -73,9 +73,9 @@ impl Nest {
         self.replication.flush_owner_changes(&mut self.io, &self.registry);
         self.reminders.replicate_reminders(&mut self.io, &self.registry, &mut self.replication);
         self.send_outdated_seals();
-        self.release_held();
-        self.retry_early_responses();
-        self.flush_batches();
+        self.requests.release_held(&mut self.io, &self.registry, &mut self.replication);
+        self.requests.retry_early_responses(&mut self.io, &self.registry, &mut self.replication);
+        self.requests.flush_batches(&mut self.io, &self.registry, &mut self.replication);
         self.request_awaited_acks();
         self.replication.schedule_flush(&mut self.io, &self.registry);
         self.try_leave();

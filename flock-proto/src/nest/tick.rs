@@ -67,11 +67,18 @@ impl Nest {
             Timer::Gossip => self.pass_news_on(),
             Timer::Sync => self.sync(),
             Timer::Flush => self.replication.flush(&mut self.io, &self.registry),
-            Timer::Ack => self.on_ack_timer(),
+            Timer::Ack => {
+                self.requests.on_ack_timer(&mut self.io, &self.registry, &mut self.replication)
+            }
             Timer::Probe => self.redial_dead(),
             Timer::NameRetry => self.ask_for_name(),
             Timer::Seeds => self.retry_seeds(),
-            Timer::Requests => self.on_ask_times(),
+            Timer::Requests => self.requests.on_ask_times(
+                &mut self.io,
+                &self.registry,
+                &mut self.replication,
+                &mut self.dirty,
+            ),
             // The round follows every tick, and its steps compare the time themselves.
             Timer::Refresh
             | Timer::RingChange

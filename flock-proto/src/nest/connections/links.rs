@@ -79,7 +79,13 @@ impl Nest {
         self.standby.resend_checkpoints(&mut self.io, &self.instances, id);
         self.standby.resend_forgets(&mut self.io, id);
         self.report_lost(Some(id));
-        self.resend_asks(Some(id));
+        self.requests.resend_asks(
+            &mut self.io,
+            &self.registry,
+            &mut self.replication,
+            &mut self.dirty,
+            Some(id),
+        );
     }
 
     /// Records which nest answered at an address.
@@ -255,7 +261,7 @@ impl Nest {
         }
         self.note_unlinked();
         self.io.notify_suspects(|_| true);
-        self.forget_late_requests();
+        self.requests.forget_late_requests(self.io.now(), self.io.view(), &mut self.dirty);
         self.agreement.keep_parts_of(|id| self.io.peers().is_present(id));
         self.ask_missing_seals();
         self.repeat_over_relays();

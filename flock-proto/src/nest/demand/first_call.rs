@@ -57,7 +57,7 @@ impl Nest {
         //
         // This rule is off if nests have different species or labels. In such a flock the name may
         // have a new owner by now, which may already have answered a retry of the stop request.
-        if self.is_stop_unanswered(name) && self.io.view().is_uniform() {
+        if self.requests.is_stop_unanswered(name) && self.io.view().is_uniform() {
             return Some(Hlc(u64::MAX));
         }
         self.demand.stopped.get(name).map(|(at, _)| *at)

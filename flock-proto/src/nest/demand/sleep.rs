@@ -54,7 +54,7 @@ impl Nest {
         let may_lack_row = rules.durable && record.token != ON_DEMAND && sleeper.is_none();
         if may_lack_row
             || self.ownership.has_callers(name)
-            || self.is_hatch_awaited(name)
+            || self.requests.is_hatch_awaited(name)
             || self.reminders.wakes(&self.io, record.species, name)
         {
             let is_lost = orphan_until.is_some() && self.may_have_lost_nest(record);

@@ -118,7 +118,13 @@ impl Nest {
             Some(winner) if winner.grounded.is_none() => winner,
             Some(winner) if winner.is_stopping() => {
                 if snap.is_some_and(|snap| !snap.unhatched) {
-                    self.finish_starts(name, winner.birth);
+                    self.requests.finish_starts(
+                        &mut self.io,
+                        &self.registry,
+                        &mut self.replication,
+                        name,
+                        winner.birth,
+                    );
                 }
                 return self.finish_stop(&winner);
             }
@@ -130,8 +136,8 @@ impl Nest {
             // it is retried.
             Some(snap) => snap.unhatched,
             None => {
-                self.is_being_started(name, birth)
-                    || self.is_first_hatch(name, birth)
+                self.requests.is_being_started(self.io.peers(), name, birth)
+                    || self.requests.is_first_hatch(self.io.view(), name, birth)
                     || self.is_demanded(&winner)
             }
         };
@@ -139,7 +145,7 @@ impl Nest {
             Why::Start
         } else if snap.is_some() {
             Why::Move
-        } else if self.is_being_revived(name) {
+        } else if self.requests.is_being_revived(self.io.peers(), name) {
             Why::Revive
         } else {
             let Some(why) = self.wake_or_sleep(&winner) else { return };
@@ -178,8 +184,8 @@ impl Nest {
             && !(kept()
                 || self.is_demanded(winner)
                 || self.is_asleep(name)
-                || self.is_being_started(name, birth)
-                || self.is_being_revived(name))
+                || self.requests.is_being_started(self.io.peers(), name, birth)
+                || self.requests.is_being_revived(self.io.peers(), name))
     }
 
     fn hatch(&mut self, record: Record, why: Why, snap: Snap) {
@@ -272,7 +278,14 @@ impl Nest {
         let Some(bird) = self.take_bird(&name, fence) else { return };
         let change = self.registry.remove_birth(&name, bird.birth, Cause::Idle);
         let op = change.is_some().then(|| self.registry.last_dot());
-        self.refuse_starts(&name, bird.birth, op, species);
+        self.requests.refuse_starts(
+            &mut self.io,
+            &self.registry,
+            &mut self.replication,
+            (&name, bird.birth),
+            op,
+            species,
+        );
         self.on_own_change(change);
         self.forget_failed(bird.life(&name));
     }
@@ -311,7 +324,14 @@ impl Nest {
             self.on_own_change(change);
             op = Some(self.registry.last_dot());
         }
-        self.fail_start(name, birth, op, reason);
+        self.requests.fail_start(
+            &mut self.io,
+            &self.registry,
+            &mut self.replication,
+            (name, birth),
+            op,
+            reason,
+        );
     }
 
     /// Removes an instance that has ended. If the instance ended without being told to, also
@@ -322,7 +342,13 @@ impl Nest {
         if has_hatched {
             // A start request may still wait for this bird to hatch. Answer it: the bird hatched,
             // although it has already ended.
-            self.finish_starts(&name, bird.birth);
+            self.requests.finish_starts(
+                &mut self.io,
+                &self.registry,
+                &mut self.replication,
+                &name,
+                bird.birth,
+            );
         }
         if bird.phase != Phase::Ending && self.registry.is_alive(&name, bird.birth) {
             if self.is_winner(&name, bird.birth) {
@@ -354,7 +380,7 @@ impl Nest {
         crashes: u32,
     ) {
         let Some(bird) = self.take_bird(&name, fence) else { return };
-        if self.is_start_open(&name, bird.birth) {
+        if self.requests.is_start_open(&name, bird.birth) {
             // The bird moved here before its first hatch, and its start request is still pending.
             // Fail the request and free the name, instead of marking the bird as crashed.
             self.drop_unhatched(&name, bird.birth, &reason);

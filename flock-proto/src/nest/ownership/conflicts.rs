@@ -76,7 +76,7 @@ impl Nest {
         self.on_own_change(change);
     }
 
-    pub(crate) fn is_winner(&self, name: &BirdName, birth: Dot) -> bool {
+    pub(super) fn is_winner(&self, name: &BirdName, birth: Dot) -> bool {
         self.registry.winner_birth(name).is_some_and(|(winner, _)| winner == birth)
     }
 }

@@ -56,7 +56,13 @@ impl Nest {
             && self.registry.winner(&name).is_none_or(|it| it.birth != birth || it.is_stopping())
         {
             // The bird won't hatch here, but a start request may be waiting for that.
-            self.finish_starts(&name, birth);
+            self.requests.finish_starts(
+                &mut self.io,
+                &self.registry,
+                &mut self.replication,
+                &name,
+                birth,
+            );
         }
         // Remove the ended instance from the list of running birds. If the list already shows a
         // later instance, leave that entry alone.

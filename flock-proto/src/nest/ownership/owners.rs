@@ -5,7 +5,7 @@ use crate::nest::instances::in_transit::Snap;
 use crate::nest::owners::owner_in;
 use crate::nest::snapshots::merge::Merges;
 use crate::registry::Record;
-use crate::wire::Carried;
+use crate::wire::{Carried, Listed};
 use crate::{BirdName, Event, Fence, Needs, NestId, Why};
 
 impl Nest {
@@ -17,11 +17,11 @@ impl Nest {
         self.owner_at(name, hash) == Some(self.io.id())
     }
 
-    pub(crate) fn owns_name(&self, name: &BirdName) -> bool {
+    pub(super) fn owns_name(&self, name: &BirdName) -> bool {
         self.owns(name, name.hash64())
     }
 
-    pub(crate) fn can_run(&self, needs: Needs<'_>) -> bool {
+    pub(super) fn can_run(&self, needs: Needs<'_>) -> bool {
         self.io.me.species.contains(&needs.species)
             && self.io.view().is_eligible(self.io.id(), needs)
             // The view ignores all needs while a nest of version 0.1.0 is a member.
@@ -82,5 +82,36 @@ impl Nest {
     pub(crate) fn is_settled(&self, name: &BirdName, hash: u64) -> bool {
         self.agreement.covers(&self.registry, name, hash)
             && !self.missing.may_run_on_missing_nest(&self.registry, name)
+    }
+
+    /// Whether this nest may execute requests for this name. First, this nest must know every
+    /// instance with this name, and must have received the registry operations that started them.
+    pub(crate) fn may_decide(&self, name: &BirdName, hash: u64) -> bool {
+        // Wait until stopped instances have ended. A new bird may hatch on another nest, which
+        // wouldn't know that an old instance still runs.
+        let have_ended = || !self.io.view().has_profiles() || self.is_over(name);
+        self.is_settled(name, hash)
+            && self.knows_listed(name)
+            && !self.registry.is_stopping(hash, name)
+            && have_ended()
+    }
+
+    /// Whether no stopped bird of this name still has an instance. A newer bird of the same name
+    /// may be running.
+    pub(super) fn is_over(&self, name: &BirdName) -> bool {
+        let bird = self.instances.bird(name).map(|bird| bird.birth);
+        let snap = self.instances.snap(name).map(|snap| snap.birth);
+        let listed = self.elsewhere.listed(name).map(|(_, listed)| listed.birth);
+        let mut births = bird.into_iter().chain(snap).chain(listed);
+        births.all(|birth| self.registry.is_alive(name, birth))
+    }
+
+    /// Whether the local registry has caught up with all instances of this name that peers have
+    /// reported. Otherwise requests would be executed as if these instances didn't exist.
+    fn knows_listed(&self, name: &BirdName) -> bool {
+        let known = |(by, listed): (NestId, &Listed)| {
+            self.replication.is_known(&self.registry, name, listed.birth, by)
+        };
+        self.elsewhere.listed(name).all(known)
     }
 }

@@ -42,7 +42,7 @@ impl Nest {
                 bird.ends_here = true;
             }
             self.instances.snaps.note_end(&name, birth);
-            self.note_start_stopped(&name, birth);
+            self.requests.note_start_stopped(&name, birth);
         }
         self.copies.forget_stopped(&self.registry, &name);
         if !self.io.view().is_uniform() {
@@ -60,10 +60,23 @@ impl Nest {
             (Some((birth, _)), None) => {
                 if cause == Some(Cause::HatchFailed) && !own {
                     // Fail the start requests on this nest that wait for the bird to hatch.
-                    self.fail_start(&name, birth, None, "its first hatch failed on another nest");
+                    self.requests.fail_start(
+                        &mut self.io,
+                        &self.registry,
+                        &mut self.replication,
+                        (&name, birth),
+                        None,
+                        "its first hatch failed on another nest",
+                    );
                 }
                 if cause == Some(Cause::Ended) && !own {
-                    self.finish_starts(&name, birth);
+                    self.requests.finish_starts(
+                        &mut self.io,
+                        &self.registry,
+                        &mut self.replication,
+                        &name,
+                        birth,
+                    );
                 }
                 // The cause is unknown if the removal was found by comparing registries. Report it
                 // as a stop.

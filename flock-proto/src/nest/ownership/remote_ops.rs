@@ -5,7 +5,7 @@ use crate::collections::nest_map::NestMap;
 use crate::nest::Nest;
 use crate::nest::replication::anti_entropy::Difference;
 use crate::registry::{Change, Delta, Ranges};
-use crate::wire::{Held, Ops};
+use crate::wire::{Held, Ops, Responses};
 
 impl Nest {
     pub(crate) fn on_ops(&mut self, from: NestId, ops: &Ops) {
@@ -77,6 +77,25 @@ impl Nest {
             // Treat the removal as remote (`own = false`), because it only repeats another nest's
             // removal.
             self.on_change(change, false);
+        }
+    }
+
+    pub(crate) fn on_responses(&mut self, from: NestId, responses: Responses) {
+        if let Some(delta) = &responses.delta {
+            self.join(from, delta);
+        }
+        let mut lacking = false;
+        for response in responses.responses {
+            lacking |= !self.requests.on_response(
+                &mut self.io,
+                &self.registry,
+                &mut self.replication,
+                from,
+                response,
+            );
+        }
+        if lacking {
+            self.replication.request_ops(&mut self.io, &self.registry, from);
         }
     }
 }

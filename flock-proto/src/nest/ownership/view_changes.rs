@@ -26,7 +26,13 @@ impl Nest {
         for id in Agreement::sealing(self.io.peers()).collect::<Vec<_>>() {
             self.send_seal(id);
         }
-        self.resend_asks(None);
+        self.requests.resend_asks(
+            &mut self.io,
+            &self.registry,
+            &mut self.replication,
+            &mut self.dirty,
+            None,
+        );
     }
 
     /// Suspends or resumes birds if the quorum has changed, and checks the names that no missing nest

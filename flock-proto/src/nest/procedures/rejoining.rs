@@ -38,7 +38,7 @@ impl Nest {
         self.replication.give_up_own_id(&self.io);
         self.io.report(Event::Renewed);
         self.forget_view();
-        self.forget_requests();
+        self.requests.forget_requests(&mut self.io);
         self.io.peers_mut().state = NestState::Joining;
         self.io.peers_mut().is_renewed = true;
         self.joining.begin_again(self.io.now());

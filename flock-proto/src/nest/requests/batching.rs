@@ -5,8 +5,11 @@
 use std::collections::VecDeque;
 
 use crate::collections::nest_map::NestMap;
-use crate::nest::Nest;
+use crate::nest::io::Io;
+use crate::nest::replication::Replication;
+use crate::nest::requests::Requests;
 use crate::nest::requests::requester::Ask;
+use crate::registry::Registry;
 use crate::wire::{Frame, Request, Response, Responses};
 use crate::{NestId, ReqId, wire};
 
@@ -51,27 +54,32 @@ impl Ask {
     }
 }
 
-impl Nest {
+impl Requests {
     /// Sends the requests and answers that were gathered for other nests.
-    pub(crate) fn flush_batches(&mut self) {
-        let mut lanes = std::mem::take(&mut self.requests.lanes);
+    pub(crate) fn flush_batches(
+        &mut self,
+        io: &mut Io,
+        registry: &Registry,
+        replication: &mut Replication,
+    ) {
+        let mut lanes = std::mem::take(&mut self.lanes);
         for (&to, lane) in &mut lanes {
-            let requests = self.next_requests(to, lane);
-            self.send_requests(to, requests);
+            let requests = self.next_requests(io, to, lane);
+            self.send_requests(io, registry, to, requests);
         }
         lanes.retain(|_, lane| lane.unanswered > 0 || !lane.queue.is_empty());
-        self.requests.lanes = lanes;
-        for (to, responses) in std::mem::take(&mut self.requests.responses) {
-            self.send_responses(to, responses);
+        self.lanes = lanes;
+        for (to, responses) in std::mem::take(&mut self.responses) {
+            Self::send_responses(io, registry, replication, to, responses);
         }
     }
 
     /// Returns the requests to send to a nest: all that must be repeated, and as many new ones as
     /// the limit on unanswered bytes allows.
-    fn next_requests(&mut self, to: NestId, lane: &mut Lane) -> Vec<Request> {
+    fn next_requests(&mut self, io: &Io, to: NestId, lane: &mut Lane) -> Vec<Request> {
         let mut reqs = Vec::new();
         while let Some(&req) = lane.queue.front() {
-            if let Some(ask) = self.requests.asks.get_mut(req.0).filter(|ask| ask.to == Some(to)) {
+            if let Some(ask) = self.asks.get_mut(req.0).filter(|ask| ask.to == Some(to)) {
                 if !ask.has_room {
                     // A request that is larger than the whole limit is sent alone.
                     if lane.unanswered > 0 && lane.unanswered + ask.size() > ROOM {
@@ -85,31 +93,36 @@ impl Nest {
             lane.queue.pop_front();
         }
         reqs.sort_unstable();
-        reqs.into_iter().filter_map(|req| self.request(req)).collect()
+        reqs.into_iter().filter_map(|req| self.request(io, req)).collect()
     }
 
-    fn send_requests(&mut self, to: NestId, requests: Vec<Request>) {
-        let known = self.registry.vector().seq(to);
-        let oldest = self.requests.asks.first().unwrap_or(0);
+    fn send_requests(&self, io: &mut Io, registry: &Registry, to: NestId, requests: Vec<Request>) {
+        let known = registry.vector().seq(to);
+        let oldest = self.asks.first().unwrap_or(0);
         for requests in in_frames(requests, Request::size) {
-            let requests =
-                wire::Requests { origin: self.io.id(), hops: 0, known, oldest, requests };
-            self.io.send(to, &Frame::Requests(requests));
+            let requests = wire::Requests { origin: io.id(), hops: 0, known, oldest, requests };
+            io.send(to, &Frame::Requests(requests));
         }
     }
 
-    fn send_responses(&mut self, to: NestId, responses: Vec<Response>) {
-        let mine = responses.iter().filter_map(|r| r.op).filter(|op| op.origin == self.io.id());
+    fn send_responses(
+        io: &mut Io,
+        registry: &Registry,
+        replication: &mut Replication,
+        to: NestId,
+        responses: Vec<Response>,
+    ) {
+        let mine = responses.iter().filter_map(|r| r.op).filter(|op| op.origin == io.id());
         let last = mine.map(|op| op.seq).max().unwrap_or(0);
-        let known = self.replication.sent_to(to);
-        let mut delta = if last > known { self.registry.delta_of_mine(known) } else { None };
+        let known = replication.sent_to(to);
+        let mut delta = if last > known { registry.delta_of_mine(known) } else { None };
         if let Some(delta) = &delta {
-            self.replication.note_sent(to, delta.upto(self.io.id()));
+            replication.note_sent(to, delta.upto(io.id()));
         }
         for responses in in_frames(responses, Response::size) {
             // Send the registry operations in the first frame, because the answers depend on them.
             let responses = Responses { responses, delta: delta.take() };
-            self.io.send(to, &Frame::Responses(responses));
+            io.send(to, &Frame::Responses(responses));
         }
     }
 }

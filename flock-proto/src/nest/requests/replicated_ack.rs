@@ -6,63 +6,83 @@
 //! before the user gets the answer.
 
 use crate::bugs::{Bug, planted};
-use crate::nest::Nest;
+use crate::nest::io::Io;
 use crate::nest::io::timers::Timer;
 use crate::nest::replication::Replication;
+use crate::nest::requests::Requests;
 use crate::nest::requests::owner::{Key, LATE_FOR};
+use crate::registry::Registry;
 use crate::wire::{Outcome, Response};
 use crate::{BirdName, Dot, ReqId, Time};
 
-impl Nest {
+impl Requests {
     /// Answers a request. If the result relies on a registry operation, `op` is that operation.
-    pub(crate) fn answer(&mut self, name: &BirdName, key: Key, outcome: Outcome, op: Option<Dot>) {
-        let Some(served) = self.requests.remove(name, key) else { return };
+    pub(crate) fn answer(
+        &mut self,
+        io: &mut Io,
+        registry: &Registry,
+        replication: &mut Replication,
+        (name, key): (&BirdName, Key),
+        outcome: Outcome,
+        op: Option<Dot>,
+    ) {
+        let Some(served) = self.remove(name, key) else { return };
         let (asker, id) = key;
         let response = Response { id, outcome, op, delegated: served.delegated };
-        if asker != self.io.id() {
+        if asker != io.id() {
             let until = served.deadline + LATE_FOR;
-            let answered = &mut self.requests.askers.entry(asker).or_default().answered;
+            let answered = &mut self.askers.entry(asker).or_default().answered;
             answered.insert(id, (until, response.clone()));
-            return self.requests.responses.entry(asker).or_default().push(response);
+            return self.responses.entry(asker).or_default().push(response);
         }
-        let own = op.filter(|op| op.origin == self.io.id() && !planted(Bug::OneHolder));
-        let Some(op) = own.filter(|_| Replication::has_holders(self.io.peers())) else {
-            self.on_response(asker, response);
+        let own = op.filter(|op| op.origin == io.id() && !planted(Bug::OneHolder));
+        let Some(op) = own.filter(|_| Replication::has_holders(io.peers())) else {
+            self.on_response(io, registry, replication, asker, response);
             return;
         };
-        if let Some(ask) = self.requests.asks.get_mut(id) {
+        if let Some(ask) = self.asks.get_mut(id) {
             ask.is_held = true;
-            self.requests.held.insert((op.seq, ReqId(id)), response);
+            self.held.insert((op.seq, ReqId(id)), response);
         }
-        if op.seq <= self.replication.pushed() && self.io.timers.get(Timer::Ack) == Time::NEVER {
+        if op.seq <= replication.pushed() && io.timers.get(Timer::Ack) == Time::NEVER {
             // Wait a little before asking, so that a single acknowledgement covers many requests.
-            self.io.timers.set(Timer::Ack, self.io.now() + self.io.config.batch_ops);
+            io.timers.set(Timer::Ack, io.now() + io.config.batch_ops);
         }
     }
 
     /// Answers the waiting requests whose operations have reached another nest.
-    pub(crate) fn release_held(&mut self) {
-        if self.requests.held.is_empty() {
+    pub(crate) fn release_held(
+        &mut self,
+        io: &mut Io,
+        registry: &Registry,
+        replication: &mut Replication,
+    ) {
+        if self.held.is_empty() {
             return;
         }
         // If there are no other members, send all waiting answers.
-        let upto = self.replication.acked_by_any(self.io.peers());
-        while let Some(first) = self.requests.held.first_entry()
+        let upto = replication.acked_by_any(io.peers());
+        while let Some(first) = self.held.first_entry()
             && first.key().0 <= upto
         {
             let ((_, ReqId(id)), response) = first.remove_entry();
-            if let Some(ask) = self.requests.asks.get_mut(id) {
+            if let Some(ask) = self.asks.get_mut(id) {
                 ask.is_held = false;
             }
-            self.on_response(self.io.id(), response);
+            self.on_response(io, registry, replication, io.id(), response);
         }
     }
 
     /// Asks another member for an acknowledgement, if answers still wait for one.
-    pub(crate) fn on_ack_timer(&mut self) {
-        self.io.timers.stop(Timer::Ack);
-        if !self.requests.held.is_empty() {
-            self.replication.request_ack(&mut self.io, &self.registry);
+    pub(crate) fn on_ack_timer(
+        &self,
+        io: &mut Io,
+        registry: &Registry,
+        replication: &mut Replication,
+    ) {
+        io.timers.stop(Timer::Ack);
+        if !self.held.is_empty() {
+            replication.request_ack(io, registry);
         }
     }
 }

@@ -3,12 +3,25 @@
 
 use std::time::Duration;
 
-use crate::nest::Nest;
+use crate::collections::name_sets::NameList;
+use crate::nest::io::Io;
 use crate::nest::io::timers::Timer;
-use crate::nest::owners::owner_in;
+use crate::nest::owners::{owner_in, owner_of};
+use crate::nest::replication::Replication;
 use crate::nest::requests::Requests;
-use crate::wire::{Outcome, Request, Response, Responses, Wish};
+use crate::nest::requests::owner::Way;
+use crate::registry::Registry;
+use crate::wire::{Outcome, Request, Response, Wish};
 use crate::{Answer, BirdName, Hlc, NestId, NestState, ReqId, Rng, Time};
+
+/// A request as a user of this nest has made it.
+#[derive(Debug)]
+pub(crate) struct UserRequest {
+    pub(crate) req: ReqId,
+    pub(crate) name: BirdName,
+    pub(crate) wish: Wish,
+    pub(crate) deadline: Time,
+}
 
 /// A user's request that hasn't been answered yet.
 #[derive(Debug)]
@@ -50,22 +63,30 @@ impl Ask {
     }
 }
 
-impl Nest {
+impl Requests {
     /// Handles a request that a user of this nest has made.
-    pub(crate) fn ask(&mut self, req: ReqId, name: BirdName, wish: Wish, deadline: Time) {
-        if self.io.state() == NestState::Leaving {
-            return self.io.answer(req, Answer::Leaving);
+    pub(crate) fn submit(
+        &mut self,
+        io: &mut Io,
+        registry: &Registry,
+        replication: &mut Replication,
+        dirty: &mut NameList,
+        request: UserRequest,
+    ) {
+        let UserRequest { req, name, wish, deadline } = request;
+        if io.state() == NestState::Leaving {
+            return io.answer(req, Answer::Leaving);
         }
         if let Wish::Start { species, args, .. } = &wish
-            && !self.io.view().has_profiles()
+            && !io.view().has_profiles()
             && crate::Needs::new(*species, args).has_labels()
         {
-            return self.io.answer(req, Answer::OldNests);
+            return io.answer(req, Answer::OldNests);
         }
         let ask = Ask {
             name,
             wish,
-            made: self.io.stamp(),
+            made: io.stamp(),
             deadline,
             due: Time::NEVER,
             to: None,
@@ -76,136 +97,162 @@ impl Nest {
             grants: 0,
             is_held: false,
         };
-        self.requests.asks.push(req.0, ask);
-        self.replication.want_ack(true);
-        self.send_ask_until_answered(req);
+        self.asks.push(req.0, ask);
+        replication.want_ack(true);
+        self.send_ask_until_answered(io, registry, replication, dirty, req);
     }
 
     /// The idempotency token of a request, unique in the flock. It is derived from the request ID,
     /// so it can be recomputed long after the request was answered.
     pub(crate) const fn token(&self, req: ReqId) -> u64 {
-        Rng::new(self.requests.token_key.wrapping_add(req.0)).next_u64()
+        Rng::new(self.token_key.wrapping_add(req.0)).next_u64()
     }
 
     /// Sends a request, and schedules when to send it again.
-    fn send_ask_until_answered(&mut self, req: ReqId) {
-        let Some(ask) = self.requests.asks.get_mut(req.0) else { return };
+    fn send_ask_until_answered(
+        &mut self,
+        io: &mut Io,
+        registry: &Registry,
+        replication: &mut Replication,
+        dirty: &mut NameList,
+        req: ReqId,
+    ) {
+        let Some(ask) = self.asks.get_mut(req.0) else { return };
         // A large request gets more time, one second for each megabyte, so that it isn't sent again
         // while the first copy is in transit.
-        let patience = self.io.config.retry_every + Duration::from_micros(ask.wish.size() as u64);
-        ask.due = ask.deadline.min(self.io.now() + patience);
-        self.requests.ask_times.insert(ask.due, req);
-        self.send_ask(req);
+        let patience = io.config.retry_every + Duration::from_micros(ask.wish.size() as u64);
+        ask.due = ask.deadline.min(io.now() + patience);
+        self.ask_times.insert(ask.due, req);
+        self.send_ask(io, registry, replication, dirty, req);
     }
 
-    fn send_ask(&mut self, req: ReqId) {
-        let Some(ask) = self.requests.asks.get_mut(req.0) else { return };
-        let Some(owner) = owner_in(self.io.view(), &self.registry, &ask.name, ask.name.hash64())
-        else {
+    fn send_ask(
+        &mut self,
+        io: &mut Io,
+        registry: &Registry,
+        replication: &mut Replication,
+        dirty: &mut NameList,
+        req: ReqId,
+    ) {
+        let Some(ask) = self.asks.get_mut(req.0) else { return };
+        let Some(owner) = owner_in(io.view(), registry, &ask.name, ask.name.hash64()) else {
             return;
         };
         if ask.to != Some(owner) {
-            ask.free_room(&mut self.requests.lanes);
+            ask.free_room(&mut self.lanes);
         }
-        if owner != self.io.id() {
-            return ask.enqueue(req, owner, &mut self.requests.lanes);
+        if owner != io.id() {
+            return ask.enqueue(req, owner, &mut self.lanes);
         }
         ask.to = Some(owner);
-        if let Some(request) = self.request(req) {
-            self.on_request(owner, 0, true, request);
+        if let Some(request) = self.request(io, req) {
+            self.on_request(
+                io,
+                registry,
+                replication,
+                dirty,
+                Way { origin: owner, hops: 0, first: true },
+                request,
+            );
         }
     }
 
     /// The message that asks the owner of the name to carry out this request.
-    pub(super) fn request(&mut self, req: ReqId) -> Option<Request> {
+    pub(super) fn request(&mut self, io: &Io, req: ReqId) -> Option<Request> {
         let token = self.token(req);
-        let ask = self.requests.asks.get_mut(req.0)?;
+        let ask = self.asks.get_mut(req.0)?;
         let again = std::mem::replace(&mut ask.again, true);
-        if !again && !self.io.view().is_uniform() {
+        if !again && !io.view().is_uniform() {
             ask.waits_for_timer = true;
             // Restart the retry timer: the request may have been queued for a while before this
             // send.
-            let due = ask.deadline.min(self.io.now() + self.io.config.retry_every);
+            let due = ask.deadline.min(io.now() + io.config.retry_every);
             if due > ask.due {
-                self.requests.ask_times.remove(std::mem::replace(&mut ask.due, due));
-                self.requests.ask_times.insert(due, req);
+                self.ask_times.remove(std::mem::replace(&mut ask.due, due));
+                self.ask_times.insert(due, req);
             }
         }
-        let remaining = ask.deadline.since(self.io.now());
+        let remaining = ask.deadline.since(io.now());
         let (name, wish) = (ask.name.clone(), ask.wish.clone());
         Some(Request { id: req.0, name, wish, token, again, remaining })
     }
 
     /// Sends open requests again if the owner of the name has changed. After a link to nest
     /// `linked` has opened, also repeats the requests that were sent to that nest.
-    pub(crate) fn resend_asks(&mut self, linked: Option<NestId>) {
+    pub(crate) fn resend_asks(
+        &mut self,
+        io: &mut Io,
+        registry: &Registry,
+        replication: &mut Replication,
+        dirty: &mut NameList,
+        linked: Option<NestId>,
+    ) {
         let is_lost = |ask: &Ask| {
             if ask.waits_for_timer
-                && ask
-                    .to
-                    .is_some_and(|to| to != self.io.id() && self.io.view().member(to).is_some())
+                && ask.to.is_some_and(|to| to != io.id() && io.view().member(to).is_some())
             {
                 return false;
             }
-            (linked.is_some() && ask.to == linked) || self.owner_of(&ask.name) != ask.to
+            (linked.is_some() && ask.to == linked)
+                || owner_of(io.view(), registry, &ask.name) != ask.to
         };
-        let lost = self.requests.asks.iter().filter(|(_, ask)| is_lost(ask));
+        let lost = self.asks.iter().filter(|(_, ask)| is_lost(ask));
         for req in lost.map(|(req, _)| ReqId(req)).collect::<Vec<_>>() {
-            self.send_ask(req);
+            self.send_ask(io, registry, replication, dirty, req);
         }
     }
 
     /// Resets the request state after this nest got a new ID. Requests of local users will be
     /// resent. Requests of other nests are dropped, because those nests retry with the new owners.
-    pub(crate) fn forget_requests(&mut self) {
-        for ask in self.requests.asks.values_mut() {
+    pub(crate) fn forget_requests(&mut self, io: &mut Io) {
+        for ask in self.asks.values_mut() {
             (ask.to, ask.decider, ask.has_room, ask.is_held) = (None, None, false, false);
         }
-        let Requests { token_key, asks, ask_times, .. } = std::mem::take(&mut self.requests);
-        self.requests = Requests { token_key, asks, ask_times, ..Requests::default() };
-        self.io.timers.stop(Timer::Ack);
+        let (asks, ask_times) =
+            (std::mem::take(&mut self.asks), std::mem::take(&mut self.ask_times));
+        *self = Self { asks, ask_times, ..Self::new(self.token_key) };
+        io.timers.stop(Timer::Ack);
     }
 
     /// Retries requests that weren't answered in time, and fails those whose deadlines have passed.
-    pub(crate) fn on_ask_times(&mut self) {
-        while let Some((at, reqs)) = self.requests.ask_times.pop(self.io.now()) {
+    pub(crate) fn on_ask_times(
+        &mut self,
+        io: &mut Io,
+        registry: &Registry,
+        replication: &mut Replication,
+        dirty: &mut NameList,
+    ) {
+        while let Some((at, reqs)) = self.ask_times.pop(io.now()) {
             for req in reqs {
                 // The queue may still contain requests that were answered or got a later due time.
                 // Skip them.
-                let Some(ask) = self.requests.asks.get_mut(req.0).filter(|ask| ask.due == at)
-                else {
+                let Some(ask) = self.asks.get_mut(req.0).filter(|ask| ask.due == at) else {
                     continue;
                 };
-                if ask.deadline > self.io.now() {
+                if ask.deadline > io.now() {
                     ask.waits_for_timer = false;
-                    self.send_ask_until_answered(req);
+                    self.send_ask_until_answered(io, registry, replication, dirty, req);
                     continue;
                 }
                 let answer = if ask.to.is_none() { Answer::NoOwner } else { Answer::TimedOut };
-                self.forget_ask(req);
-                self.io.answer(req, answer);
+                self.forget_ask(replication, req);
+                io.answer(req, answer);
             }
-        }
-    }
-
-    pub(crate) fn on_responses(&mut self, from: NestId, responses: Responses) {
-        if let Some(delta) = &responses.delta {
-            self.join(from, delta);
-        }
-        let mut lacking = false;
-        for response in responses.responses {
-            lacking |= !self.on_response(from, response);
-        }
-        if lacking {
-            self.replication.request_ops(&mut self.io, &self.registry, from);
         }
     }
 
     /// Handles an answer. Returns `false` if the answer depends on a registry operation that hasn't
     /// arrived yet. Such an answer is either buffered or dropped. Dropping is safe, because a retry
     /// of the request gets the answer again.
-    pub(super) fn on_response(&mut self, from: NestId, response: Response) -> bool {
-        let Some(ask) = self.requests.asks.get(response.id) else { return true };
+    pub(crate) fn on_response(
+        &mut self,
+        io: &mut Io,
+        registry: &Registry,
+        replication: &mut Replication,
+        from: NestId,
+        response: Response,
+    ) -> bool {
+        let Some(ask) = self.asks.get(response.id) else { return true };
         // Accept an answer only from `decider`, the nest with permission to execute the request.
         // Exception: `decider` may have delegated a start request to another nest. A delegated
         // answer doesn't name the delegating nest, so accept it only if permission was granted just
@@ -213,17 +260,17 @@ impl Nest {
         if ask.decider.is_some_and(|it| it != from) && !(response.delegated && ask.grants == 1) {
             return true;
         }
-        if let Some(op) = response.op.filter(|&op| !self.registry.covers(op)) {
-            if op.origin != from && self.requests.early.len() < self.requests.asks.len() {
-                self.requests.early.push((from, response));
+        if let Some(op) = response.op.filter(|&op| !registry.covers(op)) {
+            if op.origin != from && self.early.len() < self.asks.len() {
+                self.early.push((from, response));
             }
             return false;
         }
         let Response { id, outcome, .. } = response;
-        self.forget_ask(ReqId(id));
+        self.forget_ask(replication, ReqId(id));
         // Users see the name of the nest that executed their request. If that nest is gone and
         // forgotten, they see the name of this nest.
-        let nest = self.io.peers().nest_name(from).unwrap_or_else(|| self.io.me.name.clone());
+        let nest = io.peers().nest_name(from).unwrap_or_else(|| io.me.name.clone());
         let answer = match outcome {
             Outcome::Started { fresh } => Answer::Started { fresh },
             Outcome::AlreadyExists { species } => Answer::AlreadyExists { species, nest },
@@ -237,15 +284,15 @@ impl Nest {
             Outcome::NoEligibleNest => Answer::NoEligibleNest,
             Outcome::OldNests => Answer::OldNests,
         };
-        self.io.answer(ReqId(id), answer);
+        io.answer(ReqId(id), answer);
         true
     }
 
-    fn forget_ask(&mut self, req: ReqId) {
-        if let Some(mut ask) = self.requests.asks.remove(req.0) {
-            ask.free_room(&mut self.requests.lanes);
-            self.requests.ask_times.remove(ask.due);
-            self.replication.want_ack(!self.requests.asks.is_empty());
+    fn forget_ask(&mut self, replication: &mut Replication, req: ReqId) {
+        if let Some(mut ask) = self.asks.remove(req.0) {
+            ask.free_room(&mut self.lanes);
+            self.ask_times.remove(ask.due);
+            replication.want_ack(!self.asks.is_empty());
         }
     }
 }

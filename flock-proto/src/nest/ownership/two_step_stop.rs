@@ -20,7 +20,7 @@
 use crate::nest::Nest;
 use crate::nest::requests::owner::{Key, Stage};
 use crate::registry::Record;
-use crate::{BirdName, Dot, Hlc};
+use crate::{BirdName, Hlc};
 
 impl Nest {
     /// Pauses a stop request until all members have acknowledged this nest's last registry
@@ -34,11 +34,6 @@ impl Nest {
                 &record.name,
             );
         }
-    }
-
-    /// Whether a stop request has removed this bird's record, but hasn't been answered yet.
-    pub(crate) fn is_stop_unanswered(&self, name: &BirdName) -> bool {
-        self.stages(name).any(|(_, stage)| matches!(stage, Stage::Stopped(_)))
     }
 
     /// Begins a two-step stop by marking the bird's record as stopping. Returns `false` if the
@@ -56,20 +51,12 @@ impl Nest {
         let change = self.registry.mark_stopping(name);
         self.add_barrier(&record);
         self.on_own_change(change);
-        self.wait(name, key, Stage::Stopping(record.birth));
+        self.requests.wait(&mut self.dirty, name, key, Stage::Stopping(record.birth));
         true
     }
 
-    /// Executes a pending stop request again if the record's "stopping" mark is gone. A concurrent
-    /// registry operation may have overwritten the mark.
-    pub(super) fn check_stop(&mut self, name: &BirdName, hash: u64, key: Key, birth: Dot) {
-        if self.may_decide(name, hash) {
-            self.decide_stop(name, key, self.is_winner(name, birth), true);
-        }
-    }
-
     /// Completes a two-step stop: removes the bird's record after its last instance has ended.
-    pub(crate) fn finish_stop(&mut self, record: &Record) {
+    pub(super) fn finish_stop(&mut self, record: &Record) {
         let (name, birth) = (&record.name, record.birth);
         if self.replication.awaits_members(self.io.peers(), record.dot) {
             return;
@@ -82,10 +69,17 @@ impl Nest {
         self.add_barrier(record);
         let op = self.registry.last_dot();
         self.on_own_change(change);
-        self.fail_start(name, birth, None, "it was stopped before it hatched");
-        for (key, stage) in self.stages(name).collect::<Vec<_>>() {
+        self.requests.fail_start(
+            &mut self.io,
+            &self.registry,
+            &mut self.replication,
+            (name, birth),
+            None,
+            "it was stopped before it hatched",
+        );
+        for (key, stage) in self.requests.stages(name).collect::<Vec<_>>() {
             if matches!(stage, Stage::Stopping(stopped) if stopped == birth) {
-                self.wait(name, key, Stage::Stopped(op));
+                self.requests.wait(&mut self.dirty, name, key, Stage::Stopped(op));
             }
         }
     }

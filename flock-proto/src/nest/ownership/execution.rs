@@ -1,0 +1,159 @@
+//! Executes start, stop and revive requests, on the nest that owns the bird's name.
+//!
+//! A request is answered when two conditions are met. First, it has taken effect: the bird has
+//! hatched, or the instance has ended. Second, two nests hold the registry operation: see
+//! `requests/replicated_ack.rs`.
+
+use crate::nest::Nest;
+use crate::nest::instances::instance::Phase;
+use crate::nest::requests::owner::{Key, Served, Stage};
+use crate::wire::{Claimed, Outcome, Wish};
+use crate::{BirdName, Hlc, NestId};
+
+impl Nest {
+    /// Takes the next step for each request about this name, if a step is possible.
+    pub(crate) fn serve_name(&mut self, name: &BirdName, hash: u64) {
+        let (first, others) = self.requests.keys_for(name);
+        for key in first.into_iter().chain(others) {
+            self.serve(name, hash, key);
+        }
+    }
+
+    fn serve(&mut self, name: &BirdName, hash: u64, key: Key) {
+        let Some(served) = self.requests.served(name, key) else { return };
+        if served.deadline <= self.io.now() || self.io.view().member(key.0).is_none() {
+            self.requests.remove(name, key);
+            return;
+        }
+        let (stage, mine) = (served.stage, self.owns(name, hash));
+        let bird = || self.instances.bird(name);
+        let runs =
+            |birth| bird().is_some_and(|bird| bird.birth == birth && bird.phase == Phase::Running);
+        match stage {
+            Stage::New if mine && self.may_decide(name, hash) => self.decide_if_granted(name, key),
+            // This nest can't execute the request yet. Another nest may execute a retry meanwhile,
+            // so this nest will need the requesting nest's permission.
+            Stage::New if mine => self.requests.claim_later(name, key),
+            Stage::New => self.requests.pass_to_owner(
+                &mut self.io,
+                &self.registry,
+                &mut self.replication,
+                name,
+                key,
+            ),
+            Stage::Hatching(op, birth) if runs(birth) => {
+                self.requests.finish_start(
+                    &mut self.io,
+                    &self.registry,
+                    &mut self.replication,
+                    name,
+                    key,
+                    op,
+                );
+            }
+            Stage::Reviving(op, birth) if runs(birth) => {
+                self.requests.answer(
+                    &mut self.io,
+                    &self.registry,
+                    &mut self.replication,
+                    (name, key),
+                    Outcome::Revived,
+                    Some(op),
+                );
+            }
+            // Another nest executed the start and forwarded it here. Wait for the bird's record.
+            Stage::Hatching(_, birth)
+                if !self.registry.covers(birth)
+                    && self.io.view().member(birth.origin).is_some() => {}
+            Stage::Stopped(op) if self.replication.awaits_members(self.io.peers(), op) => {}
+            Stage::Stopped(op) => self.requests.answer(
+                &mut self.io,
+                &self.registry,
+                &mut self.replication,
+                (name, key),
+                Outcome::Stopped,
+                Some(op),
+            ),
+            // The name has a new owner, and only that nest learns what becomes of the bird. Drop
+            // the request: it will be repeated, and the new owner will answer it.
+            _ if !mine => drop(self.requests.remove(name, key)),
+            Stage::Hatching(_, birth) => self.check_start(name, hash, key, birth),
+            Stage::Reviving(_, birth) => self.check_revival(name, key, birth),
+            Stage::Ending(op) if self.is_over(name) => {
+                self.requests.answer(
+                    &mut self.io,
+                    &self.registry,
+                    &mut self.replication,
+                    (name, key),
+                    Outcome::Stopped,
+                    op,
+                );
+            }
+            Stage::Ending(_) => {}
+            Stage::Stopping(birth) => self.check_stop(name, hash, key, birth),
+        }
+    }
+
+    /// Executes a request. If another nest may have a duplicate, first asks the requesting nest for
+    /// permission, so that only one copy is executed.
+    fn decide_if_granted(&mut self, name: &BirdName, key: Key) {
+        if key.0 == self.io.id() {
+            match self.requests.grant(key.1, self.io.id()) {
+                Some(made) => self.decide(name, key, Some(made)),
+                None => drop(self.requests.remove(name, key)),
+            }
+        } else if self.requests.served(name, key).is_some_and(|served| !served.needs_claim) {
+            self.decide(name, key, None);
+        } else {
+            self.requests.claim_once(
+                &mut self.io,
+                &self.registry,
+                &mut self.replication,
+                name,
+                key,
+            );
+        }
+    }
+
+    /// Executes a request. `made` is the time at which the user made it, if that is known.
+    fn decide(&mut self, name: &BirdName, key: Key, made: Option<Hlc>) {
+        let Some(Served { request, .. }) = self.requests.served(name, key) else { return };
+        let again = request.again;
+        match request.wish {
+            Wish::Undo { start, token } => self.decide_undo(name, key, (start, token), again),
+            _ if self.quorum.lacks_quorum() => self.requests.answer(
+                &mut self.io,
+                &self.registry,
+                &mut self.replication,
+                (name, key),
+                Outcome::NoQuorum,
+                None,
+            ),
+            Wish::Start { .. } => self.decide_start(name, key),
+            Wish::Stop => {
+                let spares = again && made.is_some_and(|made| self.is_younger(name, made));
+                self.decide_stop(name, key, !spares, again);
+            }
+            Wish::Revive => self.decide_revive(name, key, again),
+        }
+    }
+
+    pub(crate) fn on_claimed(&mut self, from: NestId, stamp: Hlc, claimed: Claimed) {
+        // Ignore the sender's timestamps if its clock is far behind. A retried stop request skips
+        // any bird that was started after the request was made, and with a slow clock every bird
+        // would appear to be such a bird.
+        let is_behind = self.io.wall_time().since(stamp.time()) > self.io.config.max_clock_skew;
+        let made = claimed.made.into_iter().map(Some).chain(std::iter::repeat(None));
+        for (id, made) in claimed.granted.into_iter().zip(made) {
+            let key = (from, id);
+            let Some(name) = self.requests.take_claim(key, claimed.number) else { continue };
+            let hash = name.hash64();
+            // Use the permission now or not at all. A later attempt must ask for permission again,
+            // because another nest may own the name by then.
+            if self.owns(&name, hash) && self.may_decide(&name, hash) {
+                self.decide(&name, key, made.filter(|_| !is_behind));
+            }
+        }
+        self.requests.drop_closed(from, &claimed.closed);
+    }
+}

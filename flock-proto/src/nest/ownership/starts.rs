@@ -1,0 +1,199 @@
+//! Executes requests to start or revive a bird.
+
+use crate::nest::Nest;
+use crate::nest::requests::owner::{Key, Kin, Stage, hatch_failed};
+use crate::registry::Grounding;
+use crate::wire::{Outcome, Wish};
+use crate::{BirdName, Dot, Needs, NestId};
+
+impl Nest {
+    /// Executes a start request: starts the bird, or answers that the name is taken.
+    pub(super) fn decide_start(&mut self, name: &BirdName, key: Key) {
+        let Some(served) = self.requests.served_mut(name, key) else { return };
+        let Wish::Start { species, ref args, or_get } = served.request.wish else { return };
+        let (token, args) = (served.request.token, args.clone());
+        let winner = self.registry.winner(name);
+        let is_finder = winner.as_ref().is_some_and(|record| record.token != token);
+        served.kin = if is_finder { Kin::Finder } else { Kin::Starter };
+        if let Some(record) = winner {
+            let found = or_get && record.species == species;
+            // If the idempotency tokens are equal, an earlier copy of this request started the
+            // bird.
+            let started = record.token == token;
+            // With `or_get`, the user gets the bird only after it has hatched. Before that nobody
+            // can call it, and its first hatch may still fail.
+            if started || (found && self.is_unhatched(name, record.birth)) {
+                return self.requests.wait(
+                    &mut self.dirty,
+                    name,
+                    key,
+                    Stage::Hatching(record.dot, record.birth),
+                );
+            }
+            let taken = Outcome::AlreadyExists { species: record.species };
+            let outcome = if found { Outcome::Started { fresh: false } } else { taken };
+            return self.requests.answer(
+                &mut self.io,
+                &self.registry,
+                &mut self.replication,
+                (name, key),
+                outcome,
+                None,
+            );
+        }
+        if let Some(birth) = self.requests.delegated_birth(key) {
+            // This is a duplicate request. The original started the bird, which has since been
+            // removed. Don't start the bird again.
+            return self.requests.wait(&mut self.dirty, name, key, Stage::Hatching(birth, birth));
+        }
+        let runner = match self.find_runner(name.hash64(), crate::Needs::new(species, &args)) {
+            Ok(runner) => runner,
+            Err(outcome) => {
+                return self.requests.answer(
+                    &mut self.io,
+                    &self.registry,
+                    &mut self.replication,
+                    (name, key),
+                    outcome,
+                    None,
+                );
+            }
+        };
+        let stamp = self.io.stamp();
+        // A request with `or_get` accepts an existing bird, so it must never displace one. But a
+        // bird of this name may exist on the other side of a partition. So give the new record a
+        // low-priority timestamp, which loses the conflict when the partition heals.
+        let stamp = if or_get { stamp.yielding() } else { stamp };
+        let args = self.args_for_record(species, args);
+        let change = self.registry.start_at(name.hash64(), name, species, &args, token, stamp);
+        let dot = self.registry.last_dot();
+        if runner != self.io.id() {
+            self.requests.delegate(&mut self.io, name, key, runner, dot);
+        }
+        self.on_own_change([change]);
+        self.requests.wait(&mut self.dirty, name, key, Stage::Hatching(dot, dot));
+    }
+
+    /// Checks a start request whose bird doesn't run yet. If the bird was stopped, the request
+    /// fails. If another bird has the name now, the request is executed again.
+    pub(super) fn check_start(&mut self, name: &BirdName, hash: u64, key: Key, birth: Dot) {
+        if self.ownership.unplaced.contains(name)
+            && self.is_winner(name, birth)
+            && self.may_decide(name, hash)
+        {
+            // No remaining nest can run the bird. The start still succeeds: the bird is in the
+            // registry, and hatches once a suitable nest joins.
+            return self.requests.finish_start(
+                &mut self.io,
+                &self.registry,
+                &mut self.replication,
+                name,
+                key,
+                birth,
+            );
+        }
+        let hatches = self.instances.bird(name).is_some_and(|bird| bird.birth == birth);
+        if hatches || self.registry.is_alive(name, birth) || !self.may_decide(name, hash) {
+            return;
+        }
+        let is_bereaved = self.requests.served(name, key).is_some_and(|it| it.kin == Kin::Bereaved);
+        if self.registry.winner_birth(name).is_some() && !is_bereaved {
+            // Another bird has got the name in the meantime. With `or_get`, the user may accept
+            // that bird.
+            return self.decide_start(name, key);
+        }
+        let outcome = hatch_failed("it was stopped before it hatched");
+        self.requests.answer(
+            &mut self.io,
+            &self.registry,
+            &mut self.replication,
+            (name, key),
+            outcome,
+            None,
+        );
+    }
+
+    /// Chooses the nest that will run a new bird, preferring this nest. If no nest can run the
+    /// bird, `Err` contains the answer to the start request.
+    fn find_runner(&self, hash: u64, needs: Needs<'_>) -> Result<NestId, Outcome> {
+        if needs.has_labels() && !self.io.view().has_profiles() {
+            return Err(Outcome::OldNests);
+        }
+        if self.can_run(needs) {
+            return Ok(self.io.id());
+        }
+        let is_unknown = !needs.has_labels() && !self.io.me.species.contains(&needs.species);
+        let runner = self.io.view().runner(hash, needs).filter(|&runner| runner != self.io.id());
+        runner.ok_or(if is_unknown { Outcome::UnknownSpecies } else { Outcome::NoEligibleNest })
+    }
+
+    /// Whether this bird was started but has never hatched, as far as this nest knows.
+    pub(super) fn is_unhatched(&self, name: &BirdName, birth: Dot) -> bool {
+        match self.instances.bird(name).filter(|bird| bird.birth == birth) {
+            Some(bird) => bird.is_unhatched(),
+            None => self.requests.is_start_open(name, birth),
+        }
+    }
+
+    pub(super) fn decide_revive(&mut self, name: &BirdName, key: Key, again: bool) {
+        let outcome = match self.registry.winner(name) {
+            None => Outcome::NoSuchBird,
+            // An earlier attempt of this request may already have revived the bird.
+            Some(record) if record.grounded.is_none() && again => {
+                return self.requests.wait(
+                    &mut self.dirty,
+                    name,
+                    key,
+                    Stage::Reviving(record.dot, record.birth),
+                );
+            }
+            Some(record) if record.grounded.is_none() => Outcome::NotGrounded,
+            Some(record) if !self.io.view().is_eligible(self.io.id(), record.needs()) => {
+                Outcome::NoEligibleNest
+            }
+            Some(record) if !self.io.me.species.contains(&record.species) => {
+                Outcome::UnknownSpecies
+            }
+            Some(record) => {
+                let stamp = self.io.stamp();
+                let change = self.registry.overwrite(name, stamp, None);
+                self.on_own_change(change);
+                let op = self.registry.last_dot();
+                return self.requests.wait(
+                    &mut self.dirty,
+                    name,
+                    key,
+                    Stage::Reviving(op, record.birth),
+                );
+            }
+        };
+        self.requests.answer(
+            &mut self.io,
+            &self.registry,
+            &mut self.replication,
+            (name, key),
+            outcome,
+            None,
+        );
+    }
+
+    /// Answers a pending revive request if the bird can't hatch: it was removed, has failed again,
+    /// or has no suitable nest. Otherwise the request keeps waiting.
+    pub(super) fn check_revival(&mut self, name: &BirdName, key: Key, birth: Dot) {
+        let record = self.registry.winner(name).filter(|record| record.birth == birth);
+        let outcome = match record.map(|record| record.grounded) {
+            None => Outcome::NoSuchBird,
+            Some(Some(Grounding { reason, .. })) => hatch_failed(&reason),
+            Some(None) if self.ownership.unplaced.contains(name) => Outcome::Revived,
+            Some(None) => return,
+        };
+        self.requests.answer(
+            &mut self.io,
+            &self.registry,
+            &mut self.replication,
+            (name, key),
+            outcome,
+            None,
+        );
+    }
+}

@@ -1,0 +1,79 @@
+//! Executes requests to stop a bird, or to undo its start.
+
+use crate::nest::Nest;
+use crate::nest::requests::owner::{Key, Stage};
+use crate::wire::Outcome;
+use crate::{BirdName, Cause, Dot, Hlc};
+
+impl Nest {
+    /// Executes a stop request. Removes the bird's record if `removes` is true.
+    ///
+    /// `again` is true for a retry. The first attempt may already have removed the record, so a
+    /// retry doesn't fail if the record is missing. It succeeds as soon as no nest runs the bird.
+    pub(super) fn decide_stop(&mut self, name: &BirdName, key: Key, removes: bool, again: bool) {
+        if removes && self.begin_stop(name, key) {
+            return;
+        }
+        let change = if removes { self.registry.remove(name, Cause::Stopped) } else { None };
+        let op = change.map(|change| {
+            self.on_own_change([change]);
+            self.registry.last_dot()
+        });
+        if op.is_some() || again {
+            // The removal must be replicated before the answer is sent. If an earlier attempt
+            // removed the record, that operation's ID is unknown here. Wait for this nest's latest
+            // operation instead, which covers all its earlier ones.
+            let last = Some(self.registry.last_dot()).filter(|last| last.seq > 0);
+            self.requests.wait(&mut self.dirty, name, key, Stage::Ending(op.or(last)));
+        } else {
+            self.requests.answer(
+                &mut self.io,
+                &self.registry,
+                &mut self.replication,
+                (name, key),
+                Outcome::NoSuchBird,
+                None,
+            );
+        }
+    }
+
+    /// Executes a pending stop request again if the record's "stopping" mark is gone. A concurrent
+    /// registry operation may have overwritten the mark.
+    pub(super) fn check_stop(&mut self, name: &BirdName, hash: u64, key: Key, birth: Dot) {
+        if self.may_decide(name, hash) {
+            self.decide_stop(name, key, self.is_winner(name, birth), true);
+        }
+    }
+
+    /// Whether the current bird of this name was started after `made`, the time of a stop request.
+    ///
+    /// A retried stop request must not stop such a bird: the first attempt may have succeeded, and
+    /// somebody may have reused the name since. The registry keeps no trace of the first attempt,
+    /// so only the timestamps can tell.
+    pub(super) fn is_younger(&self, name: &BirdName, made: Hlc) -> bool {
+        // Trust `record.hlc` as the bird's start time only if the record was never overwritten, and
+        // the time is at most `max_clock_skew` ahead of this nest's clock.
+        let latest = Hlc::at(self.io.wall_time() + self.io.config.max_clock_skew);
+        self.registry.winner(name).is_some_and(|record| {
+            let started = record.hlc.before_yielding();
+            record.dot == record.birth && started > made && started <= latest
+        })
+    }
+
+    /// Undoes a start request. Stops the bird only if that request created it. Late copies of the
+    /// start request are no longer executed.
+    pub(super) fn decide_undo(
+        &mut self,
+        name: &BirdName,
+        key: Key,
+        (start, token): (u64, u64),
+        again: bool,
+    ) {
+        if !self.requests.cancel_start(name, key, start) {
+            return;
+        }
+        let winner = self.registry.winner(name);
+        let created = winner.as_ref().is_some_and(|record| record.token == token);
+        self.decide_stop(name, key, created, again && winner.is_none());
+    }
+}
