@@ -46,7 +46,8 @@ use crate::nest::agreement::Agreement;
 use crate::nest::agreement::elsewhere::Elsewhere;
 use crate::nest::agreement::quorum::Quorum;
 use crate::nest::agreement::unreachable::Missing;
-use crate::nest::connections::Connections;
+use crate::nest::connections::Seeds;
+use crate::nest::connections::probes::Probes;
 use crate::nest::demand::Demand;
 use crate::nest::fencing::Fences;
 pub use crate::nest::forecast::{Forecast, Moves, Plan, Share, WhatIf, WhatIfError};
@@ -56,11 +57,14 @@ pub use crate::nest::instances::instance::Suspension;
 use crate::nest::io::Io;
 pub use crate::nest::io::counters::Counters;
 pub use crate::nest::io::peers::LostNest;
-use crate::nest::membership::{Joining, Membership};
+use crate::nest::membership::card_gossip::Gossip;
+use crate::nest::membership::join::Joining;
+use crate::nest::membership::rebalance::Balance;
+use crate::nest::membership::views::Views;
 use crate::nest::moves::Departures;
 pub use crate::nest::moves::{Move, MoveReason};
 use crate::nest::ownership::Ownership;
-use crate::nest::ownership::rebalance::Balance;
+use crate::nest::procedures::leaving::Leave;
 use crate::nest::reminders::Reminders;
 use crate::nest::replication::Replication;
 use crate::nest::requests::Requests;
@@ -80,9 +84,7 @@ pub struct Nest {
     registry: Registry,
     /// Names whose birds may have to hatch, end or move. They are checked after every input.
     dirty: NameList,
-    connections: Connections,
     joining: Joining,
-    membership: Membership,
     agreement: Agreement,
     ownership: Ownership,
     balance: Balance,
@@ -99,6 +101,11 @@ pub struct Nest {
     quorum: Quorum,
     missing: Missing,
     reminders: Reminders,
+    probes: Probes,
+    seeds: Seeds,
+    gossip: Gossip,
+    views: Views,
+    leave: Option<Box<Leave>>,
 }
 
 impl Nest {
@@ -131,13 +138,15 @@ impl Nest {
             }
             Input::LinkOpened { peer, dialled } => self.on_link_opened(peer, dialled),
             Input::LinkClosed { peer } => self.on_link_closed(peer),
-            Input::Reached { address, nest } => self.on_reached(address, nest),
+            Input::Reached { address, nest } => self.seeds.on_reached(&mut self.io, address, nest),
             Input::DialFailed { address, how, why } => {
                 self.on_dial_failed(&address, how, why);
             }
-            Input::Hints(addresses) => self.on_hints(addresses),
+            Input::Hints(addresses) => self.seeds.on_hints(&mut self.io, addresses),
             Input::Outdated { above } => self.on_outdated(above),
-            Input::NameTaken { soon_free, silent_for } => self.on_name_taken(soon_free, silent_for),
+            Input::NameTaken { soon_free, silent_for } => {
+                self.seeds.on_name_taken(&mut self.io, soon_free, silent_for)
+            }
             Input::Start { req, name, species, args, or_get, deadline } => {
                 self.requests.submit(
                     &mut self.io,
@@ -179,7 +188,7 @@ impl Nest {
             Input::Leave { req } => self.on_leave(req),
             Input::Rebalance { req } => self.on_rebalance(req),
             Input::Weigh { req, weight } => self.on_weigh(req, weight),
-            Input::Forget { req, nest } => self.declare_gone(req, &nest),
+            Input::Forget { req, nest } => Gossip::declare_gone(&mut self.io, req, &nest),
             Input::Wanted { name } => self.on_wanted(name),
             Input::FirstCall(call) => self.on_first_call(call),
             Input::Idled { name, fence, called } => self.on_idled(name, fence, called),
@@ -206,7 +215,9 @@ impl Nest {
                 self.on_grounded(name, fence, reason, crashes);
             }
             Input::Departed { name, fence, crashes, snapshot } => {
-                self.on_departed(name, fence, crashes, snapshot);
+                if self.on_departed(name.clone(), fence, crashes, snapshot) {
+                    self.note_departed(&name);
+                }
             }
             Input::Lingers { name } => self.on_lingers(&name),
             Input::Checkpoint { name, fence, number, snapshot } => {
@@ -222,7 +233,7 @@ impl Nest {
             Input::Observed { stamp } => self.io.observe(stamp),
             Input::SystemClock { ahead } => {
                 self.io.on_system_clock(ahead);
-                self.dial_refusers();
+                self.seeds.dial_refusers(&mut self.io);
             }
             Input::Audience(audience) => self.ownership.audience = audience,
             Input::Post { to, body } => self.io.send(to, &crate::wire::Frame::Post(body)),

@@ -9,49 +9,58 @@
 //! Other files ask [`Connections`] which nests are linked.
 
 pub(crate) mod hints;
-mod links;
+mod name_claim;
+pub(super) mod probes;
 mod seeds;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::time::Duration;
 
-use crate::collections::nest_map::NestMap;
 use crate::nest::connections::hints::Hints;
-use crate::nest::connections::links::Death;
-use crate::{NestId, NestName, Time};
+use crate::nest::connections::name_claim::NameWait;
+use crate::{NestName, Time};
 
-/// The links of this nest, and the addresses that it dials.
+/// The addresses at which this nest looks for its flock, and how that search is going.
 #[derive(Debug, Default)]
-pub(crate) struct Connections {
+pub(crate) struct Seeds {
+    /// When this nest began to join.
+    since: Time,
+    first_contact: Option<Time>,
+    name_wait: Option<Box<NameWait>>,
+
     /// The nest that answered at each seed's address. It may advertise itself under another
     /// address.
     found_at: BTreeMap<String, NestName>,
     hints: Hints,
     /// The backoff for repeating [`Event::Alone`](crate::Event::Alone), as
     /// `(earliest time of the next event, pause after that event)`.
-    reminder: Option<(Time, Duration)>,
+    alone: Option<(Time, Duration)>,
     /// True if [`Effect::NotJoined`](crate::Effect::NotJoined) has been sent, which happens only
     /// once.
     gave_up: bool,
-    /// Nests whose links broke and whose processes may be dead, with the results of dialling them.
-    broken: NestMap<Death>,
-    /// The nests that this nest is dialling on behalf of peers, to check whether they are dead.
-    /// Each maps to the peers that are waiting for the result.
-    probing: NestMap<BTreeSet<NestId>>,
 }
 
-impl Connections {
-    pub(super) fn forget_broken(&mut self) {
-        self.broken.clear();
-        self.probing.clear();
+impl Seeds {
+    pub(super) fn new(now: Time) -> Self {
+        Self { since: now, ..Self::default() }
     }
 
-    /// The sizes of tables that are empty when nothing is in progress: see
-    /// [`Nest::sizes`](crate::Nest::sizes).
-    pub(super) fn sizes(&self) -> [(&'static str, usize); 1] {
-        [("broken links", self.broken.len())]
+    /// When this nest began to join.
+    pub(super) const fn since(&self) -> Time {
+        self.since
     }
 
+    /// When the first link opened.
+    pub(super) const fn first_contact(&self) -> Option<Time> {
+        self.first_contact
+    }
+
+    /// Restarts the search, for a nest that was already up.
+    pub(super) const fn begin_again(&mut self, now: Time) {
+        (self.since, self.first_contact) = (now, None);
+    }
+
+    /// Forgets which nests the seeds led to, because the links to them are gone.
     pub(super) fn forget_found(&mut self) {
         self.found_at.clear();
     }

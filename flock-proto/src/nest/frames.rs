@@ -1,42 +1,25 @@
 //! Sending, receiving and relaying control frames.
 
-use crate::bugs::{Bug, planted};
-use crate::membership::Swim;
 use crate::nest::Nest;
 use crate::nest::agreement::seals::Received;
+use crate::nest::membership::rebalance::Balance;
 use crate::nest::replication::Replication;
 use crate::wire::{Frame, Header, Seal};
-use crate::{Effect, NestId, Time, wire};
+use crate::{Effect, NestId};
 
 impl Nest {
-    /// Runs `act` on SWIM, the failure detector. Then sends the packets that SWIM has produced, and
-    /// reacts if the list of members has changed.
-    pub(super) fn with_swim<R>(&mut self, act: impl FnOnce(&mut Swim, Time) -> R) -> R {
-        let now = self.io.now();
-        let result = act(&mut self.io.peers_mut().swim, now);
-        let out = self.io.peers_mut().swim.take_out();
-        self.io.counters.suspicions += out.suspicions;
-        self.io.counters.false_suspicions += out.false_suspicions;
-        if out.changed {
-            self.io.peers_mut().note_change();
-        }
-        if out.held_dead {
-            self.on_declared_dead();
-        }
-        for (to, packet) in out.packets {
-            self.io.send_swim(to, packet);
-        }
-        result
-    }
-
     pub(super) fn on_frame(&mut self, header: &Header, frame: Frame) {
         let from = header.author;
         match frame {
-            Frame::Heartbeat(heartbeat) => self.on_heartbeat(from, heartbeat),
+            Frame::Heartbeat(heartbeat) => self.gossip.on_heartbeat(&mut self.io, from, heartbeat),
             Frame::Swim(swim) => self.on_swim(from, &swim),
             Frame::Roster(roster) => self.on_roster(from, roster),
-            Frame::Probe(probe) => self.on_probe(from, probe.target),
-            Frame::Probed(probed) => self.on_probed(from, probed.target, probed.refused),
+            Frame::Probe(probe) => self.probes.on_probe(&mut self.io, from, probe.target),
+            Frame::Probed(probed) => {
+                if self.probes.on_probed(from, probed.target, probed.refused) {
+                    self.declare_down(probed.target);
+                }
+            }
             Frame::Goodbye(()) => self.on_goodbye(from),
             Frame::Knows(knows) => self.io.peers_mut().on_knows(from, knows.features),
             Frame::Profile(profile) => self.on_profile(from, profile),
@@ -61,8 +44,14 @@ impl Nest {
             Frame::Suspected(suspected) => self.on_suspected(suspected.incarnation),
             Frame::SystemClock(clock) => self.io.on_peers_system_clock(from, clock),
             Frame::Post(body) => self.io.emit(Effect::Posted { from, body }),
-            Frame::Held(held) => self.on_held(from, held),
-            Frame::KeptOut(kept_out) => self.on_kept_out(kept_out),
+            Frame::Held(held) => self.joining.on_held(
+                &mut self.io,
+                &self.registry,
+                &mut self.replication,
+                from,
+                held,
+            ),
+            Frame::KeptOut(kept_out) => self.joining.on_kept_out(&mut self.io, kept_out),
             Frame::Status(status) => {
                 self.agreement.note_knowledge(from, status.known);
                 self.replication.on_status(&mut self.io, &mut self.registry, from, status);
@@ -107,22 +96,6 @@ impl Nest {
         }
     }
 
-    fn on_swim(&mut self, from: NestId, frame: &wire::Swim) {
-        self.io.measure_ping(from, frame);
-        if !self.with_swim(|swim, now| swim.on_packet(now, &frame.packet)) {
-            // Only counted, not reported as an error: foca, the SWIM library, also rejects valid
-            // packets that arrive late.
-            self.io.counters.odd_swim_packets += 1;
-        }
-    }
-
-    /// Refutes a peer's suspicion that this nest is dead.
-    fn on_suspected(&mut self, incarnation: u16) {
-        if !planted(Bug::UnansweredSuspicion) {
-            self.with_swim(|swim, now| swim.refute(now, incarnation));
-        }
-    }
-
     fn on_seal(&mut self, from: NestId, seal: Seal) {
         let is_old_nest = seal.rule == 0;
         match self.agreement.receive_seal(
@@ -136,7 +109,7 @@ impl Nest {
             Received::LacksVector => self.send_seal_and(from, true),
             Received::Stored { is_first, confirmation } => {
                 if is_old_nest {
-                    self.on_old_nest(from, is_first);
+                    Balance::on_old_nest(&mut self.io, from, is_first);
                 }
                 if let Some(confirmation) = confirmation {
                     self.on_confirmation(from, confirmation);

@@ -249,8 +249,12 @@ impl Nest {
     /// table. All sizes are 0 when nothing is in progress.
     pub fn sizes(&self) -> BTreeMap<&'static str, usize> {
         let inbound = self.registry.comparing_with().into_iter().count();
-        let sizes = [("registries being compared", inbound)].into_iter();
-        let sizes = sizes.chain(self.connections.sizes()).chain(self.joining.sizes());
+        let sizes = [
+            ("registries being compared", inbound),
+            ("broken links", self.probes.open_probes()),
+            ("nests that hold this one", self.joining.held().len()),
+        ]
+        .into_iter();
         let in_transit =
             self.instances.snaps.keys().filter(|it| !self.ownership.unplaced.contains(it));
         let birds = [
@@ -382,5 +386,10 @@ impl Nest {
     /// The reminders of a bird, the earliest first.
     pub fn reminders_of(&self, name: &BirdName) -> Vec<ReminderEntry> {
         self.reminders.reminders_of(name)
+    }
+
+    /// Lists the seeds that lead to other nests, each with the result of its last dial.
+    pub fn other_seeds(&self) -> Vec<(String, String)> {
+        self.seeds.other_seeds(&self.io)
     }
 }

@@ -6,15 +6,18 @@ use crate::nest::agreement::Agreement;
 use crate::nest::agreement::elsewhere::Elsewhere;
 use crate::nest::agreement::quorum::Quorum;
 use crate::nest::agreement::unreachable::Missing;
-use crate::nest::connections::Connections;
+use crate::nest::connections::Seeds;
+use crate::nest::connections::probes::Probes;
 use crate::nest::demand::Demand;
 use crate::nest::fencing::Fences;
 use crate::nest::instances::Instances;
 use crate::nest::io::Io;
-use crate::nest::membership::{Joining, Membership};
+use crate::nest::membership::card_gossip::Gossip;
+use crate::nest::membership::join::Joining;
+use crate::nest::membership::rebalance::Balance;
+use crate::nest::membership::views::Views;
 use crate::nest::moves::Departures;
 use crate::nest::ownership::Ownership;
-use crate::nest::ownership::rebalance::Balance;
 use crate::nest::reminders::Reminders;
 use crate::nest::replication::Replication;
 use crate::nest::requests::Requests;
@@ -31,6 +34,11 @@ impl Nest {
     pub fn new(me: Me, config: Config, seed: u64, now: Time) -> Self {
         let mut io = Io::new(me, config, seed, now);
         let mut nest = Self {
+            leave: None,
+            views: Views::default(),
+            gossip: Gossip::default(),
+            seeds: Seeds::new(now),
+            probes: Probes::default(),
             reminders: Reminders::default(),
             missing: Missing::default(),
             quorum: Quorum::default(),
@@ -43,9 +51,7 @@ impl Nest {
             instances: Instances::default(),
             registry: Registry::new(io.id(), io.config.registry),
             dirty: NameList::new(),
-            connections: Connections::default(),
-            joining: Joining::new(now),
-            membership: Membership::default(),
+            joining: Joining::default(),
             balance: Balance::new(io.me.weight, &io.config),
             agreement: Agreement::default(),
             ownership: Ownership::default(),
@@ -55,8 +61,8 @@ impl Nest {
             io,
         };
         nest.ownership.audience = true;
-        nest.write_card();
-        nest.dial_seeds();
+        nest.gossip.write_card(&mut nest.io, &nest.balance);
+        nest.seeds.dial_seeds(&mut nest.io);
         nest.round();
         nest
     }

@@ -21,7 +21,6 @@ mod ended_instances;
 mod execution;
 mod hand_over;
 mod owners;
-pub(super) mod rebalance;
 mod recovery;
 mod redirects;
 mod registry_changes;

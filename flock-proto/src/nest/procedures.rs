@@ -1,4 +1,9 @@
 //! What a nest does when an event concerns several topics.
 
+mod cards;
+mod joining;
+pub(super) mod leaving;
+mod links;
 mod pruning;
 mod rejoining;
+mod views;

@@ -2,6 +2,7 @@
 //! handles each changed name.
 
 use crate::nest::Nest;
+use crate::nest::membership::card_gossip::Gossip;
 use crate::{BirdName, Input};
 
 impl Nest {
@@ -36,10 +37,8 @@ impl Nest {
         self.follow_horizon();
         self.try_up();
         self.refresh_view();
-        if self.take_share() {
-            self.refresh_view();
-        }
-        self.report_gone();
+        self.rebalance_if_due();
+        self.views.report_gone(&mut self.io);
         self.check_reachable();
         if self.agreement.check_settled(&mut self.io, &self.registry, &self.replication) {
             self.check_waiting_names();
@@ -80,7 +79,7 @@ impl Nest {
         self.replication.schedule_flush(&mut self.io, &self.registry);
         self.try_leave();
         if self.io.peers().roster.has_news() {
-            self.tell_news();
+            Gossip::send_news(&mut self.io);
         }
     }
 

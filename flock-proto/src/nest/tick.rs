@@ -1,8 +1,11 @@
 //! When each [`Timer`] is due, and what it does.
 
+use std::time::Duration;
+
 use crate::membership::Swim;
 use crate::nest::Nest;
 use crate::nest::io::timers::Timer;
+use crate::nest::membership::card_gossip::Gossip;
 use crate::{NestState, Time};
 
 impl Nest {
@@ -47,7 +50,7 @@ impl Nest {
             // These follow from the state of a topic, so they can't be out of date.
             Timer::Swim => self.io.peers().swim.deadline(),
             Timer::Requests => self.requests.deadline(),
-            Timer::CoolDown => self.share_at(),
+            Timer::CoolDown => self.balance.share_at(self.io.peers(), &self.io.config),
             Timer::Move => self.moves.next_queued_move(&self.io),
             // A joining nest has no birds to suspend or take over.
             Timer::Quorum if self.io.state() == NestState::Joining => Time::NEVER,
@@ -64,15 +67,15 @@ impl Nest {
             Timer::Swim => self.with_swim(Swim::on_time),
             Timer::Redial => self.redial(),
             Timer::Heartbeat => self.heartbeat(),
-            Timer::Gossip => self.pass_news_on(),
+            Timer::Gossip => Gossip::pass_news_on(&mut self.io),
             Timer::Sync => self.sync(),
             Timer::Flush => self.replication.flush(&mut self.io, &self.registry),
             Timer::Ack => {
                 self.requests.on_ack_timer(&mut self.io, &self.registry, &mut self.replication)
             }
-            Timer::Probe => self.redial_dead(),
-            Timer::NameRetry => self.ask_for_name(),
-            Timer::Seeds => self.retry_seeds(),
+            Timer::Probe => self.probes.redial_dead(&mut self.io),
+            Timer::NameRetry => self.seeds.ask_for_name(&mut self.io),
+            Timer::Seeds => self.seeds.retry_seeds(&mut self.io),
             Timer::Requests => self.requests.on_ask_times(
                 &mut self.io,
                 &self.registry,
@@ -103,5 +106,27 @@ impl Nest {
         self.standby.retry_checkpoints(&mut self.io, &self.instances);
         self.copies.forget_given(self.io.now(), self.io.view());
         self.maintain_demand();
+    }
+
+    /// Dials missing nests, and repeats frames that may have been lost.
+    fn redial(&mut self) {
+        let jitter = self.io.rng.below(self.io.config.redial_every.as_micros() as u64 / 4);
+        self.io.timers.set(
+            Timer::Redial,
+            self.io.now() + self.io.config.redial_every + Duration::from_micros(jitter),
+        );
+        self.seeds.dial_missing(&mut self.io);
+        self.announce_to_strangers();
+        self.gossip.note_unlinked(&mut self.io, &self.balance);
+        self.io.notify_suspects(|_| true);
+        self.requests.forget_late_requests(self.io.now(), self.io.view(), &mut self.dirty);
+        self.agreement.keep_parts_of(|id| self.io.peers().is_present(id));
+        self.ask_missing_seals();
+        self.repeat_over_relays();
+        self.judge_peers_without_profile();
+        self.send_held_to_joiners();
+        self.fences.forget_old_fences(&self.io);
+        self.instances.forget_accepted(self.io.now());
+        self.merges.forget_leftovers(self.io.now());
     }
 }

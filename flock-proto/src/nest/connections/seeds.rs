@@ -3,12 +3,15 @@
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
+use std::sync::Arc;
 use std::time::Duration;
 
-use crate::nest::Nest;
+use crate::nest::connections::Seeds;
+use crate::nest::io::Io;
 use crate::nest::io::dials::{FIRST_PAUSE, Failure};
+use crate::nest::io::peers::Peers;
 use crate::nest::io::timers::Timer;
-use crate::{DialFailure, Effect, Event, NestId, NestState, Time};
+use crate::{Config, DialFailure, Effect, Event, Me, NestId, NestName, NestState, Time};
 
 /// Pause before [`Event::Alone`] is repeated. It doubles with each event, up to [`LAST_REMINDER`].
 const FIRST_REMINDER: Duration = Duration::from_secs(5);
@@ -18,102 +21,107 @@ const LAST_REMINDER: Duration = Duration::from_secs(3600);
 /// moment to find each other. Capped by [`Config::form_after`](crate::Config::form_after).
 const GRACE: Duration = Duration::from_secs(5);
 
-impl Nest {
-    pub(crate) fn on_hints(&mut self, addresses: Vec<String>) {
-        let others = addresses.into_iter().filter(|address| *address != self.io.me.address);
-        self.connections.hints.renew(self.io.now(), others);
-        self.dial_hints();
+impl Seeds {
+    pub(crate) fn on_hints(&mut self, io: &mut Io, addresses: Vec<String>) {
+        let others = addresses.into_iter().filter(|address| *address != io.me.address);
+        self.hints.renew(io.now(), others);
+        self.dial_hints(io);
     }
 
     /// Dials the hints that may lead to nests which this nest doesn't know.
-    pub(super) fn dial_hints(&mut self) {
-        if self.asks_for_name_later() || self.io.state() == NestState::Leaving {
+    fn dial_hints(&self, io: &mut Io) {
+        if Self::asks_for_name_later(io) || io.state() == NestState::Leaving {
             return;
         }
         // `redial` takes care of known nests, and leaves out those that have said goodbye.
         let is_known =
-            |address: &str| self.io.peers().roster.cards().any(|card| *card.address == *address);
+            |address: &str| io.peers().roster.cards().any(|card| *card.address == *address);
         let is_wanted = |address: &&String| {
-            !self.is_linked_at(address)
-                && (self.io.state() == NestState::Joining || !is_known(address))
+            !Self::is_linked_at(io.peers(), address)
+                && (io.state() == NestState::Joining || !is_known(address))
         };
-        let hints = self.connections.hints.addresses(self.io.now());
+        let hints = self.hints.addresses(io.now());
         for address in hints.filter(is_wanted).cloned().collect::<Vec<_>>() {
-            self.io.dial(&address);
+            io.dial(&address);
         }
     }
 
     /// Whether this nest has a link to the nest that the seed leads to.
-    pub(super) fn is_seed_linked(&self, seed: &str) -> bool {
-        let found = self.connections.found_at.get(seed);
-        let mut peers = self.io.peers().links.values().map(|link| &link.peer);
+    fn is_seed_linked(&self, io: &Io, seed: &str) -> bool {
+        let found = self.found_at.get(seed);
+        let mut peers = io.peers().links.values().map(|link| &link.peer);
         peers.any(|peer| peer.address == seed || Some(&peer.name) == found)
     }
 
-    fn is_linked_at(&self, address: &str) -> bool {
-        self.io.peers().links.values().any(|link| link.peer.address == address)
+    fn is_linked_at(peers: &Peers, address: &str) -> bool {
+        peers.links.values().any(|link| link.peer.address == address)
     }
 
     /// Until when this nest must not form a flock, because a hint may lead to one.
-    pub(crate) fn awaits_hints_until(&self) -> Time {
-        if !self.io.config.has_store {
+    pub(crate) fn awaits_hints_until(&self, peers: &Peers, config: &Config) -> Time {
+        if !config.has_store {
             return Time::default();
         }
         let is_definite = |failure: &Failure| {
             matches!(failure.how, DialFailure::Closed | DialFailure::Myself | DialFailure::Barred)
         };
-        self.connections.hints.awaited_until(self.joining.since(), |address| {
-            self.is_linked_at(address)
-                || self.io.peers().failed.get(address).is_some_and(is_definite)
+        self.hints.awaited_until(self.since(), |address| {
+            Self::is_linked_at(peers, address) || peers.failed.get(address).is_some_and(is_definite)
         })
     }
 
     /// Until when this nest must not form a flock, because the host name of a seed may yet resolve
     /// and lead to one.
-    pub(crate) fn awaits_names_until(&self) -> Time {
-        let is_unresolved = |seed: &String| match self.io.peers().failed.get(seed) {
+    pub(crate) fn awaits_names_until(&self, io: &Io) -> Time {
+        let is_unresolved = |seed: &String| match io.peers().failed.get(seed) {
             Some(failure) => failure.how == DialFailure::Unresolved,
             // The first look-up may hang for longer than `form_after`.
             None => seed.parse::<SocketAddr>().is_err(),
         };
-        let is_open = |seed: &&String| {
-            **seed != self.io.me.address && !self.connections.found_at.contains_key(*seed)
-        };
-        let waits = self.io.me.seeds.iter().filter(is_open).any(is_unresolved)
-            && !self.io.peers().is_renewed
-            && !self.is_refused_by_seed();
-        if waits { self.joining.since() + self.io.config.resolve_for } else { Time::default() }
+        let is_open =
+            |seed: &&String| **seed != io.me.address && !self.found_at.contains_key(*seed);
+        let waits = io.me.seeds.iter().filter(is_open).any(is_unresolved)
+            && !io.peers().is_renewed
+            && !Self::is_refused_by_seed(io.peers(), &io.me);
+        if waits { self.since() + io.config.resolve_for } else { Time::default() }
     }
 
-    fn is_refused_by_seed(&self) -> bool {
-        self.failed_seeds().any(|(_, failure)| failure.how == DialFailure::Barred)
+    fn is_refused_by_seed(peers: &Peers, me: &Me) -> bool {
+        Self::failed_seeds(peers, me).any(|(_, failure)| failure.how == DialFailure::Barred)
     }
 
     /// The seeds, and the hints whose nests are alive. Failures of other hints aren't reported.
-    fn reported_seeds(&self) -> impl Iterator<Item = &String> {
-        let hints = self.connections.hints.lasting(self.io.now());
-        self.io.me.seeds.iter().chain(hints.filter(|hint| !self.io.me.seeds.contains(hint)))
+    fn reported_seeds<'a>(&'a self, now: Time, me: &'a Me) -> impl Iterator<Item = &'a String> {
+        let hints = self.hints.lasting(now);
+        me.seeds.iter().chain(hints.filter(|hint| !me.seeds.contains(hint)))
     }
 
-    fn failure_at<'a>(&'a self, address: &'a String) -> Option<(&'a String, &'a Failure)> {
-        Some((address, self.io.peers().failed.get(address)?))
+    fn failure_at<'a>(peers: &'a Peers, address: &'a String) -> Option<(&'a String, &'a Failure)> {
+        Some((address, peers.failed.get(address)?))
     }
 
     /// The seeds and hints whose last dial failed.
-    fn failed_seeds_and_hints(&self) -> impl Iterator<Item = (&String, &Failure)> {
-        let hints = self.connections.hints.addresses(self.io.now());
-        self.failed_seeds().chain(hints.filter_map(|hint| self.failure_at(hint)))
+    fn failed_seeds_and_hints<'a>(
+        &'a self,
+        io: &'a Io,
+    ) -> impl Iterator<Item = (&'a String, &'a Failure)> {
+        let hints = self.hints.addresses(io.now());
+        Self::failed_seeds(io.peers(), &io.me)
+            .chain(hints.filter_map(|hint| Self::failure_at(io.peers(), hint)))
     }
 
     /// The seeds whose last dial failed.
-    fn failed_seeds(&self) -> impl Iterator<Item = (&String, &Failure)> {
-        self.io.me.seeds.iter().filter_map(|seed| self.failure_at(seed))
+    fn failed_seeds<'a>(
+        peers: &'a Peers,
+        me: &'a Me,
+    ) -> impl Iterator<Item = (&'a String, &'a Failure)> {
+        me.seeds.iter().filter_map(|seed| Self::failure_at(peers, seed))
     }
 
     /// Lists the seeds that lead to other nests, each with the result of its last dial.
-    pub fn other_seeds(&self) -> Vec<(String, String)> {
-        let others = self.reported_seeds().filter(|&seed| *seed != self.io.me.address);
-        let others = others.filter_map(|seed| match self.io.peers().failed.get(seed) {
+    pub(crate) fn other_seeds(&self, io: &Io) -> Vec<(String, String)> {
+        let others = self.reported_seeds(io.now(), &io.me).filter(|&seed| *seed != io.me.address);
+        let others = others.filter_map(|seed| match io.peers().failed.get(seed) {
             Some(failure) if failure.how == DialFailure::Myself => None,
             Some(failure) => Some((seed.clone(), failure.why.clone())),
             None => Some((seed.clone(), "no answer yet".to_owned())),
@@ -123,101 +131,108 @@ impl Nest {
 
     /// Whether every seed has given a definite result: its nest is linked, the port is closed, or
     /// the address leads back to this nest.
-    pub(crate) fn have_seeds_answered(&self) -> bool {
+    pub(crate) fn have_seeds_answered(&self, io: &Io) -> bool {
         let refused =
             |failure: &Failure| matches!(failure.how, DialFailure::Closed | DialFailure::Myself);
-        self.io.me.seeds.iter().all(|seed| {
-            *seed == self.io.me.address
-                || self.is_seed_linked(seed)
-                || self.io.peers().failed.get(seed).is_some_and(refused)
+        io.me.seeds.iter().all(|seed| {
+            *seed == io.me.address
+                || self.is_seed_linked(io, seed)
+                || io.peers().failed.get(seed).is_some_and(refused)
         })
     }
 
     /// Resets the dial backoff and retries the failed seeds, after the system clock was set. The
     /// seeds may have rejected this nest for clock skew.
-    pub(crate) fn dial_refusers(&mut self) {
-        self.io.reset_backoff();
-        self.retry_seeds();
+    pub(crate) fn dial_refusers(&self, io: &mut Io) {
+        io.reset_backoff();
+        self.retry_seeds(io);
     }
 
     /// Redials the failed seeds whose backoff has expired. Does nothing unless this nest is
     /// joining: later, [`redial`](Nest::redial) looks for missing nests.
-    pub(crate) fn retry_seeds(&mut self) {
-        self.io.timers.stop(Timer::Seeds);
+    pub(crate) fn retry_seeds(&self, io: &mut Io) {
+        io.timers.stop(Timer::Seeds);
         // If this nest is waiting for its name to become free, `ask_for_name` dials the seeds
         // instead.
-        if self.io.state() != NestState::Joining || self.asks_for_name_later() {
+        if io.state() != NestState::Joining || Self::asks_for_name_later(io) {
             return;
         }
-        let failed = self.failed_seeds_and_hints().map(|(seed, it)| (seed.clone(), it.retry_at));
+        let failed = self.failed_seeds_and_hints(io).map(|(seed, it)| (seed.clone(), it.retry_at));
         for (seed, again) in failed.collect::<Vec<_>>() {
-            if again <= self.io.now() {
-                self.io.dial(&seed);
+            if again <= io.now() {
+                io.dial(&seed);
             } else {
-                self.io.timers.advance(Timer::Seeds, again);
+                io.timers.advance(Timer::Seeds, again);
             }
         }
     }
 
     /// Reports [`Event::Alone`] if this nest has no open link and dialling a seed has failed. In
     /// the first seconds after startup, the event is held back until all seeds have failed.
-    pub(super) fn remind_of_seeds(&mut self) {
-        let (at, pause) = self.connections.reminder.unwrap_or((self.io.now(), FIRST_REMINDER));
-        let early = self.io.now() < self.joining.since() + self.io.config.form_after.min(GRACE);
-        if !self.io.peers().links.is_empty() || early || self.io.now() < at {
+    pub(crate) fn remind_of_seeds(&mut self, io: &mut Io) {
+        let (at, pause) = self.alone.unwrap_or((io.now(), FIRST_REMINDER));
+        let early = io.now() < self.since() + io.config.form_after.min(GRACE);
+        if !io.peers().links.is_empty() || early || io.now() < at {
             return;
         }
-        let mut others = self.io.me.seeds.iter().filter(|&seed| *seed != self.io.me.address);
-        if self.io.now() < self.joining.since() + GRACE
-            && others.any(|seed| !self.io.peers().failed.contains_key(seed))
+        let mut others = io.me.seeds.iter().filter(|&seed| *seed != io.me.address);
+        if io.now() < self.since() + GRACE
+            && others.any(|seed| !io.peers().failed.contains_key(seed))
         {
             return;
         }
-        let failed = self.reported_seeds().filter_map(|seed| self.failure_at(seed));
+        let failed = self
+            .reported_seeds(io.now(), &io.me)
+            .filter_map(|seed| Self::failure_at(io.peers(), seed));
         let failed = failed.filter(|(_, it)| it.how != DialFailure::Myself);
         let why: Vec<_> = failed.map(|(seed, it)| format!("{seed}: {}", it.why)).collect();
         if !why.is_empty() {
-            let (mut next, names_until) = (self.io.now() + pause, self.awaits_names_until());
-            let awaits_names = self.io.state() == NestState::Joining && self.io.now() < names_until;
+            let (mut next, names_until) = (io.now() + pause, self.awaits_names_until(io));
+            let awaits_names = io.state() == NestState::Joining && io.now() < names_until;
             if awaits_names {
                 // Report soon what the nest has done at the end of its wait.
                 next = next.min(names_until + FIRST_PAUSE);
             }
-            self.connections.reminder = Some((next, (pause * 2).min(LAST_REMINDER)));
+            self.alone = Some((next, (pause * 2).min(LAST_REMINDER)));
             let waiting = format!(
                 "it waits up to {:?} for the names of its seeds to resolve, because they may lead \
                  to a running flock (`Builder::form_after` sets another time)",
-                self.io.config.resolve_for
+                io.config.resolve_for
             );
-            let state = match self.io.state() {
+            let state = match io.state() {
                 _ if awaits_names => &waiting,
                 NestState::Joining => "it is still joining, and keeps dialling",
-                _ if self.joining.had_contact() => "its peers are gone, and it keeps dialling",
+                _ if self.first_contact.is_some() => "its peers are gone, and it keeps dialling",
                 _ => {
                     "it has founded a flock of its own (check the seeds; `Builder::join_only` \
                      makes this an error), and keeps dialling"
                 }
             };
-            self.io.report(Event::Alone { why: format!("{state}: {}", why.join("; ")) });
+            io.report(Event::Alone { why: format!("{state}: {}", why.join("; ")) });
         }
     }
 
     /// Whether this nest may form a flock alone. A rejoining nest is always allowed to, because its
     /// birds must keep running. Otherwise [`Config::founds`](crate::Config::founds) must be on, and
     /// no seed may have rejected this nest: a rejection shows that a flock already exists.
-    pub(crate) fn may_found(&mut self) -> bool {
-        if self.io.peers().is_renewed || (self.io.config.founds && !self.is_refused_by_seed()) {
+    pub(crate) fn may_found(&mut self, io: &mut Io) -> bool {
+        if io.peers().is_renewed
+            || (io.config.founds && !Self::is_refused_by_seed(io.peers(), &io.me))
+        {
             return true;
         }
-        let failed = self.failed_seeds_and_hints();
-        self.give_up(failed.map(|(seed, failure)| (seed.clone(), failure.why.clone())).collect());
+        let failed = self.failed_seeds_and_hints(io);
+        self.give_up(
+            io,
+            failed.map(|(seed, failure)| (seed.clone(), failure.why.clone())).collect(),
+        );
         false
     }
 
     /// Fails the join. `seeds` has the reason for each address.
-    pub(crate) fn give_up(&mut self, seeds: BTreeMap<String, String>) {
-        if !std::mem::replace(&mut self.connections.gave_up, true) {
-            self.io.emit(Effect::NotJoined { seeds });
+    pub(crate) fn give_up(&mut self, io: &mut Io, seeds: BTreeMap<String, String>) {
+        if !std::mem::replace(&mut self.gave_up, true) {
+            io.emit(Effect::NotJoined { seeds });
         }
     }
 
@@ -226,26 +241,81 @@ impl Nest {
     /// Only a handshake shows that two nests share a store, and a nest without a store would relay
     /// between two that don't. So a nest with a store waits for the result of dialling each member,
     /// and gives up if one refuses it.
-    pub(crate) fn may_share_store_with(&mut self, members: &[NestId]) -> bool {
-        if !self.io.config.has_store || self.io.peers().is_renewed {
+    pub(crate) fn may_share_store_with(&mut self, io: &mut Io, members: &[NestId]) -> bool {
+        if !io.config.has_store || io.peers().is_renewed {
             return true;
         }
-        let unlinked = members.iter().filter(|&&id| !self.io.peers().is_linked(id));
-        let cards = unlinked.filter_map(|&id| self.io.peers().roster.card(id));
+        let unlinked = members.iter().filter(|&&id| !io.peers().is_linked(id));
+        let cards = unlinked.filter_map(|&id| io.peers().roster.card(id));
         let addresses: Vec<String> = cards.map(|card| card.address.to_string()).collect();
-        let failed = addresses.iter().filter_map(|address| self.failure_at(address));
+        let failed = addresses.iter().filter_map(|address| Self::failure_at(io.peers(), address));
         let barred = failed.filter(|(_, failure)| failure.how == DialFailure::Barred);
         let barred: BTreeMap<_, _> = barred.map(|(at, it)| (at.clone(), it.why.clone())).collect();
         if !barred.is_empty() {
-            self.give_up(barred);
+            self.give_up(io, barred);
             return false;
         }
-        let is_open = |address: &&String| !self.io.peers().failed.contains_key(*address);
+        let is_open = |address: &&String| !io.peers().failed.contains_key(*address);
         let open: Vec<&String> = addresses.iter().filter(is_open).collect();
         for address in &open {
-            self.io.dial(address);
+            io.dial(address);
         }
         open.is_empty()
+    }
+
+    /// Notes that a link has opened.
+    pub(crate) fn note_contact(&mut self, io: &mut Io) {
+        // Reset the backoff, so that the next `Alone` event is reported without delay.
+        self.alone = None;
+        self.first_contact.get_or_insert(io.now());
+        Self::stop_asking_for_name(io);
+    }
+
+    /// Dials the members that have no link to this nest.
+    ///
+    /// Also dials one or two random addresses, in case a partition has ended. They are picked from
+    /// the seeds and the nests that disappeared. SWIM itself never contacts a nest again after
+    /// declaring it dead.
+    pub(crate) fn dial_missing(&self, io: &mut Io) {
+        let links = &io.peers().links;
+        let is_unlinked = |id: NestId| id != io.id() && !links.contains_key(&id);
+        let unlinked = io.peers().roster.cards().filter(|card| is_unlinked(card.id) && !card.left);
+        let (mut wanted, mut missing): (Vec<Arc<str>>, Vec<Arc<str>>) = (Vec::new(), Vec::new());
+        for card in unlinked {
+            let is_alive = io.peers().alive().contains(&card.id);
+            if is_alive { &mut wanted } else { &mut missing }.push(card.address.clone());
+        }
+        let seeds = io.me.seeds.iter().filter(|seed| !self.is_seed_linked(io, seed));
+        let seeds: Vec<Arc<str>> = seeds.map(|seed| seed.as_str().into()).collect();
+        if io.state() == NestState::Joining {
+            // A joining nest dials all seeds. If it dialled only a random one, it could miss an
+            // existing flock and form a second one.
+            wanted.extend(seeds.iter().cloned());
+        }
+        missing.extend(seeds);
+        wanted.extend((0..2).filter_map(|_| io.rng.pick(&missing).cloned()));
+        for address in wanted {
+            io.dial(&address);
+        }
+        self.dial_hints(io);
+    }
+
+    pub(crate) fn dial_seeds(&self, io: &mut Io) {
+        if !Self::asks_for_name_later(io) {
+            for address in io.me.seeds.clone() {
+                io.dial(&address);
+            }
+        }
+        self.dial_hints(io);
+    }
+
+    /// Records which nest answered at an address.
+    pub(crate) fn on_reached(&mut self, io: &mut Io, address: String, nest: NestName) {
+        io.peers_mut().dialing.remove(&address);
+        io.peers_mut().failed.remove(&address);
+        if io.me.seeds.contains(&address) {
+            self.found_at.insert(address, nest);
+        }
     }
 }
 

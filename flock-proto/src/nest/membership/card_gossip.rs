@@ -7,10 +7,12 @@
 
 use std::time::Duration;
 
-use crate::NestId;
-use crate::nest::Nest;
+use crate::collections::nest_map::without;
+use crate::nest::io::Io;
 use crate::nest::io::timers::Timer;
+use crate::nest::membership::rebalance::Balance;
 use crate::wire::{Card, Frame, Heartbeat, Roster};
+use crate::{Answer, NestId, NestName, ReqId, Time};
 
 /// The minimum time between two full exchanges of nest metadata with the same peer. Without it, two
 /// nests whose metadata stays different would exchange it in a tight loop.
@@ -21,17 +23,33 @@ const AGAIN_AFTER: Duration = Duration::from_secs(1);
 /// together needn't wait.
 const BURST: Duration = Duration::from_millis(100);
 
-impl Nest {
+#[derive(Debug, Default)]
+pub(crate) struct Gossip {
+    card_version: u64,
+    /// Members without a link to this nest at the last check, sorted.
+    unlinked: Vec<NestId>,
+    /// The rate limiter for `Config::cards_per_second`. Each metadata entry that is sent in a full
+    /// exchange pushes this time further out. Exchanges are skipped while it is too far in the
+    /// future.
+    cards_free_at: Time,
+}
+
+/// When a user declares a nest dead, the version of that nest's metadata is raised by this much.
+/// The nest may be alive behind a partition and keep publishing new versions. A large increase
+/// ensures that the user's declaration overrides those versions.
+const VERSION_LEAP: u64 = 1 << 32;
+
+impl Gossip {
     /// Sends this nest's metadata to all linked peers if it has changed. Changed metadata of other
     /// nests is batched, and gossiped a little later.
-    pub(crate) fn tell_news(&mut self) {
-        let me = self.io.id();
-        if let Some(card) = self.io.peers_mut().roster.take_news_of(me) {
-            let all: Vec<_> = self.io.peers().linked().collect();
-            self.io.send_to_all(all, &Frame::Roster(Roster { cards: vec![card] }));
+    pub(crate) fn send_news(io: &mut Io) {
+        let me = io.id();
+        if let Some(card) = io.peers_mut().roster.take_news_of(me) {
+            let all: Vec<_> = io.peers().linked().collect();
+            io.send_to_all(all, &Frame::Roster(Roster { cards: vec![card] }));
         }
-        if self.io.peers().roster.has_news() {
-            self.io.timers.advance(Timer::Gossip, self.io.now() + self.io.config.pass_cards_after);
+        if io.peers().roster.has_news() {
+            io.timers.advance(Timer::Gossip, io.now() + io.config.pass_cards_after);
         }
     }
 
@@ -40,66 +58,24 @@ impl Nest {
     ///
     /// A peer doesn't get an update directly if it has no link to the nest that published it. So
     /// the receivers include a few such peers.
-    pub(crate) fn pass_news_on(&mut self) {
-        self.io.timers.stop(Timer::Gossip);
-        let cards = self.io.peers_mut().roster.take_news();
+    pub(crate) fn pass_news_on(io: &mut Io) {
+        io.timers.stop(Timer::Gossip);
+        let cards = io.peers_mut().roster.take_news();
         if cards.is_empty() {
             return;
         }
         let is_missed = |id: &NestId| cards.iter().any(|card| card.unlinked.contains(id));
-        let (missed, others): (Vec<_>, Vec<_>) = self.io.peers().linked().partition(is_missed);
-        let count = self.io.config.pass_cards_to;
-        let mut to = self.io.some_of(missed, count);
-        to.extend(self.io.some_of(others, count));
-        self.io.send_to_all(to, &Frame::Roster(Roster { cards }));
+        let (missed, others): (Vec<_>, Vec<_>) = io.peers().linked().partition(is_missed);
+        let count = io.config.pass_cards_to;
+        let mut to = io.some_of(missed, count);
+        to.extend(io.some_of(others, count));
+        io.send_to_all(to, &Frame::Roster(Roster { cards }));
     }
 
-    pub(crate) fn on_roster(&mut self, from: NestId, roster: Roster) {
-        // In a peer's greeting, its own card follows its profile.
-        let own = roster.cards.iter().find(|card| card.id == from);
-        if own.is_some_and(|card| self.io.peers().is_linked(from) && !self.admit(card)) {
-            return;
-        }
-        let mut of_lost = false;
-        for card in roster.cards {
-            // Never store received metadata that carries this nest's own name. React only if it
-            // shows a newer incarnation, or says that this nest was declared dead.
-            if card.name == self.io.me.name {
-                let is_forgotten =
-                    card.id == self.io.id() && card.left && !self.io.peers().has_left;
-                if card.id > self.io.id() && self.is_rival(&card) {
-                    self.give_way_to_rival(&card);
-                } else if card.id > self.io.id() || is_forgotten {
-                    // This nest needs a new ID. Either a user declared it dead, or an earlier run
-                    // of this nest had a greater ID. IDs contain a timestamp, so an earlier run has
-                    // a greater ID if its clock was ahead.
-                    self.on_outdated(card.id);
-                }
-                continue;
-            }
-            if card.id == self.io.id() {
-                // Another nest has generated the same random ID, so this nest needs a new one.
-                self.on_outdated(card.id);
-            }
-            let id = card.id;
-            let calls = self.is_called_by(id, card.rebalances);
-            let is_new = self.io.peers_mut().roster.put(card);
-            if is_new && calls {
-                self.on_called();
-            }
-            self.io.peers_mut().changed |= is_new;
-            of_lost |= is_new && self.registry.vector().is_retired(id);
-        }
-        if of_lost {
-            let kept = self.io.config.lost_nests;
-            self.io.peers_mut().forget_lost_cards(self.registry.vector(), kept);
-        }
-    }
-
-    pub(crate) fn on_heartbeat(&mut self, from: NestId, heartbeat: Heartbeat) {
-        let (now, free_at) = (self.io.now(), self.membership.cards_free_at);
-        let differs = heartbeat.cards != self.io.peers().roster.digest();
-        let Some(link) = self.io.peers_mut().links.get_mut(&from).filter(|_| differs) else {
+    pub(crate) fn on_heartbeat(&mut self, io: &mut Io, from: NestId, heartbeat: Heartbeat) {
+        let (now, free_at) = (io.now(), self.cards_free_at);
+        let differs = heartbeat.cards != io.peers().roster.digest();
+        let Some(link) = io.peers_mut().links.get_mut(&from).filter(|_| differs) else {
             return;
         };
 
@@ -110,11 +86,78 @@ impl Nest {
             return;
         }
         link.cards_at = Some(now);
-        let cards: Vec<Card> = self.io.peers().roster.cards().cloned().collect();
-        let each = Duration::from_secs(1) / self.io.config.cards_per_second.max(1);
-        self.membership.cards_free_at = free_at.max(now) + each * cards.len() as u32;
-        self.io.send(from, &Frame::Roster(Roster { cards }));
-        let beat = self.io.heartbeat_frame();
-        self.io.send(from, &beat);
+        let cards: Vec<Card> = io.peers().roster.cards().cloned().collect();
+        let each = Duration::from_secs(1) / io.config.cards_per_second.max(1);
+        self.cards_free_at = free_at.max(now) + each * cards.len() as u32;
+        io.send(from, &Frame::Roster(Roster { cards }));
+        let beat = io.heartbeat_frame();
+        io.send(from, &beat);
+    }
+
+    /// Publishes a new version of this nest's metadata.
+    pub(crate) fn write_card(&mut self, io: &mut Io, balance: &Balance) {
+        let card = io.peers().roster.card(io.id());
+        let unlinked = card.map(|card| card.unlinked.clone()).unwrap_or_default();
+        self.write_card_with(io, balance, unlinked);
+    }
+
+    fn write_card_with(&mut self, io: &mut Io, balance: &Balance, unlinked: Vec<NestId>) {
+        self.card_version += 1;
+        let (weight, due, rebalances) = balance.on_card();
+        let card = Card {
+            id: io.id(),
+            name: io.me.name.clone(),
+            address: io.me.address.as_str().into(),
+            state: io.state(),
+            weight,
+            unlinked,
+            left: io.peers().has_left,
+            renewed: io.peers().is_renewed,
+            due,
+            rebalances,
+            version: self.card_version,
+        };
+        io.peers_mut().roster.put(card);
+        io.peers_mut().note_change();
+    }
+
+    /// Publishes the list of members to which this nest has no link. Peers then don't choose this
+    /// nest as a relay to those members.
+    ///
+    /// A member is listed only if its link is missing at two checks in a row, which leaves time to
+    /// dial it. Without this delay, nests that join together would each list nearly all the others
+    /// at first.
+    pub(crate) fn note_unlinked(&mut self, io: &mut Io, balance: &Balance) {
+        let alive = io.peers().alive().iter().copied();
+        let known = |id: &NestId| io.peers().roster.card(*id).is_some();
+        let missing: Vec<NestId> = without(alive, io.peers().linked()).filter(known).collect();
+        let before = std::mem::replace(&mut self.unlinked, missing.clone());
+        let unlinked: Vec<NestId> = missing.into_iter().filter(|id| before.contains(id)).collect();
+        if io.peers().roster.card(io.id()).is_some_and(|card| card.unlinked != unlinked) {
+            self.write_card_with(io, balance, unlinked);
+        }
+    }
+
+    /// Handles a user's request to declare a nest permanently dead. The majority is then computed
+    /// without that nest.
+    pub(crate) fn declare_gone(io: &mut Io, req: ReqId, name: &NestName) {
+        let card = io.peers().roster.named(name).cloned();
+        let is_here = |id| id == io.id() || io.peers().alive().contains(&id);
+        let answer = match card {
+            None => Answer::NoSuchNest,
+            Some(card) if !card.left && is_here(card.id) => Answer::NestAlive,
+            Some(mut card) => {
+                if !card.left {
+                    // Mark the nest as having left, in its gossiped metadata. If the nest is alive
+                    // after all, it receives the update and rejoins.
+                    card.left = true;
+                    card.version = card.version.saturating_add(VERSION_LEAP);
+                    io.peers_mut().roster.put(card);
+                    io.peers_mut().note_change();
+                }
+                Answer::Forgotten
+            }
+        };
+        io.answer(req, answer);
     }
 }

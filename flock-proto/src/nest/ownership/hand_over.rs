@@ -36,21 +36,28 @@ impl Nest {
         }
     }
 
+    /// Keeps the state of an instance that has stopped for a hand-over. Returns `false` if there was no
+    /// such instance.
     pub(crate) fn on_departed(
         &mut self,
         name: BirdName,
         fence: Fence,
         crashes: Vec<Duration>,
         state: Option<Bytes>,
-    ) {
-        let Some(mut bird) = self.take_bird(&name, fence) else { return };
+    ) -> bool {
+        let Some(mut bird) = self.take_bird(&name, fence) else { return false };
         let carried = self.merges.carried_by(&mut self.io, &self.standby, &name, &mut bird, state);
         let unhatched = bird.is_unhatched();
         let Bird { birth, fence, ends_here, .. } = bird;
         let snap = Snap { crashes, unhatched, ends_here, ..Snap::new(birth, fence, carried) };
         self.instances.snaps.insert(name.clone(), snap);
-        self.note_departed(&name);
+        if self.io.peers().leaves_nobody() {
+            // Fail the calls to this bird now instead of letting them time out. The callers may be
+            // other birds, which can't finish until they get a reply.
+            self.io.emit(Effect::Route { name: name.clone(), route: Route::Leaving });
+        }
         self.dirty.insert(name);
+        true
     }
 
     /// Offers a suspended bird to the owner of its name. If the bird's registry record is gone,

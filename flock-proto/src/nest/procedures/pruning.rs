@@ -59,7 +59,7 @@ impl Nest {
     ///
     /// A joining nest postpones this until it becomes `Up`. That is also when it rewrites its
     /// birds' records under its new ID.
-    pub(crate) fn try_follow(&mut self) -> bool {
+    pub(super) fn try_follow(&mut self) -> bool {
         let Some(theirs) = self.replication.vector_ahead(self.io.peers()) else { return true };
         let mine = self.registry.vector();
         if !mine.covers_all(theirs) {

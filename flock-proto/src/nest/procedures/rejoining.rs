@@ -2,6 +2,7 @@
 
 use crate::membership::Swim;
 use crate::nest::Nest;
+use crate::nest::connections::probes::Probes;
 use crate::{Effect, Event, NestId, NestState, View};
 
 impl Nest {
@@ -41,7 +42,8 @@ impl Nest {
         self.requests.forget_requests(&mut self.io);
         self.io.peers_mut().state = NestState::Joining;
         self.io.peers_mut().is_renewed = true;
-        self.joining.begin_again(self.io.now());
+        self.seeds.begin_again(self.io.now());
+        self.joining.begin_again();
         self.adopt_incarnation(id);
         let others = self.io.peers().roster.cards().filter(|card| card.id != id && !card.left);
         for address in others.map(|card| card.address.clone()).collect::<Vec<_>>() {
@@ -56,19 +58,19 @@ impl Nest {
         let name = self.io.me.name.clone();
         self.io.peers_mut().roster.forget(&name);
         self.io.peers_mut().view = std::sync::Arc::new(View::new(id, Vec::new()));
-        self.forget_ring();
+        self.balance.forget_ring();
         let seed = self.io.rng.next_u64();
         self.io.peers_mut().swim = Swim::new(id, name, self.io.config.swim, seed);
         // The links must be opened again under the new ID.
         self.io.peers_mut().links.clear();
         self.io.peers_mut().dialing.clear();
-        self.connections.forget_found();
+        self.seeds.forget_found();
         // Peers have confirmed that this nest is in their views, but only under its old ID. Drop
         // those confirmations.
         self.joining.forget_held();
         self.io.emit(Effect::Renamed { id });
-        self.write_card();
-        self.dial_seeds();
+        self.gossip.write_card(&mut self.io, &self.balance);
+        self.seeds.dial_seeds(&mut self.io);
     }
 
     /// Generates a nest ID greater than `above`.
@@ -76,5 +78,21 @@ impl Nest {
         let now = self.io.wall_time();
         let drawn = NestId::draw(&mut self.io.rng, now);
         drawn.max(NestId(above.0.saturating_add(1 + self.io.rng.below(1 << 12))))
+    }
+
+    /// Clears all state that depends on the view, before this nest rejoins the flock.
+    fn forget_view(&mut self) {
+        let members: Vec<NestId> = self.io.view().ids().collect();
+        for id in members {
+            self.forget_member(id);
+        }
+        self.agreement.forget_view();
+        self.elsewhere.forget_listed();
+        self.instances.forget_owners();
+        self.moves.forget_moves();
+        self.standby.forget_lanes();
+        self.replication.forget_sent();
+        self.probes = Probes::default();
+        self.io.peers_mut().note_change();
     }
 }

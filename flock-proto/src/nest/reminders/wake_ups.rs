@@ -35,7 +35,7 @@ struct Lane {
 
 impl WakeUps {
     /// Whether this bird may wake now. If not, [`take_turns`](Self::take_turns) returns it later.
-    pub(crate) fn admit(&mut self, species: SpeciesId, name: &BirdName, now: Time) -> bool {
+    pub(super) fn admit(&mut self, species: SpeciesId, name: &BirdName, now: Time) -> bool {
         let lane = self.0.entry(species).or_default();
         if lane.waking.contains_key(name) || (lane.queue.is_empty() && lane.has_room()) {
             lane.waking.insert(name.clone(), now + HATCH_WITHIN);

@@ -1,5 +1,4 @@
-//! Rebalancing: decides when a new nest begins to take over birds, and limits how many birds move
-//! at a time.
+//! Rebalancing: decides when a new nest begins to take over birds.
 //!
 //! A new nest may have to *wait for a rebalancing*. While it waits, it publishes a weight of 0.
 //! That keeps it out of the hash ring, so no birds move to it. Its configured weight is published
@@ -7,8 +6,10 @@
 //! publishes its configured weight, enters the ring, and takes over its share of the birds.
 
 use crate::bugs::{Bug, planted};
-use crate::nest::Nest;
-use crate::{Answer, Config, Event, Member, NestId, NestState, Rebalancing, ReqId, Time, View};
+use crate::nest::io::Io;
+use crate::nest::io::peers::Peers;
+use crate::registry::Registry;
+use crate::{Config, Event, NestId, NestState, Rebalancing, Time, View};
 
 /// This nest's weight in the hash ring.
 #[derive(Debug)]
@@ -26,6 +27,14 @@ pub(crate) struct Balance {
     changed: Time,
 }
 
+/// Which of the delayed changes [`Balance::take_share`] has applied.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Taken {
+    /// This nest's card must be written again, with its configured weight.
+    pub(crate) share: bool,
+    pub(crate) rule: bool,
+}
+
 impl Balance {
     pub(crate) const fn new(weight: u32, config: &Config) -> Self {
         Self {
@@ -40,7 +49,7 @@ impl Balance {
     /// The values that this nest gossips:
     /// `(current weight, configured weight, number of rebalancing requests)`. The second value is 0
     /// unless this nest is waiting for a rebalancing.
-    pub(crate) const fn on_card(&self) -> (u32, u32, u64) {
+    pub(super) const fn on_card(&self) -> (u32, u32, u64) {
         if self.waits { (0, self.weight, self.calls) } else { (self.weight, 0, self.calls) }
     }
 }
@@ -50,72 +59,69 @@ const fn waits(config: &Config) -> bool {
     matches!(config.rebalancing, Rebalancing::Passive) || !config.cool_down.is_zero()
 }
 
-impl Nest {
+impl Balance {
     /// Applies two changes that are delayed because they move birds. Each is applied as soon as it
     /// is due:
     ///
     /// - Publishing this nest's configured weight instead of 0.
     /// - Allowing the switch to `Rule::Balanced`.
     ///
-    /// Returns true if the view must be updated.
-    pub(crate) fn take_share(&mut self) -> bool {
-        let kept = self.io.peers().keeps_plain_ring();
-        if kept && (self.registry.is_empty() || self.has_cooled_down()) {
-            self.allow_balanced_ring();
+    /// Returns what has changed.
+    pub(crate) fn take_share(&mut self, io: &mut Io, registry: &Registry) -> Taken {
+        let kept = io.peers().keeps_plain_ring();
+        if kept && (registry.is_empty() || self.has_cooled_down(io.now(), &io.config)) {
+            Self::allow_balanced_ring(io);
         }
-        let takes = self.balance.waits && self.io.state() == NestState::Up && self.may_take_share();
-        if takes {
-            self.balance.waits = false;
-            self.write_card();
-        }
-        takes || kept != self.io.peers().keeps_plain_ring()
+        let takes = self.waits && io.state() == NestState::Up && self.may_take_share(io, registry);
+        self.waits &= !takes;
+        Taken { share: takes, rule: kept != io.peers().keeps_plain_ring() }
     }
 
-    pub(crate) const fn delays_rebalancing(&self) -> bool {
-        waits(&self.io.config)
+    pub(super) fn delays_rebalancing(config: &Config) -> bool {
+        waits(config)
     }
 
-    fn has_cooled_down(&self) -> bool {
-        self.io.config.rebalancing == Rebalancing::Active && self.io.now() >= self.cooled_at()
+    fn has_cooled_down(&self, now: Time, config: &Config) -> bool {
+        config.rebalancing == Rebalancing::Active && now >= self.cooled_at(config)
     }
 
     /// Decides whether this nest stays out of the hash ring at first. Called when it becomes `Up`.
     /// Earlier requests to rebalance are discarded.
-    pub(crate) fn begin_to_wait(&mut self) {
-        self.balance.called = false;
-        self.inherit_rule();
-        self.balance.waits = self.balance.weight > 0
-            && waits(&self.io.config)
+    pub(crate) fn begin_to_wait(&mut self, io: &mut Io, registry: &Registry) {
+        self.called = false;
+        Self::inherit_rule(io);
+        self.waits = self.weight > 0
+            && waits(&io.config)
             && !planted(Bug::HastyShares)
-            && !self.may_take_share();
+            && !self.may_take_share(io, registry);
     }
 
-    fn may_take_share(&self) -> bool {
-        self.balance.called
+    fn may_take_share(&self, io: &Io, registry: &Registry) -> bool {
+        self.called
             // There is no reason to wait if the flock has no birds to move.
-            || self.registry.records() == 0
-            || !self.has_another_a_share()
-            || self.has_cooled_down()
+            || registry.records() == 0
+            || !Self::has_another_a_share(io.peers())
+            || self.has_cooled_down(io.now(), &io.config)
     }
 
-    fn cooled_at(&self) -> Time {
-        self.balance.changed + self.io.config.cool_down
+    fn cooled_at(&self, config: &Config) -> Time {
+        self.changed + config.cool_down
     }
 
     /// Whether another nest is up with a weight above 0. Reads the gossiped metadata, because the
     /// view may lag.
-    fn has_another_a_share(&self) -> bool {
-        self.io.peers().alive().iter().any(|&id| {
-            let card = self.io.peers().roster.card(id);
+    fn has_another_a_share(peers: &Peers) -> bool {
+        peers.alive().iter().any(|&id| {
+            let card = peers.roster.card(id);
             card.is_some_and(|card| card.state == NestState::Up && card.weight > 0 && !card.left)
         })
     }
 
     /// When the cool-down ends and this nest may enter the hash ring, if it is waiting for that.
-    pub(crate) fn share_at(&self) -> Time {
-        let by_time = self.io.config.rebalancing == Rebalancing::Active;
-        if self.balance.waits && self.io.state() == NestState::Up && by_time {
-            self.cooled_at()
+    pub(crate) fn share_at(&self, peers: &Peers, config: &Config) -> Time {
+        let by_time = config.rebalancing == Rebalancing::Active;
+        if self.waits && peers.state == NestState::Up && by_time {
+            self.cooled_at(config)
         } else {
             Time::NEVER
         }
@@ -124,21 +130,21 @@ impl Nest {
     /// Restarts the cool-down for a nest that rejoins under a new ID. The cool-down is the time for
     /// which the hash ring must be stable before this nest enters it.
     pub(crate) const fn forget_ring(&mut self) {
-        self.balance.changed = Time::NEVER;
+        self.changed = Time::NEVER;
     }
 
     /// Reports the weights that changed between two views, and restarts the cool-down if the hash
     /// ring changed. If another nest dropped out of the ring, birds move anyway, so this nest stops
     /// waiting to enter the ring.
-    pub(crate) fn note_shares(&mut self, before: &View, view: &View) {
+    pub(crate) fn note_shares(&mut self, io: &mut Io, before: &View, view: &View) {
         if !before.ring().is_same(view.ring()) {
-            self.balance.changed = self.io.now();
+            self.changed = io.now();
         }
         let is_up = |view: &View, id| view.member(id).is_some_and(|m| m.state == NestState::Up);
         let have = before.members().iter().filter(|m| m.state == NestState::Up && m.weight > 0);
-        let mut others = have.filter(|m| m.id != self.io.id());
-        if self.balance.waits && is_up(before, self.io.id()) && others.any(|m| !is_up(view, m.id)) {
-            self.balance.called = true;
+        let mut others = have.filter(|m| m.id != io.id());
+        if self.waits && is_up(before, io.id()) && others.any(|m| !is_up(view, m.id)) {
+            self.called = true;
         }
         for member in view.members().iter().filter(|m| m.state != NestState::Joining) {
             let changed = before
@@ -146,7 +152,7 @@ impl Nest {
                 .is_some_and(|old| old.state != NestState::Joining && old.weight != member.weight);
             if changed {
                 let (nest, weight) = (member.name.clone(), member.weight);
-                self.io.report(Event::ShareChanged { nest, weight });
+                io.report(Event::ShareChanged { nest, weight });
             }
         }
     }
@@ -155,45 +161,29 @@ impl Nest {
     ///
     /// `calls` is the request counter that `id` publishes, and an increase means a new request. The
     /// first value seen from a nest is only a baseline, because it may count old requests.
-    pub(crate) fn is_called_by(&self, id: NestId, calls: u64) -> bool {
-        (self.balance.waits || self.io.peers().keeps_plain_ring())
-            && self.io.peers().roster.card(id).is_some_and(|card| calls > card.rebalances)
+    pub(crate) fn is_called_by(&self, peers: &Peers, id: NestId, calls: u64) -> bool {
+        (self.waits || peers.keeps_plain_ring())
+            && peers.roster.card(id).is_some_and(|card| calls > card.rebalances)
             && !planted(Bug::DeafShares)
     }
 
-    pub(crate) fn on_called(&mut self) {
+    pub(crate) fn on_called(&mut self, io: &mut Io) {
         // A joining nest ignores requests to rebalance. It decides whether to enter the hash ring
         // when it becomes `Up`.
-        self.balance.called |= self.io.state() == NestState::Up;
-        self.allow_balanced_ring();
+        self.called |= io.state() == NestState::Up;
+        Self::allow_balanced_ring(io);
     }
 
-    /// Handles a user's request to rebalance, which makes all waiting nests enter the hash ring.
-    /// The request is published in this nest's metadata, because gossip also reaches nests that
-    /// have no link to this one.
-    pub(crate) fn on_rebalance(&mut self, req: ReqId) {
-        if self.io.peers().is_leaving {
-            return self.io.answer(req, Answer::Leaving);
-        }
-        let waits = |m: &&Member| m.state == NestState::Up && m.due > 0;
-        let waiting =
-            self.io.view().members().iter().filter(waits).map(|m| m.name.clone()).collect();
-        self.balance.calls += 1;
-        self.on_called();
-        self.write_card();
-        self.io.answer(req, Answer::Rebalancing { waiting });
+    /// Counts a local user's request to rebalance. Peers see the count on this nest's card.
+    pub(crate) fn call_for_rebalance(&mut self, io: &mut Io) {
+        self.calls += 1;
+        self.on_called(io);
     }
 
-    /// Handles a user's request to change this nest's weight.
-    pub(crate) fn on_weigh(&mut self, req: ReqId, weight: u32) {
-        if self.io.peers().is_leaving {
-            return self.io.answer(req, Answer::Leaving);
-        }
-        self.balance.weight = weight;
+    pub(crate) fn set_weight(&mut self, weight: u32) {
+        self.weight = weight;
         // A nest with a weight of 0 gets no birds, so it has no rebalancing to wait for. A later
         // increase of the weight takes effect at once.
-        self.balance.waits &= weight > 0;
-        self.write_card();
-        self.io.answer(req, Answer::Weighed);
+        self.waits &= weight > 0;
     }
 }

@@ -10,9 +10,10 @@ use std::collections::BTreeSet;
 use crate::membership::Swim;
 use crate::nest::Nest;
 use crate::nest::io::timers::Timer;
+use crate::nest::membership::card_gossip::Gossip;
 use crate::registry::Vector;
 use crate::wire::Frame;
-use crate::{Answer, BirdName, Effect, EndWhy, NestId, NestState, ReqId, Route};
+use crate::{Answer, BirdName, EndWhy, NestId, NestState, ReqId};
 
 /// The state of this nest while it is leaving the flock.
 ///
@@ -34,18 +35,17 @@ impl Nest {
         if self.io.peers().is_leaving {
             return self.io.answer(req, Answer::Leaving);
         }
-        self.membership.leave = Some(Box::new(Leave { req, cut_short: None, required: None }));
+        self.leave = Some(Box::new(Leave { req, cut_short: None, required: None }));
         self.io.timers.set(Timer::Leave, self.io.now() + self.io.config.leave_for);
         self.io.peers_mut().state = NestState::Leaving;
         self.io.peers_mut().is_leaving = true;
-        self.write_card();
+        self.gossip.write_card(&mut self.io, &self.balance);
     }
 
     /// Finishes leaving the flock if all birds are handed over and all peers have this nest's
     /// registry operations. Also finishes if the deadline has passed.
     pub(crate) fn try_leave(&mut self) {
-        let Some(leave) = self.membership.leave.as_ref().filter(|_| !self.io.peers().has_left)
-        else {
+        let Some(leave) = self.leave.as_ref().filter(|_| !self.io.peers().has_left) else {
             return;
         };
         let (req, late) = (leave.req, self.io.now() >= self.io.timers.get(Timer::Leave));
@@ -64,12 +64,12 @@ impl Nest {
             .cloned()
             .collect();
         self.io.peers_mut().has_left = true;
-        if let Some(leave) = &mut self.membership.leave {
+        if let Some(leave) = &mut self.leave {
             left_behind.extend(leave.cut_short.take().unwrap_or_default());
         }
         self.reminders.report_lost_reminders(&mut self.io);
-        self.write_card();
-        self.tell_news();
+        self.gossip.write_card(&mut self.io, &self.balance);
+        Gossip::send_news(&mut self.io);
         self.with_swim(Swim::leave);
         let all: Vec<_> = self.io.peers().linked().collect();
         self.io.send_to_all(all, &Frame::Goodbye(()));
@@ -88,7 +88,7 @@ impl Nest {
         for name in &names {
             self.instances.end(&mut self.io, name, EndWhy::LeftBehind);
         }
-        if let Some(leave) = &mut self.membership.leave {
+        if let Some(leave) = &mut self.leave {
             leave.cut_short = Some(names);
             self.io.timers.set(Timer::Leave, self.io.now() + self.io.config.end_for);
         }
@@ -99,14 +99,9 @@ impl Nest {
     pub(crate) fn note_departed(&mut self, name: &BirdName) {
         // If the hand-over phase timed out just after the bird stopped, the bird was added to
         // `cut_short`. Remove it again, because its hand-over can still succeed.
-        let leave = self.membership.leave.as_mut();
+        let leave = self.leave.as_mut();
         if let Some(names) = leave.and_then(|leave| leave.cut_short.as_mut()) {
             names.remove(name);
-        }
-        if self.io.peers().leaves_nobody() {
-            // Fail the calls to this bird now instead of letting them time out. The callers may be
-            // other birds, which can't finish until they get a reply.
-            self.io.emit(Effect::Route { name: name.clone(), route: Route::Leaving });
         }
     }
 
@@ -133,7 +128,7 @@ impl Nest {
             return false;
         }
         let known = self.registry.vector();
-        let Some(leave) = &mut self.membership.leave else { return false };
+        let Some(leave) = &mut self.leave else { return false };
         if leave
             .required
             .as_ref()

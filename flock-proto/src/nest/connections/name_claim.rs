@@ -6,10 +6,12 @@
 
 use std::time::Duration;
 
-use crate::nest::Nest;
+use crate::nest::connections::Seeds;
+use crate::nest::io::Io;
+use crate::nest::io::peers::Peers;
 use crate::nest::io::timers::Timer;
 use crate::wire::Card;
-use crate::{Effect, NestState, Time};
+use crate::{Effect, Me, NestState, Time};
 
 /// The state of a joining nest that waits for its name, because another nest still has it.
 #[derive(Debug)]
@@ -24,16 +26,22 @@ pub(crate) struct NameWait {
     until: Time,
 }
 
-impl Nest {
+impl Seeds {
     /// Handles a "name taken" rejection: schedules a retry, and fails the join if the name's holder
     /// is alive or the wait has timed out. `soon_free` is true if the holder is leaving or still
     /// joining. `silent_for` is the time since the holder's last message, if known.
-    pub(crate) fn on_name_taken(&mut self, soon_free: bool, silent_for: Option<Duration>) {
-        if !self.io.peers().is_first_join() {
+    pub(crate) fn on_name_taken(
+        &mut self,
+        io: &mut Io,
+        soon_free: bool,
+        silent_for: Option<Duration>,
+    ) {
+        if !io.peers().is_first_join() {
             return;
         }
-        let now = self.io.now();
-        let wait = self.wait_for_name();
+        let now = io.now();
+        self.wait_for_name(io);
+        let Some(wait) = &mut self.name_wait else { return };
         if soon_free || silent_for.is_some() {
             wait.unclear_since = now;
         }
@@ -44,49 +52,48 @@ impl Nest {
             None => now.since(wait.unclear_since) >= UNCLEAR_FOR,
         };
         let waited = now.since(wait.since);
-        if (speaks && !soon_free) || waited >= self.io.config.wait_for_name {
-            self.io.emit(Effect::NameTaken);
+        if (speaks && !soon_free) || waited >= io.config.wait_for_name {
+            io.emit(Effect::NameTaken);
         }
     }
 
     /// Records that a peer rejected this nest because its name is taken, and schedules the next
     /// attempt.
-    fn wait_for_name(&mut self) -> &mut NameWait {
-        let (now, every) = (self.io.now(), self.io.config.ask_name_every);
-        let jitter = Duration::from_micros(self.io.rng.below(every.as_micros() as u64 / 2));
-        self.io.timers.set(Timer::NameRetry, now + every + jitter);
-        let until = now + self.io.config.form_after.max(4 * every);
+    pub(crate) fn wait_for_name(&mut self, io: &mut Io) {
+        let (now, every) = (io.now(), io.config.ask_name_every);
+        let jitter = Duration::from_micros(io.rng.below(every.as_micros() as u64 / 2));
+        io.timers.set(Timer::NameRetry, now + every + jitter);
+        let until = now + io.config.form_after.max(4 * every);
         let fresh = || NameWait { since: now, unclear_since: now, until };
-        let wait = self.joining.name_wait.get_or_insert_with(|| Box::new(fresh()));
+        let wait = self.name_wait.get_or_insert_with(|| Box::new(fresh()));
 
         wait.until = until;
-        wait
     }
 
     /// Dials the seeds again, to find out whether this nest's name is free now.
-    pub(crate) fn ask_for_name(&mut self) {
-        self.stop_asking_for_name();
-        self.dial_seeds();
+    pub(crate) fn ask_for_name(&self, io: &mut Io) {
+        Self::stop_asking_for_name(io);
+        self.dial_seeds(io);
     }
 
     /// Cancels the retry that a "name taken" rejection has scheduled, for example because a link
     /// has opened. The temporary ban on forming a flock stays in place, because the linked peer may
     /// be a rejected nest too.
-    pub(crate) fn stop_asking_for_name(&mut self) {
-        self.io.timers.stop(Timer::NameRetry);
+    pub(super) fn stop_asking_for_name(io: &mut Io) {
+        io.timers.stop(Timer::NameRetry);
     }
 
     /// Whether this nest was rejected recently because its name is taken, and must wait before it
     /// dials the seeds again.
-    pub(crate) fn asks_for_name_later(&self) -> bool {
-        let at = self.io.timers.get(Timer::NameRetry);
-        at > self.io.now() && at != Time::NEVER
+    pub(super) fn asks_for_name_later(io: &Io) -> bool {
+        let at = io.timers.get(Timer::NameRetry);
+        at > io.now() && at != Time::NEVER
     }
 
     /// Until this time this nest must not form a flock of its own. It was rejected recently because
     /// its name is taken, so a flock probably exists.
-    pub(super) fn refused_until(&self) -> Time {
-        let wait = self.joining.name_wait.as_ref();
+    pub(crate) fn refused_until(&self) -> Time {
+        let wait = self.name_wait.as_ref();
         wait.map(|wait| wait.until).unwrap_or_default()
     }
 
@@ -95,18 +102,11 @@ impl Nest {
     /// Among such rivals, the nest with the greatest ID gets the name. The others retry under new
     /// IDs, which are greater than the winner's. They wait before retrying, so that all nests learn
     /// of the winner first.
-    pub(super) fn is_rival(&self, card: &Card) -> bool {
-        self.io.peers().is_first_join()
+    pub(crate) fn is_rival(peers: &Peers, me: &Me, card: &Card) -> bool {
+        peers.is_first_join()
             && card.state == NestState::Joining
             && !card.left
-            && *card.address != *self.io.me.address
-    }
-
-    /// Lets another nest with the same name and a greater incarnation join first, and tries again
-    /// later.
-    pub(super) fn give_way_to_rival(&mut self, card: &Card) {
-        self.wait_for_name();
-        self.on_outdated(card.id);
+            && *card.address != *me.address
     }
 }
 

@@ -1,0 +1,195 @@
+//! What happens when a link opens or closes, a dial fails, or the failure detector has news.
+
+use crate::bugs::{Bug, planted};
+use crate::collections::nest_map::without;
+use crate::membership::Swim;
+use crate::nest::Nest;
+use crate::nest::io::links::Link;
+use crate::nest::replication::Replication;
+use crate::{DialFailure, Effect, NestId, NestName, NestState, Peer, Time, wire};
+
+impl Nest {
+    pub(crate) fn on_link_closed(&mut self, id: NestId) {
+        let Some(link) = self.io.peers_mut().links.remove(&id) else { return };
+        self.io.peers_mut().note_change();
+        self.io.peers_mut().forget_features(id);
+        if self.io.peers().alive().contains(&id) {
+            self.probes.begin_probe(&mut self.io, id, &link.peer.address);
+        }
+    }
+
+    pub(crate) fn on_link_opened(&mut self, peer: Peer, dialled: Option<String>) {
+        let Peer { id, name, address } = peer.clone();
+        if id == self.io.id() {
+            // Another nest has generated the same random ID, so this nest needs a new one.
+            if name != self.io.me.name {
+                let why = "it has the same incarnation as this nest".to_owned();
+                self.io.emit(Effect::HangUp { peer: id, why });
+                self.on_outdated(id);
+            }
+            return;
+        }
+        for address in dialled.into_iter().chain([address]) {
+            self.seeds.on_reached(&mut self.io, address, name.clone());
+        }
+        self.seeds.note_contact(&mut self.io);
+        self.io.peers_mut().note_change();
+        self.probes.end_probe(id);
+        self.replication.on_link_opened(id);
+        self.probes.answer_probers(&mut self.io, id, false);
+        self.drop_earlier_incarnations(id, &name);
+        let link = Link::new(peer, self.io.now());
+        self.io.peers_mut().links.insert(id, link);
+        self.io.greet(id);
+        if !self.io.peers().alive().contains(&id) {
+            self.with_swim(|swim, now| swim.announce(now, id, name));
+        }
+        // If the nest is suspected to be dead, inform it at once. It may have been out of contact
+        // for a while, and has little time left to refute the suspicion.
+        self.io.notify_suspects(|suspect| suspect == id);
+        self.replication.send_digests(&mut self.io, &self.registry, id);
+        Replication::go_on_comparing(&mut self.io, &mut self.registry, id);
+        self.send_held(id);
+        let seals = self.io.view().member(id).is_some_and(|m| m.state != NestState::Joining);
+        if seals {
+            self.send_seal(id);
+        }
+        self.resend_departs(id);
+        self.standby.resend_checkpoints(&mut self.io, &self.instances, id);
+        self.standby.resend_forgets(&mut self.io, id);
+        self.report_lost(Some(id));
+        self.requests.resend_asks(
+            &mut self.io,
+            &self.registry,
+            &mut self.replication,
+            &mut self.dirty,
+            Some(id),
+        );
+    }
+
+    /// Handles a restarted nest, whose new ID is `id`. Closes the links to its earlier
+    /// incarnations, and declares those incarnations dead.
+    fn drop_earlier_incarnations(&mut self, id: NestId, name: &NestName) {
+        let links = self.io.peers().links.iter();
+        let earlier = links.filter(|(other, link)| **other < id && link.peer.name == *name);
+        for old in earlier.map(|(other, _)| *other).collect::<Vec<_>>() {
+            self.io.peers_mut().links.remove(&old);
+            self.io.emit(Effect::HangUp { peer: old, why: format!("{name} was restarted") });
+            self.declare_down(old);
+        }
+    }
+
+    pub(crate) fn on_goodbye(&mut self, from: NestId) {
+        if self.io.peers_mut().links.remove(&from).is_some() {
+            self.io.peers_mut().note_change();
+            self.io.emit(Effect::Release { peer: from });
+        }
+        self.declare_down(from);
+    }
+
+    pub(crate) fn on_dial_failed(&mut self, address: &str, how: DialFailure, why: String) {
+        self.io.peers_mut().dialing.remove(address);
+        if how == DialFailure::Closed {
+            let cards = self.io.peers().roster.cards().filter(|card| &*card.address == address);
+            for id in cards.map(|card| card.id).collect::<Vec<_>>() {
+                self.probes.answer_probers(&mut self.io, id, true);
+                if self.probes.on_refusal(&mut self.io, id) {
+                    self.declare_down(id);
+                }
+            }
+        }
+        if how == DialFailure::Excluded {
+            self.joining.on_excluded(&mut self.io, &mut self.seeds, address, &why);
+            self.io.note_failure(address, DialFailure::Barred, why);
+        } else {
+            self.io.note_failure(address, how, why);
+        }
+        self.seeds.remind_of_seeds(&mut self.io);
+    }
+
+    /// Sends heartbeats over idle links, and closes links that have been silent for too long.
+    pub(crate) fn heartbeat(&mut self) {
+        let (every, silence) = self.io.heartbeat_times();
+        for peer in self.io.silent_links(silence) {
+            let why = "no frame has arrived for too long".to_owned();
+            self.io.emit(Effect::HangUp { peer, why });
+            self.on_link_closed(peer);
+            // The link has swallowed frames for seconds, and requests are waiting for them.
+            self.repeat_over_relay(peer);
+        }
+        self.io.send_heartbeats(every, silence);
+    }
+
+    /// Resends important messages to members without a direct link. Their frames go through a
+    /// relay, which may lose them silently. Resending `Seal` also recovers from lost `Ended` and
+    /// `Ready` messages.
+    ///
+    /// Directly linked members don't need this, because the same messages are resent whenever a
+    /// link opens.
+    pub(crate) fn repeat_over_relays(&mut self) {
+        let view = self.io.view().clone();
+        for id in without(view.others(), self.io.peers().linked()).collect::<Vec<_>>() {
+            self.repeat_over_relay(id);
+        }
+    }
+
+    fn repeat_over_relay(&mut self, to: NestId) {
+        self.io.send_features(to);
+        if self.io.view().member(to).is_some_and(|m| m.state != NestState::Joining) {
+            self.send_seal(to);
+        }
+        self.resend_departs(to);
+    }
+
+    pub(crate) fn declare_down(&mut self, id: NestId) {
+        self.probes.end_probe(id);
+        self.io.peers_mut().note_change();
+        self.with_swim(|swim, now| swim.declare_down(now, id));
+    }
+
+    pub(crate) fn on_swim(&mut self, from: NestId, frame: &wire::Swim) {
+        self.io.measure_ping(from, frame);
+        if !self.with_swim(|swim, now| swim.on_packet(now, &frame.packet)) {
+            // Only counted, not reported as an error: foca, the SWIM library, also rejects valid
+            // packets that arrive late.
+            self.io.counters.odd_swim_packets += 1;
+        }
+    }
+
+    /// Refutes a peer's suspicion that this nest is dead.
+    pub(crate) fn on_suspected(&mut self, incarnation: u16) {
+        if !planted(Bug::UnansweredSuspicion) {
+            self.with_swim(|swim, now| swim.refute(now, incarnation));
+        }
+    }
+
+    /// Runs `act` on SWIM, the failure detector. Then sends the packets that SWIM has produced, and
+    /// reacts if the list of members has changed.
+    pub(crate) fn with_swim<R>(&mut self, act: impl FnOnce(&mut Swim, Time) -> R) -> R {
+        let now = self.io.now();
+        let result = act(&mut self.io.peers_mut().swim, now);
+        let out = self.io.peers_mut().swim.take_out();
+        self.io.counters.suspicions += out.suspicions;
+        self.io.counters.false_suspicions += out.false_suspicions;
+        if out.changed {
+            self.io.peers_mut().note_change();
+        }
+        if out.held_dead {
+            self.on_declared_dead();
+        }
+        for (to, packet) in out.packets {
+            self.io.send_swim(to, packet);
+        }
+        result
+    }
+
+    /// Introduces this nest to the linked nests that the failure detector doesn't know.
+    pub(crate) fn announce_to_strangers(&mut self) {
+        let strangers = self.io.peers().links.iter();
+        let strangers = strangers.filter(|(id, _)| !self.io.peers().alive().contains(id));
+        let strangers = strangers.map(|(id, link)| (*id, link.peer.name.clone()));
+        for (id, name) in strangers.collect::<Vec<_>>() {
+            self.with_swim(|swim, now| swim.announce(now, id, name));
+        }
+    }
+}
