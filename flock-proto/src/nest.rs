@@ -20,6 +20,7 @@
 //! - `inspect`: read-only access for users, monitoring and tests.
 
 mod agreement;
+mod birds;
 pub(super) mod connections;
 mod demand;
 mod fencing;
@@ -32,7 +33,6 @@ mod membership;
 mod moves;
 mod new;
 mod owners;
-mod ownership;
 mod procedures;
 pub(super) mod reminders;
 mod replication;
@@ -41,18 +41,11 @@ mod round;
 mod snapshots;
 mod tick;
 
-use crate::collections::name_sets::NameList;
-use crate::nest::agreement::Agreement;
-use crate::nest::agreement::elsewhere::Elsewhere;
-use crate::nest::agreement::quorum::Quorum;
-use crate::nest::agreement::unreachable::Missing;
+use crate::nest::birds::Birds;
 use crate::nest::connections::Seeds;
 use crate::nest::connections::probes::Probes;
-use crate::nest::demand::Demand;
-use crate::nest::fencing::Fences;
 pub use crate::nest::forecast::{Forecast, Moves, Plan, Share, WhatIf, WhatIfError};
 pub use crate::nest::inspect::{BirdInfo, BirdSummary};
-use crate::nest::instances::Instances;
 pub use crate::nest::instances::instance::Suspension;
 use crate::nest::io::Io;
 pub use crate::nest::io::counters::Counters;
@@ -61,18 +54,10 @@ use crate::nest::membership::card_gossip::Gossip;
 use crate::nest::membership::join::Joining;
 use crate::nest::membership::rebalance::Balance;
 use crate::nest::membership::views::Views;
-use crate::nest::moves::Departures;
 pub use crate::nest::moves::{Move, MoveReason};
-use crate::nest::ownership::Ownership;
 use crate::nest::procedures::leaving::Leave;
-use crate::nest::reminders::Reminders;
-use crate::nest::replication::Replication;
-use crate::nest::requests::Requests;
 use crate::nest::requests::requester::UserRequest;
-use crate::nest::snapshots::checkpoint_sender::Standby;
-use crate::nest::snapshots::checkpoint_store::Copies;
 use crate::nest::snapshots::merge::Merges;
-use crate::registry::Registry;
 use crate::wire::Wish;
 use crate::{Effect, Input, Time};
 
@@ -81,31 +66,14 @@ use crate::{Effect, Input, Time};
 #[derive(Debug)]
 pub struct Nest {
     io: Io,
-    registry: Registry,
-    /// Names whose birds may have to hatch, end or move. They are checked after every input.
-    dirty: NameList,
     joining: Joining,
-    agreement: Agreement,
-    ownership: Ownership,
     balance: Balance,
-    requests: Requests,
-    demand: Demand,
-    replication: Replication,
-    instances: Instances,
-    moves: Departures,
-    fences: Fences,
-    standby: Standby,
-    copies: Copies,
-    merges: Merges,
-    elsewhere: Elsewhere,
-    quorum: Quorum,
-    missing: Missing,
-    reminders: Reminders,
     probes: Probes,
     seeds: Seeds,
     gossip: Gossip,
     views: Views,
     leave: Option<Box<Leave>>,
+    birds: Birds,
 }
 
 impl Nest {
@@ -148,11 +116,11 @@ impl Nest {
                 self.seeds.on_name_taken(&mut self.io, soon_free, silent_for)
             }
             Input::Start { req, name, species, args, or_get, deadline } => {
-                self.requests.submit(
+                self.birds.requests.submit(
                     &mut self.io,
-                    &self.registry,
-                    &mut self.replication,
-                    &mut self.dirty,
+                    &self.birds.registry,
+                    &mut self.birds.replication,
+                    &mut self.birds.dirty,
                     UserRequest {
                         req,
                         name,
@@ -161,27 +129,27 @@ impl Nest {
                     },
                 );
             }
-            Input::Stop { req, name, deadline } => self.requests.submit(
+            Input::Stop { req, name, deadline } => self.birds.requests.submit(
                 &mut self.io,
-                &self.registry,
-                &mut self.replication,
-                &mut self.dirty,
+                &self.birds.registry,
+                &mut self.birds.replication,
+                &mut self.birds.dirty,
                 UserRequest { req, name, wish: Wish::Stop, deadline },
             ),
-            Input::Revive { req, name, deadline } => self.requests.submit(
+            Input::Revive { req, name, deadline } => self.birds.requests.submit(
                 &mut self.io,
-                &self.registry,
-                &mut self.replication,
-                &mut self.dirty,
+                &self.birds.registry,
+                &mut self.birds.replication,
+                &mut self.birds.dirty,
                 UserRequest { req, name, wish: Wish::Revive, deadline },
             ),
             Input::Undo { req, start, name, deadline } => {
-                let token = self.requests.token(start);
-                self.requests.submit(
+                let token = self.birds.requests.token(start);
+                self.birds.requests.submit(
                     &mut self.io,
-                    &self.registry,
-                    &mut self.replication,
-                    &mut self.dirty,
+                    &self.birds.registry,
+                    &mut self.birds.replication,
+                    &mut self.birds.dirty,
                     UserRequest { req, name, wish: Wish::Undo { start: start.0, token }, deadline },
                 );
             }
@@ -189,41 +157,50 @@ impl Nest {
             Input::Rebalance { req } => self.on_rebalance(req),
             Input::Weigh { req, weight } => self.on_weigh(req, weight),
             Input::Forget { req, nest } => Gossip::declare_gone(&mut self.io, req, &nest),
-            Input::Wanted { name } => self.on_wanted(name),
-            Input::FirstCall(call) => self.on_first_call(call),
-            Input::Idled { name, fence, called } => self.on_idled(name, fence, called),
-            Input::MergeReceived { name, fence } => {
-                Merges::on_merge_received(&mut self.instances, &name, fence)
+            Input::Wanted { name } => self.birds.on_wanted(&self.io, name),
+            Input::FirstCall(call) => self.birds.on_first_call(&self.io, call),
+            Input::Idled { name, fence, called } => {
+                self.birds.on_idled(&mut self.io, name, fence, called)
             }
-            Input::Reminder(request) => self.reminders.on_reminder_request(
+            Input::MergeReceived { name, fence } => {
+                Merges::on_merge_received(&mut self.birds.instances, &name, fence)
+            }
+            Input::Reminder(request) => self.birds.reminders.on_reminder_request(
                 &mut self.io,
-                &self.registry,
-                &self.instances,
-                &mut self.dirty,
+                &self.birds.registry,
+                &self.birds.instances,
+                &mut self.birds.dirty,
                 *request,
             ),
-            Input::Reminded { fired, outcome } => {
-                self.reminders.on_reminded(&mut self.io, &mut self.dirty, *fired, outcome)
+            Input::Reminded { fired, outcome } => self.birds.reminders.on_reminded(
+                &mut self.io,
+                &mut self.birds.dirty,
+                *fired,
+                outcome,
+            ),
+            Input::Hatched { name, fence } => self.birds.on_hatched(&mut self.io, name, fence),
+            Input::Displaced { name, fence, species } => {
+                self.birds.on_displaced(&mut self.io, name, fence, species)
             }
-            Input::Hatched { name, fence } => self.on_hatched(name, fence),
-            Input::Displaced { name, fence, species } => self.on_displaced(name, fence, species),
             Input::HatchFailed { name, fence, reason } => {
-                self.on_hatch_failed(name, fence, reason);
+                self.birds.on_hatch_failed(&mut self.io, name, fence, reason);
             }
-            Input::Ended { name, fence, snapshot } => self.on_ended(name, fence, snapshot),
+            Input::Ended { name, fence, snapshot } => {
+                self.birds.on_ended(&mut self.io, name, fence, snapshot)
+            }
             Input::Grounded { name, fence, reason, crashes } => {
-                self.on_grounded(name, fence, reason, crashes);
+                self.birds.on_grounded(&mut self.io, name, fence, reason, crashes);
             }
             Input::Departed { name, fence, crashes, snapshot } => {
-                if self.on_departed(name.clone(), fence, crashes, snapshot) {
+                if self.birds.on_departed(&mut self.io, name.clone(), fence, crashes, snapshot) {
                     self.note_departed(&name);
                 }
             }
-            Input::Lingers { name } => self.on_lingers(&name),
+            Input::Lingers { name } => self.birds.on_lingers(&self.io, &name),
             Input::Checkpoint { name, fence, number, snapshot } => {
-                self.standby.on_checkpoint_taken(
+                self.birds.standby.on_checkpoint_taken(
                     &mut self.io,
-                    &self.instances,
+                    &self.birds.instances,
                     name,
                     fence,
                     number,
@@ -235,7 +212,7 @@ impl Nest {
                 self.io.on_system_clock(ahead);
                 self.seeds.dial_refusers(&mut self.io);
             }
-            Input::Audience(audience) => self.ownership.audience = audience,
+            Input::Audience(audience) => self.birds.audience = audience,
             Input::Post { to, body } => self.io.send(to, &crate::wire::Frame::Post(body)),
             Input::Tick => self.on_tick(),
         }

@@ -10,26 +10,27 @@
 //! - `wake_ups.rs`: how many birds wake for their reminders at the same time.
 
 pub(super) mod first_call;
-mod sleep;
+pub(super) mod sleep;
 
 use crate::collections::name_map::NameMap;
-use crate::nest::Nest;
+use crate::collections::name_sets::NameList;
+use crate::nest::demand::sleep::Sleeper;
 use crate::{BirdName, FirstCall, Hlc, Time};
 
-/// The state for birds on demand, sleeping birds and reminders.
+/// The calls that may start birds, and the birds that sleep.
 #[derive(Debug, Default)]
 pub(crate) struct Demand {
     /// Pending calls that may start a bird on demand, each with its expiry time.
-    first_calls: NameMap<(FirstCall, Time)>,
+    pub(crate) first_calls: NameMap<(FirstCall, Time)>,
     /// The names of recently stopped birds, each with `(timestamp of the stop, expiry time)`.
     stopped: NameMap<(Hlc, Time)>,
-    asleep: NameMap<sleep::Sleeper>,
+    pub(crate) asleep: NameMap<Sleeper>,
     /// True if removing idle birds from the registry was postponed, for example because a nest is
     /// unreachable.
-    removals_wait: bool,
+    pub(crate) removals_wait: bool,
     /// The time from which the last partition counts as healed. Until then, idle birds stay in the
     /// registry.
-    healed_at: Time,
+    pub(crate) healed_at: Time,
 }
 
 impl Demand {
@@ -40,18 +41,14 @@ impl Demand {
     }
 }
 
-impl Nest {
-    /// Expires entries, and repeats messages that may have been lost. Runs once a second.
-    pub(super) fn maintain_demand(&mut self) {
-        let now = self.io.now();
+impl Demand {
+    /// Expires first calls and stops. Runs once a second.
+    pub(super) fn expire(&mut self, now: Time, dirty: &mut NameList) {
         // Some requests to start a bird on demand have expired. Schedule a check of their names, so
         // that the waiting callers get an answer.
-        let expired = self.demand.first_calls.iter().filter(|(_, (_, until))| *until <= now);
-        self.dirty.extend(expired.map(|(name, _)| name.clone()));
-        self.demand.first_calls.retain(|_, (_, until)| now < *until);
-        self.demand.stopped.retain(|_, (_, until)| now < *until);
-        self.merges.forget_merged(self.io.now());
-        self.maintain_sleepers();
-        self.reminders.maintain_reminders(&mut self.io, &self.replication);
+        let expired = self.first_calls.iter().filter(|(_, (_, until))| *until <= now);
+        dirty.extend(expired.map(|(name, _)| name.clone()));
+        self.first_calls.retain(|_, (_, until)| now < *until);
+        self.stopped.retain(|_, (_, until)| now < *until);
     }
 }

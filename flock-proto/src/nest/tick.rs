@@ -15,7 +15,7 @@ impl Nest {
         if self.io.peers().has_left {
             return Time::NEVER;
         }
-        if self.agreement.has_unchecked() {
+        if self.birds.agreement.has_unchecked() {
             // The last round has left work, so that inputs get a turn between its batches.
             return self.io.now();
         }
@@ -49,16 +49,18 @@ impl Nest {
             | Timer::Leave => self.io.timers.get(timer),
             // These follow from the state of a topic, so they can't be out of date.
             Timer::Swim => self.io.peers().swim.deadline(),
-            Timer::Requests => self.requests.deadline(),
+            Timer::Requests => self.birds.requests.deadline(),
             Timer::CoolDown => self.balance.share_at(self.io.peers(), &self.io.config),
-            Timer::Move => self.moves.next_queued_move(&self.io),
+            Timer::Move => self.birds.moves.next_queued_move(&self.io),
             // A joining nest has no birds to suspend or take over.
             Timer::Quorum if self.io.state() == NestState::Joining => Time::NEVER,
-            Timer::Quorum => {
-                self.quorum.quorum_deadline(&self.io.config).min(self.missing.missing_deadline())
-            }
-            Timer::Barrier => self.replication.barrier_deadline(),
-            Timer::Reminders => self.reminders.reminder_deadline(&self.io),
+            Timer::Quorum => self
+                .birds
+                .quorum
+                .quorum_deadline(&self.io.config)
+                .min(self.birds.missing.missing_deadline()),
+            Timer::Barrier => self.birds.replication.barrier_deadline(),
+            Timer::Reminders => self.birds.reminders.reminder_deadline(&self.io),
         }
     }
 
@@ -69,18 +71,20 @@ impl Nest {
             Timer::Heartbeat => self.heartbeat(),
             Timer::Gossip => Gossip::pass_news_on(&mut self.io),
             Timer::Sync => self.sync(),
-            Timer::Flush => self.replication.flush(&mut self.io, &self.registry),
-            Timer::Ack => {
-                self.requests.on_ack_timer(&mut self.io, &self.registry, &mut self.replication)
-            }
+            Timer::Flush => self.birds.replication.flush(&mut self.io, &self.birds.registry),
+            Timer::Ack => self.birds.requests.on_ack_timer(
+                &mut self.io,
+                &self.birds.registry,
+                &mut self.birds.replication,
+            ),
             Timer::Probe => self.probes.redial_dead(&mut self.io),
             Timer::NameRetry => self.seeds.ask_for_name(&mut self.io),
             Timer::Seeds => self.seeds.retry_seeds(&mut self.io),
-            Timer::Requests => self.requests.on_ask_times(
+            Timer::Requests => self.birds.requests.on_ask_times(
                 &mut self.io,
-                &self.registry,
-                &mut self.replication,
-                &mut self.dirty,
+                &self.birds.registry,
+                &mut self.birds.replication,
+                &mut self.birds.dirty,
             ),
             // The round follows every tick, and its steps compare the time themselves.
             Timer::Refresh
@@ -95,19 +99,6 @@ impl Nest {
         }
     }
 
-    /// The background work of each second.
-    pub(super) fn sync(&mut self) {
-        self.io.timers.set(Timer::Sync, self.io.now() + self.io.config.sync_every);
-        if let Some(with) = self.replication.anti_entropy(&mut self.io, &mut self.registry) {
-            self.reminders.send_reminders_digest(&mut self.io, with, false);
-        }
-        self.retire_dead();
-        self.io.compare_clocks();
-        self.standby.retry_checkpoints(&mut self.io, &self.instances);
-        self.copies.forget_given(self.io.now(), self.io.view());
-        self.maintain_demand();
-    }
-
     /// Dials missing nests, and repeats frames that may have been lost.
     fn redial(&mut self) {
         let jitter = self.io.rng.below(self.io.config.redial_every.as_micros() as u64 / 4);
@@ -119,14 +110,27 @@ impl Nest {
         self.announce_to_strangers();
         self.gossip.note_unlinked(&mut self.io, &self.balance);
         self.io.notify_suspects(|_| true);
-        self.requests.forget_late_requests(self.io.now(), self.io.view(), &mut self.dirty);
-        self.agreement.keep_parts_of(|id| self.io.peers().is_present(id));
-        self.ask_missing_seals();
+        self.birds.requests.forget_late_requests(
+            self.io.now(),
+            self.io.view(),
+            &mut self.birds.dirty,
+        );
+        self.birds.agreement.keep_parts_of(|id| self.io.peers().is_present(id));
+        self.birds.ask_missing_seals(&mut self.io);
         self.repeat_over_relays();
         self.judge_peers_without_profile();
         self.send_held_to_joiners();
-        self.fences.forget_old_fences(&self.io);
-        self.instances.forget_accepted(self.io.now());
-        self.merges.forget_leftovers(self.io.now());
+        self.birds.fences.forget_old_fences(&self.io);
+        self.birds.instances.forget_accepted(self.io.now());
+        self.birds.merges.forget_leftovers(self.io.now());
+    }
+
+    /// The background work of each second.
+    pub(super) fn sync(&mut self) {
+        self.io.timers.set(Timer::Sync, self.io.now() + self.io.config.sync_every);
+        self.birds.anti_entropy(&mut self.io);
+        self.retire_dead();
+        self.io.compare_clocks();
+        self.birds.maintain(&mut self.io);
     }
 }

@@ -14,15 +14,15 @@ impl Nest {
         if self.joining.may_newly_form(&self.io, &self.seeds) {
             self.send_held_to_joiners();
         }
-        if self.joining.may_be_up(&mut self.io, &self.registry, &mut self.seeds)
+        if self.joining.may_be_up(&mut self.io, &self.birds.registry, &mut self.seeds)
             && self.try_follow()
         {
-            self.registry.arrive();
-            self.missing.note_absent(&self.io);
+            self.birds.registry.arrive();
+            self.birds.missing.note_absent(&self.io);
             self.io.peers_mut().state =
                 if self.io.peers().is_leaving { NestState::Leaving } else { NestState::Up };
             self.joining.forget_held();
-            self.balance.begin_to_wait(&mut self.io, &self.registry);
+            self.balance.begin_to_wait(&mut self.io, &self.birds.registry);
             self.gossip.write_card(&mut self.io, &self.balance);
             self.send_held_to_joiners();
         }
@@ -47,11 +47,12 @@ impl Nest {
         if self.awaits_admission(to) {
             return;
         }
-        if !self.quorum.may_admit(self.io.peers(), &self.io.config, &self.registry, to) {
-            let kept_out = self.quorum.kept_out(self.io.view());
+        if !self.birds.quorum.may_admit(self.io.peers(), &self.io.config, &self.birds.registry, to)
+        {
+            let kept_out = self.birds.quorum.kept_out(self.io.view());
             return self.io.send(to, &Frame::KeptOut(kept_out));
         }
-        let vector = self.registry.vector().clone();
+        let vector = self.birds.registry.vector().clone();
         // Find the `Up` nests in the gossiped metadata, because the view lags behind. The view may
         // still show any nest, even this one, as joining after it has come up.
         let is_up = |id: &NestId| {

@@ -50,7 +50,7 @@ impl Nest {
         };
         let (req, late) = (leave.req, self.io.now() >= self.io.timers.get(Timer::Leave));
         let goes = if leave.cut_short.is_some() {
-            late || self.instances.is_birdless()
+            late || self.birds.instances.is_birdless()
         } else {
             self.may_leave() || (late && self.cut_short())
         };
@@ -58,16 +58,17 @@ impl Nest {
             return;
         }
         let mut left_behind: BTreeSet<BirdName> = self
+            .birds
             .instances
             .names()
-            .chain(self.instances.offers().map(|(name, _)| name))
+            .chain(self.birds.instances.offers().map(|(name, _)| name))
             .cloned()
             .collect();
         self.io.peers_mut().has_left = true;
         if let Some(leave) = &mut self.leave {
             left_behind.extend(leave.cut_short.take().unwrap_or_default());
         }
-        self.reminders.report_lost_reminders(&mut self.io);
+        self.birds.reminders.report_lost_reminders(&mut self.io);
         self.gossip.write_card(&mut self.io, &self.balance);
         Gossip::send_news(&mut self.io);
         self.with_swim(Swim::leave);
@@ -81,12 +82,12 @@ impl Nest {
     /// there are no such birds, so that this nest can leave at once.
     fn cut_short(&mut self) -> bool {
         let names: BTreeSet<BirdName> =
-            self.instances.birds().map(|(name, _)| name.clone()).collect();
+            self.birds.instances.birds().map(|(name, _)| name.clone()).collect();
         if names.is_empty() {
             return true;
         }
         for name in &names {
-            self.instances.end(&mut self.io, name, EndWhy::LeftBehind);
+            self.birds.instances.end(&mut self.io, name, EndWhy::LeftBehind);
         }
         if let Some(leave) = &mut self.leave {
             leave.cut_short = Some(names);
@@ -116,18 +117,18 @@ impl Nest {
         if self.io.view().ring().is_empty() {
             // No nest can take the birds over, so this nest only waits until they have finished
             // their calls.
-            return self.instances.is_birdless();
+            return self.birds.instances.is_birdless();
         }
-        let idle = self.instances.is_empty()
-            && self.requests.is_idle()
-            && self.reminders.lacking_reminders(self.io.peers()).is_empty();
-        if !idle || self.registry.last_dot().seq > self.replication.pushed() {
+        let idle = self.birds.instances.is_empty()
+            && self.birds.requests.is_idle()
+            && self.birds.reminders.lacking_reminders(self.io.peers()).is_empty();
+        if !idle || self.birds.registry.last_dot().seq > self.birds.replication.pushed() {
             return false;
         }
-        if !others.iter().all(|id| self.agreement.has_sealed(*id)) {
+        if !others.iter().all(|id| self.birds.agreement.has_sealed(*id)) {
             return false;
         }
-        let known = self.registry.vector();
+        let known = self.birds.registry.vector();
         let Some(leave) = &mut self.leave else { return false };
         if leave
             .required
@@ -137,7 +138,10 @@ impl Nest {
             leave.required = Some(known.clone());
         }
         let has_all = |id: &NestId| {
-            leave.required.as_ref().is_some_and(|required| self.replication.has_all(*id, required))
+            leave
+                .required
+                .as_ref()
+                .is_some_and(|required| self.birds.replication.has_all(*id, required))
         };
         let behind: Vec<NestId> = others.into_iter().filter(|id| !has_all(id)).collect();
         let again = self.io.now() + self.io.config.ask_every;
@@ -145,7 +149,7 @@ impl Nest {
             // Some peers still lack operations. Poll them more often than usual, because this nest
             // learns only from their replies that they have caught up.
             for id in &behind {
-                self.replication.send_digests(&mut self.io, &self.registry, *id);
+                self.birds.replication.send_digests(&mut self.io, &self.birds.registry, *id);
             }
             self.io.timers.set(Timer::Sync, again);
         }

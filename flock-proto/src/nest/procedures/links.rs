@@ -9,15 +9,6 @@ use crate::nest::replication::Replication;
 use crate::{DialFailure, Effect, NestId, NestName, NestState, Peer, Time, wire};
 
 impl Nest {
-    pub(crate) fn on_link_closed(&mut self, id: NestId) {
-        let Some(link) = self.io.peers_mut().links.remove(&id) else { return };
-        self.io.peers_mut().note_change();
-        self.io.peers_mut().forget_features(id);
-        if self.io.peers().alive().contains(&id) {
-            self.probes.begin_probe(&mut self.io, id, &link.peer.address);
-        }
-    }
-
     pub(crate) fn on_link_opened(&mut self, peer: Peer, dialled: Option<String>) {
         let Peer { id, name, address } = peer.clone();
         if id == self.io.id() {
@@ -35,7 +26,7 @@ impl Nest {
         self.seeds.note_contact(&mut self.io);
         self.io.peers_mut().note_change();
         self.probes.end_probe(id);
-        self.replication.on_link_opened(id);
+        self.birds.replication.on_link_opened(id);
         self.probes.answer_probers(&mut self.io, id, false);
         self.drop_earlier_incarnations(id, &name);
         let link = Link::new(peer, self.io.now());
@@ -47,24 +38,19 @@ impl Nest {
         // If the nest is suspected to be dead, inform it at once. It may have been out of contact
         // for a while, and has little time left to refute the suspicion.
         self.io.notify_suspects(|suspect| suspect == id);
-        self.replication.send_digests(&mut self.io, &self.registry, id);
-        Replication::go_on_comparing(&mut self.io, &mut self.registry, id);
+        self.birds.replication.send_digests(&mut self.io, &self.birds.registry, id);
+        Replication::go_on_comparing(&mut self.io, &mut self.birds.registry, id);
         self.send_held(id);
-        let seals = self.io.view().member(id).is_some_and(|m| m.state != NestState::Joining);
-        if seals {
-            self.send_seal(id);
+        self.birds.repeat_to(&mut self.io, id);
+    }
+
+    pub(crate) fn on_link_closed(&mut self, id: NestId) {
+        let Some(link) = self.io.peers_mut().links.remove(&id) else { return };
+        self.io.peers_mut().note_change();
+        self.io.peers_mut().forget_features(id);
+        if self.io.peers().alive().contains(&id) {
+            self.probes.begin_probe(&mut self.io, id, &link.peer.address);
         }
-        self.resend_departs(id);
-        self.standby.resend_checkpoints(&mut self.io, &self.instances, id);
-        self.standby.resend_forgets(&mut self.io, id);
-        self.report_lost(Some(id));
-        self.requests.resend_asks(
-            &mut self.io,
-            &self.registry,
-            &mut self.replication,
-            &mut self.dirty,
-            Some(id),
-        );
     }
 
     /// Handles a restarted nest, whose new ID is `id`. Closes the links to its earlier
@@ -136,9 +122,9 @@ impl Nest {
     fn repeat_over_relay(&mut self, to: NestId) {
         self.io.send_features(to);
         if self.io.view().member(to).is_some_and(|m| m.state != NestState::Joining) {
-            self.send_seal(to);
+            self.birds.send_seal(&mut self.io, to);
         }
-        self.resend_departs(to);
+        self.birds.resend_departs(&mut self.io, to);
     }
 
     pub(crate) fn declare_down(&mut self, id: NestId) {
@@ -175,7 +161,7 @@ impl Nest {
             self.io.peers_mut().note_change();
         }
         if out.held_dead {
-            self.on_declared_dead();
+            self.birds.on_declared_dead(&mut self.io);
         }
         for (to, packet) in out.packets {
             self.io.send_swim(to, packet);

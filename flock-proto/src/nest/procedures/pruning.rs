@@ -10,19 +10,21 @@ impl Nest {
     pub(crate) fn retire_dead(&mut self) {
         // Never prune without a quorum. The majority is computed without pruned nests, so a
         // minority could turn itself into a majority.
-        if self.io.state() != NestState::Up || self.quorum.lacks_quorum() {
+        if self.io.state() != NestState::Up || self.birds.quorum.lacks_quorum() {
             return;
         }
-        let due = self.replication.due_to_retire(&self.io, &self.registry);
+        let due = self.birds.replication.due_to_retire(&self.io, &self.birds.registry);
         if due.is_empty() {
             return;
         }
-        if due.iter().any(|&id| self.registry.live_of(id) > 0) {
+        if due.iter().any(|&id| self.birds.registry.live_of(id) > 0) {
             self.rewrite_records_of(&due);
         }
-        let retired = self.replication.ready_to_retire(self.io.peers(), &self.registry, due);
+        let retired =
+            self.birds.replication.ready_to_retire(self.io.peers(), &self.birds.registry, due);
         if let Some(&last) = retired.iter().max() {
-            let finals = self.replication.finals_of(self.io.peers(), &self.registry, &retired);
+            let finals =
+                self.birds.replication.finals_of(self.io.peers(), &self.birds.registry, &retired);
             self.retire(last, &retired, &finals);
         }
     }
@@ -30,11 +32,13 @@ impl Nest {
     /// Rewrites a batch of the records that the `dead` nests wrote, with this nest as the author.
     /// Covers only names that this nest owns. The batch is limited because this is background work.
     fn rewrite_records_of(&mut self, dead: &[NestId]) {
-        for (name, dot) in self.replication.next_records_of(&self.io.config, &self.registry, dead) {
+        for (name, dot) in
+            self.birds.replication.next_records_of(&self.io.config, &self.birds.registry, dead)
+        {
             let hash = name.hash64();
-            if self.owns(&name, hash) && self.is_settled(&name, hash) {
-                let change = self.registry.rewrite(&name, dot);
-                self.on_own_change(change);
+            if self.birds.owns(&self.io, &name, hash) && self.birds.is_settled(&name, hash) {
+                let change = self.birds.registry.rewrite(&name, dot);
+                self.birds.on_own_change(&mut self.io, change);
             }
         }
     }
@@ -43,12 +47,12 @@ impl Nest {
     /// the same IDs once it has all of the peer's operations. If the peer has pruned this nest's
     /// own ID, this nest rejoins under a new ID.
     pub(crate) fn follow_horizon(&mut self) {
-        let Some(theirs) = self.replication.vector_ahead(self.io.peers()) else { return };
-        let (horizon, mine) = (theirs.horizon(), self.registry.vector());
+        let Some(theirs) = self.birds.replication.vector_ahead(self.io.peers()) else { return };
+        let (horizon, mine) = (theirs.horizon(), self.birds.registry.vector());
         if theirs.is_retired(self.io.id()) {
             self.renew(horizon.max(mine.horizon()));
         } else if horizon <= mine.horizon() && !theirs.retires_of(mine) {
-            self.replication.note_caught_up();
+            self.birds.replication.note_caught_up();
         } else if self.io.state() != NestState::Joining {
             self.try_follow();
         }
@@ -60,8 +64,10 @@ impl Nest {
     /// A joining nest postpones this until it becomes `Up`. That is also when it rewrites its
     /// birds' records under its new ID.
     pub(super) fn try_follow(&mut self) -> bool {
-        let Some(theirs) = self.replication.vector_ahead(self.io.peers()) else { return true };
-        let mine = self.registry.vector();
+        let Some(theirs) = self.birds.replication.vector_ahead(self.io.peers()) else {
+            return true;
+        };
+        let mine = self.birds.registry.vector();
         if !mine.covers_all(theirs) {
             return false;
         }
@@ -73,38 +79,39 @@ impl Nest {
             return false;
         }
         let theirs = theirs.clone();
-        let (orphans, _) = self.registry.written_by(|id| retired.contains(&id), 0, usize::MAX);
+        let (orphans, _) =
+            self.birds.registry.written_by(|id| retired.contains(&id), 0, usize::MAX);
         for (name, dot) in orphans {
             if theirs.has_seen(dot) {
                 // The peer has no record of a pruned nest, so a copy would revive the bird.
-                let change = self.registry.drop_removed(&name, dot);
-                self.on_changes(change);
+                let change = self.birds.registry.drop_removed(&name, dot);
+                self.birds.on_changes(&mut self.io, change);
             } else {
-                let change = self.registry.rewrite(&name, dot);
-                self.on_own_change(change);
+                let change = self.birds.registry.rewrite(&name, dot);
+                self.birds.on_own_change(&mut self.io, change);
             }
         }
         self.retire(theirs.horizon(), &retired, theirs.finals());
-        self.replication.note_caught_up();
+        self.birds.replication.note_caught_up();
         true
     }
 
     fn retire(&mut self, horizon: NestId, gone: &[NestId], finals: &[Dot]) {
-        self.registry.remove_anew(gone);
-        if !self.registry.retire(horizon, gone) {
+        self.birds.registry.remove_anew(gone);
+        if !self.birds.registry.retire(horizon, gone) {
             return;
         }
-        self.registry.note_finals(finals);
+        self.birds.registry.note_finals(finals);
         self.io.counters.retired += gone.len() as u64;
         let kept = self.io.config.lost_nests;
-        self.io.peers_mut().forget_lost_cards(self.registry.vector(), kept);
-        self.replication.note_retired(gone);
+        self.io.peers_mut().forget_lost_cards(self.birds.registry.vector(), kept);
+        self.birds.replication.note_retired(gone);
         // Retry pending hand-overs. A hand-over stalls while the receiver has pruned more dead
         // nests than the sender, and this nest may now have caught up.
-        self.dirty.extend(self.instances.names().cloned());
-        for to in self.instances.offered_to() {
-            self.send_seal(to);
-            self.resend_departs(to);
+        self.birds.dirty.extend(self.birds.instances.names().cloned());
+        for to in self.birds.instances.offered_to() {
+            self.birds.send_seal(&mut self.io, to);
+            self.birds.resend_departs(&mut self.io, to);
         }
     }
 }

@@ -9,7 +9,7 @@ use crate::{Effect, NestId, NestState, View};
 impl Nest {
     /// Takes this nest's share of the birds, or changes the placement rule, if the wait for that is over.
     pub(crate) fn rebalance_if_due(&mut self) {
-        let taken = self.balance.take_share(&mut self.io, &self.registry);
+        let taken = self.balance.take_share(&mut self.io, &self.birds.registry);
         if taken.share {
             self.gossip.write_card(&mut self.io, &self.balance);
         }
@@ -22,7 +22,7 @@ impl Nest {
         let joins_waited = self.io.joins_wait();
         let next = self.views.next_view(&mut self.io);
         if joins_waited && !self.io.joins_wait() {
-            self.check_on_hold();
+            self.birds.check_on_hold();
         }
         if let Some(next) = next {
             self.enter(next);
@@ -34,21 +34,25 @@ impl Nest {
         if new_ring {
             // A member stops counting as new once it has confirmed a view. Check for confirmations
             // of the old view before replacing it.
-            if self.agreement.drop_sealed_newcomers(&self.registry, &self.replication) {
-                self.check_waiting_names();
+            if self
+                .birds
+                .agreement
+                .drop_sealed_newcomers(&self.birds.registry, &self.birds.replication)
+            {
+                self.birds.check_waiting_names();
             }
         }
         let view = Arc::new(next);
         let before = std::mem::replace(&mut self.io.peers_mut().view, view.clone());
-        let is_settled = self.agreement.is_complete();
-        let owes = |id| !is_settled || !self.elsewhere.listed_by(id).is_empty();
-        self.missing.note_disappeared(&self.io, &before, owes);
+        let is_settled = self.birds.agreement.is_complete();
+        let owes = |id| !is_settled || !self.birds.elsewhere.listed_by(id).is_empty();
+        self.birds.missing.note_disappeared(&self.io, &before, owes);
         self.views.report_members(&mut self.io, &before, &view);
         self.balance.note_shares(&mut self.io, &before, &view);
         self.io.emit(Effect::Publish(view.clone()));
         for gone in before.members().iter().filter(|m| view.member(m.id).is_none()) {
-            self.replication.note_gone(self.io.now(), gone.id, &gone.name);
-            self.await_checkpoints_of(gone.id);
+            self.birds.replication.note_gone(self.io.now(), gone.id, &gone.name);
+            self.birds.await_checkpoints_of(gone.id);
             self.forget_member(gone.id);
         }
         for new in view.members().iter().filter(|m| before.member(m.id).is_none()) {
@@ -61,24 +65,24 @@ impl Nest {
             let comes_back = self.io.peers().is_renewed && self.io.state() == NestState::Joining;
             let lived = |card: &Card| card.state != NestState::Joining || card.renewed;
             if comes_back || self.io.peers().roster.card(new.id).is_some_and(lived) {
-                self.agreement.note_stranger(new.id);
+                self.birds.agreement.note_stranger(new.id);
             }
         }
         if new_ring {
-            self.enter_ring(&before);
+            self.birds.enter_ring(&mut self.io, &before);
         }
     }
 
     /// Drops a former member's `Seal` message, acknowledgements and list of running birds. Birds
     /// that it has handed over to this nest stay.
     pub(super) fn forget_member(&mut self, id: NestId) {
-        self.agreement.forget_member(id);
-        self.elsewhere.drop_ends_from(id);
+        self.birds.agreement.forget_member(id);
+        self.birds.elsewhere.drop_ends_from(id);
         self.joining.forget_member(id);
-        self.replication.forget_peer(&mut self.io, &mut self.registry, id);
+        self.birds.replication.forget_peer(&mut self.io, &mut self.birds.registry, id);
         self.io.forget_clock_of(id);
         self.io.peers_mut().forget_features(id);
-        self.unlist_all(id);
-        self.free_snaps_sent_to(id);
+        self.birds.unlist_all(&mut self.io, id);
+        self.birds.free_snaps_sent_to(id);
     }
 }

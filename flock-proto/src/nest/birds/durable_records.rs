@@ -8,7 +8,8 @@
 
 use bytes::Bytes;
 
-use crate::nest::Nest;
+use crate::nest::birds::Birds;
+use crate::nest::io::Io;
 use crate::placement::profile::with_need_for_store;
 use crate::registry::Record;
 use crate::wire::{Frame, Ops};
@@ -23,11 +24,11 @@ pub(crate) struct AwaitedAcks {
     request: Option<(Dot, Time)>,
 }
 
-impl Nest {
+impl Birds {
     /// Returns the arguments for the record of a new bird. If the bird will hatch here and is
     /// durable, they have the need for a store, which saves a second registry operation.
-    pub(crate) fn args_for_record(&self, species: SpeciesId, args: Bytes) -> Bytes {
-        if self.runs_durably(Needs::new(species, &args)) {
+    pub(super) fn args_for_record(io: &Io, species: SpeciesId, args: Bytes) -> Bytes {
+        if Self::runs_durably(io, Needs::new(species, &args)) {
             with_need_for_store(species, &args)
         } else {
             args
@@ -36,67 +37,65 @@ impl Nest {
 
     /// Whether the bird must not hatch yet, because a plain host could still take it over. If so,
     /// its name is checked again later.
-    pub(super) fn awaits_durable_record(&mut self, record: &Record) -> bool {
-        if record.grounded.is_some() || !self.runs_durably(record.needs()) {
+    pub(super) fn awaits_durable_record(&mut self, io: &mut Io, record: &Record) -> bool {
+        if record.grounded.is_some() || !Self::runs_durably(io, record.needs()) {
             return false;
         }
         if !record.needs().is_durable() {
             let args = with_need_for_store(record.species, &record.args);
             // Keep the timestamp, which decides conflicts with other birds of this name.
             let change = self.registry.re_add(&Record { args, ..record.clone() }, record.hlc);
-            self.on_own_change([change]);
+            self.on_own_change(io, [change]);
             self.dirty.insert(record.name.clone());
             return true;
         }
         // A record from another nest has reached the plain hosts with that nest's operations.
-        let is_own = record.dot.origin == self.io.id();
+        let is_own = record.dot.origin == io.id();
         let lacks = |host: &NestId| is_own && self.replication.acked_by(*host) < record.dot.seq;
-        let lacking: Vec<NestId> =
-            self.io.peers().plain_hosts(record.species).filter(lacks).collect();
+        let lacking: Vec<NestId> = io.peers().plain_hosts(record.species).filter(lacks).collect();
         if lacking.is_empty() {
             return false;
         }
-        let from = &mut self.ownership.awaited_acks.from;
+        let from = &mut self.awaited_acks.from;
         from.extend(lacking);
         from.sort_unstable();
         from.dedup();
-        self.ownership.on_hold.insert(record.name.clone());
+        self.on_hold.insert(record.name.clone());
         true
     }
 
     /// Checks the waiting birds again when the open request has been answered or has timed out. The
     /// timeout needs no timer of its own, because heartbeats cause a round at least once a second.
-    pub(crate) fn check_awaited_acks(&mut self) {
-        let AwaitedAcks { from, request: Some((last, until)) } = &self.ownership.awaited_acks
-        else {
+    pub(super) fn check_awaited_acks(&mut self, io: &Io) {
+        let AwaitedAcks { from, request: Some((last, until)) } = &self.awaited_acks else {
             return;
         };
-        if self.io.now() >= *until
+        if io.now() >= *until
             || from.iter().all(|&host| self.replication.acked_by(host) >= last.seq)
         {
-            self.ownership.awaited_acks = AwaitedAcks::default();
+            self.awaited_acks = AwaitedAcks::default();
             self.check_on_hold();
         }
     }
 
     /// Asks the plain hosts to acknowledge this nest's operations, if birds wait for that.
-    pub(crate) fn request_awaited_acks(&mut self) {
-        let awaited = &mut self.ownership.awaited_acks;
+    pub(super) fn request_awaited_acks(&mut self, io: &mut Io) {
+        let awaited = &mut self.awaited_acks;
         if awaited.from.is_empty() || awaited.request.is_some() {
             return;
         }
         let last = self.registry.last_dot();
-        awaited.request = Some((last, self.io.now() + self.io.config.retry_every));
+        awaited.request = Some((last, io.now() + io.config.retry_every));
         for host in awaited.from.clone() {
             // If the log is too short, the host must compare registries before it can acknowledge.
             let delta = self.registry.delta_of_mine(self.replication.acked_by(host));
             if let Some(delta) = delta.or_else(|| self.registry.delta_of_mine(last.seq)) {
-                self.io.send(host, &Frame::Ops(Ops { delta, ack: true }));
+                io.send(host, &Frame::Ops(Ops { delta, ack: true }));
             }
         }
     }
 
-    fn runs_durably(&self, needs: Needs<'_>) -> bool {
-        self.io.me.hosting.rules(needs.species).durable && self.can_run(needs)
+    fn runs_durably(io: &Io, needs: Needs<'_>) -> bool {
+        io.me.hosting.rules(needs.species).durable && Self::can_run(io, needs)
     }
 }

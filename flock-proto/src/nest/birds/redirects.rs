@@ -1,53 +1,54 @@
 //! Decides where calls go if their bird doesn't run on this nest.
 
-use crate::nest::Nest;
+use crate::nest::birds::Birds;
+use crate::nest::io::Io;
 use crate::registry::{Grounding, Record};
 use crate::{BirdName, Effect, Route};
 
-impl Nest {
-    pub(crate) fn on_wanted(&mut self, name: BirdName) {
-        let callers = &mut self.ownership.callers;
+impl Birds {
+    pub(crate) fn on_wanted(&mut self, io: &Io, name: BirdName) {
+        let callers = &mut self.callers;
         // Limit how many names can have waiting calls. The limit doesn't apply to birds that a peer
         // has reported as still running, because their number is already bounded.
         let is_listed = self.elsewhere.listed(&name).next().is_some();
-        if callers.len() < self.io.config.wanted_cap || is_listed {
+        if callers.len() < io.config.wanted_cap || is_listed {
             callers.insert(name.clone(), None);
             self.dirty.insert(name);
         }
     }
 
     /// Tells the driver where to send the calls that wait for this name, once the route is known.
-    pub(crate) fn route_name(&mut self, name: &BirdName, hash: u64) {
-        let Some(&sent_to) = self.ownership.callers.get(name) else { return };
-        let Some(route) = self.route_of(name, hash) else { return };
+    pub(super) fn route_name(&mut self, io: &mut Io, name: &BirdName, hash: u64) {
+        let Some(&sent_to) = self.callers.get(name) else { return };
+        let Some(route) = self.route_of(io, name, hash) else { return };
         match route {
-            Route::To(nest) if self.owns(name, hash) => {
+            Route::To(nest) if self.owns(io, name, hash) => {
                 if sent_to == Some(nest) {
                     return;
                 }
-                self.ownership.callers.insert(name.clone(), Some(nest));
+                self.callers.insert(name.clone(), Some(nest));
             }
-            _ => drop(self.ownership.callers.remove(name)),
+            _ => drop(self.callers.remove(name)),
         }
-        self.io.emit(Effect::Route { name: name.clone(), route });
+        io.emit(Effect::Route { name: name.clone(), route });
     }
 
     /// Fails the calls that wait for this name.
-    pub(crate) fn answer_callers(&mut self, name: &BirdName, route: Route) {
-        if !self.instances.birds.contains_key(name) && self.ownership.callers.remove(name).is_some()
-        {
-            self.io.emit(Effect::Route { name: name.clone(), route });
+    pub(super) fn answer_callers(&mut self, io: &mut Io, name: &BirdName, route: Route) {
+        if !self.instances.birds.contains_key(name) && self.callers.remove(name).is_some() {
+            io.emit(Effect::Route { name: name.clone(), route });
         }
     }
 
-    fn route_of(&self, name: &BirdName, hash: u64) -> Option<Route> {
-        if self.instances.birds.contains_key(name) || self.awaits_first_hatch(name) {
+    fn route_of(&self, io: &Io, name: &BirdName, hash: u64) -> Option<Route> {
+        if self.instances.birds.contains_key(name)
+            || self.demand.awaits_first_hatch(&self.registry, name)
+        {
             return None;
         }
-        match self.owner_at(name, hash) {
-            Some(owner) if owner != self.io.id() => {
-                let is_free =
-                    !self.io.view().is_uniform() && self.registry.winner_birth(name).is_none();
+        match self.owner_at(io, name, hash) {
+            Some(owner) if owner != io.id() => {
+                let is_free = !io.view().is_uniform() && self.registry.winner_birth(name).is_none();
                 return Some(if is_free { Route::AskRingOwner(owner) } else { Route::To(owner) });
             }
             Some(_) => {}
@@ -63,16 +64,12 @@ impl Nest {
         }
         let settled = self.is_settled(name, hash);
         if settled
-            && self.ownership.unplaced.contains(name)
+            && self.unplaced.contains(name)
             && let Some(needs) = self.registry.needs(hash, name)
-            && !self.can_run(needs)
+            && !Self::can_run(io, needs)
         {
             let unknown = Route::UnknownSpecies(needs.species);
-            return Some(if self.io.view().has_profiles() {
-                Route::NoEligibleNest
-            } else {
-                unknown
-            });
+            return Some(if io.view().has_profiles() { Route::NoEligibleNest } else { unknown });
         }
         if !settled
             || self.instances.offers.contains_key(name)

@@ -1,14 +1,15 @@
 //! Executes requests to start or revive a bird.
 
-use crate::nest::Nest;
+use crate::nest::birds::Birds;
+use crate::nest::io::Io;
 use crate::nest::requests::owner::{Key, Kin, Stage, hatch_failed};
 use crate::registry::Grounding;
 use crate::wire::{Outcome, Wish};
 use crate::{BirdName, Dot, Needs, NestId};
 
-impl Nest {
+impl Birds {
     /// Executes a start request: starts the bird, or answers that the name is taken.
-    pub(super) fn decide_start(&mut self, name: &BirdName, key: Key) {
+    pub(super) fn decide_start(&mut self, io: &mut Io, name: &BirdName, key: Key) {
         let Some(served) = self.requests.served_mut(name, key) else { return };
         let Wish::Start { species, ref args, or_get } = served.request.wish else { return };
         let (token, args) = (served.request.token, args.clone());
@@ -33,7 +34,7 @@ impl Nest {
             let taken = Outcome::AlreadyExists { species: record.species };
             let outcome = if found { Outcome::Started { fresh: false } } else { taken };
             return self.requests.answer(
-                &mut self.io,
+                io,
                 &self.registry,
                 &mut self.replication,
                 (name, key),
@@ -46,11 +47,11 @@ impl Nest {
             // removed. Don't start the bird again.
             return self.requests.wait(&mut self.dirty, name, key, Stage::Hatching(birth, birth));
         }
-        let runner = match self.find_runner(name.hash64(), crate::Needs::new(species, &args)) {
+        let runner = match Self::find_runner(io, name.hash64(), crate::Needs::new(species, &args)) {
             Ok(runner) => runner,
             Err(outcome) => {
                 return self.requests.answer(
-                    &mut self.io,
+                    io,
                     &self.registry,
                     &mut self.replication,
                     (name, key),
@@ -59,32 +60,39 @@ impl Nest {
                 );
             }
         };
-        let stamp = self.io.stamp();
+        let stamp = io.stamp();
         // A request with `or_get` accepts an existing bird, so it must never displace one. But a
         // bird of this name may exist on the other side of a partition. So give the new record a
         // low-priority timestamp, which loses the conflict when the partition heals.
         let stamp = if or_get { stamp.yielding() } else { stamp };
-        let args = self.args_for_record(species, args);
+        let args = Self::args_for_record(io, species, args);
         let change = self.registry.start_at(name.hash64(), name, species, &args, token, stamp);
         let dot = self.registry.last_dot();
-        if runner != self.io.id() {
-            self.requests.delegate(&mut self.io, name, key, runner, dot);
+        if runner != io.id() {
+            self.requests.delegate(io, name, key, runner, dot);
         }
-        self.on_own_change([change]);
+        self.on_own_change(io, [change]);
         self.requests.wait(&mut self.dirty, name, key, Stage::Hatching(dot, dot));
     }
 
     /// Checks a start request whose bird doesn't run yet. If the bird was stopped, the request
     /// fails. If another bird has the name now, the request is executed again.
-    pub(super) fn check_start(&mut self, name: &BirdName, hash: u64, key: Key, birth: Dot) {
-        if self.ownership.unplaced.contains(name)
+    pub(super) fn check_start(
+        &mut self,
+        io: &mut Io,
+        name: &BirdName,
+        hash: u64,
+        key: Key,
+        birth: Dot,
+    ) {
+        if self.unplaced.contains(name)
             && self.is_winner(name, birth)
-            && self.may_decide(name, hash)
+            && self.may_decide(io, name, hash)
         {
             // No remaining nest can run the bird. The start still succeeds: the bird is in the
             // registry, and hatches once a suitable nest joins.
             return self.requests.finish_start(
-                &mut self.io,
+                io,
                 &self.registry,
                 &mut self.replication,
                 name,
@@ -93,37 +101,30 @@ impl Nest {
             );
         }
         let hatches = self.instances.bird(name).is_some_and(|bird| bird.birth == birth);
-        if hatches || self.registry.is_alive(name, birth) || !self.may_decide(name, hash) {
+        if hatches || self.registry.is_alive(name, birth) || !self.may_decide(io, name, hash) {
             return;
         }
         let is_bereaved = self.requests.served(name, key).is_some_and(|it| it.kin == Kin::Bereaved);
         if self.registry.winner_birth(name).is_some() && !is_bereaved {
             // Another bird has got the name in the meantime. With `or_get`, the user may accept
             // that bird.
-            return self.decide_start(name, key);
+            return self.decide_start(io, name, key);
         }
         let outcome = hatch_failed("it was stopped before it hatched");
-        self.requests.answer(
-            &mut self.io,
-            &self.registry,
-            &mut self.replication,
-            (name, key),
-            outcome,
-            None,
-        );
+        self.requests.answer(io, &self.registry, &mut self.replication, (name, key), outcome, None);
     }
 
     /// Chooses the nest that will run a new bird, preferring this nest. If no nest can run the
     /// bird, `Err` contains the answer to the start request.
-    fn find_runner(&self, hash: u64, needs: Needs<'_>) -> Result<NestId, Outcome> {
-        if needs.has_labels() && !self.io.view().has_profiles() {
+    fn find_runner(io: &Io, hash: u64, needs: Needs<'_>) -> Result<NestId, Outcome> {
+        if needs.has_labels() && !io.view().has_profiles() {
             return Err(Outcome::OldNests);
         }
-        if self.can_run(needs) {
-            return Ok(self.io.id());
+        if Self::can_run(io, needs) {
+            return Ok(io.id());
         }
-        let is_unknown = !needs.has_labels() && !self.io.me.species.contains(&needs.species);
-        let runner = self.io.view().runner(hash, needs).filter(|&runner| runner != self.io.id());
+        let is_unknown = !needs.has_labels() && !io.me.species.contains(&needs.species);
+        let runner = io.view().runner(hash, needs).filter(|&runner| runner != io.id());
         runner.ok_or(if is_unknown { Outcome::UnknownSpecies } else { Outcome::NoEligibleNest })
     }
 
@@ -135,7 +136,7 @@ impl Nest {
         }
     }
 
-    pub(super) fn decide_revive(&mut self, name: &BirdName, key: Key, again: bool) {
+    pub(super) fn decide_revive(&mut self, io: &mut Io, name: &BirdName, key: Key, again: bool) {
         let outcome = match self.registry.winner(name) {
             None => Outcome::NoSuchBird,
             // An earlier attempt of this request may already have revived the bird.
@@ -148,16 +149,14 @@ impl Nest {
                 );
             }
             Some(record) if record.grounded.is_none() => Outcome::NotGrounded,
-            Some(record) if !self.io.view().is_eligible(self.io.id(), record.needs()) => {
+            Some(record) if !io.view().is_eligible(io.id(), record.needs()) => {
                 Outcome::NoEligibleNest
             }
-            Some(record) if !self.io.me.species.contains(&record.species) => {
-                Outcome::UnknownSpecies
-            }
+            Some(record) if !io.me.species.contains(&record.species) => Outcome::UnknownSpecies,
             Some(record) => {
-                let stamp = self.io.stamp();
+                let stamp = io.stamp();
                 let change = self.registry.overwrite(name, stamp, None);
-                self.on_own_change(change);
+                self.on_own_change(io, change);
                 let op = self.registry.last_dot();
                 return self.requests.wait(
                     &mut self.dirty,
@@ -167,33 +166,19 @@ impl Nest {
                 );
             }
         };
-        self.requests.answer(
-            &mut self.io,
-            &self.registry,
-            &mut self.replication,
-            (name, key),
-            outcome,
-            None,
-        );
+        self.requests.answer(io, &self.registry, &mut self.replication, (name, key), outcome, None);
     }
 
     /// Answers a pending revive request if the bird can't hatch: it was removed, has failed again,
     /// or has no suitable nest. Otherwise the request keeps waiting.
-    pub(super) fn check_revival(&mut self, name: &BirdName, key: Key, birth: Dot) {
+    pub(super) fn check_revival(&mut self, io: &mut Io, name: &BirdName, key: Key, birth: Dot) {
         let record = self.registry.winner(name).filter(|record| record.birth == birth);
         let outcome = match record.map(|record| record.grounded) {
             None => Outcome::NoSuchBird,
             Some(Some(Grounding { reason, .. })) => hatch_failed(&reason),
-            Some(None) if self.ownership.unplaced.contains(name) => Outcome::Revived,
+            Some(None) if self.unplaced.contains(name) => Outcome::Revived,
             Some(None) => return,
         };
-        self.requests.answer(
-            &mut self.io,
-            &self.registry,
-            &mut self.replication,
-            (name, key),
-            outcome,
-            None,
-        );
+        self.requests.answer(io, &self.registry, &mut self.replication, (name, key), outcome, None);
     }
 }

@@ -11,13 +11,14 @@ use bytes::Bytes;
 
 use crate::bugs::{Bug, planted};
 use crate::collections::nest_map::NestMap;
-use crate::nest::Nest;
+use crate::nest::birds::Birds;
 use crate::nest::instances::in_transit::Snap;
 use crate::nest::instances::instance::Bird;
+use crate::nest::io::Io;
 use crate::wire::{Carried, Depart, Frame, Life, LifeId, Refused, Snapshot};
 use crate::{BirdName, Dot, Effect, Event, Fence, Hlc, NestId, Route};
 
-impl Nest {
+impl Birds {
     /// Whether this nest may hand birds over to nest `owner` now. The owner must have sent `Ready`,
     /// and must not be ahead of this nest in pruning dead nests.
     fn may_offer_to(&self, owner: NestId) -> bool {
@@ -26,13 +27,13 @@ impl Nest {
 
     /// Begins to move a local bird to the owner of its name, if the owner is ready. Queues the bird
     /// if a limit on moves is reached.
-    pub(super) fn depart_when_ready(&mut self, name: &BirdName, hash: u64) {
-        let Some(owner) = self.owner_at(name, hash) else { return };
+    pub(super) fn depart_when_ready(&mut self, io: &mut Io, name: &BirdName, hash: u64) {
+        let Some(owner) = self.owner_at(io, name, hash) else { return };
         if !self.may_offer_to(owner) && !planted(Bug::EarlyDeparts) {
             return;
         }
-        if self.moves.begin_move(&self.io, name, owner) {
-            self.suspend(name);
+        if self.moves.begin_move(io, name, owner) {
+            self.suspend(io, name);
         }
     }
 
@@ -40,21 +41,22 @@ impl Nest {
     /// such instance.
     pub(crate) fn on_departed(
         &mut self,
+        io: &mut Io,
         name: BirdName,
         fence: Fence,
         crashes: Vec<Duration>,
         state: Option<Bytes>,
     ) -> bool {
-        let Some(mut bird) = self.take_bird(&name, fence) else { return false };
-        let carried = self.merges.carried_by(&mut self.io, &self.standby, &name, &mut bird, state);
+        let Some(mut bird) = self.take_bird(io, &name, fence) else { return false };
+        let carried = self.merges.carried_by(io, &self.standby, &name, &mut bird, state);
         let unhatched = bird.is_unhatched();
         let Bird { birth, fence, ends_here, .. } = bird;
         let snap = Snap { crashes, unhatched, ends_here, ..Snap::new(birth, fence, carried) };
         self.instances.snaps.insert(name.clone(), snap);
-        if self.io.peers().leaves_nobody() {
+        if io.peers().leaves_nobody() {
             // Fail the calls to this bird now instead of letting them time out. The callers may be
             // other birds, which can't finish until they get a reply.
-            self.io.emit(Effect::Route { name: name.clone(), route: Route::Leaving });
+            io.emit(Effect::Route { name: name.clone(), route: Route::Leaving });
         }
         self.dirty.insert(name);
         true
@@ -62,54 +64,54 @@ impl Nest {
 
     /// Offers a suspended bird to the owner of its name. If the bird's registry record is gone,
     /// drops the hand-over data instead.
-    pub(super) fn move_on(&mut self, name: &BirdName, hash: u64) {
-        let Some(owner) = self.owner_at(name, hash) else { return };
+    pub(super) fn move_on(&mut self, io: &mut Io, name: &BirdName, hash: u64) {
+        let Some(owner) = self.owner_at(io, name, hash) else { return };
         let snap = self.instances.snaps.get(name);
         let Some(snap) = snap.filter(|snap| snap.sent_to.is_none()) else { return };
         if !self.registry.is_alive(name, snap.birth) {
-            return self.abandon_snap(name, Route::To(owner));
+            return self.abandon_snap(io, name, Route::To(owner));
         }
         // Offer the bird only to an owner with the same view. Otherwise the two nests could send
         // the bird back and forth.
         if self.may_offer_to(owner) {
-            if self.instances.is_too_much(&self.io.config, name, owner) {
+            if self.instances.is_too_much(&io.config, name, owner) {
                 self.moves.hold_back_for(owner, name);
                 return;
             }
             self.instances.snaps.offer(name, owner);
-            self.send_depart(name, owner);
+            self.send_depart(io, name, owner);
         }
     }
 
     /// Offers birds that were held back because too many bytes of state were in transit. Stops when
     /// the limit is reached again.
-    fn send_held_back(&mut self) {
+    fn send_held_back(&mut self, io: &mut Io) {
         for owner in self.moves.held_back_owners() {
             while let Some(name) = self
                 .moves
                 .first_held_back(owner)
-                .filter(|name| !self.instances.is_too_much(&self.io.config, name, owner))
+                .filter(|name| !self.instances.is_too_much(&io.config, name, owner))
             {
                 self.moves.release_held_back(owner);
-                self.move_on(&name, name.hash64());
+                self.move_on(io, &name, name.hash64());
             }
         }
     }
 
-    fn send_depart(&mut self, name: &BirdName, to: NestId) {
+    fn send_depart(&mut self, io: &mut Io, name: &BirdName, to: NestId) {
         let Some(snap) = self.instances.snaps.get(name) else { return };
         let mut depart = snap.depart(name);
         if planted(Bug::ForgottenCrashes) {
             depart.crashes.clear();
         }
-        self.reminders.push_reminders(&mut self.io, &self.registry, &mut self.replication);
-        self.io.send(to, &Frame::Depart(depart));
+        self.reminders.push_reminders(io, &self.registry, &mut self.replication);
+        io.send(to, &Frame::Depart(depart));
     }
 
     /// Repeats all offers of birds that nest `to` hasn't answered, because they may have been lost.
-    pub(crate) fn resend_departs(&mut self, to: NestId) {
+    pub(crate) fn resend_departs(&mut self, io: &mut Io, to: NestId) {
         for name in self.instances.sent_to(to) {
-            self.send_depart(&name, to);
+            self.send_depart(io, &name, to);
         }
     }
 
@@ -123,44 +125,44 @@ impl Nest {
     }
 
     /// Drops a bird's hand-over data, because the bird continues elsewhere or won't hatch again.
-    fn drop_snap(&mut self, name: &BirdName, route: Route, left: Vec<Snapshot>) {
+    fn drop_snap(&mut self, io: &mut Io, name: &BirdName, route: Route, left: Vec<Snapshot>) {
         let Some(snap) = self.instances.snaps.remove(name) else { return };
         self.moves.release_window(name);
-        let route = if self.io.view().is_uniform() { route } else { Route::Outdated };
-        self.io.emit(Effect::Route { name: name.clone(), route });
-        self.standby.stop_keeping(&mut self.io, &self.instances, name);
+        let route = if io.view().is_uniform() { route } else { Route::Outdated };
+        io.emit(Effect::Route { name: name.clone(), route });
+        self.standby.stop_keeping(io, &self.instances, name);
         // Report that the instance has ended, because the name's current owner may still be waiting
         // for that.
-        self.report_ended(snap.life(name), left, !snap.unhatched);
+        self.report_ended(io, snap.life(name), left, !snap.unhatched);
         self.dirty.insert(name.clone());
     }
 
     /// Completes a hand-over that nest `from` has accepted.
-    pub(crate) fn on_taken_over(&mut self, from: NestId, life: Life) {
+    pub(super) fn on_taken_over(&mut self, io: &mut Io, from: NestId, life: Life) {
         if !self.instances.is_my_snap(&life) {
             return;
         }
-        self.copies.keep_for(self.io.now(), &self.io.config, &self.instances, &life.name, from);
+        self.copies.keep_for(io.now(), &io.config, &self.instances, &life.name, from);
         let is_copy = self.instances.snaps.get(&life.name).is_some_and(|snap| snap.carried.copy);
-        if let Some(to) = self.io.view().member(from).filter(|_| !is_copy).map(|m| m.name.clone()) {
-            self.io.report(Event::Moved { bird: life.name.clone(), to });
+        if let Some(to) = io.view().member(from).filter(|_| !is_copy).map(|m| m.name.clone()) {
+            io.report(Event::Moved { bird: life.name.clone(), to });
         }
-        self.moves.log_move_done(&mut self.io, &life.name);
+        self.moves.log_move_done(io, &life.name);
         self.fences.forget_lost_fence(&life.name);
-        self.drop_snap(&life.name, Route::To(from), Vec::new());
+        self.drop_snap(io, &life.name, Route::To(from), Vec::new());
     }
 
     /// Cancels a hand-over that nest `from` has declined because the bird was stopped or lost a
     /// name conflict.
-    pub(crate) fn on_gone(&mut self, from: NestId, life: Life) {
+    pub(super) fn on_gone(&mut self, io: &mut Io, from: NestId, life: Life) {
         if self.instances.is_my_snap(&life) {
-            self.abandon_snap(&life.name, Route::To(from));
+            self.abandon_snap(io, &life.name, Route::To(from));
         }
     }
 
     /// Drops the hand-over data of a bird that won't hatch again. If the bird lost a name conflict,
     /// its state is merged into the winner.
-    fn abandon_snap(&mut self, name: &BirdName, route: Route) {
+    fn abandon_snap(&mut self, io: &mut Io, name: &BirdName, route: Route) {
         let Some(snap) = self.instances.snaps.get(name) else { return };
         let life = snap.life(name);
         let outdone = !snap.ends_here
@@ -169,12 +171,12 @@ impl Nest {
             && self.registry.winner_birth(name).is_some();
         let carried = outdone.then(|| snap.carried.clone());
         let left: Vec<_> = carried.into_iter().flat_map(Carried::into_all).collect();
-        self.drop_snap(name, route, left.clone());
+        self.drop_snap(io, name, route, left.clone());
         if !left.is_empty() {
-            if self.owns_name(name) {
+            if self.owns_name(io, name) {
                 left.iter().for_each(|state| {
                     self.merges.merge(
-                        &mut self.io,
+                        io,
                         &mut self.instances,
                         &mut self.standby,
                         name,
@@ -182,11 +184,11 @@ impl Nest {
                     )
                 });
             }
-            self.fences.note_lost(&self.io, &self.registry, &self.replication, life, left);
+            self.fences.note_lost(io, &self.registry, &self.replication, life, left);
         }
     }
 
-    pub(crate) fn on_refused(&mut self, from: NestId, Refused { life, .. }: Refused) {
+    pub(super) fn on_refused(&mut self, io: &mut Io, from: NestId, Refused { life, .. }: Refused) {
         if !self.instances.is_my_snap(&life) {
             return;
         }
@@ -194,14 +196,14 @@ impl Nest {
             self.instances.snaps.take_back(&life.name);
             self.dirty.insert(life.name);
         }
-        self.void_seal(from);
+        self.void_seal(io, from);
     }
 
-    pub(crate) fn on_depart(&mut self, from: NestId, depart: Depart) {
+    pub(super) fn on_depart(&mut self, io: &mut Io, from: NestId, depart: Depart) {
         let life = &depart.life;
         let is_alive = self.registry.is_alive(&life.name, life.birth);
         if self.instances.was_accepted(&life.name, from, life.fence) {
-            self.io.send(from, &Frame::Hatched(depart.life));
+            io.send(from, &Frame::Hatched(depart.life));
         } else if !self.replication.is_known(&self.registry, &life.name, life.birth, from)
             && self.registry.covers(life.birth)
         {
@@ -209,22 +211,22 @@ impl Nest {
             // dead, and this nest has pruned it from the version vector. The sender hasn't yet. A
             // new `Seal` message makes the sender prune the dead nest too, and then retry the
             // hand-over.
-            self.send_seal(from);
+            self.send_seal(io, from);
         } else if self.registry.vector().covers(life.birth) && !is_alive {
-            self.unlist(&depart.life.name, from);
-            self.io.send(from, &Frame::Gone(depart.life));
-        } else if self.owns_name(&life.name) {
+            self.unlist(io, &depart.life.name, from);
+            io.send(from, &Frame::Gone(depart.life));
+        } else if self.owns_name(io, &life.name) {
             let (name, offer) = Snap::offered(depart);
             self.dirty.insert(name.clone());
             self.instances.offers.get_or_insert_with(&name, NestMap::new).insert(from, offer);
         } else {
-            self.refuse(from, depart.life);
+            Self::refuse(io, from, depart.life);
         }
     }
 
-    fn refuse(&mut self, from: NestId, life: Life) {
-        let view = self.io.view().fingerprint();
-        self.io.send(from, &Frame::Refused(Refused { life, view }));
+    fn refuse(io: &mut Io, from: NestId, life: Life) {
+        let view = io.view().fingerprint();
+        io.send(from, &Frame::Refused(Refused { life, view }));
     }
 
     /// Whether a hand-over offer has arrived from every peer that is known to run this bird.
@@ -233,7 +235,7 @@ impl Nest {
     }
 
     /// A peer that is known to run this bird and hasn't sent a hand-over offer yet.
-    pub(crate) fn runs_on(&self, name: &BirdName) -> Option<NestId> {
+    pub(super) fn runs_on(&self, name: &BirdName) -> Option<NestId> {
         let offers = self.instances.offers.get(name);
         let mut nests = self.elsewhere.listed(name).map(|(by, _)| by);
         nests.find(|by| offers.is_none_or(|offers| !offers.contains_key(by)))
@@ -249,6 +251,7 @@ impl Nest {
     /// until the bird's next checkpoint is replicated.
     pub(super) fn take_offers(
         &mut self,
+        io: &mut Io,
         name: &BirdName,
         winner: Option<Dot>,
     ) -> (Option<Snap>, BTreeSet<NestId>) {
@@ -256,24 +259,24 @@ impl Nest {
             return (None, BTreeSet::new());
         };
         let mut offers: Vec<(NestId, Snap)> = offers.into_iter().collect();
-        let (me, wins) = (self.io.id(), |offer: &Snap| Some(offer.birth) == winner);
+        let (me, wins) = (io.id(), |offer: &Snap| Some(offer.birth) == winner);
         offers.sort_by_key(|(_, offer)| (wins(offer), offer.rank()));
         for (from, offer) in offers.iter().filter(|(from, _)| *from != me) {
-            self.unlist(name, *from);
+            self.unlist(io, name, *from);
             if !wins(offer) {
-                self.io.send(*from, &Frame::Gone(offer.life(name)));
+                io.send(*from, &Frame::Gone(offer.life(name)));
                 continue;
             }
-            self.instances.note_accepted(self.io.now(), name, LifeId(*from, offer.fence));
+            self.instances.note_accepted(io.now(), name, LifeId(*from, offer.fence));
             // Fencing tokens are timestamps. Move this nest's clock past the token of the offered
             // bird, so that the next token is greater.
-            self.io.observe(Hlc(offer.fence.0));
-            self.io.send(*from, &Frame::Hatched(offer.life(name)));
+            io.observe(Hlc(offer.fence.0));
+            io.send(*from, &Frame::Hatched(offer.life(name)));
         }
         // The new fencing token must be greater than those of all offered instances. This includes
         // instances whose records lost a conflict, because they wrote to the same database.
         if let Some(last) = offers.iter().map(|(_, offer)| offer.fence).max() {
-            self.fences.note_fence(&self.io, name, last);
+            self.fences.note_fence(io, name, last);
         }
         let winners = || offers.iter().filter(|(_, offer)| wins(offer));
         let givers = winners().filter(|(from, offer)| offer.carried.standby && *from != me);
@@ -285,48 +288,48 @@ impl Nest {
         if winner.is_some() {
             let others = offers.into_iter().flat_map(|(_, offer)| offer.carried.into_all());
             others.for_each(|state| {
-                self.merges.merge(&mut self.io, &mut self.instances, &mut self.standby, name, state)
+                self.merges.merge(io, &mut self.instances, &mut self.standby, name, state)
             });
         }
         (latest, givers)
     }
 
     /// Merges the states of all offered instances into the instance that runs here.
-    pub(super) fn merge_offers(&mut self, name: &BirdName, birth: Dot) {
+    pub(super) fn merge_offers(&mut self, io: &mut Io, name: &BirdName, birth: Dot) {
         if !self.instances.offers.contains_key(name) {
             return;
         }
-        let (latest, givers) = self.take_offers(name, Some(birth));
-        self.fences.raise_fence(&mut self.io, &mut self.instances, name, Fence(0));
+        let (latest, givers) = self.take_offers(io, name, Some(birth));
+        self.fences.raise_fence(io, &mut self.instances, name, Fence(0));
         if let Some(Snap { carried, .. }) = latest {
             // Report a merge only if two instances ran at the same time. That isn't the case if the
             // offer carries a checkpoint (`copy`): checkpoints are offered only after their
             // instance is gone.
             let gave_way = !carried.copy;
             carried.into_all().for_each(|state| {
-                self.merges.merge(&mut self.io, &mut self.instances, &mut self.standby, name, state)
+                self.merges.merge(io, &mut self.instances, &mut self.standby, name, state)
             });
             if gave_way {
                 // Report this only after the states were merged, so that a listener finds them in
                 // the bird.
-                self.io.report(Event::Merged(name.clone()));
+                io.report(Event::Merged(name.clone()));
             }
         }
-        self.standby.note_givers(&mut self.io, &self.instances, name, givers);
+        self.standby.note_givers(io, &self.instances, name, givers);
     }
 
     /// Refuses all hand-over offers.
-    pub(crate) fn refuse_all_offers(&mut self) {
+    pub(crate) fn refuse_all_offers(&mut self, io: &mut Io) {
         for name in self.instances.offers.keys().cloned().collect::<Vec<_>>() {
-            self.refuse_offers(&name);
+            self.refuse_offers(io, &name);
         }
     }
 
     /// Refuses the hand-over offers for names that this nest doesn't own.
-    pub(super) fn refuse_foreign_offers(&mut self) {
-        let names = self.instances.offers.keys().filter(|name| !self.owns_name(name));
+    pub(super) fn refuse_foreign_offers(&mut self, io: &mut Io) {
+        let names = self.instances.offers.keys().filter(|name| !self.owns_name(io, name));
         for name in names.cloned().collect::<Vec<_>>() {
-            self.refuse_offers(&name);
+            self.refuse_offers(io, &name);
         }
     }
 
@@ -335,21 +338,21 @@ impl Nest {
     /// If an offer's sender isn't in the view, the sender may be dead, and the offer may hold the
     /// only copy of the bird's state. This nest then keeps the state and offers it to the name's
     /// owner. The refusal is still sent, in case the sender is alive.
-    pub(super) fn refuse_offers(&mut self, name: &BirdName) {
+    pub(super) fn refuse_offers(&mut self, io: &mut Io, name: &BirdName) {
         for (from, offer) in self.instances.offers.remove(name).into_iter().flatten() {
-            self.refuse(from, offer.life(name));
+            Self::refuse(io, from, offer.life(name));
             let has_another = self.instances.is_here(name);
-            if self.io.view().member(from).is_none() && !has_another {
+            if io.view().member(from).is_none() && !has_another {
                 self.instances.snaps.insert(name.clone(), offer);
             }
         }
     }
 
     /// Starts as many queued moves as the limits allow, round-robin by destination.
-    pub(crate) fn start_queued_moves(&mut self) {
-        self.send_held_back();
-        while let Some(name) = self.moves.next_queued(&self.io) {
-            self.consider(&name, name.hash64());
+    pub(super) fn start_queued_moves(&mut self, io: &mut Io) {
+        self.send_held_back(io);
+        while let Some(name) = self.moves.next_queued(io) {
+            self.consider(io, &name, name.hash64());
         }
     }
 }

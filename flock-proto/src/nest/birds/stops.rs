@@ -1,22 +1,30 @@
 //! Executes requests to stop a bird, or to undo its start.
 
-use crate::nest::Nest;
+use crate::nest::birds::Birds;
+use crate::nest::io::Io;
 use crate::nest::requests::owner::{Key, Stage};
 use crate::wire::Outcome;
 use crate::{BirdName, Cause, Dot, Hlc};
 
-impl Nest {
+impl Birds {
     /// Executes a stop request. Removes the bird's record if `removes` is true.
     ///
     /// `again` is true for a retry. The first attempt may already have removed the record, so a
     /// retry doesn't fail if the record is missing. It succeeds as soon as no nest runs the bird.
-    pub(super) fn decide_stop(&mut self, name: &BirdName, key: Key, removes: bool, again: bool) {
-        if removes && self.begin_stop(name, key) {
+    pub(super) fn decide_stop(
+        &mut self,
+        io: &mut Io,
+        name: &BirdName,
+        key: Key,
+        removes: bool,
+        again: bool,
+    ) {
+        if removes && self.begin_stop(io, name, key) {
             return;
         }
         let change = if removes { self.registry.remove(name, Cause::Stopped) } else { None };
         let op = change.map(|change| {
-            self.on_own_change([change]);
+            self.on_own_change(io, [change]);
             self.registry.last_dot()
         });
         if op.is_some() || again {
@@ -27,7 +35,7 @@ impl Nest {
             self.requests.wait(&mut self.dirty, name, key, Stage::Ending(op.or(last)));
         } else {
             self.requests.answer(
-                &mut self.io,
+                io,
                 &self.registry,
                 &mut self.replication,
                 (name, key),
@@ -39,9 +47,16 @@ impl Nest {
 
     /// Executes a pending stop request again if the record's "stopping" mark is gone. A concurrent
     /// registry operation may have overwritten the mark.
-    pub(super) fn check_stop(&mut self, name: &BirdName, hash: u64, key: Key, birth: Dot) {
-        if self.may_decide(name, hash) {
-            self.decide_stop(name, key, self.is_winner(name, birth), true);
+    pub(super) fn check_stop(
+        &mut self,
+        io: &mut Io,
+        name: &BirdName,
+        hash: u64,
+        key: Key,
+        birth: Dot,
+    ) {
+        if self.may_decide(io, name, hash) {
+            self.decide_stop(io, name, key, self.is_winner(name, birth), true);
         }
     }
 
@@ -50,10 +65,10 @@ impl Nest {
     /// A retried stop request must not stop such a bird: the first attempt may have succeeded, and
     /// somebody may have reused the name since. The registry keeps no trace of the first attempt,
     /// so only the timestamps can tell.
-    pub(super) fn is_younger(&self, name: &BirdName, made: Hlc) -> bool {
+    pub(super) fn is_younger(&self, io: &Io, name: &BirdName, made: Hlc) -> bool {
         // Trust `record.hlc` as the bird's start time only if the record was never overwritten, and
         // the time is at most `max_clock_skew` ahead of this nest's clock.
-        let latest = Hlc::at(self.io.wall_time() + self.io.config.max_clock_skew);
+        let latest = Hlc::at(io.wall_time() + io.config.max_clock_skew);
         self.registry.winner(name).is_some_and(|record| {
             let started = record.hlc.before_yielding();
             record.dot == record.birth && started > made && started <= latest
@@ -64,6 +79,7 @@ impl Nest {
     /// start request are no longer executed.
     pub(super) fn decide_undo(
         &mut self,
+        io: &mut Io,
         name: &BirdName,
         key: Key,
         (start, token): (u64, u64),
@@ -74,6 +90,6 @@ impl Nest {
         }
         let winner = self.registry.winner(name);
         let created = winner.as_ref().is_some_and(|record| record.token == token);
-        self.decide_stop(name, key, created, again && winner.is_none());
+        self.decide_stop(io, name, key, created, again && winner.is_none());
     }
 }

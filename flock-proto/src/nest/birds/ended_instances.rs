@@ -1,18 +1,25 @@
 //! Sends and handles `Ended` messages, which tell a bird's owner that an instance on another nest
 //! has ended. Until the message arrives, the owner assumes that the instance still runs.
 
-use crate::nest::Nest;
+use crate::nest::birds::Birds;
 use crate::nest::fencing::Lost;
+use crate::nest::io::Io;
 use crate::wire::{Ended, Frame, Life, Listed, Snapshot};
 use crate::{BirdName, Dot, NestId};
 
-impl Nest {
+impl Birds {
     /// Tells the name's owner that a local instance has ended. The owner may be waiting for this
     /// before it hatches the bird. `left` holds the snapshots that the instance left behind, which
     /// another instance must merge.
-    pub(super) fn report_ended(&mut self, life: Life, left: Vec<Snapshot>, hatched: bool) {
+    pub(super) fn report_ended(
+        &mut self,
+        io: &mut Io,
+        life: Life,
+        left: Vec<Snapshot>,
+        hatched: bool,
+    ) {
         let Life { name, birth, fence } = life;
-        let owner = self.owner_of(&name).filter(|&owner| owner != self.io.id());
+        let owner = self.owner(io, &name).filter(|&owner| owner != io.id());
         // Notify former owners too, because they may still be waiting for this instance to end.
         // Removing the bird's record may have changed the owner a moment ago.
         let mut waiting = self.instances.unlist_except(&name, owner);
@@ -22,113 +29,95 @@ impl Nest {
         }
         // Send this nest's registry operations first. One of them says why the bird ended, and the
         // owner would otherwise have to ask for it.
-        self.replication.flush(&mut self.io, &self.registry);
-        self.reminders.push_reminders(&mut self.io, &self.registry, &mut self.replication);
+        self.replication.flush(io, &self.registry);
+        self.reminders.push_reminders(io, &self.registry, &mut self.replication);
         let after = self.registry.last_dot().seq;
         let ended = Ended { name, birth, fence, after, left: None, hatched };
         waiting.extend(owner.filter(|_| left.is_empty()));
         for state in left {
-            self.io.send_to_all(owner, &Frame::Ended(Ended { left: Some(state), ..ended.clone() }));
+            io.send_to_all(owner, &Frame::Ended(Ended { left: Some(state), ..ended.clone() }));
         }
-        self.io.send_to_all(waiting, &Frame::Ended(ended));
+        io.send_to_all(waiting, &Frame::Ended(ended));
     }
 
-    pub(crate) fn on_listed_ended(&mut self, from: NestId, ended: Ended) {
+    pub(super) fn on_listed_ended(&mut self, io: &mut Io, from: NestId, ended: Ended) {
         // The fence can't wait with the rest of the message, which a later `Seal` may discard.
-        self.fences.on_ended_elsewhere(
-            &mut self.io,
-            &mut self.instances,
-            &ended.name,
-            from,
-            ended.fence,
-        );
+        self.fences.on_ended_elsewhere(io, &mut self.instances, &ended.name, from, ended.fence);
         let after = Dot { origin: from, seq: ended.after };
         self.elsewhere.buffer_end(from, ended);
-        self.finish_early_ends();
+        self.finish_early_ends(io);
         if !self.registry.covers(after) {
-            self.replication.request_ops(&mut self.io, &self.registry, from);
+            self.replication.request_ops(io, &self.registry, from);
         }
     }
 
-    fn handle_end(&mut self, from: NestId, ended: Ended) {
+    fn handle_end(&mut self, io: &mut Io, from: NestId, ended: Ended) {
         let Ended { name, birth, fence, left, hatched, .. } = ended;
         if hatched
             && self.registry.winner(&name).is_none_or(|it| it.birth != birth || it.is_stopping())
         {
             // The bird won't hatch here, but a start request may be waiting for that.
-            self.requests.finish_starts(
-                &mut self.io,
-                &self.registry,
-                &mut self.replication,
-                &name,
-                birth,
-            );
+            self.requests.finish_starts(io, &self.registry, &mut self.replication, &name, birth);
         }
         // Remove the ended instance from the list of running birds. If the list already shows a
         // later instance, leave that entry alone.
         let is_that = |listed: &Listed| listed.birth == birth && listed.fence <= fence;
         if self.elsewhere.listed(&name).any(|(by, listed)| by == from && is_that(listed)) {
-            self.unlist(&name, from);
+            self.unlist(io, &name, from);
         }
         // If nests have different species or labels, keep the state even if this nest doesn't own
         // the name. This nest may become the owner when a delayed registry record arrives.
         if let Some(left) = left
-            && (self.owns_name(&name) || !self.io.view().is_uniform())
+            && (self.owns_name(io, &name) || !io.view().is_uniform())
             && self.registry.winner_birth(&name).is_some()
         {
-            self.merges.merge(&mut self.io, &mut self.instances, &mut self.standby, &name, left);
+            self.merges.merge(io, &mut self.instances, &mut self.standby, &name, left);
             self.dirty.insert(name);
         }
     }
 
     /// Stops waiting for the birds on nest `from` to end, because that nest is gone.
-    pub(crate) fn unlist_all(&mut self, from: NestId) {
+    pub(crate) fn unlist_all(&mut self, io: &mut Io, from: NestId) {
         for entry in self.elsewhere.listed_by(from) {
-            self.unlist(&entry.name, from);
+            self.unlist(io, &entry.name, from);
         }
     }
 
     /// Records that nest `from` no longer runs this bird, which has ended or was handed over.
-    pub(super) fn unlist(&mut self, name: &BirdName, from: NestId) {
+    pub(super) fn unlist(&mut self, io: &mut Io, name: &BirdName, from: NestId) {
         if let Some(listed) = self.elsewhere.remove_listed(name, from) {
-            self.fences.on_ended_elsewhere(
-                &mut self.io,
-                &mut self.instances,
-                name,
-                from,
-                listed.fence,
-            );
+            self.fences.on_ended_elsewhere(io, &mut self.instances, name, from, listed.fence);
         }
         self.dirty.insert(name.clone());
     }
 
     /// Raises the fencing tokens of all local birds after peers have wrongly declared this nest
     /// dead, for example while it was frozen. The peers may have hatched the same birds.
-    pub(crate) fn on_declared_dead(&mut self) {
-        self.fences.raise_all_fences(&mut self.io, &mut self.instances);
-        self.report_lost(None);
+    pub(crate) fn on_declared_dead(&mut self, io: &mut Io) {
+        self.fences.raise_all_fences(io, &mut self.instances);
+        self.report_lost(io, None);
     }
 
     /// Reports instances that ended here to the owners of their names. If `to` is given, reports
     /// only to that owner. Repeated when a link opens, because earlier reports may have been lost.
-    pub(crate) fn report_lost(&mut self, to: Option<NestId>) {
-        let is_due = |name: &&BirdName| to.is_none() || self.owner_of(name) == to;
+    pub(super) fn report_lost(&mut self, io: &mut Io, to: Option<NestId>) {
+        let is_due = |name: &&BirdName| to.is_none() || self.owner(io, name) == to;
         for name in self.fences.lost_names().filter(is_due).cloned().collect::<Vec<_>>() {
-            self.report_lost_instance(&name);
+            self.report_lost_instance(io, &name);
         }
     }
 
     /// If an instance of this name ended here, reports it to the owner of the name. A new bird of
     /// this name needs a greater fencing token than that instance had.
-    pub(super) fn report_lost_instance(&mut self, name: &BirdName) {
+    pub(super) fn report_lost_instance(&mut self, io: &mut Io, name: &BirdName) {
         let Some(Lost { life, left, .. }) = self.fences.lost_instance(name).cloned() else {
             return;
         };
         if !self.instances.is_here(name) {
-            if self.owns_name(name) && self.registry.winner_birth(name).is_some() {
+            if self.owns_name(io, name) && self.registry.winner_birth(name).is_some() {
                 left.iter().for_each(|state| {
                     self.merges.merge(
-                        &mut self.io,
+                        io,
                         &mut self.instances,
                         &mut self.standby,
                         name,
@@ -136,15 +125,15 @@ impl Nest {
                     )
                 });
             }
-            self.report_ended(life, left, false);
+            self.report_ended(io, life, left, false);
         }
     }
 
     /// Handles the buffered `Ended` messages that are ready. A message is ready once this nest has
     /// all registry operations that the sender issued before the message.
-    pub(super) fn finish_early_ends(&mut self) {
+    pub(super) fn finish_early_ends(&mut self, io: &mut Io) {
         for (from, ended) in self.elsewhere.take_ready_ends(&self.registry) {
-            self.handle_end(from, ended);
+            self.handle_end(io, from, ended);
         }
     }
 }

@@ -4,46 +4,45 @@
 //! hatched, or the instance has ended. Second, two nests hold the registry operation: see
 //! `requests/replicated_ack.rs`.
 
-use crate::nest::Nest;
+use crate::nest::birds::Birds;
 use crate::nest::instances::instance::Phase;
+use crate::nest::io::Io;
 use crate::nest::requests::owner::{Key, Served, Stage};
 use crate::wire::{Claimed, Outcome, Wish};
 use crate::{BirdName, Hlc, NestId};
 
-impl Nest {
+impl Birds {
     /// Takes the next step for each request about this name, if a step is possible.
-    pub(crate) fn serve_name(&mut self, name: &BirdName, hash: u64) {
+    pub(super) fn serve_name(&mut self, io: &mut Io, name: &BirdName, hash: u64) {
         let (first, others) = self.requests.keys_for(name);
         for key in first.into_iter().chain(others) {
-            self.serve(name, hash, key);
+            self.serve(io, name, hash, key);
         }
     }
 
-    fn serve(&mut self, name: &BirdName, hash: u64, key: Key) {
+    fn serve(&mut self, io: &mut Io, name: &BirdName, hash: u64, key: Key) {
         let Some(served) = self.requests.served(name, key) else { return };
-        if served.deadline <= self.io.now() || self.io.view().member(key.0).is_none() {
+        if served.deadline <= io.now() || io.view().member(key.0).is_none() {
             self.requests.remove(name, key);
             return;
         }
-        let (stage, mine) = (served.stage, self.owns(name, hash));
+        let (stage, mine) = (served.stage, self.owns(io, name, hash));
         let bird = || self.instances.bird(name);
         let runs =
             |birth| bird().is_some_and(|bird| bird.birth == birth && bird.phase == Phase::Running);
         match stage {
-            Stage::New if mine && self.may_decide(name, hash) => self.decide_if_granted(name, key),
+            Stage::New if mine && self.may_decide(io, name, hash) => {
+                self.decide_if_granted(io, name, key)
+            }
             // This nest can't execute the request yet. Another nest may execute a retry meanwhile,
             // so this nest will need the requesting nest's permission.
             Stage::New if mine => self.requests.claim_later(name, key),
-            Stage::New => self.requests.pass_to_owner(
-                &mut self.io,
-                &self.registry,
-                &mut self.replication,
-                name,
-                key,
-            ),
+            Stage::New => {
+                self.requests.pass_to_owner(io, &self.registry, &mut self.replication, name, key)
+            }
             Stage::Hatching(op, birth) if runs(birth) => {
                 self.requests.finish_start(
-                    &mut self.io,
+                    io,
                     &self.registry,
                     &mut self.replication,
                     name,
@@ -53,7 +52,7 @@ impl Nest {
             }
             Stage::Reviving(op, birth) if runs(birth) => {
                 self.requests.answer(
-                    &mut self.io,
+                    io,
                     &self.registry,
                     &mut self.replication,
                     (name, key),
@@ -63,11 +62,10 @@ impl Nest {
             }
             // Another nest executed the start and forwarded it here. Wait for the bird's record.
             Stage::Hatching(_, birth)
-                if !self.registry.covers(birth)
-                    && self.io.view().member(birth.origin).is_some() => {}
-            Stage::Stopped(op) if self.replication.awaits_members(self.io.peers(), op) => {}
+                if !self.registry.covers(birth) && io.view().member(birth.origin).is_some() => {}
+            Stage::Stopped(op) if self.replication.awaits_members(io.peers(), op) => {}
             Stage::Stopped(op) => self.requests.answer(
-                &mut self.io,
+                io,
                 &self.registry,
                 &mut self.replication,
                 (name, key),
@@ -77,11 +75,11 @@ impl Nest {
             // The name has a new owner, and only that nest learns what becomes of the bird. Drop
             // the request: it will be repeated, and the new owner will answer it.
             _ if !mine => drop(self.requests.remove(name, key)),
-            Stage::Hatching(_, birth) => self.check_start(name, hash, key, birth),
-            Stage::Reviving(_, birth) => self.check_revival(name, key, birth),
+            Stage::Hatching(_, birth) => self.check_start(io, name, hash, key, birth),
+            Stage::Reviving(_, birth) => self.check_revival(io, name, key, birth),
             Stage::Ending(op) if self.is_over(name) => {
                 self.requests.answer(
-                    &mut self.io,
+                    io,
                     &self.registry,
                     &mut self.replication,
                     (name, key),
@@ -90,59 +88,53 @@ impl Nest {
                 );
             }
             Stage::Ending(_) => {}
-            Stage::Stopping(birth) => self.check_stop(name, hash, key, birth),
+            Stage::Stopping(birth) => self.check_stop(io, name, hash, key, birth),
         }
     }
 
     /// Executes a request. If another nest may have a duplicate, first asks the requesting nest for
     /// permission, so that only one copy is executed.
-    fn decide_if_granted(&mut self, name: &BirdName, key: Key) {
-        if key.0 == self.io.id() {
-            match self.requests.grant(key.1, self.io.id()) {
-                Some(made) => self.decide(name, key, Some(made)),
+    fn decide_if_granted(&mut self, io: &mut Io, name: &BirdName, key: Key) {
+        if key.0 == io.id() {
+            match self.requests.grant(key.1, io.id()) {
+                Some(made) => self.decide(io, name, key, Some(made)),
                 None => drop(self.requests.remove(name, key)),
             }
         } else if self.requests.served(name, key).is_some_and(|served| !served.needs_claim) {
-            self.decide(name, key, None);
+            self.decide(io, name, key, None);
         } else {
-            self.requests.claim_once(
-                &mut self.io,
-                &self.registry,
-                &mut self.replication,
-                name,
-                key,
-            );
+            self.requests.claim_once(io, &self.registry, &mut self.replication, name, key);
         }
     }
 
     /// Executes a request. `made` is the time at which the user made it, if that is known.
-    fn decide(&mut self, name: &BirdName, key: Key, made: Option<Hlc>) {
+    fn decide(&mut self, io: &mut Io, name: &BirdName, key: Key, made: Option<Hlc>) {
         let Some(Served { request, .. }) = self.requests.served(name, key) else { return };
         let again = request.again;
         match request.wish {
-            Wish::Undo { start, token } => self.decide_undo(name, key, (start, token), again),
+            Wish::Undo { start, token } => self.decide_undo(io, name, key, (start, token), again),
             _ if self.quorum.lacks_quorum() => self.requests.answer(
-                &mut self.io,
+                io,
                 &self.registry,
                 &mut self.replication,
                 (name, key),
                 Outcome::NoQuorum,
                 None,
             ),
-            Wish::Start { .. } => self.decide_start(name, key),
+            Wish::Start { .. } => self.decide_start(io, name, key),
             Wish::Stop => {
-                let spares = again && made.is_some_and(|made| self.is_younger(name, made));
-                self.decide_stop(name, key, !spares, again);
+                let spares = again && made.is_some_and(|made| self.is_younger(io, name, made));
+                self.decide_stop(io, name, key, !spares, again);
             }
-            Wish::Revive => self.decide_revive(name, key, again),
+            Wish::Revive => self.decide_revive(io, name, key, again),
         }
     }
 
-    pub(crate) fn on_claimed(&mut self, from: NestId, stamp: Hlc, claimed: Claimed) {
+    pub(super) fn on_claimed(&mut self, io: &mut Io, from: NestId, stamp: Hlc, claimed: Claimed) {
         // Ignore the sender's timestamps if its clock is far behind. A retried stop request skips
         // any bird that was started after the request was made, and with a slow clock every bird
         // would appear to be such a bird.
-        let is_behind = self.io.wall_time().since(stamp.time()) > self.io.config.max_clock_skew;
+        let is_behind = io.wall_time().since(stamp.time()) > io.config.max_clock_skew;
         let made = claimed.made.into_iter().map(Some).chain(std::iter::repeat(None));
         for (id, made) in claimed.granted.into_iter().zip(made) {
             let key = (from, id);
@@ -150,8 +142,8 @@ impl Nest {
             let hash = name.hash64();
             // Use the permission now or not at all. A later attempt must ask for permission again,
             // because another nest may own the name by then.
-            if self.owns(&name, hash) && self.may_decide(&name, hash) {
-                self.decide(&name, key, made.filter(|_| !is_behind));
+            if self.owns(io, &name, hash) && self.may_decide(io, &name, hash) {
+                self.decide(io, &name, key, made.filter(|_| !is_behind));
             }
         }
         self.requests.drop_closed(from, &claimed.closed);

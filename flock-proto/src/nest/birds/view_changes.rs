@@ -2,53 +2,48 @@
 
 use std::sync::Arc;
 
-use crate::nest::Nest;
 use crate::nest::agreement::Agreement;
 use crate::nest::agreement::quorum::QuorumChange;
+use crate::nest::birds::Birds;
+use crate::nest::io::Io;
 use crate::{NestId, View};
 
-impl Nest {
+impl Birds {
     /// Handles a new hash ring: finds the birds that must move, and lists them in new seals.
-    pub(crate) fn enter_ring(&mut self, before: &Arc<View>) {
-        let arrivals = self.agreement.begin_agreement(self.io.peers(), before);
+    pub(crate) fn enter_ring(&mut self, io: &mut Io, before: &Arc<View>) {
+        let arrivals = self.agreement.begin_agreement(io.peers(), before);
         // The moves that this ring causes don't belong to an earlier heal whose moves are done.
         self.moves.note_away(self.instances.has_birds_to_move());
         if arrivals.from_partition {
             self.moves.on_partition_ended();
-            self.ownership.duplicates_until = self.io.now() + self.io.config.aftermath;
+            self.duplicates_until = io.now() + io.config.aftermath;
         }
         if arrivals.any {
-            self.fences.on_reunion(&mut self.io, &mut self.instances, arrivals.from_partition);
+            self.fences.on_reunion(io, &mut self.instances, arrivals.from_partition);
         }
-        self.report_lost(None);
-        self.elsewhere.retain_owned(self.io.view(), &self.registry);
-        self.on_new_owners();
-        for id in Agreement::sealing(self.io.peers()).collect::<Vec<_>>() {
-            self.send_seal(id);
+        self.report_lost(io, None);
+        self.elsewhere.retain_owned(io.view(), &self.registry);
+        self.on_new_owners(io);
+        for id in Agreement::sealing(io.peers()).collect::<Vec<_>>() {
+            self.send_seal(io, id);
         }
-        self.requests.resend_asks(
-            &mut self.io,
-            &self.registry,
-            &mut self.replication,
-            &mut self.dirty,
-            None,
-        );
+        self.requests.resend_asks(io, &self.registry, &mut self.replication, &mut self.dirty, None);
     }
 
     /// Suspends or resumes birds if the quorum has changed, and checks the names that no missing nest
     /// can run any more.
-    pub(crate) fn check_reachable(&mut self) {
-        match self.quorum.check_quorum(&mut self.io, &self.registry) {
+    pub(super) fn check_reachable(&mut self, io: &mut Io) {
+        match self.quorum.check_quorum(io, &self.registry) {
             Some(QuorumChange::Lost) => self.check_local_names(),
             Some(QuorumChange::Regained) => {
                 // The nests that are still unreachable may have had a quorum until just now, so their
                 // birds may still be running. Wait before hatching those birds here.
-                self.missing.note_absent(&self.io);
+                self.missing.note_absent(io);
                 self.check_all_names();
             }
             None => {}
         }
-        if self.missing.check_missing(self.io.now(), self.io.peers()) {
+        if self.missing.check_missing(io.now(), io.peers()) {
             self.check_all_names();
         }
     }
@@ -66,15 +61,15 @@ impl Nest {
 
     /// Recomputes which local birds must move after a change of the hash ring, and refuses offers
     /// for names that this nest no longer owns.
-    fn on_new_owners(&mut self) {
+    fn on_new_owners(&mut self, io: &mut Io) {
         // Check the local names again. A name may have a new owner, or its next step may have been
         // blocked by a nest that is now gone.
         self.check_local_names();
         // Refuse hand-over offers before computing `away`. If an offer's sender is gone, this nest
         // keeps the bird's state, so `away` must include that bird.
-        self.refuse_foreign_offers();
-        self.ensure_copies();
-        self.instances.group_by_owner(self.io.view(), &self.registry);
+        self.refuse_foreign_offers(io);
+        self.ensure_copies(io);
+        self.instances.group_by_owner(io.view(), &self.registry);
         self.moves.note_away(self.instances.has_birds_to_move());
         self.moves.clear_queues();
     }

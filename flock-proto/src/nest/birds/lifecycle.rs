@@ -8,10 +8,11 @@ use bytes::Bytes;
 
 use crate::bugs::{Bug, planted};
 use crate::collections::nest_map::NestMap;
-use crate::nest::Nest;
+use crate::nest::birds::Birds;
 use crate::nest::demand::first_call::origin;
 use crate::nest::instances::in_transit::Snap;
 use crate::nest::instances::instance::{Bird, Phase, Suspension};
+use crate::nest::io::Io;
 use crate::placement::profile::without_labels;
 use crate::registry::{Grounding, Record};
 use crate::wire::{Carried, Life, Snapshot};
@@ -22,72 +23,72 @@ use crate::{BirdName, Cause, Dot, Effect, EndWhy, Event, Fence, SpeciesId, Why};
 /// again.
 const UNDECODABLE: &str = "its arguments are not decodable";
 
-impl Nest {
-    pub(crate) fn consider(&mut self, name: &BirdName, hash: u64) {
-        if !self.io.view().is_uniform() {
-            self.follow_owner(name, hash);
+impl Birds {
+    pub(super) fn consider(&mut self, io: &mut Io, name: &BirdName, hash: u64) {
+        if !io.view().is_uniform() {
+            self.follow_owner(io, name, hash);
         }
         let bird = self.instances.birds.get(name);
         match bird.map(|bird| (bird.phase, bird.birth)) {
-            None => self.consider_absent(name, hash),
+            None => self.consider_absent(io, name, hash),
             Some((Phase::Ending, _)) => {}
             Some((phase, birth)) => {
                 if phase == Phase::Departing(Suspension::Move) {
-                    self.review_move(name);
+                    self.review_move(io, name);
                 }
                 // The common case needs no conflict check: the name's only registry record belongs
                 // to this instance, and doesn't have `grounded` set.
                 let sound = self.registry.is_sound(hash, name, birth);
                 if !sound && self.registry.winner_birth(name) == Some((birth, true)) {
                     if self.registry.is_stopping(hash, name) {
-                        return self.end_stopped(name);
+                        return self.end_stopped(io, name);
                     }
                     // The record says that the bird was stopped after too many crashes
                     // (`grounded`). But an instance is running here, so the crashes happened on the
                     // other side of a partition. Clear `grounded`, so that this instance keeps
                     // running.
-                    self.rewrite(name, None);
+                    self.rewrite(io, name, None);
                 }
                 if !matches!(phase, Phase::Departing(_)) {
-                    self.consider_living(name, hash, birth, sound);
+                    self.consider_living(io, name, hash, birth, sound);
                 }
             }
         }
     }
 
-    fn consider_absent(&mut self, name: &BirdName, hash: u64) {
-        if !self.owns(name, hash) {
-            self.ownership.unplaced.remove(name);
-            return self.move_on(name, hash);
+    fn consider_absent(&mut self, io: &mut Io, name: &BirdName, hash: u64) {
+        if !self.owns(io, name, hash) {
+            self.unplaced.remove(name);
+            return self.move_on(io, name, hash);
         }
         if self.quorum.is_stopped() {
             if self.instances.snaps.contains_key(name) {
                 // The bird is suspended, and its inbox may still hold calls. Add the name to
                 // `callers`, so that these calls get an answer.
-                self.ownership.callers.insert(name.clone(), None);
+                self.callers.insert(name.clone(), None);
             }
             return;
         }
         if !self.is_settled(name, hash) {
-            self.ownership.on_hold.insert(name.clone());
+            self.on_hold.insert(name.clone());
             return;
         }
         if !self.offers_complete(name) {
             return;
         }
         let winner = self.registry.winner_at(hash, name);
-        if winner.as_ref().is_some_and(|winner| self.may_run_elsewhere(winner)) {
-            self.ownership.on_hold.insert(name.clone());
+        if winner.as_ref().is_some_and(|winner| self.may_run_elsewhere(io, winner)) {
+            self.on_hold.insert(name.clone());
             return;
         }
-        if winner.as_ref().is_some_and(|winner| self.awaits_durable_record(winner)) {
+        if winner.as_ref().is_some_and(|winner| self.awaits_durable_record(io, winner)) {
             return;
         }
         let grounding = winner.as_ref().and_then(|winner| winner.grounded.as_ref());
         if grounding.is_some_and(|grounding| grounding.reason.starts_with(UNDECODABLE)) {
             // A nest running version 0.1.0 couldn't decode the arguments, but this nest may be able
             // to. Clear `grounded`, so that the bird hatches at the next check of its name.
-            self.rewrite(name, None);
+            self.rewrite(io, name, None);
             self.dirty.insert(name.clone());
             return;
         }
@@ -103,30 +104,30 @@ impl Nest {
             self.moves.release_window(name);
             // The bird's inbox may still hold calls. Add the name to `callers`, so that these calls
             // get an answer even if the bird doesn't hatch again.
-            self.ownership.callers.insert(name.clone(), None);
-            self.instances.offers.get_or_insert_with(name, NestMap::new).insert(self.io.id(), snap);
+            self.callers.insert(name.clone(), None);
+            self.instances.offers.get_or_insert_with(name, NestMap::new).insert(io.id(), snap);
         }
-        let (snap, givers) = self.take_offers(name, winner.as_ref().map(|winner| winner.birth));
+        let (snap, givers) = self.take_offers(io, name, winner.as_ref().map(|winner| winner.birth));
         if let Some(record) = &winner
             && record.grounded.is_none()
-            && !self.can_run(record.needs())
+            && !Self::can_run(io, record.needs())
         {
-            return self.keep_unplaced(record, snap);
+            return self.keep_unplaced(io, record, snap);
         }
-        self.ownership.unplaced.remove(name);
+        self.unplaced.remove(name);
         let winner = match winner {
             Some(winner) if winner.grounded.is_none() => winner,
             Some(winner) if winner.is_stopping() => {
                 if snap.is_some_and(|snap| !snap.unhatched) {
                     self.requests.finish_starts(
-                        &mut self.io,
+                        io,
                         &self.registry,
                         &mut self.replication,
                         name,
                         winner.birth,
                     );
                 }
-                return self.finish_stop(&winner);
+                return self.finish_stop(io, &winner);
             }
             _ => return,
         };
@@ -136,74 +137,69 @@ impl Nest {
             // it is retried.
             Some(snap) => snap.unhatched,
             None => {
-                self.requests.is_being_started(self.io.peers(), name, birth)
-                    || self.requests.is_first_hatch(self.io.view(), name, birth)
-                    || self.is_demanded(&winner)
+                self.requests.is_being_started(io.peers(), name, birth)
+                    || self.requests.is_first_hatch(io.view(), name, birth)
+                    || self.demand.is_demanded(io, &self.reminders, &winner)
             }
         };
         let why = if starts {
             Why::Start
         } else if snap.is_some() {
             Why::Move
-        } else if self.requests.is_being_revived(self.io.peers(), name) {
+        } else if self.requests.is_being_revived(io.peers(), name) {
             Why::Revive
         } else {
-            let Some(why) = self.wake_or_sleep(&winner) else { return };
+            let Some(why) = self.wake_or_sleep(io, &winner) else { return };
             why
         };
         let snap = snap.unwrap_or_else(|| Snap::new(birth, Fence(0), Carried::default()));
         let snap = self.copies.with_copy(&winner, why, snap);
         let why = if snap.carried.copy { Why::NestLost } else { why };
-        self.hatch(winner, why, snap);
-        self.standby.note_givers(&mut self.io, &self.instances, name, givers);
+        self.hatch(io, winner, why, snap);
+        self.standby.note_givers(io, &self.instances, name, givers);
     }
 
     /// Whether hatching must wait because another nest may run the bird without having reported it.
     /// This is possible while this nest lacks a quorum, after a nest has disappeared, and while new
     /// nests are about to enter the ring.
-    fn may_run_elsewhere(&self, winner: &Record) -> bool {
+    fn may_run_elsewhere(&self, io: &Io, winner: &Record) -> bool {
         let (name, birth) = (&winner.name, winner.birth);
         let mut offers = self.instances.offers.get(name).into_iter().flatten();
         if offers.any(|(_, offer)| offer.birth == birth) {
             return false;
         }
         if self.quorum.lacks_quorum()
-            || self.missing.may_have_greater_fence(
-                &self.io.me,
-                &self.registry,
-                name,
-                winner.species,
-            )
+            || self.missing.may_have_greater_fence(&io.me, &self.registry, name, winner.species)
         {
             // Wait even if the bird's state is still here. Another nest may have accepted a
             // hand-over and hatched the bird, and its reply may have been lost.
             return true;
         }
         let kept = || self.instances.snaps.get(name).is_some_and(|snap| snap.birth == birth);
-        self.io.joins_wait()
+        io.joins_wait()
             && !(kept()
-                || self.is_demanded(winner)
-                || self.is_asleep(name)
-                || self.requests.is_being_started(self.io.peers(), name, birth)
-                || self.requests.is_being_revived(self.io.peers(), name))
+                || self.demand.is_demanded(io, &self.reminders, winner)
+                || self.demand.is_asleep(name)
+                || self.requests.is_being_started(io.peers(), name, birth)
+                || self.requests.is_being_revived(io.peers(), name))
     }
 
-    fn hatch(&mut self, record: Record, why: Why, snap: Snap) {
+    fn hatch(&mut self, io: &mut Io, record: Record, why: Why, snap: Snap) {
         let name = record.name.clone();
         let fence = if planted(Bug::LowFences) {
-            Fence(self.io.stamp().0)
+            Fence(io.stamp().0)
         } else {
-            self.fences.next_fence(&mut self.io, &name, snap.fence)
+            self.fences.next_fence(io, &name, snap.fence)
         };
-        self.ownership.callers.remove(&name);
-        self.note_awake(&name);
-        self.io.counters.hatches += 1;
+        self.callers.remove(&name);
+        self.demand.note_awake(&name);
+        io.counters.hatches += 1;
         if snap.carried.standby {
             self.standby.begin_keeping(Life { name: name.clone(), birth: record.birth, fence });
         }
         let (lineage, snapshot, merges) =
-            self.merges.inherit(self.io.peers(), &record, fence, snap.carried);
-        self.io.emit(Effect::Hatch {
+            self.merges.inherit(io.peers(), &record, fence, snap.carried);
+        io.emit(Effect::Hatch {
             name: name.clone(),
             birth: record.birth,
             fence,
@@ -213,16 +209,10 @@ impl Nest {
             crashes: snap.crashes,
             snapshot,
             merges,
-            origin: self
-                .io
-                .me
-                .hosting
-                .rules(record.species)
-                .durable
-                .then(|| Box::new(origin(&record))),
+            origin: io.me.hosting.rules(record.species).durable.then(|| Box::new(origin(&record))),
         });
-        if self.ownership.audience {
-            self.io.report(Event::Hatching { bird: name.clone(), why });
+        if self.audience {
+            io.report(Event::Hatching { bird: name.clone(), why });
         }
         let Record { birth, species, token, args, .. } = record;
         let phase = Phase::Hatching;
@@ -233,23 +223,23 @@ impl Nest {
     }
 
     /// Ends the local instance of a bird whose registry record is marked as stopping.
-    fn end_stopped(&mut self, name: &BirdName) {
+    fn end_stopped(&mut self, io: &mut Io, name: &BirdName) {
         if let Some(bird) = self.instances.bird_mut(name).filter(|bird| bird.is_alive()) {
             bird.ends_here = true;
-            self.instances.end(&mut self.io, name, EndWhy::Stopped);
+            self.instances.end(io, name, EndWhy::Stopped);
         }
     }
 
     /// Removes and returns the local instance of this name. Returns `None` if `fence` is the token
     /// of an earlier instance.
-    pub(crate) fn take_bird(&mut self, name: &BirdName, fence: Fence) -> Option<Bird> {
+    pub(super) fn take_bird(&mut self, io: &Io, name: &BirdName, fence: Fence) -> Option<Bird> {
         self.instances.bird(name).filter(|bird| fence >= bird.first_fence())?;
         let bird = self.instances.birds.remove(name)?;
-        self.fences.note_fence(&self.io, name, bird.fence);
+        self.fences.note_fence(io, name, bird.fence);
         Some(*bird)
     }
 
-    pub(crate) fn on_hatched(&mut self, name: BirdName, fence: Fence) {
+    pub(crate) fn on_hatched(&mut self, io: &mut Io, name: BirdName, fence: Fence) {
         let hash = name.hash64();
         if let Some(bird) = self.instances.birds.get_mut(&name)
             && fence >= bird.first_fence()
@@ -260,72 +250,85 @@ impl Nest {
             bird.lineage.forget_unborn();
             if bird.phase == Phase::Hatching {
                 bird.phase = Phase::Running;
-                self.standby.ensure_copy(&mut self.io, &self.instances, &name);
+                self.standby.ensure_copy(io, &self.instances, &name);
             }
         }
         self.dirty.insert_at(hash, name);
     }
 
-    pub(crate) fn on_hatch_failed(&mut self, name: BirdName, fence: Fence, reason: String) {
-        let Some(bird) = self.take_bird(&name, fence) else { return };
-        self.drop_unhatched(&name, bird.birth, &reason);
-        self.forget_failed(bird.life(&name));
+    pub(crate) fn on_hatch_failed(
+        &mut self,
+        io: &mut Io,
+        name: BirdName,
+        fence: Fence,
+        reason: String,
+    ) {
+        let Some(bird) = self.take_bird(io, &name, fence) else { return };
+        self.drop_unhatched(io, &name, bird.birth, &reason);
+        self.forget_failed(io, bird.life(&name));
     }
 
     /// Removes the record of a bird whose name belongs to a sleeping bird in the store. To the start
     /// requests, the name was taken all along.
-    pub(crate) fn on_displaced(&mut self, name: BirdName, fence: Fence, species: SpeciesId) {
-        let Some(bird) = self.take_bird(&name, fence) else { return };
+    pub(crate) fn on_displaced(
+        &mut self,
+        io: &mut Io,
+        name: BirdName,
+        fence: Fence,
+        species: SpeciesId,
+    ) {
+        let Some(bird) = self.take_bird(io, &name, fence) else { return };
         let change = self.registry.remove_birth(&name, bird.birth, Cause::Idle);
         let op = change.is_some().then(|| self.registry.last_dot());
         self.requests.refuse_starts(
-            &mut self.io,
+            io,
             &self.registry,
             &mut self.replication,
             (&name, bird.birth),
             op,
             species,
         );
-        self.on_own_change(change);
-        self.forget_failed(bird.life(&name));
+        self.on_own_change(io, change);
+        self.forget_failed(io, bird.life(&name));
     }
 
     /// Cleans up after an ended instance, and reports the end to the owner of the name. If the
     /// instance lost a name conflict, `left` holds its snapshots for the winner to merge.
-    pub(crate) fn forget_instance(&mut self, life: Life, left: Vec<Snapshot>, has_hatched: bool) {
+    pub(super) fn forget_instance(
+        &mut self,
+        io: &mut Io,
+        life: Life,
+        left: Vec<Snapshot>,
+        has_hatched: bool,
+    ) {
         // If the bird was moving, free its slot in the limit on concurrent moves.
         self.moves.release_window(&life.name);
-        self.standby.stop_keeping(&mut self.io, &self.instances, &life.name);
+        self.standby.stop_keeping(io, &self.instances, &life.name);
         self.dirty.insert(life.name.clone());
-        self.report_ended(life, left, has_hatched);
+        self.report_ended(io, life, left, has_hatched);
     }
 
     /// Cleans up after an instance that failed. It may have used its fencing token before that.
-    fn forget_failed(&mut self, life: Life) {
-        if self.fences.may_have_rival(
-            self.io.peers(),
-            &self.registry,
-            &self.replication,
-            &life.name,
-        ) {
-            self.fences.note_lost_fence(self.io.now(), &self.io.config, life.clone());
+    fn forget_failed(&mut self, io: &mut Io, life: Life) {
+        if self.fences.may_have_rival(io.peers(), &self.registry, &self.replication, &life.name) {
+            self.fences.note_lost_fence(io.now(), &io.config, life.clone());
         }
-        self.forget_instance(life, Vec::new(), false);
+        self.forget_instance(io, life, Vec::new(), false);
     }
 
     /// Frees the name of a bird that was started but never hatched, and fails the start requests
     /// that wait for it.
-    fn drop_unhatched(&mut self, name: &BirdName, birth: Dot, reason: &str) {
+    fn drop_unhatched(&mut self, io: &mut Io, name: &BirdName, birth: Dot, reason: &str) {
         let mut op = None;
         if self.is_winner(name, birth) {
             // Remove only this bird's record. If the name has a conflicting record, that record now
             // wins.
             let change = self.registry.remove_birth(name, birth, Cause::HatchFailed);
-            self.on_own_change(change);
+            self.on_own_change(io, change);
             op = Some(self.registry.last_dot());
         }
         self.requests.fail_start(
-            &mut self.io,
+            io,
             &self.registry,
             &mut self.replication,
             (name, birth),
@@ -336,14 +339,20 @@ impl Nest {
 
     /// Removes an instance that has ended. If the instance ended without being told to, also
     /// removes the bird's registry record.
-    pub(crate) fn on_ended(&mut self, name: BirdName, fence: Fence, state: Option<Bytes>) {
-        let Some(mut bird) = self.take_bird(&name, fence) else { return };
+    pub(crate) fn on_ended(
+        &mut self,
+        io: &mut Io,
+        name: BirdName,
+        fence: Fence,
+        state: Option<Bytes>,
+    ) {
+        let Some(mut bird) = self.take_bird(io, &name, fence) else { return };
         let has_hatched = !bird.is_unhatched();
         if has_hatched {
             // A start request may still wait for this bird to hatch. Answer it: the bird hatched,
             // although it has already ended.
             self.requests.finish_starts(
-                &mut self.io,
+                io,
                 &self.registry,
                 &mut self.replication,
                 &name,
@@ -353,43 +362,44 @@ impl Nest {
         if bird.phase != Phase::Ending && self.registry.is_alive(&name, bird.birth) {
             if self.is_winner(&name, bird.birth) {
                 let change = self.registry.end(&name, bird.fence);
-                self.on_own_change(change);
+                self.on_own_change(io, change);
             } else {
                 // This bird lost a name conflict. To remove its record, rewrite the winner's
                 // record: a rewrite replaces all records of the name.
                 let grounding = self.registry.winner(&name).and_then(|winner| winner.grounded);
-                self.rewrite(&name, grounding);
+                self.rewrite(io, &name, grounding);
             }
         }
-        let left = self.left_by(&name, &mut bird, state);
+        let left = self.left_by(io, &name, &mut bird, state);
         self.fences.note_lost(
-            &self.io,
+            io,
             &self.registry,
             &self.replication,
             bird.life(&name),
             left.clone(),
         );
-        self.forget_instance(bird.life(&name), left, has_hatched);
+        self.forget_instance(io, bird.life(&name), left, has_hatched);
     }
 
     pub(crate) fn on_grounded(
         &mut self,
+        io: &mut Io,
         name: BirdName,
         fence: Fence,
         reason: String,
         crashes: u32,
     ) {
-        let Some(bird) = self.take_bird(&name, fence) else { return };
+        let Some(bird) = self.take_bird(io, &name, fence) else { return };
         if self.requests.is_start_open(&name, bird.birth) {
             // The bird moved here before its first hatch, and its start request is still pending.
             // Fail the request and free the name, instead of marking the bird as crashed.
-            self.drop_unhatched(&name, bird.birth, &reason);
+            self.drop_unhatched(io, &name, bird.birth, &reason);
         } else if self.is_winner(&name, bird.birth)
             && !self.registry.is_stopping(name.hash64(), &name)
         {
-            self.rewrite(&name, Some(Grounding { reason, crashes }));
+            self.rewrite(io, &name, Some(Grounding { reason, crashes }));
         }
-        self.forget_failed(bird.life(&name));
+        self.forget_failed(io, bird.life(&name));
     }
 
     /// If an ended instance lost a name conflict, returns its snapshots for the winner to merge.
@@ -397,25 +407,22 @@ impl Nest {
     /// If this nest owns the name, the snapshots also go to the current or next local instance.
     /// That isn't always enough, because the winner may run on a nest that this nest hasn't met
     /// yet. So the caller must still forward the snapshots if the name gets a new owner.
-    fn left_by(&mut self, name: &BirdName, bird: &mut Bird, state: Option<Bytes>) -> Vec<Snapshot> {
+    fn left_by(
+        &mut self,
+        io: &mut Io,
+        name: &BirdName,
+        bird: &mut Bird,
+        state: Option<Bytes>,
+    ) -> Vec<Snapshot> {
         let winner = self.registry.winner_birth(name);
         if bird.ends_here || winner.is_none_or(|(winner, _)| winner == bird.birth) {
             return Vec::new();
         }
-        let left: Vec<Snapshot> = self
-            .merges
-            .carried_by(&mut self.io, &self.standby, name, bird, state)
-            .into_all()
-            .collect();
-        if self.owns_name(name) {
+        let left: Vec<Snapshot> =
+            self.merges.carried_by(io, &self.standby, name, bird, state).into_all().collect();
+        if self.owns_name(io, name) {
             left.iter().for_each(|state| {
-                self.merges.merge(
-                    &mut self.io,
-                    &mut self.instances,
-                    &mut self.standby,
-                    name,
-                    state.clone(),
-                )
+                self.merges.merge(io, &mut self.instances, &mut self.standby, name, state.clone())
             });
         }
         left

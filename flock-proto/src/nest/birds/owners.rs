@@ -1,35 +1,36 @@
 //! Whether this nest owns a name and can run its bird. `nest/owners.rs` has the rule.
 
-use crate::nest::Nest;
+use crate::nest::birds::Birds;
 use crate::nest::instances::in_transit::Snap;
+use crate::nest::io::Io;
 use crate::nest::owners::owner_in;
 use crate::nest::snapshots::merge::Merges;
 use crate::registry::Record;
 use crate::wire::{Carried, Listed};
 use crate::{BirdName, Event, Fence, Needs, NestId, Why};
 
-impl Nest {
-    pub(crate) fn owner_at(&self, name: &BirdName, hash: u64) -> Option<NestId> {
-        owner_in(self.io.view(), &self.registry, name, hash)
+impl Birds {
+    pub(crate) fn owner_at(&self, io: &Io, name: &BirdName, hash: u64) -> Option<NestId> {
+        owner_in(io.view(), &self.registry, name, hash)
     }
 
-    pub(crate) fn owns(&self, name: &BirdName, hash: u64) -> bool {
-        self.owner_at(name, hash) == Some(self.io.id())
+    pub(crate) fn owns(&self, io: &Io, name: &BirdName, hash: u64) -> bool {
+        self.owner_at(io, name, hash) == Some(io.id())
     }
 
-    pub(super) fn owns_name(&self, name: &BirdName) -> bool {
-        self.owns(name, name.hash64())
+    pub(super) fn owns_name(&self, io: &Io, name: &BirdName) -> bool {
+        self.owns(io, name, name.hash64())
     }
 
-    pub(super) fn can_run(&self, needs: Needs<'_>) -> bool {
-        self.io.me.species.contains(&needs.species)
-            && self.io.view().is_eligible(self.io.id(), needs)
+    pub(super) fn can_run(io: &Io, needs: Needs<'_>) -> bool {
+        io.me.species.contains(&needs.species)
+            && io.view().is_eligible(io.id(), needs)
             // The view ignores all needs while a nest of version 0.1.0 is a member.
-            && (!needs.is_durable() || self.io.me.hosting.rules(needs.species).durable)
+            && (!needs.is_durable() || io.me.hosting.rules(needs.species).durable)
     }
 
     /// Reports a bird that can't run here, and keeps its state for the next owner.
-    pub(super) fn keep_unplaced(&mut self, record: &Record, mut snap: Option<Snap>) {
+    pub(super) fn keep_unplaced(&mut self, io: &mut Io, record: &Record, mut snap: Option<Snap>) {
         let name = &record.name;
         for state in self.merges.take_leftovers(name) {
             let empty = || Snap::new(record.birth, Fence(0), Carried::default());
@@ -43,26 +44,26 @@ impl Nest {
             snap.unhatched = false;
             // Issue a new fencing token. With the old token, the next owner could mistake the
             // hand-over for a duplicate.
-            snap.fence = self.fences.next_fence(&mut self.io, name, snap.fence);
-            Merges::cap(&mut self.io, name, &mut snap.carried);
+            snap.fence = self.fences.next_fence(io, name, snap.fence);
+            Merges::cap(io, name, &mut snap.carried);
             self.instances.snaps.insert(name.clone(), snap);
         }
-        if self.ownership.unplaced.insert(name.clone()) {
-            let event = if self.io.view().has_profiles() {
+        if self.unplaced.insert(name.clone()) {
+            let event = if io.view().has_profiles() {
                 Event::NoEligibleNest
             } else {
                 Event::UnknownSpecies
             };
-            self.io.report(event(name.clone()));
+            io.report(event(name.clone()));
         }
     }
 
     /// Handles a name whose owner may have changed although the view hasn't. For example, a running
     /// bird may lose a name conflict to a bird with another species or other labels.
-    pub(super) fn follow_owner(&mut self, name: &BirdName, hash: u64) {
-        let owner = self.owner_at(name, hash).filter(|&owner| owner != self.io.id());
+    pub(super) fn follow_owner(&mut self, io: &mut Io, name: &BirdName, hash: u64) {
+        let owner = self.owner_at(io, name, hash).filter(|&owner| owner != io.id());
         if owner.is_some() {
-            self.refuse_offers(name);
+            self.refuse_offers(io, name);
         }
 
         if !self.instances.is_here(name) {
@@ -86,10 +87,10 @@ impl Nest {
 
     /// Whether this nest may execute requests for this name. First, this nest must know every
     /// instance with this name, and must have received the registry operations that started them.
-    pub(crate) fn may_decide(&self, name: &BirdName, hash: u64) -> bool {
+    pub(super) fn may_decide(&self, io: &Io, name: &BirdName, hash: u64) -> bool {
         // Wait until stopped instances have ended. A new bird may hatch on another nest, which
         // wouldn't know that an old instance still runs.
-        let have_ended = || !self.io.view().has_profiles() || self.is_over(name);
+        let have_ended = || !io.view().has_profiles() || self.is_over(name);
         self.is_settled(name, hash)
             && self.knows_listed(name)
             && !self.registry.is_stopping(hash, name)
@@ -113,5 +114,10 @@ impl Nest {
             self.replication.is_known(&self.registry, name, listed.birth, by)
         };
         self.elsewhere.listed(name).all(known)
+    }
+
+    /// The owner of a name, as far as this nest knows. `None` if the ring is empty.
+    pub(crate) fn owner(&self, io: &Io, name: &BirdName) -> Option<NestId> {
+        self.owner_at(io, name, name.hash64())
     }
 }

@@ -1,32 +1,33 @@
 //! Reacts to changes of the registry: reports events, answers requests, and marks the changed names
 //! to be checked.
 
-use crate::nest::Nest;
+use crate::nest::birds::Birds;
 use crate::nest::demand::first_call::ON_DEMAND;
+use crate::nest::io::Io;
 use crate::registry::{Change, Grounding, Record};
 use crate::{BirdName, Cause, Effect, Event, Fence, Route};
 
-impl Nest {
+impl Birds {
     /// Handles changes that were caused by other nests' operations.
-    pub(crate) fn on_changes(&mut self, changes: impl IntoIterator<Item = Change>) {
+    pub(crate) fn on_changes(&mut self, io: &mut Io, changes: impl IntoIterator<Item = Change>) {
         for change in changes {
-            if self.matters(&change) {
-                self.on_change(change, false);
+            if self.matters(io, &change) {
+                self.on_change(io, change, false);
             }
         }
     }
 
     /// Whether this nest must handle a change. Most changes are starts of birds that other nests
     /// own, and there may be millions of them. They are skipped, unless somebody listens to events.
-    pub(super) fn matters(&self, change: &Change) -> bool {
+    pub(super) fn matters(&self, io: &Io, change: &Change) -> bool {
         let Change { name, hash, before, after, conflict, .. } = change;
         let is_start = before.is_none() && after.is_some() && conflict.is_none();
-        !is_start || self.ownership.audience || self.concerns(name, *hash)
+        !is_start || self.audience || self.concerns(io, name, *hash)
     }
 
     /// Handles the change of one name. `own` is true if this nest issued the operation that caused
     /// the change.
-    pub(super) fn on_change(&mut self, change: Change, own: bool) {
+    pub(super) fn on_change(&mut self, io: &mut Io, change: Change, own: bool) {
         let Change { name, hash, before, after, cause, fence, conflict } = change;
         let is_idle = cause == Some(Cause::Idle);
         // `ended` is the bird that this change has ended for good, if any. An idle bird hasn't
@@ -34,7 +35,7 @@ impl Nest {
         // is a name conflict.
         let ended = before.filter(|_| !is_idle && (cause.is_some() || conflict.is_none()));
         if cause == Some(Cause::Stopped) && fence > Fence(0) {
-            self.note_stopped(&name, crate::Hlc(fence.0));
+            self.demand.note_stopped(io.now(), &io.config, &name, crate::Hlc(fence.0));
         }
         if let Some((birth, _)) = before.filter(|_| cause.is_some() && !is_idle) {
             let bird = self.instances.bird_mut(&name);
@@ -45,23 +46,23 @@ impl Nest {
             self.requests.note_start_stopped(&name, birth);
         }
         self.copies.forget_stopped(&self.registry, &name);
-        if !self.io.view().is_uniform() {
-            self.forget_route(&name);
+        if !io.view().is_uniform() {
+            self.forget_route(io, &name);
         }
         match (before, after) {
             (None, Some(_)) => {
-                if self.ownership.audience {
-                    self.io.report(Event::Started(name.clone()));
+                if self.audience {
+                    io.report(Event::Started(name.clone()));
                 }
                 if !own {
-                    self.report_lost_instance(&name);
+                    self.report_lost_instance(io, &name);
                 }
             }
             (Some((birth, _)), None) => {
                 if cause == Some(Cause::HatchFailed) && !own {
                     // Fail the start requests on this nest that wait for the bird to hatch.
                     self.requests.fail_start(
-                        &mut self.io,
+                        io,
                         &self.registry,
                         &mut self.replication,
                         (&name, birth),
@@ -71,7 +72,7 @@ impl Nest {
                 }
                 if cause == Some(Cause::Ended) && !own {
                     self.requests.finish_starts(
-                        &mut self.io,
+                        io,
                         &self.registry,
                         &mut self.replication,
                         &name,
@@ -82,21 +83,21 @@ impl Nest {
                 // as a stop.
                 let cause = cause.unwrap_or(Cause::Stopped);
                 let is_restored = !own
-                    && (self.restore_if_running(&name, &cause, fence)
-                        || (is_idle && self.restore_sleeper(&name)));
+                    && (self.restore_if_running(io, &name, &cause, fence)
+                        || (is_idle
+                            && self.demand.restore_sleeper(
+                                io,
+                                &mut self.registry,
+                                &self.reminders,
+                                &name,
+                            )));
                 if is_restored {
-                    self.reminders.announce_reminders(&mut self.io, &name);
+                    self.reminders.announce_reminders(io, &name);
                 } else {
                     if !own {
-                        self.fences.on_removed(
-                            self.io.now(),
-                            &self.io.config,
-                            &self.instances,
-                            &name,
-                            birth,
-                        );
+                        self.fences.on_removed(io.now(), &io.config, &self.instances, &name, birth);
                     }
-                    self.io.report(Event::Ended(name.clone(), cause));
+                    io.report(Event::Ended(name.clone(), cause));
                 }
             }
             (Some((_, false)), Some((_, true))) => {
@@ -106,88 +107,90 @@ impl Nest {
                     .filter(|it| !it.is_stopping())
                     .and_then(|it| it.grounded);
                 if let Some(Grounding { reason, crashes }) = grounding {
-                    self.io.report(Event::Grounded { bird: name.clone(), reason, crashes });
+                    io.report(Event::Grounded { bird: name.clone(), reason, crashes });
                 }
             }
-            (Some((_, true)), Some((_, false))) => self.io.report(Event::Revived(name.clone())),
+            (Some((_, true)), Some((_, false))) => io.report(Event::Revived(name.clone())),
             _ => {}
         }
         if before.zip(after).is_some_and(|(old, new)| old.0 != new.0) {
-            self.report_lost_instance(&name);
+            self.report_lost_instance(io, &name);
         }
         self.reminders.prune_reminders(
-            self.io.now(),
+            io.now(),
             &self.registry,
             &name,
             ended.map(|(birth, _)| birth),
         );
         if let Some((winner, loser)) = conflict {
-            self.fences.on_conflict(&mut self.io, &mut self.instances, &name, winner);
+            self.fences.on_conflict(io, &mut self.instances, &name, winner);
             let (winner, loser) =
-                (self.io.peers().nest_name(winner.origin), self.io.peers().nest_name(loser.origin));
+                (io.peers().nest_name(winner.origin), io.peers().nest_name(loser.origin));
             let is_same_bird = self.registry.winner(&name).is_some_and(|it| it.token == ON_DEMAND);
             if !is_same_bird && !self.registry.siblings(&name).iter().any(Record::is_stopping) {
-                self.io.report(Event::Conflict { bird: name.clone(), winner, loser });
+                io.report(Event::Conflict { bird: name.clone(), winner, loser });
             }
         }
         // Skip names that don't concern this nest. Most changed names belong to other nests.
-        if self.concerns(&name, hash) {
+        if self.concerns(io, &name, hash) {
             self.dirty.insert_at(hash, name);
         }
     }
 
     /// Invalidates the driver's cached route for a name, because the owner may have changed.
-    fn forget_route(&mut self, name: &BirdName) {
+    fn forget_route(&self, io: &mut Io, name: &BirdName) {
         // Names in `callers` get a new route anyway.
-        if !self.ownership.callers.contains_key(name) && !self.instances.is_here(name) {
-            self.io.emit(Effect::Route { name: name.clone(), route: Route::Outdated });
+        if !self.callers.contains_key(name) && !self.instances.is_here(name) {
+            io.emit(Effect::Route { name: name.clone(), route: Route::Outdated });
         }
     }
 
     /// Whether this nest must check a name when its record changes. Future ownership doesn't matter
     /// here: when a later view gives this nest new names, it checks all of them.
-    fn concerns(&self, name: &BirdName, hash: u64) -> bool {
-        self.owns(name, hash)
+    fn concerns(&self, io: &Io, name: &BirdName, hash: u64) -> bool {
+        self.owns(io, name, hash)
             || self.instances.is_here(name)
             || self.instances.offers.contains_key(name)
-            || self.ownership.callers.contains_key(name)
+            || self.callers.contains_key(name)
             || self.requests.concern(name)
             || self.demand.concerns(name)
-            || self.ownership.unplaced.contains(name)
+            || self.unplaced.contains(name)
             || self.fences.lost_instance(name).is_some()
     }
 
     /// Restores a bird's record if the bird still runs here, although another instance of it has
     /// ended itself. For example, the bird may have shut down as idle on one side of a partition
     /// while it was busy on the other. Returns whether the record was restored.
-    fn restore_if_running(&mut self, name: &BirdName, cause: &Cause, fence: Fence) -> bool {
+    fn restore_if_running(
+        &mut self,
+        io: &mut Io,
+        name: &BirdName,
+        cause: &Cause,
+        fence: Fence,
+    ) -> bool {
         let bird = self.instances.bird(name).filter(|bird| bird.is_alive());
         let bird = bird.filter(|_| matches!(cause, Cause::Ended | Cause::Idle));
         let Some(record) = bird.map(|bird| bird.record(name)) else { return false };
-        let nest = self.io.peers().nest_name(record.birth.origin);
-        let stamp = self.io.stamp();
+        let nest = io.peers().nest_name(record.birth.origin);
+        let stamp = io.stamp();
         let change = self.registry.re_add(&record, stamp);
         if *cause != Cause::Idle {
-            self.io.report(Event::Conflict {
-                bird: name.clone(),
-                winner: nest.clone(),
-                loser: nest,
-            });
+            io.report(Event::Conflict { bird: name.clone(), winner: nest.clone(), loser: nest });
         }
         if let Some(bird) = self.instances.birds.get_mut(name) {
             bird.ends_here = false;
         }
-        self.standby.renew_checkpoint(&mut self.io, &self.instances, name);
-        self.fences.raise_fence(&mut self.io, &mut self.instances, name, fence);
+        self.standby.renew_checkpoint(io, &self.instances, name);
+        self.fences.raise_fence(io, &mut self.instances, name, fence);
         self.dirty.insert(change.name);
         true
     }
 
-    pub(crate) fn on_own_change(&mut self, change: impl IntoIterator<Item = Change>) {
+    pub(crate) fn on_own_change(&mut self, io: &mut Io, change: impl IntoIterator<Item = Change>) {
         for change in change {
-            self.on_change(change, true);
+            self.on_change(io, change, true);
         }
-        self.replication.flush_many(&mut self.io, &self.registry);
+        self.replication.flush_many(io, &self.registry);
     }
 
     /// Schedules a check of all names for which something is waiting here, for example calls,
@@ -196,7 +199,7 @@ impl Nest {
         self.dirty.extend(self.elsewhere.listed_names().cloned());
         self.dirty.extend(self.instances.offers.keys().cloned());
         self.dirty.extend(self.instances.snaps.keys().cloned());
-        self.dirty.extend(self.ownership.callers.keys().cloned());
+        self.dirty.extend(self.callers.keys().cloned());
         self.dirty.extend(self.requests.names().cloned());
         self.check_on_hold();
     }
@@ -205,15 +208,15 @@ impl Nest {
     /// requests are waiting.
     pub(super) fn check_local_names(&mut self) {
         self.dirty.extend(self.instances.birds.keys().cloned());
-        self.dirty.extend(self.ownership.unplaced.iter().cloned());
-        self.check_sleepers();
+        self.dirty.extend(self.unplaced.iter().cloned());
+        self.demand.check_sleepers(&mut self.dirty);
         self.check_waiting_names();
     }
 
     /// Schedules another check of the names in `on_hold`. This nest owns these names, but wasn't
     /// yet allowed to hatch or stop their birds.
     pub(crate) fn check_on_hold(&mut self) {
-        self.dirty.append(&mut self.ownership.on_hold);
+        self.dirty.append(&mut self.on_hold);
     }
 
     /// Schedules a check of all names in the registry, to find birds that aren't running anywhere

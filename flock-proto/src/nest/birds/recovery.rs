@@ -1,42 +1,37 @@
 //! Continues birds from the checkpoints that this nest holds, after their nests are gone.
 
 use crate::BirdName;
-use crate::nest::Nest;
+use crate::nest::birds::Birds;
 use crate::nest::instances::in_transit::Snap;
+use crate::nest::io::Io;
 use crate::nest::snapshots::checkpoint_store::HeldCopy;
 
-impl Nest {
+impl Birds {
     /// Handles a change of the hash ring: recovers birds from stored checkpoints, and replicates
     /// the local birds to their new standby nests.
     ///
     /// If the nest that ran a bird is gone, the copy here may be the last one. If this nest owns
     /// the name now, the bird continues here from the copy. Otherwise the copy is handed over to
     /// the owner.
-    pub(super) fn ensure_copies(&mut self) {
-        for name in self.copies.orphaned(self.io.view()) {
-            self.release_copies(&name);
+    pub(super) fn ensure_copies(&mut self, io: &mut Io) {
+        for name in self.copies.orphaned(io.view()) {
+            self.release_copies(io, &name);
         }
-        self.standby.ensure_all_copies(&mut self.io, &self.instances);
+        self.standby.ensure_all_copies(io, &self.instances);
     }
 
-    fn release_copies(&mut self, name: &BirdName) {
+    fn release_copies(&mut self, io: &mut Io, name: &BirdName) {
         let alive = self.instances.bird(name).is_some();
-        if self.owns_name(name) && !alive {
+        if self.owns_name(io, name) && !alive {
             self.dirty.insert(name.clone());
             return;
         }
-        let mut copies = self.copies.take_orphaned(self.io.view(), name);
+        let mut copies = self.copies.take_orphaned(io.view(), name);
         copies.retain(|held| self.registry.is_alive(name, held.birth));
         if alive {
             // The local instance didn't hatch from these copies, so merge their states into it.
             copies.into_iter().for_each(|held| {
-                self.merges.merge(
-                    &mut self.io,
-                    &mut self.instances,
-                    &mut self.standby,
-                    name,
-                    held.snapshot,
-                )
+                self.merges.merge(io, &mut self.instances, &mut self.standby, name, held.snapshot)
             });
         } else if self.instances.snap(name).is_none()
             && let Some(HeldCopy { birth, fence, snapshot, .. }) = copies.pop()

@@ -2,54 +2,60 @@
 
 use crate::NestId;
 use crate::collections::nest_map::NestMap;
-use crate::nest::Nest;
+use crate::nest::birds::Birds;
+use crate::nest::io::Io;
 use crate::nest::replication::anti_entropy::Difference;
 use crate::registry::{Change, Delta, Ranges};
 use crate::wire::{Held, Ops, Responses};
 
-impl Nest {
-    pub(crate) fn on_ops(&mut self, from: NestId, ops: &Ops) {
-        if self.join(from, &ops.delta) {
-            self.replication.answer_ops(&mut self.io, &self.registry, from, ops);
+impl Birds {
+    pub(super) fn on_ops(&mut self, io: &mut Io, from: NestId, ops: &Ops) {
+        if self.join(io, from, &ops.delta) {
+            self.replication.answer_ops(io, &self.registry, from, ops);
         }
     }
 
     /// Applies operations that were received from another nest. Returns `false` if earlier
     /// operations are missing here, or if the received ones are invalid.
-    pub(crate) fn join(&mut self, from: NestId, delta: &Delta) -> bool {
-        let Some(changes) =
-            self.replication.apply_delta(&mut self.io, &mut self.registry, from, delta)
+    pub(crate) fn join(&mut self, io: &mut Io, from: NestId, delta: &Delta) -> bool {
+        let Some(changes) = self.replication.apply_delta(io, &mut self.registry, from, delta)
         else {
             return false;
         };
-        self.on_changes(changes);
-        self.remove_outdone();
-        self.finish_early_ends();
+        self.on_changes(io, changes);
+        self.remove_outdone(io);
+        self.finish_early_ends(io);
         true
     }
 
     /// Handles a part of a peer's registry. `held` are the confirmations of this nest's join.
-    pub(crate) fn on_ranges(&mut self, from: NestId, told: &Ranges, held: &NestMap<Held>) {
+    pub(crate) fn on_ranges(
+        &mut self,
+        io: &mut Io,
+        from: NestId,
+        told: &Ranges,
+        held: &NestMap<Held>,
+    ) {
         let Some(Difference { changes, is_repair, next }) =
-            self.replication.compare(&mut self.io, &mut self.registry, from, told)
+            self.replication.compare(io, &mut self.registry, from, told)
         else {
             return;
         };
         for change in changes {
-            if self.matters(&change) {
-                self.on_compared(change, is_repair);
+            if self.matters(io, &change) {
+                self.on_compared(io, change, is_repair);
             }
         }
         let held = held.iter().map(|(id, held)| (*id, &held.vector));
         self.replication.continue_comparison(
-            &mut self.io,
+            io,
             &self.registry,
             from,
             next,
             self.agreement.sealed_vectors().chain(held),
         );
-        self.remove_outdone();
-        self.finish_early_ends();
+        self.remove_outdone(io);
+        self.finish_early_ends(io);
     }
 
     /// Handles a change that resulted from comparing registries.
@@ -57,37 +63,37 @@ impl Nest {
     /// `is_repair` means that the two nests have the same operations but different records. A
     /// record that only this nest has is then ambiguous: the peer may have lost it, or this nest
     /// may have failed to remove it. If the bird still runs here, this nest restores the record.
-    fn on_compared(&mut self, change: Change, is_repair: bool) {
+    fn on_compared(&mut self, io: &mut Io, change: Change, is_repair: bool) {
         let lost = change.before.filter(|_| is_repair && change.after.is_none());
         let bird = self.instances.bird(&change.name).filter(|bird| bird.is_alive());
         if let Some((birth, _)) = lost
             && let Some(record) = bird.map(|bird| bird.record(&change.name))
             && record.birth == birth
         {
-            let stamp = self.io.stamp();
+            let stamp = io.stamp();
             let change = self.registry.re_add(&record, stamp);
             self.dirty.insert(change.name);
             return;
         }
-        self.on_change(change, false);
+        self.on_change(io, change, false);
     }
 
-    fn remove_outdone(&mut self) {
+    fn remove_outdone(&mut self, io: &mut Io) {
         for change in self.registry.remove_outdone() {
             // Treat the removal as remote (`own = false`), because it only repeats another nest's
             // removal.
-            self.on_change(change, false);
+            self.on_change(io, change, false);
         }
     }
 
-    pub(crate) fn on_responses(&mut self, from: NestId, responses: Responses) {
+    pub(super) fn on_responses(&mut self, io: &mut Io, from: NestId, responses: Responses) {
         if let Some(delta) = &responses.delta {
-            self.join(from, delta);
+            self.join(io, from, delta);
         }
         let mut lacking = false;
         for response in responses.responses {
             lacking |= !self.requests.on_response(
-                &mut self.io,
+                io,
                 &self.registry,
                 &mut self.replication,
                 from,
@@ -95,7 +101,7 @@ impl Nest {
             );
         }
         if lacking {
-            self.replication.request_ops(&mut self.io, &self.registry, from);
+            self.replication.request_ops(io, &self.registry, from);
         }
     }
 }

@@ -17,60 +17,57 @@
 //!
 //! Each wait times out after a second, so that a frozen member can't block the stop.
 
-use crate::nest::Nest;
+use crate::nest::birds::Birds;
+use crate::nest::demand::Demand;
+use crate::nest::io::Io;
 use crate::nest::requests::owner::{Key, Stage};
 use crate::registry::Record;
 use crate::{BirdName, Hlc};
 
-impl Nest {
+impl Birds {
     /// Pauses a stop request until all members have acknowledged this nest's last registry
     /// operation. Applies only to birds that start on demand.
-    fn add_barrier(&mut self, record: &Record) {
-        if self.is_on_demand(record) {
-            self.replication.await_all_acks(
-                self.io.now(),
-                self.io.view(),
-                &self.registry,
-                &record.name,
-            );
+    fn add_barrier(&mut self, io: &Io, record: &Record) {
+        if Demand::is_on_demand(&io.me, record) {
+            self.replication.await_all_acks(io.now(), io.view(), &self.registry, &record.name);
         }
     }
 
     /// Begins a two-step stop by marking the bird's record as stopping. Returns `false` if the
     /// caller should remove the record directly instead.
-    pub(super) fn begin_stop(&mut self, name: &BirdName, key: Key) -> bool {
+    pub(super) fn begin_stop(&mut self, io: &mut Io, name: &BirdName, key: Key) -> bool {
         let Some(record) = self.registry.winner(name) else { return false };
-        let is_simple = self.io.view().owner(name.hash64()) == Some(self.io.id())
+        let is_simple = io.view().owner(name.hash64()) == Some(io.id())
             && !self.agreement.is_new_on_ring(name.hash64())
             && self.elsewhere.listed(name).next().is_none()
             && self.instances.snap(name).is_none()
-            && !self.is_on_demand(&record);
-        if is_simple || !self.io.view().has_profiles() {
+            && !Demand::is_on_demand(&io.me, &record);
+        if is_simple || !io.view().has_profiles() {
             return false;
         }
         let change = self.registry.mark_stopping(name);
-        self.add_barrier(&record);
-        self.on_own_change(change);
+        self.add_barrier(io, &record);
+        self.on_own_change(io, change);
         self.requests.wait(&mut self.dirty, name, key, Stage::Stopping(record.birth));
         true
     }
 
     /// Completes a two-step stop: removes the bird's record after its last instance has ended.
-    pub(super) fn finish_stop(&mut self, record: &Record) {
+    pub(super) fn finish_stop(&mut self, io: &mut Io, record: &Record) {
         let (name, birth) = (&record.name, record.birth);
-        if self.replication.awaits_members(self.io.peers(), record.dot) {
+        if self.replication.awaits_members(io.peers(), record.dot) {
             return;
         }
-        let at = if self.is_on_demand(record) { self.io.stamp() } else { Hlc(0) };
+        let at = if Demand::is_on_demand(&io.me, record) { io.stamp() } else { Hlc(0) };
         let change = self.registry.stop_at(name, birth, at);
         // Advance the clock, so that later local calls get a greater timestamp than the stop.
         // Sending a frame would advance the clock too, but this nest may send none.
-        self.io.stamp();
-        self.add_barrier(record);
+        io.stamp();
+        self.add_barrier(io, record);
         let op = self.registry.last_dot();
-        self.on_own_change(change);
+        self.on_own_change(io, change);
         self.requests.fail_start(
-            &mut self.io,
+            io,
             &self.registry,
             &mut self.replication,
             (name, birth),

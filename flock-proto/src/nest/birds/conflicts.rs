@@ -9,40 +9,45 @@
 //!   the greatest timestamp stays, and the other bird ends.
 
 use crate::bugs::{Bug, planted};
-use crate::nest::Nest;
+use crate::nest::birds::Birds;
 use crate::nest::instances::instance::Phase;
+use crate::nest::io::Io;
 use crate::registry::Grounding;
 use crate::{BirdName, Dot, EndWhy};
 
-impl Nest {
+impl Birds {
     /// Decides whether the local instance of this name stays, moves to the name's owner, or ends
     /// because another record won. `sound` is true if the name has only one registry record, which
     /// belongs to this instance.
-    pub(super) fn consider_living(&mut self, name: &BirdName, hash: u64, birth: Dot, sound: bool) {
+    pub(super) fn consider_living(
+        &mut self,
+        io: &mut Io,
+        name: &BirdName,
+        hash: u64,
+        birth: Dot,
+        sound: bool,
+    ) {
         if !sound && !self.registry.is_alive(name, birth) {
             let lost = self.registry.winner_birth(name).is_some();
             if lost && planted(Bug::LivingLosers) {
                 return;
             }
             // A stop would end a durable bird in its store, too, so it must be certain.
-            let may_live_on = self.instances.bird(name).is_some_and(|bird| {
-                !bird.ends_here && self.io.me.hosting.rules(bird.species).durable
-            });
+            let may_live_on = self
+                .instances
+                .bird(name)
+                .is_some_and(|bird| !bird.ends_here && io.me.hosting.rules(bird.species).durable);
             let why = if may_live_on { EndWhy::Unregistered } else { EndWhy::Stopped };
-            return self.instances.end(
-                &mut self.io,
-                name,
-                if lost { EndWhy::LostConflict } else { why },
-            );
+            return self.instances.end(io, name, if lost { EndWhy::LostConflict } else { why });
         }
-        if self.quorum.is_stopped() || self.io.peers().leaves_nobody() {
-            return self.suspend(name);
+        if self.quorum.is_stopped() || io.peers().leaves_nobody() {
+            return self.suspend(io, name);
         }
-        if !self.owns(name, hash) {
-            return self.depart_when_ready(name, hash);
+        if !self.owns(io, name, hash) {
+            return self.depart_when_ready(io, name, hash);
         }
         if !self.is_settled(name, hash) {
-            self.ownership.on_hold.insert(name.clone());
+            self.on_hold.insert(name.clone());
             return;
         }
         if !self.offers_complete(name) {
@@ -51,29 +56,29 @@ impl Nest {
         if !sound && !self.is_winner(name, birth) && !planted(Bug::LivingLosers) {
             // This bird's record lost a conflict with another bird's record. Once this instance has
             // ended, the other bird can hatch.
-            return self.instances.end(&mut self.io, name, EndWhy::LostConflict);
+            return self.instances.end(io, name, EndWhy::LostConflict);
         }
-        if self.instances.bird(name).is_some_and(|bird| !self.can_run(bird.needs())) {
+        if self.instances.bird(name).is_some_and(|bird| !Self::can_run(io, bird.needs())) {
             // This nest lacks the bird's species or labels. The bird could hatch here only because
             // a member ran version 0.1.0 at the time, so placement ignored species and labels.
-            return self.suspend(name);
+            return self.suspend(io, name);
         }
-        self.merge_offers(name, birth);
+        self.merge_offers(io, name, birth);
         // After a name conflict, keep the losers' records until this bird has hatched. If the hatch
         // fails, one of the losers gets the name.
         let hatched =
             self.instances.birds.get(name).is_some_and(|bird| bird.phase == Phase::Running);
         if !sound && hatched && self.registry.siblings(name).len() > 1 {
-            self.rewrite(name, None);
+            self.rewrite(io, name, None);
         }
     }
 
     /// Replaces all records of a name with a copy of the winning record. If `grounding` is `Some`,
     /// the copy marks the bird as stopped after too many crashes.
-    pub(crate) fn rewrite(&mut self, name: &BirdName, grounding: Option<Grounding>) {
-        let stamp = self.io.stamp();
+    pub(crate) fn rewrite(&mut self, io: &mut Io, name: &BirdName, grounding: Option<Grounding>) {
+        let stamp = io.stamp();
         let change = self.registry.overwrite(name, stamp, grounding);
-        self.on_own_change(change);
+        self.on_own_change(io, change);
     }
 
     pub(super) fn is_winner(&self, name: &BirdName, birth: Dot) -> bool {

@@ -1,0 +1,81 @@
+//! Passes each frame about birds or the registry to its topic.
+
+use crate::nest::birds::Birds;
+use crate::nest::io::Io;
+use crate::nest::replication::Replication;
+use crate::wire::{Frame, Header};
+
+impl Birds {
+    pub(crate) fn on_frame(&mut self, io: &mut Io, header: &Header, frame: Frame) {
+        let from = header.author;
+        match frame {
+            Frame::Delegated(start) => self.requests.on_delegated(io.now(), &mut self.dirty, start),
+            Frame::FirstCall(call) => self.demand.note_first_call(io, &mut self.dirty, call),
+            Frame::Reminders(reminders) => self.on_reminders(io, from, reminders),
+            Frame::RemindersStored(number) => self.reminders.on_reminders_stored(io, number),
+            Frame::RemindersDigest(digest) => {
+                self.reminders.on_reminders_digest(io.peers(), &io.config, from, digest)
+            }
+            Frame::RemindersWanted(wanted) => self.reminders.on_reminders_wanted(
+                io,
+                &self.registry,
+                &mut self.replication,
+                from,
+                &wanted,
+            ),
+            Frame::Status(status) => {
+                self.agreement.note_knowledge(from, status.known);
+                self.replication.on_status(io, &mut self.registry, from, status);
+            }
+            Frame::Ops(ops) => self.on_ops(io, from, &ops),
+            Frame::Acked(acked) => self.replication.note_acked(from, acked.seq),
+            Frame::RangesWanted(wanted) => {
+                Replication::on_ranges_wanted(io, &self.registry, from, &wanted)
+            }
+            Frame::OpsWanted(wanted) => {
+                self.replication.on_ops_wanted(io, &self.registry, from, &wanted)
+            }
+            Frame::Listing(part) => self.agreement.on_listing(io.peers(), from, part),
+            Frame::Ready(ready) => self.on_ready(io, from, ready),
+            Frame::Depart(depart) => self.on_depart(io, from, depart),
+            Frame::Hatched(life) => self.on_taken_over(io, from, life),
+            Frame::Refused(refused) => self.on_refused(io, from, refused),
+            Frame::Gone(life) => self.on_gone(io, from, life),
+            Frame::Ended(ended) => self.on_listed_ended(io, from, ended),
+            Frame::Checkpoint(checkpoint) => {
+                self.copies.on_checkpoint(io, &self.registry, from, checkpoint)
+            }
+            Frame::Checkpointed(answer) => {
+                self.standby.on_checkpointed(io, &self.instances, from, answer)
+            }
+            Frame::Forget(forget) => self.copies.on_forget(from, &forget),
+            Frame::Requests(requests) => self.requests.on_requests(
+                io,
+                &self.registry,
+                &mut self.replication,
+                &mut self.dirty,
+                header,
+                requests,
+            ),
+            Frame::Responses(responses) => self.on_responses(io, from, responses),
+            Frame::Claims(claims) => self.requests.on_claims(io, &self.registry, from, claims),
+            Frame::Claimed(claimed) => self.on_claimed(io, from, header.stamp, claimed),
+            // These concern the membership, too, so `Nest::on_frame` has handled them.
+            Frame::Heartbeat(_)
+            | Frame::Swim(_)
+            | Frame::Roster(_)
+            | Frame::Probe(_)
+            | Frame::Probed(_)
+            | Frame::Goodbye(())
+            | Frame::Knows(_)
+            | Frame::Profile(_)
+            | Frame::Suspected(_)
+            | Frame::SystemClock(_)
+            | Frame::Post(_)
+            | Frame::Held(_)
+            | Frame::KeptOut(_)
+            | Frame::Ranges(_)
+            | Frame::Seal(_) => {}
+        }
+    }
+}

@@ -1,0 +1,86 @@
+//! The birds' part of the round, and their periodic work.
+
+use crate::BirdName;
+use crate::nest::birds::Birds;
+use crate::nest::io::Io;
+
+impl Birds {
+    pub(crate) fn round(&mut self, io: &mut Io) {
+        self.check_reachable(io);
+        if self.agreement.check_settled(io, &self.registry, &self.replication) {
+            self.check_waiting_names();
+        }
+        self.dirty.extend(self.agreement.next_gained_names(io.view(), &io.config, &self.registry));
+        self.reminders.check_reminders(io, &self.registry, &self.instances, &mut self.dirty);
+        self.dirty.extend(self.replication.passed_barriers(io.now(), io.view()));
+        self.check_awaited_acks(io);
+        // One pass is nearly always enough. Only names that change again while they are handled
+        // need another.
+        for _ in 0..4 {
+            self.start_queued_moves(io);
+            if self.dirty.is_empty() {
+                break;
+            }
+            let due = self.dirty.take();
+            for (hash, name) in &due {
+                self.handle_name(io, name, *hash);
+            }
+            self.dirty.reuse(due);
+        }
+        self.replication.flush_owner_changes(io, &self.registry);
+        self.reminders.replicate_reminders(io, &self.registry, &mut self.replication);
+        self.send_outdated_seals(io);
+        self.requests.release_held(io, &self.registry, &mut self.replication);
+        self.requests.retry_early_responses(io, &self.registry, &mut self.replication);
+        self.requests.flush_batches(io, &self.registry, &mut self.replication);
+        self.request_awaited_acks(io);
+        self.replication.schedule_flush(io, &self.registry);
+    }
+
+    /// Handles the changes of one name.
+    ///
+    /// Handling a name may mark names as dirty. If it marks only the same name, that name is
+    /// handled again at once. This is typical for requests: the first run changes the registry, and
+    /// the second run hatches or ends the bird. In all other cases, dirty names wait for the next
+    /// pass of `round`.
+    fn handle_name(&mut self, io: &mut Io, name: &BirdName, hash: u64) {
+        let others = self.dirty.len();
+        self.handle_name_once(io, name, hash);
+        if self.dirty.take_after(others, hash, name) {
+            self.handle_name_once(io, name, hash);
+        }
+    }
+
+    fn handle_name_once(&mut self, io: &mut Io, name: &BirdName, hash: u64) {
+        self.demand.check_sleeper(io, &self.registry, name, hash);
+        self.serve_first_call(io, name, hash);
+        self.consider(io, name, hash);
+        self.reminders.fire_reminders(io, &self.instances, name);
+        self.serve_name(io, name, hash);
+        self.route_name(io, name, hash);
+    }
+
+    /// Compares the registry and the reminders with those of one member.
+    pub(crate) fn anti_entropy(&mut self, io: &mut Io) {
+        if let Some(with) = self.replication.anti_entropy(io, &mut self.registry) {
+            self.reminders.send_reminders_digest(io, with, false);
+        }
+    }
+
+    /// Repeats checkpoints, and drops what has expired. Runs once a second.
+    pub(crate) fn maintain(&mut self, io: &mut Io) {
+        self.standby.retry_checkpoints(io, &self.instances);
+        self.copies.forget_given(io.now(), io.view());
+        self.demand.expire(io.now(), &mut self.dirty);
+        self.merges.forget_merged(io.now());
+        self.demand.maintain_sleepers(
+            io.now(),
+            io.peers(),
+            &self.registry,
+            &self.replication,
+            &self.reminders,
+            &mut self.dirty,
+        );
+        self.reminders.maintain_reminders(io, &self.replication);
+    }
+}

@@ -1,0 +1,97 @@
+//! Sends and receives seals with the birds that they list, and checks the names that an agreement
+//! releases. `agreement/seals.rs` explains seals.
+
+use crate::nest::agreement::seals::Confirmation;
+use crate::nest::birds::Birds;
+use crate::nest::io::Io;
+use crate::wire::Ready;
+use crate::{NestId, NestState};
+
+impl Birds {
+    pub(crate) fn send_seal_and(&mut self, io: &mut Io, to: NestId, wanted: bool) {
+        if to == io.id() || io.state() == NestState::Joining {
+            return;
+        }
+        self.reminders.send_reminders_digest(io, to, true);
+        self.agreement.write_seal(io, &self.registry, to, wanted, self.instances.listing_for(to));
+    }
+
+    pub(crate) fn on_confirmation(
+        &mut self,
+        io: &mut Io,
+        from: NestId,
+        confirmation: Confirmation,
+    ) {
+        let Confirmation { mut listing, after, wants_reply } = confirmation;
+        // If nests have different species or labels, also keep birds that this nest doesn't own. A
+        // registry record still in transit may make this nest their owner.
+        let may_own = !io.view().is_uniform();
+        listing.retain(|entry| {
+            (may_own || self.owns_name(io, &entry.name))
+                && !self.instances.was_accepted(&entry.name, from, entry.fence)
+        });
+        self.dirty.extend(listing.iter().map(|entry| entry.name.clone()));
+        self.elsewhere.replace_listing(from, listing, after.unwrap_or(0));
+        self.finish_early_ends(io);
+        if after.is_some() {
+            self.replication.request_ops(io, &self.registry, from);
+        }
+        if wants_reply {
+            self.send_seal(io, from);
+        }
+    }
+
+    pub(crate) fn send_seal(&mut self, io: &mut Io, to: NestId) {
+        let wanted = self.agreement.is_seal_wanted(&self.registry, &self.replication, to);
+        self.send_seal_and(io, to, wanted);
+    }
+
+    /// Resends this nest's `Seal` message to each member that hasn't confirmed the view, and asks
+    /// for a reply. That recovers from the loss of either nest's message.
+    pub(crate) fn ask_missing_seals(&mut self, io: &mut Io) {
+        for id in self.agreement.lacking_seals(io.peers(), &self.registry, &self.replication) {
+            self.send_seal(io, id);
+        }
+    }
+
+    /// Sends the scheduled `Seal` messages. Each gives a peer an updated list of the birds that it
+    /// must take over.
+    pub(super) fn send_outdated_seals(&mut self, io: &mut Io) {
+        while let Some(to) = self.agreement.next_outdated() {
+            self.send_seal(io, to);
+        }
+    }
+
+    /// Discards the view confirmation of nest `from`, and requests a new one. Called when that nest
+    /// refuses a hand-over, because the refusal shows that the two nests have different views.
+    pub(super) fn void_seal(&mut self, io: &mut Io, from: NestId) {
+        if self.agreement.discard_seal(from) {
+            self.send_seal(io, from);
+        }
+    }
+
+    pub(super) fn on_ready(&mut self, io: &Io, from: NestId, ready: Ready) {
+        if self.agreement.accept_ready(io.view(), from, &ready) {
+            self.dirty.extend(self.instances.away(from).cloned());
+        }
+    }
+
+    /// Repeats what nest `id` may have missed. Call it when a link to that nest has opened.
+    pub(crate) fn repeat_to(&mut self, io: &mut Io, id: NestId) {
+        let seals = io.view().member(id).is_some_and(|m| m.state != NestState::Joining);
+        if seals {
+            self.send_seal(io, id);
+        }
+        self.resend_departs(io, id);
+        self.standby.resend_checkpoints(io, &self.instances, id);
+        self.standby.resend_forgets(io, id);
+        self.report_lost(io, Some(id));
+        self.requests.resend_asks(
+            io,
+            &self.registry,
+            &mut self.replication,
+            &mut self.dirty,
+            Some(id),
+        );
+    }
+}

@@ -1,0 +1,103 @@
+//! Lets idle birds sleep, wakes them, and removes their records.
+
+use crate::bugs::{Bug, planted};
+use crate::nest::birds::Birds;
+use crate::nest::demand::Demand;
+use crate::nest::demand::first_call::ON_DEMAND;
+use crate::nest::demand::sleep::Sleeper;
+use crate::nest::io::Io;
+use crate::registry::Record;
+use crate::{BirdName, Cause, Fence, NestId, Time, Why, wire};
+
+impl Birds {
+    /// Handles the end of an idle instance. `called` is true if calls have arrived meanwhile.
+    pub(crate) fn on_idled(&mut self, io: &mut Io, name: BirdName, fence: Fence, called: bool) {
+        let Some(mut bird) = self.take_bird(io, &name, fence) else { return };
+        io.counters.idle_ends += 1;
+        self.merges.keep_after_idle(io.now(), &io.config, &name, &mut bird.lineage);
+        self.standby.repeat_forgets(io.now(), &io.config, &name);
+        if io.now() < self.demand.healed_at
+            || Demand::is_cut(io.peers(), &self.registry, &self.replication)
+        {
+            // Remember this instance, because another instance of the bird may be running on the
+            // other side of a partition.
+            self.fences.note_lost_fence(io.now(), &io.config, bird.life(&name));
+        }
+        if called {
+            self.callers.insert(name.clone(), None);
+        }
+        let sleeper =
+            Sleeper { record: bird.record(&name), until: Time::NEVER, orphan_until: None };
+        self.demand.asleep.insert(name.clone(), sleeper);
+        self.forget_instance(io, bird.life(&name), Vec::new(), true);
+    }
+
+    /// Decides whether to hatch a bird that this nest owns. The bird must be neither running nor
+    /// moving. Returns the reason to hatch, or `None` to let the bird sleep.
+    pub(super) fn wake_or_sleep(&mut self, io: &mut Io, record: &Record) -> Option<Why> {
+        let (name, rules) = (&record.name, io.me.hosting.rules(record.species));
+        let Some(idle_after) = rules
+            .idle_after
+            .filter(|_| !self.merges.has_leftovers(name) && !self.copies.contains(name))
+        else {
+            return Some(Why::NestLost);
+        };
+        let is_recreated = record.token == ON_DEMAND || rules.durable;
+        let is_removable =
+            is_recreated && (!self.reminders.has_reminders(name) || planted(Bug::IdleDeletes));
+        let sleeper = self.demand.asleep.get(name);
+        let orphan_until = match sleeper {
+            Some(sleeper) => sleeper.orphan_until,
+            None => is_removable.then(|| io.now() + idle_after),
+        };
+        // A started bird has a row for certain only once it has run here. It may have been asleep
+        // since before its species became durable.
+        let may_lack_row = rules.durable && record.token != ON_DEMAND && sleeper.is_none();
+        if may_lack_row
+            || self.callers.contains_key(name)
+            || self.requests.is_hatch_awaited(name)
+            || self.reminders.wakes(io, record.species, name)
+        {
+            let is_lost = orphan_until.is_some()
+                && Demand::may_have_lost_nest(io.peers(), &self.registry, record);
+            return Some(if is_lost { Why::NestLost } else { Why::Wake });
+        }
+        if is_removable && orphan_until.is_none() {
+            if self.demand.may_remove_sleepers(
+                io.now(),
+                io.peers(),
+                &self.registry,
+                &self.replication,
+                &self.reminders,
+            ) && !Demand::keeps_off_plain_hosts(io.peers(), record)
+            {
+                self.demand.asleep.remove(name);
+                self.reminders.push_reminders(io, &self.registry, &mut self.replication);
+                // After a partition the bird may have a record from each side.
+                let mut records = self.registry.siblings(name);
+                records.retain(|it| (it.token, it.species) == (record.token, record.species));
+                records.sort_by_key(|it| it.birth == record.birth);
+                for Record { birth, .. } in records {
+                    let change = self.registry.remove_birth(name, birth, Cause::Idle);
+                    self.on_own_change(io, change);
+                }
+                return None;
+            }
+            self.demand.removals_wait = true;
+        }
+        let sleeper = Sleeper { record: record.clone(), until: Time::NEVER, orphan_until };
+        self.demand.asleep.insert(name.clone(), sleeper);
+        None
+    }
+
+    pub(super) fn on_reminders(&mut self, io: &mut Io, from: NestId, frame: wire::Reminders) {
+        for name in
+            self.reminders.receive_reminders(io, &self.registry, &mut self.replication, from, frame)
+        {
+            // A sleeping bird that has lost its last reminder may leave the registry.
+            if self.demand.is_asleep(&name) {
+                self.dirty.insert(name);
+            }
+        }
+    }
+}
