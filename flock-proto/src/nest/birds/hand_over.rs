@@ -234,11 +234,13 @@ impl Birds {
         self.runs_on(name).is_none()
     }
 
-    /// A peer that is known to run this bird and hasn't sent a hand-over offer yet.
+    /// A peer that is known to run this bird and hasn't offered that instance yet. An older offer
+    /// doesn't count: the peer may have declared this nest dead, and hatched the bird again.
     pub(super) fn runs_on(&self, name: &BirdName) -> Option<NestId> {
-        let offers = self.instances.offers.get(name);
-        let mut nests = self.elsewhere.listed(name).map(|(by, _)| by);
-        nests.find(|by| offers.is_none_or(|offers| !offers.contains_key(by)))
+        let offer = |by: &NestId| self.instances.offers.get(name)?.get(by);
+        let mut nests = self.elsewhere.listed(name);
+        let running = nests.find(|(by, it)| offer(by).is_none_or(|offer| offer.fence < it.fence));
+        running.map(|(by, _)| by)
     }
 
     /// Answers all hand-over offers for this name. `winner` identifies the bird that keeps the
