@@ -9,12 +9,16 @@
 //! In reading order:
 //!
 //! - `scenario_runner`: runs a scenario, step by step.
+//! - `scenes`: short series of actions that aim at a rare window.
 //! - `faults`: network faults.
+//! - `store`: the store of durable birds, and its faults.
 //! - `post`: a host, and the software that runs on it.
 //! - `birds`: the actors, which log what they handle.
 //! - `followers`: users who follow birds.
+//! - `guests`: users who call birds on demand, durable or not.
 //! - `ledger`: logs requests and calls with their results, and writes the trace.
 //! - `expected_state`: which names must have a bird after all requests.
+//! - `one_order`: whether the answers to starts and stops fit one order.
 //! - `rest`: what must hold once the flock has settled.
 //! - `panics`: distinguishes intended panics from all others.
 
@@ -22,11 +26,15 @@ mod birds;
 mod expected_state;
 mod faults;
 mod followers;
+mod guests;
 mod ledger;
+mod one_order;
 mod panics;
 mod post;
 mod rest;
 mod scenario_runner;
+mod scenes;
+mod store;
 
 use std::fmt;
 use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
@@ -105,6 +113,30 @@ deeds! {
     feeds_ended,
     /// Names that were present at the end of a phase, as expected.
     present,
+    /// Starts and stops that were found to fit one order.
+    ordered,
+    /// Birds that saved their state because they were idle.
+    idle_saves,
+    /// Reminders in memory that fired.
+    reminders,
+    /// Birds that hatched from a confirmed checkpoint because their nest was lost.
+    restored,
+    /// Changes that a durable bird acknowledged.
+    writes,
+    /// Reads that a durable bird answered.
+    reads,
+    /// Keyed calls that were answered again.
+    repeats,
+    /// Messages from outboxes that took effect.
+    letters,
+    /// Reminders of durable birds that took effect.
+    stored_reminders,
+    /// Times that the store became slow or unavailable, or began to lose answers.
+    store_faults,
+    /// Commits whose nests didn't learn the outcome.
+    lost_answers,
+    /// Writes that the store refused, because the row had changed.
+    refused_writes,
 }
 
 impl Deeds {

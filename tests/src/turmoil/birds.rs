@@ -1,4 +1,12 @@
-//! The birds of the scenarios. They log each call that they handle, and publish it.
+//! The birds of the scenarios. They log each call that they handle.
+//!
+//! - This file: birds that requests start and stop. They publish each call. Their argument is the
+//!   number of the start request.
+//! - `on_demand`: birds that calls start, with idle ends, reminders and checkpoints.
+//! - `diary`: a durable bird.
+
+pub(super) mod diary;
+pub(super) mod on_demand;
 
 use std::time::Duration;
 
@@ -72,29 +80,53 @@ pub(super) struct Handled {
 
 /// Tracks one instance of a bird in the log. It is created when the bird has hatched, and dropped
 /// with the actor.
-struct Life<B: Publishes> {
+struct Instance {
     number: u64,
     count: u64,
-    feed: Feed<B>,
 }
 
-impl<B: Publishes<Event = Handled>> Life<B> {
-    fn begin(hatching: &Hatching) -> anyhow::Result<Self> {
-        let feed = hatching.feed()?;
+impl Instance {
+    fn begin(hatching: &Hatching) -> Self {
         let (name, nest) = (hatching.name().as_str(), hatching.nest().as_str());
         let fence = hatching.fence().now();
-        let number = ledger::life_begins(name, nest, hatching.why(), fence);
-        Ok(Self { number, count: 0, feed })
-    }
-
-    const fn position(&self) -> Position {
-        Position { life: self.number, count: self.count }
+        Self { number: ledger::life_begins(name, nest, hatching.why(), fence), count: 0 }
     }
 
     fn handle(&mut self, call: u64) -> Noted {
         self.count += 1;
         let noted = Noted { call, life: self.number, count: self.count };
         ledger::call_handled(noted);
+        noted
+    }
+}
+
+impl Drop for Instance {
+    fn drop(&mut self) {
+        ledger::life_ends(self.number);
+    }
+}
+
+/// An instance of a bird that a request has started.
+struct Life<B: Publishes> {
+    instance: Instance,
+    start: u64,
+    feed: Feed<B>,
+}
+
+impl<B: Publishes<Event = Handled>> Life<B> {
+    fn begin(start: u64, hatching: &Hatching) -> anyhow::Result<Self> {
+        let (feed, instance) = (hatching.feed()?, Instance::begin(hatching));
+        ledger::start_hatches(start, hatching.name().as_str());
+        Ok(Self { instance, start, feed })
+    }
+
+    const fn position(&self) -> Position {
+        Position { life: self.instance.number, count: self.instance.count }
+    }
+
+    fn handle(&mut self, call: u64) -> Noted {
+        let noted = self.instance.handle(call);
+        ledger::start_serves(self.start);
         // A few events are large, and a few are too large. These must not leave a gap.
         let bytes = match call % 397 {
             0 => 1 << 20,
@@ -107,12 +139,6 @@ impl<B: Publishes<Event = Handled>> Life<B> {
     }
 }
 
-impl<B: Publishes> Drop for Life<B> {
-    fn drop(&mut self) {
-        ledger::life_ends(self.number);
-    }
-}
-
 /// A bird that hatches immediately.
 pub(super) struct Steady(Life<Self>);
 
@@ -122,21 +148,21 @@ pub(super) struct Fussy(Life<Self>);
 impl Bird for Steady {
     type Args = u64;
 
-    async fn hatch(_: u64, bird: &Hatching) -> anyhow::Result<Self> {
-        Life::begin(bird).map(Self)
+    async fn hatch(start: u64, bird: &Hatching) -> anyhow::Result<Self> {
+        Life::begin(start, bird).map(Self)
     }
 }
 
 impl Bird for Fussy {
     type Args = u64;
 
-    async fn hatch(_: u64, bird: &Hatching) -> anyhow::Result<Self> {
+    async fn hatch(start: u64, bird: &Hatching) -> anyhow::Result<Self> {
         tokio::time::sleep(Duration::from_millis(ledger::below(300))).await;
         if ledger::below(4) == 0 {
             ledger::hatch_fails(bird.name().as_str(), bird.nest().as_str(), bird.why());
             anyhow::bail!("random failure");
         }
-        Life::begin(bird).map(Self)
+        Life::begin(start, bird).map(Self)
     }
 }
 
@@ -147,7 +173,8 @@ macro_rules! hears_all {
             fn started(&mut self, context: &mut Context<Self>) {
                 self.0.feed.report_presence(context.address().recipient());
                 context.run_interval(Duration::from_secs(1), |Self(life), _| {
-                    ledger::bird_sees(life.number, life.feed.present().into_keys().collect());
+                    let present = life.feed.present().into_keys().collect();
+                    ledger::bird_sees(life.instance.number, present);
                 });
             }
         }
@@ -160,7 +187,7 @@ macro_rules! hears_all {
         impl Handler<PresenceChange<()>> for $bird {
             type Result = ();
             fn handle(&mut self, change: PresenceChange<()>, _: &mut Context<Self>) {
-                ledger::bird_is_told(self.0.number, &change);
+                ledger::bird_is_told(self.0.instance.number, &change);
             }
         }
 
@@ -215,6 +242,11 @@ macro_rules! hears_all {
 
 hears_all!(Steady as "steady");
 hears_all!(Fussy as "fussy");
+
+/// Whether calls start this bird, instead of requests.
+pub(super) fn is_on_demand(bird: &str) -> bool {
+    !bird.starts_with("steady") && !bird.starts_with("fussy")
+}
 
 /// A message to a bird.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

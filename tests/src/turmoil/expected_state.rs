@@ -13,6 +13,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use super::one_order::{self, Asked, EARLIER};
 use super::post::Refusal;
 
 /// Without faults, an acknowledged request reaches every nest within this many milliseconds.
@@ -20,7 +21,10 @@ const SPREAD: u64 = 2_000;
 
 /// A request with an unknown outcome may take effect up to this many milliseconds after it was
 /// sent. The value is twice the request's deadline, to allow for delayed duplicates.
-const LATE: u64 = 20_000;
+pub(super) const LATE: u64 = 20_000;
+
+/// Flock sends a request again if it has no answer after this many milliseconds.
+const RETRY_EVERY: u64 = 500;
 
 /// The kind of a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -50,6 +54,12 @@ pub(super) struct Requests {
     lived: BTreeSet<String>,
     /// The birds that were grounded (suspended after too many crashes) or revived in this phase.
     grounded: BTreeSet<String>,
+    /// Counts how often a request was sent or answered, to order what happens in one millisecond.
+    moments: u64,
+    /// The number of the last request before this phase.
+    last_before: u64,
+    /// For each name, the start request whose bird has hatched last.
+    holders: BTreeMap<String, u64>,
 }
 
 #[derive(Clone, Debug)]
@@ -65,6 +75,12 @@ struct Request {
     /// leaving during the request.
     steady: Option<u64>,
     ended: Option<u64>,
+    /// The moment at which the request was sent.
+    sent_as: u64,
+    /// The answer and its moment.
+    answer: Option<(u64, Result<(), Refusal>)>,
+    /// Whether the bird of this start request has handled a message.
+    has_served: bool,
     effect: Effect,
     /// Whether the sender's host has crashed, so that nobody receives the answer.
     orphan: bool,
@@ -88,6 +104,17 @@ impl Request {
         self.calm.is_some()
     }
 
+    fn asked(&self, number: u64) -> Asked {
+        let is_quick = self.ended.is_some_and(|at| at < self.sent + RETRY_EVERY);
+        Asked {
+            number,
+            wish: self.wish,
+            sent: self.sent_as,
+            answer: self.answer.filter(|(_, outcome)| *outcome != Err(Refusal::Unknown)),
+            may_be_retried: !(is_quick && self.was_calm() && self.steady.is_some()),
+        }
+    }
+
     fn overlaps(&self, other: &Self) -> bool {
         let end = |request: &Self| request.ended.unwrap_or(u64::MAX);
         self.sent <= end(other) && other.sent <= end(self)
@@ -101,11 +128,15 @@ impl Requests {
             in_phase: BTreeMap::new(),
             lived: BTreeSet::new(),
             grounded: BTreeSet::new(),
+            moments: 0,
+            last_before: 0,
+            holders: BTreeMap::new(),
         }
     }
 
     pub(super) fn sent(&mut self, host: &str, bird: &str, wish: Wish, times: Times) -> u64 {
         self.last += 1;
+        self.moments += 1;
         let request = Request {
             host: host.into(),
             bird: bird.into(),
@@ -114,6 +145,9 @@ impl Requests {
             calm: times.calm,
             steady: times.steady,
             ended: None,
+            sent_as: self.moments,
+            answer: None,
+            has_served: false,
             effect: Effect::Unknown,
             orphan: false,
             spread: false,
@@ -132,7 +166,8 @@ impl Requests {
         times: Times,
     ) -> Option<(String, Wish, bool)> {
         let request = self.in_phase.get_mut(&number)?;
-        request.ended = Some(times.now);
+        self.moments += 1;
+        (request.ended, request.answer) = (Some(times.now), Some((self.moments, outcome)));
         // `since` is the time since which there have been no faults (or no membership changes).
         // Check that this quiet period covers the whole request.
         let all_along = |since: &u64| *since <= request.sent;
@@ -146,7 +181,9 @@ impl Requests {
             (_, Err(Refusal::Exists | Refusal::NoSuchBird)) if !calm => Effect::Nothing,
             (Wish::Start, Ok(()) | Err(Refusal::Exists)) => Effect::Lives,
             (Wish::Stop, Ok(()) | Err(Refusal::NoSuchBird)) => Effect::LivesNot,
-            (Wish::Start, Err(Refusal::HatchFailed)) if calm && request.steady.is_some() => {
+            (Wish::Start, Err(Refusal::HatchFailed | Refusal::Stopped))
+                if calm && request.steady.is_some() =>
+            {
                 Effect::LivesNot
             }
             // In all other cases, the effect is unknown. One such case is a failed hatch during
@@ -155,6 +192,45 @@ impl Requests {
             _ => Effect::Unknown,
         };
         Some((request.bird.clone(), request.wish, outcome.is_ok()))
+    }
+
+    pub(super) fn hatches(&mut self, start: u64, bird: &str) {
+        self.holders.insert(bird.into(), start);
+    }
+
+    pub(super) fn serves(&mut self, start: u64) {
+        self.in_phase.entry(start).and_modify(|request| request.has_served = true);
+    }
+
+    /// Checks that the answers of this phase fit one order for each name, and returns their number.
+    /// `living` lists the birds that exist now. Holds only if the flock wasn't split.
+    pub(super) fn check_order(&self, living: &BTreeSet<String>) -> Result<usize, String> {
+        let mut names = BTreeMap::<&String, Vec<Asked>>::new();
+        // A request of an earlier phase counts only without an answer. Its bird may exist already.
+        let number_of = |number: u64| if number > self.last_before { number } else { EARLIER };
+        for (&number, request) in &self.in_phase {
+            let (asked, bird) = (request.asked(number_of(number)), &request.bird);
+            if asked.number == EARLIER && asked.answer.is_some() {
+                continue;
+            }
+            if let Some((_, Err(refusal))) = asked.answer.filter(|_| request.has_served) {
+                return Err(format!(
+                    "{bird} has handled calls, but start {number} got {refusal:?}"
+                ));
+            }
+            names.entry(bird).or_default().push(asked);
+        }
+        for (name, requests) in names {
+            let before = self.lived.contains(name).then_some(EARLIER);
+            let holder = self.holders.get(name).map_or(EARLIER, |start| number_of(*start));
+            let after = living.contains(name).then_some(holder);
+            if !one_order::fits(before, &requests, after) {
+                return Err(format!(
+                    "the answers about {name} fit no order that ends in {after:?}"
+                ));
+            }
+        }
+        Ok(self.in_phase.len())
     }
 
     /// Stops expecting replies to a crashed host's pending requests.
@@ -228,6 +304,7 @@ impl Requests {
         now: u64,
     ) -> BTreeMap<String, bool> {
         let requests = std::mem::take(&mut self.in_phase);
+        self.last_before = self.last;
         let lived = std::mem::replace(&mut self.lived, living.clone());
         let grounded = std::mem::take(&mut self.grounded);
         let names = requests.values().map(|request| &request.bird).chain(&lived);

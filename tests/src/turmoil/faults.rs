@@ -92,6 +92,12 @@ impl Faults {
         self.begin(sim, Spell { fault, pairs, until: millis, rough: true });
     }
 
+    /// Cuts one host off from all others.
+    pub(super) fn split(&mut self, sim: &mut Sim<'_>, rng: &mut Rng, hosts: &[usize], millis: u64) {
+        let pairs = one_against_all(rng, hosts);
+        self.begin(sim, Spell { fault: Fault::Cut, pairs, until: millis, rough: true });
+    }
+
     fn begin(&mut self, sim: &mut Sim<'_>, spell: Spell) {
         let Spell { fault, mut pairs, until: millis, rough } = spell;
         // Allow only one fault at a time per pair of hosts. If two overlapped, ending one would

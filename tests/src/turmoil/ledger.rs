@@ -9,9 +9,13 @@
 //! - This file: the trace, the instances of birds, and requests (with `expected_state`).
 //! - `calls`: calls and casts.
 //! - `feeds`: followers and presence.
+//! - `on_demand`: saves, checkpoints and reminders of birds that aren't durable.
+//! - `diaries`: the answers of durable birds.
 
 mod calls;
+mod diaries;
 mod feeds;
+mod on_demand;
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -23,10 +27,20 @@ use flock_proto::Rng;
 use super::expected_state::{Requests, Times, Wish};
 use super::{Broken, Deeds};
 use calls::Call;
-pub(super) use calls::{call, call_ended, call_given_up, call_handled, called, open_calls};
+pub(super) use calls::{
+    call, call_ended, call_given_up, call_handled, called, keyed_call_ended, next_call, open_calls,
+};
+pub(super) use diaries::{
+    Errand, check_letters, diary_may_stop, errand_begins, errand_ends, line_written,
+    unanswered_line, unhandled_line,
+};
 pub(super) use feeds::{
     bird_is_told, bird_sees, count_present, feed_item, feeds_amiss, follower_begins, follower_ends,
     followers, followers_gone, published,
+};
+pub(super) use on_demand::{
+    checkpoint_confirmed, double_fault, hoarder_hatches, lodger_changes, lodger_loads,
+    lodger_saves, open_reminder, reminder_confirmed, reminder_fires, set_torn,
 };
 
 /// The maximum number of times that a nest restarts a crashed bird within [`RESTART_WINDOW`].
@@ -68,6 +82,8 @@ pub(super) struct Ledger {
     fences: BTreeMap<String, Fence>,
     requests: Requests,
     feeds: feeds::Feeds,
+    promises: on_demand::Promises,
+    diaries: diaries::Diaries,
 }
 
 #[derive(Clone, Debug)]
@@ -96,6 +112,8 @@ impl Ledger {
             fences: BTreeMap::new(),
             requests: Requests::new(),
             feeds: feeds::Feeds::default(),
+            promises: on_demand::Promises::default(),
+            diaries: diaries::Diaries::default(),
         }
     }
 
@@ -209,6 +227,7 @@ pub(super) fn set_strict(strict: bool) {
     with(|ledger| {
         ledger.strict = strict;
         ledger.fences.clear();
+        ledger.promises.begin_phase();
     });
 }
 
@@ -230,8 +249,9 @@ pub(super) fn users_gone(host: &str) {
 
 pub(super) fn requested(host: &str, bird: &str, wish: Wish) -> u64 {
     with(|ledger| {
-        ledger.note(host, format_args!("{wish:?} {bird}"));
-        ledger.requests.sent(host, bird, wish, ledger.times())
+        let number = ledger.requests.sent(host, bird, wish, ledger.times());
+        ledger.note(host, format_args!("{wish:?} {bird} ({number})"));
+        number
     })
 }
 
@@ -240,12 +260,35 @@ pub(super) fn request_ended(number: u64, host: &str, outcome: Result<(), super::
         let said = format!("{outcome:?}");
         let request = ledger.requests.ended(number, outcome, ledger.times());
         let Some((bird, wish, done)) = request else { return };
-        ledger.note(host, format_args!("{wish:?} {bird}: {said}"));
+        ledger.note(host, format_args!("{wish:?} {bird} ({number}): {said}"));
         match wish {
             Wish::Start if done => ledger.did.starts += 1,
             Wish::Stop if done => ledger.did.stops += 1,
             _ => {}
         }
+    });
+}
+
+/// Records that the bird of this start request has got an instance.
+pub(super) fn start_hatches(start: u64, bird: &str) {
+    with(|ledger| {
+        ledger.note("", format_args!("{bird} is the bird of request {start}"));
+        ledger.requests.hatches(start, bird);
+    });
+}
+
+/// Records that the bird of this start request has handled a message.
+pub(super) fn start_serves(start: u64) {
+    with(|ledger| ledger.requests.serves(start));
+}
+
+/// At the end of a phase with only mild faults, checks that the answers to requests fit one order
+/// (invariant I22). `living` lists the birds that exist.
+pub(super) fn check_order(living: &BTreeSet<String>) {
+    with(|ledger| match ledger.strict.then(|| ledger.requests.check_order(living)) {
+        Some(Ok(requests)) => ledger.did.ordered += requests as u64,
+        Some(Err(what)) => ledger.fail("I22", what),
+        None => {}
     });
 }
 
@@ -260,8 +303,8 @@ pub(super) fn hatch_fails(bird: &str, nest: &str, why: HatchWhy) {
 /// number.
 ///
 /// In phases with only mild faults, there are two more checks. No other instance may be running,
-/// and the fencing token must be greater than the previous one. After a crash, an equal token is
-/// allowed too.
+/// and the fencing token must be greater than the previous one. If a nest restarts the bird
+/// itself, an equal token is allowed too.
 pub(super) fn life_begins(bird: &str, nest: &str, why: HatchWhy, fence: Fence) -> u64 {
     with(|ledger| {
         ledger.last_life += 1;
@@ -278,7 +321,8 @@ pub(super) fn life_begins(bird: &str, nest: &str, why: HatchWhy, fence: Fence) -
             ledger.fail("I1", what);
         }
         let last = ledger.fences.insert(bird.into(), fence).unwrap_or_default();
-        let grown = if why == HatchWhy::Crash { fence >= last } else { fence > last };
+        let is_restart = matches!(why, HatchWhy::Crash | HatchWhy::Superseded);
+        let grown = if is_restart { fence >= last } else { fence > last };
         if ledger.strict && !grown {
             let what = format!("{bird} got fence {} after {}: {why:?}", fence.0, last.0);
             ledger.fail("I11", what);

@@ -12,14 +12,19 @@ use flock_actix::{Builder, ClusterKey, Event, Flock, RequestError, StartError};
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 use tokio::task::{JoinHandle, spawn_local};
 
+use super::birds::diary::Diary;
+use super::birds::on_demand::{Hoarder, Lodger};
 use super::birds::{Fussy, Steady};
-use super::ledger;
+use super::{ledger, store};
 
 /// The port of every nest.
 const PORT: u16 = 7400;
 
 /// How long a nest waits before retrying a failed join.
 const TRY_AGAIN: Duration = Duration::from_millis(700);
+
+/// How long birds on demand stay awake without work.
+const IDLE_AFTER: Duration = Duration::from_secs(1);
 
 /// A host's state, shared by the scenario and the code running on the host. It survives simulated
 /// crashes.
@@ -44,6 +49,7 @@ struct Inner {
     ahead: Duration,
     clock: TestClock,
     setup: Setup,
+    store: Option<store::Client>,
     state: RefCell<State>,
 }
 
@@ -90,6 +96,8 @@ pub(super) enum Refusal {
     NoSuchBird,
     /// The bird couldn't hatch, so the name is free again.
     HatchFailed,
+    /// The bird was stopped before it hatched.
+    Stopped,
     /// The request may still take effect.
     Unknown,
 }
@@ -99,8 +107,11 @@ impl From<RequestError> for Refusal {
         match error {
             RequestError::AlreadyExists { .. } => Self::Exists,
             RequestError::NoSuchBird => Self::NoSuchBird,
+            RequestError::HatchFailed(why) if why == "it was stopped before it hatched" => {
+                Self::Stopped
+            }
             RequestError::HatchFailed(_) => Self::HatchFailed,
-            RequestError::TimedOut | RequestError::Closed => Self::Unknown,
+            RequestError::TimedOut | RequestError::Closed | RequestError::Store(_) => Self::Unknown,
             _ => Self::NothingDone,
         }
     }
@@ -120,12 +131,13 @@ impl Post {
         chance: u64,
         ahead: Duration,
         setup: Setup,
+        store: Option<store::Client>,
     ) -> Self {
         let seeds = others.iter().map(|other| format!("{other}:{PORT}")).collect();
         let state = RefCell::default();
         let clock = TestClock::default();
         clock.set_ahead(ahead);
-        Self(Rc::new(Inner { name: name.into(), seeds, chance, ahead, clock, setup, state }))
+        Self(Rc::new(Inner { name: name.into(), seeds, chance, ahead, clock, setup, store, state }))
     }
 
     /// Makes the host's clock wrong: `wrong` is how far it runs ahead of its normal time. Pass zero
@@ -283,6 +295,10 @@ impl Users {
             Some(key) => nest.key(key.clone()),
             None => nest.insecure(),
         };
+        let nest = match self.post.0.store.clone() {
+            Some(store) => nest.store(store).species::<Diary>().idle_after::<Diary>(IDLE_AFTER),
+            None => nest,
+        };
         nest.in_turmoil(&self.host)
             .name(name)
             .bind(format!("0.0.0.0:{PORT}"))
@@ -291,6 +307,9 @@ impl Users {
             .clock(&self.post.0.clock)
             .species::<Steady>()
             .species::<Fussy>()
+            .species::<Hoarder>()
+            .species::<Lodger>()
+            .idle_after::<Lodger>(IDLE_AFTER)
     }
 
     fn join(&mut self) {
@@ -341,7 +360,7 @@ impl Users {
 /// violation.
 fn is_expected(error: &StartError) -> bool {
     match error {
-        StartError::NameTaken(_) | StartError::Bind { .. } => true,
+        StartError::NameTaken(_) | StartError::Bind { .. } | StartError::Store(_) => true,
         // Being refused by the seeds is expected only if this host's clock is set wrong.
         StartError::NotJoined { seeds } => seeds.values().any(|why| why.contains("your clock is")),
         _ => false,

@@ -2,10 +2,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::birds::Message;
-use super::ledger;
+use tokio::task::spawn_local;
+
+use super::birds::{Message, is_on_demand};
+use super::guests::IDS;
+use super::ledger::{self, Errand};
 use super::post::{Look, Post, Stage};
 use super::scenario_runner::ScenarioRunner;
+use super::store;
 
 /// Time-out for the flock to settle after the last fault, in milliseconds.
 const PATIENCE: u64 = 60_000;
@@ -23,6 +27,7 @@ impl ScenarioRunner<'_> {
     /// restarts the stopped nests. Then waits until every check passes.
     pub(super) fn rest(&mut self) {
         self.faults.clear_up(&mut self.sim);
+        self.store.iter().for_each(store::Server::clear_up);
         self.set_clocks_right();
         for host in 0..self.posts.len() {
             if self.dark[host] || (self.posts[host].stage() == Stage::Out && self.up().len() < 3) {
@@ -35,10 +40,17 @@ impl ScenarioRunner<'_> {
         for post in &self.posts {
             ledger::note(post.name(), post.traffic());
         }
+        ledger::check_order(&birds_of(&looks).into_keys().collect());
+        if ledger::is_broken() {
+            return;
+        }
         if let Some(what) = lost_or_back(&birds_of(&looks)) {
             return ledger::broken("I5", what);
         }
         self.call_everyone(&birds_of(&looks));
+        if self.store.is_some() {
+            self.read_diaries();
+        }
         // Check again: the calls above must not have broken any invariant.
         self.until_in_order();
         ledger::count_present();
@@ -83,14 +95,60 @@ impl ScenarioRunner<'_> {
         self.run(3);
         let look = |post: &Post| {
             let look = post.looked().ok_or_else(|| format!("{} doesn't report", post.name()))?;
+            Self::revive_guests(post, &look);
             let waiting = open.iter().filter(|(by, _)| by == post.name()).count() as u64;
             if look.pending_calls > waiting && !self.has_followers {
                 let what = format!("{} has {} pending calls", post.name(), look.pending_calls);
+                // Letters and the waking of durable birds are calls too, but they end soon.
+                if self.store.is_some() {
+                    return Err(what);
+                }
                 ledger::broken("I7", format!("{what}, but only {waiting} callers wait"));
             }
             Ok((post.name().to_owned(), look))
         };
         there.iter().map(look).collect()
+    }
+
+    /// Reads all durable birds until their letters and reminders have taken effect (invariant L10).
+    fn read_diaries(&mut self) {
+        let end = ledger::now() + PATIENCE;
+        // A second round shows the letters that the first one has missed at their senders.
+        let mut rounds = 0;
+        while rounds < 2 && !ledger::is_broken() {
+            let Some(user) = self.some_up() else { return };
+            let read = |diary| self.errand(user, Errand { diary, line: None, is_careful: true });
+            let calls: Vec<u64> = (0..IDS).map(read).collect();
+            let outcome = |number: &u64| ledger::call(*number).and_then(|call| call.outcome);
+            while calls.iter().any(|it| outcome(it).is_none()) && !ledger::is_broken() {
+                self.run(20);
+                if ledger::now() >= end {
+                    ledger::broken("I7", format!("one of the calls {calls:?} hasn't ended"));
+                }
+            }
+            if let Some(error) = calls.iter().filter_map(outcome).find_map(Result::err) {
+                return ledger::broken("L4", format!("a diary can't be read: {error:?}"));
+            }
+            match ledger::unanswered_line() {
+                None => rounds += 1,
+                Some(what) if ledger::now() + 1_000 >= end => return ledger::broken("L10", what),
+                Some(_) => {
+                    rounds = 0;
+                    self.run(250);
+                }
+            }
+        }
+        if !ledger::is_broken() {
+            ledger::check_letters();
+        }
+    }
+
+    /// Revives the grounded birds on demand, whose reminders and letters would wait otherwise.
+    fn revive_guests(post: &Post, look: &Look) {
+        for (bird, _) in look.birds.iter().filter(|it| is_on_demand(it.0) && it.1.1.is_some()) {
+            let bird = bird.clone();
+            post.with_nest(move |nest| drop(spawn_local(nest.revive(&bird).into_future())));
+        }
     }
 
     /// Makes every nest call every bird. Checks that every call is answered (invariant L4), and
@@ -136,10 +194,11 @@ impl ScenarioRunner<'_> {
     }
 }
 
-/// The flock's birds, taken from the first nest's report. The caller has already checked that all
-/// reports list the same birds.
+/// The birds that requests have started, taken from the first nest's report. The caller has already
+/// checked that all reports list the same birds.
 fn birds_of(looks: &BTreeMap<String, Look>) -> Birds {
-    looks.values().next().map(|look| look.birds.clone()).unwrap_or_default()
+    let birds = looks.values().next().map(|look| look.birds.clone()).unwrap_or_default();
+    birds.into_iter().filter(|(bird, _)| !is_on_demand(bird)).collect()
 }
 
 /// Checks the nests' reports (`looks`), and returns the first violation. All nests must see the
@@ -174,7 +233,11 @@ fn amiss(looks: &BTreeMap<String, Look>) -> Option<(&'static str, String)> {
         return Some(("I7", format!("{nest} has {} pending calls", look.pending_calls)));
     }
     let is_grounded = |bird: &str| seen.birds.get(bird).is_some_and(|it| it.1.is_some());
-    misplaced(&seen.birds).or_else(|| ledger::feeds_amiss(is_grounded))
+    // No user calls a bird meanwhile, so reminders and letters must wake their birds themselves.
+    misplaced(&seen.birds)
+        .or_else(|| ledger::feeds_amiss(is_grounded))
+        .or_else(|| ledger::open_reminder().map(|what| ("L7", what)))
+        .or_else(|| ledger::unhandled_line().map(|what| ("L10", what)))
 }
 
 fn misplaced(birds: &Birds) -> Option<(&'static str, String)> {
@@ -186,7 +249,9 @@ fn misplaced(birds: &Birds) -> Option<(&'static str, String)> {
         if lives.len() > 1 {
             return Some(("I1", format!("{bird} runs on {lives:?}")));
         }
-        if lives != must {
+        let may_sleep =
+            lives.is_empty() && (bird.starts_with("lodger") || bird.starts_with("diary"));
+        if lives != must && !may_sleep {
             return Some(("L3", format!("{bird} runs on {lives:?} instead of {must:?}")));
         }
     }

@@ -10,12 +10,15 @@ use turmoil::Sim;
 use super::birds::{self, Fussy, Message, Noted, Steady};
 use super::expected_state::Wish;
 use super::faults::Faults;
+use super::ledger::Errand;
 use super::panics::Watch;
 use super::post::{Post, Refusal, Setup, Stage};
-use super::{ScenarioResult, ledger};
+use super::{ScenarioResult, ledger, store};
 
-/// Length of a simulation step, in milliseconds. Network messages are delivered between steps.
-const STEP: u64 = 1;
+/// The networks that a scenario may have: the greatest latency, and the length of a simulation step,
+/// in milliseconds. Messages are delivered between steps, while timers are exact to a millisecond.
+/// Empty steps are most of a scenario's cost, so slower networks have longer ones.
+const NETWORKS: [(u64, u64); 3] = [(2, 1), (10, 2), (40, 4)];
 
 /// Number of bird names in a scenario. It is small, so that requests often concern the same bird.
 const NAMES: u64 = 20;
@@ -34,6 +37,11 @@ const UNNOTICED: u64 = 22_000;
 /// After a nest has joined or left, the other nests may disagree about the flock's members for this
 /// many milliseconds.
 const MOVING: u64 = 1_500;
+
+/// The system time of a right clock, this many milliseconds after the start of a scenario.
+pub(super) fn system_time(millis: u64) -> SystemTime {
+    SystemTime::UNIX_EPOCH + Duration::from_secs(1_700_000_000) + Duration::from_millis(millis)
+}
 
 /// Runs the scenario of this seed. Everything happens in this thread.
 pub fn run_scenario(seed: u64) -> ScenarioResult {
@@ -58,18 +66,20 @@ fn run_with(seed: u64, setup: Setup) -> ScenarioResult {
     let _watch = Watch::begin();
     ledger::begin(seed);
     let mut rng = Rng::new(seed);
+    let (latency, step) = NETWORKS[rng.below(NETWORKS.len() as u64) as usize];
     let mut builder = turmoil::Builder::new();
     builder
         .rng_seed(rng.next_u64())
-        .epoch(SystemTime::UNIX_EPOCH + Duration::from_secs(1_700_000_000))
-        .tick_duration(Duration::from_millis(STEP))
+        .epoch(system_time(0))
+        .tick_duration(Duration::from_millis(step))
         .simulation_duration(Duration::from_secs(3_600))
         .min_message_latency(Duration::from_millis(1))
         .max_message_latency(Duration::from_millis(2))
         .repair_rate(0.5)
         .udp_capacity(1_000_000);
     let sim = builder.build();
-    let mut scenario_runner = ScenarioRunner::new(sim, rng, &setup);
+    let store = (seed % 4 != 1).then(store::Server::new);
+    let mut scenario_runner = ScenarioRunner::new(sim, latency, rng, &setup, store);
     scenario_runner.has_followers = !seed.is_multiple_of(3);
     scenario_runner.run_phases();
     let millis = ledger::now();
@@ -94,27 +104,42 @@ pub(super) struct ScenarioRunner<'a> {
     amiss: u64,
     /// The time until which nests may disagree about the flock's members.
     moved: u64,
+    /// The time until which the flock may not have recovered from the leave of a nest.
+    left: u64,
+    /// The time until which a bird may have two instances, or have lost its checkpoint.
+    torn: u64,
     /// Whether this phase has only mild faults. Mild faults never make a bird run on two nests.
     gentle: bool,
     /// Whether users follow birds. Feeds make calls of their own, so only the other scenarios can
     /// check the exact number of pending calls.
     pub(super) has_followers: bool,
+    /// The store, if the scenario has durable birds.
+    pub(super) store: Option<store::Server>,
+    /// The keyed calls so far, which users may repeat.
+    pub(super) keyed: Vec<Errand>,
 }
 
 impl<'a> ScenarioRunner<'a> {
-    fn new(mut sim: Sim<'a>, mut rng: Rng, setup: &Setup) -> Self {
+    fn new(
+        mut sim: Sim<'a>,
+        latency: u64,
+        mut rng: Rng,
+        setup: &Setup,
+        store: Option<store::Server>,
+    ) -> Self {
         let names = &["anna", "bela", "cleo", "dora", "emil"][..3 + rng.below(3) as usize];
         let mut posts = Vec::new();
         for name in names {
             let others: Vec<&str> = names.iter().copied().filter(|n| n != name).collect();
             let ahead = Duration::from_millis(rng.below(1_500));
-            let post = Post::new(name, &others, rng.next_u64(), ahead, setup.clone());
+            let client = store.as_ref().map(|store| store.client(name));
+            let post = Post::new(name, &others, rng.next_u64(), ahead, setup.clone(), client);
             posts.push(post.clone());
             post.join();
             sim.host(*name, move || post.clone().run());
         }
         let hosts = names.iter().map(|name| (*name).to_owned()).collect();
-        let faults = Faults::new(hosts, *rng.pick(&[2, 10, 40]).unwrap_or(&2), &sim);
+        let faults = Faults::new(hosts, latency, &sim);
         let (dark, wrong_clocks) = (vec![false; posts.len()], vec![false; posts.len()]);
         Self {
             sim,
@@ -126,8 +151,12 @@ impl<'a> ScenarioRunner<'a> {
             unnoticed: 0,
             amiss: 0,
             moved: 0,
+            left: 0,
+            torn: 0,
             gentle: true,
             has_followers: false,
+            store,
+            keyed: Vec::new(),
         }
     }
 
@@ -155,6 +184,7 @@ impl<'a> ScenarioRunner<'a> {
         while ledger::now() < end && !ledger::is_broken() {
             self.faults.pass(&mut self.sim);
             self.judge_calm();
+            self.store.iter().for_each(store::Server::step);
             if let Err(error) = self.sim.step() {
                 ledger::broken("hosts run on", error.to_string());
             }
@@ -168,6 +198,13 @@ impl<'a> ScenarioRunner<'a> {
             self.amiss = self.amiss.max(now + AFTERMATH);
         }
         ledger::set_calm(now >= self.amiss);
+        if self.faults.is_rough() {
+            self.torn = now + AFTERMATH;
+        }
+        ledger::set_torn(now < self.torn);
+        if self.posts.iter().any(|post| post.stage() == Stage::Leaving) {
+            self.left = now + MOVING;
+        }
         let stages = |post: &Post| matches!(post.stage(), Stage::Joining | Stage::Leaving);
         if self.posts.iter().any(stages) {
             self.moved = now + MOVING;
@@ -176,11 +213,21 @@ impl<'a> ScenarioRunner<'a> {
     }
 
     fn run_phase(&mut self) {
+        if !self.gentle && self.rng.one_in(2) {
+            self.crash_during_a_join();
+        }
+        if !self.gentle && self.store.is_some() && self.rng.one_in(3) {
+            self.rivalry();
+        }
         let deeds = 20 + self.rng.below(80);
         for _ in 0..deeds {
             self.deed();
             if self.has_followers {
                 self.follower_deed();
+            }
+            self.guest_deed();
+            if self.store.is_some() {
+                self.durable_deed();
             }
             let pause = match self.rng.below(10) {
                 0 => 2_500,
@@ -198,7 +245,8 @@ impl<'a> ScenarioRunner<'a> {
     fn deed(&mut self) {
         let Some(user) = self.some_up() else { return self.run(100) };
         match self.rng.below(100) {
-            0..=21 => self.request(user, Wish::Start),
+            0..=18 => self.request(user, Wish::Start),
+            19..=21 => self.contest(user),
             22..=30 => self.request(user, Wish::Stop),
             31..=33 => self.request(user, Wish::Revive),
             34..=55 => self.call(user),
@@ -208,7 +256,7 @@ impl<'a> ScenarioRunner<'a> {
             69 => self.flood(user),
             70..=75 => self.panic(user),
             76..=79 => self.leave(user),
-            80..=83 => self.come_back(),
+            80..=83 => _ = self.come_back(),
             84..=90 => self.fault(),
             91 => self.forget_connection(user),
             92..=95 if !self.gentle => self.crash(user),
@@ -238,13 +286,13 @@ impl<'a> ScenarioRunner<'a> {
         self.request_of(user, bird, wish);
     }
 
-    fn request_of(&mut self, user: usize, bird: String, wish: Wish) {
+    pub(super) fn request_of(&mut self, user: usize, bird: String, wish: Wish) {
         let host = self.posts[user].name().to_owned();
         let number = ledger::requested(&host, &bird, wish);
         self.posts[user].with_nest(move |nest| {
             let nest = nest.clone();
             spawn_local(async move {
-                let outcome = ask(&nest, &bird, wish).await;
+                let outcome = ask(&nest, &bird, wish, number).await;
                 ledger::request_ended(number, &host, outcome);
             });
         });
@@ -359,25 +407,34 @@ impl<'a> ScenarioRunner<'a> {
         }
     }
 
-    fn leave(&mut self, user: usize) {
+    pub(super) fn leave(&mut self, user: usize) {
         // While a link is cut, this nest may be relaying between the link's two ends. If the nest
         // left, the flock could split. That must not happen in a phase with only mild faults.
         let needed = self.gentle && self.faults.is_cut();
         if self.up().len() > 2 && !needed {
             ledger::note(self.posts[user].name(), "leaves");
             ledger::nest_leaves();
+            if !self.gentle {
+                self.note_loss(self.amiss);
+            }
             self.posts[user].leave();
         }
     }
 
-    /// Starts a host or nest that is down.
-    fn come_back(&mut self) {
+    /// Records that a nest goes. That is a double fault before `recovered`.
+    fn note_loss(&mut self, recovered: u64) {
+        if ledger::now() < recovered {
+            self.torn = ledger::now() + AFTERMATH;
+            ledger::double_fault();
+        }
+    }
+
+    /// Starts a host or nest that is down. Returns `false` if there is none.
+    pub(super) fn come_back(&mut self) -> bool {
         let posts = self.posts.iter().enumerate();
         let out: Vec<usize> =
             posts.filter(|(_, post)| post.stage() == Stage::Out).map(|(host, _)| host).collect();
-        if let Some(&host) = self.rng.pick(&out) {
-            self.start(host);
-        }
+        self.rng.pick(&out).inspect(|&&host| self.start(host)).is_some()
     }
 
     pub(super) fn start(&mut self, host: usize) {
@@ -436,11 +493,12 @@ impl<'a> ScenarioRunner<'a> {
     }
 
     /// Kills a nest's process, or crashes its whole host.
-    fn crash(&mut self, user: usize) {
+    pub(super) fn crash(&mut self, user: usize) {
         if self.up().len() < 3 {
             return;
         }
         let name = self.posts[user].name().to_owned();
+        self.note_loss(self.amiss.max(self.left));
         self.amiss = self.amiss.max(ledger::now() + AFTERMATH);
         self.judge_calm();
         ledger::did(|did| did.crashes += 1);
@@ -475,10 +533,12 @@ fn reply(
     sent.expect("the bird's name is valid")
 }
 
-async fn ask(nest: &Flock, bird: &str, wish: Wish) -> Result<(), Refusal> {
+async fn ask(nest: &Flock, bird: &str, wish: Wish, number: u64) -> Result<(), Refusal> {
     let done = match wish {
-        Wish::Start if bird.starts_with("fussy") => nest.start::<Fussy>(bird, 0).await.map(|_| ()),
-        Wish::Start => nest.start::<Steady>(bird, 0).await.map(|_| ()),
+        Wish::Start if bird.starts_with("fussy") => {
+            nest.start::<Fussy>(bird, number).await.map(|_| ())
+        }
+        Wish::Start => nest.start::<Steady>(bird, number).await.map(|_| ()),
         Wish::Stop => nest.stop(bird).await,
         Wish::Revive => nest.revive(bird).await,
     };

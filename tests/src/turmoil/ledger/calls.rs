@@ -31,6 +31,18 @@ impl Ledger {
             call.orphan = true;
         }
     }
+
+    fn check_deadline(&mut self, number: u64, deadline: u64, said: &str) {
+        if self.now > deadline + SLACK {
+            let late = self.now - deadline;
+            self.fail("I7", format!("#{number} ended {late} ms after its deadline: {said}"));
+        }
+    }
+}
+
+/// The number that the next call gets.
+pub(in crate::turmoil) fn next_call() -> u64 {
+    with(|ledger| ledger.last_call + 1)
 }
 
 pub(in crate::turmoil) fn called(host: &str, bird: &str, is_call: bool, within: u64) -> u64 {
@@ -84,7 +96,6 @@ pub(in crate::turmoil) fn call_handled(noted: Noted) {
 /// result must agree with what the bird did.
 pub(in crate::turmoil) fn call_ended(number: u64, outcome: Result<Noted, CallError>) {
     with(|ledger| {
-        let now = ledger.now;
         let Some(call) = ledger.calls.get_mut(&number) else { return };
         if call.outcome.is_some() {
             return ledger.fail("I7", format!("#{number} ended twice"));
@@ -96,10 +107,7 @@ pub(in crate::turmoil) fn call_ended(number: u64, outcome: Result<Noted, CallErr
             Err(error) => format!("{error:?}"),
         };
         ledger.note(&call.by, format_args!("#{number} {said}"));
-        if now > call.deadline + SLACK {
-            let late = now - call.deadline;
-            ledger.fail("I7", format!("#{number} ended {late} ms after its deadline: {said}"));
-        }
+        ledger.check_deadline(number, call.deadline, &said);
         match &outcome {
             Ok(noted) if call.handled != [*noted] => {
                 let handled = &call.handled;
@@ -125,6 +133,17 @@ pub(in crate::turmoil) fn call_ended(number: u64, outcome: Result<Noted, CallErr
             }
             Err(_) => {}
         }
+    });
+}
+
+/// Records the end of a keyed call, and checks that it is in time. Its handler may have run any
+/// number of times.
+pub(in crate::turmoil) fn keyed_call_ended(number: u64, error: Option<&CallError>) {
+    with(|ledger| {
+        let Some(call) = ledger.calls.remove(&number) else { return };
+        let said = error.map_or("answered".into(), |error| format!("{error:?}"));
+        ledger.note(&call.by, format_args!("#{number} {said}"));
+        ledger.check_deadline(number, call.deadline, &said);
     });
 }
 

@@ -1,0 +1,159 @@
+//! Users who call birds on demand, durable or not.
+
+use std::time::Duration;
+
+use flock_actix::{CallError, Flock};
+use tokio::task::spawn_local;
+
+use super::birds::diary::{Diary, Insist, Line, Visit};
+use super::birds::on_demand::{Hoard, Hoarder, Lodge, Lodger};
+use super::expected_state::LATE;
+use super::ledger::{self, Errand};
+use super::scenario_runner::ScenarioRunner;
+
+/// The number of birds of each species. There are few, so that calls meet.
+pub(super) const IDS: u64 = 4;
+
+/// The deadline of calls, in milliseconds.
+const WITHIN: u64 = 5_000;
+
+/// The deadline of keyed calls, which Flock repeats, in milliseconds.
+const INSIST_FOR: u64 = 15_000;
+
+/// A reminder is due within this many milliseconds.
+const REMIND_WITHIN: u64 = 6_000;
+
+impl ScenarioRunner<'_> {
+    /// Sometimes calls a bird on demand.
+    pub(super) fn guest_deed(&mut self) {
+        let Some(user) = self.some_up() else { return };
+        let id = self.rng.below(IDS);
+        match self.rng.below(8) {
+            0..=1 => self.lodge(user, id),
+            2 => {
+                let millis = self.rng.below(300);
+                self.hoard(user, id, millis);
+            }
+            _ => {}
+        }
+    }
+
+    fn lodge(&mut self, user: usize, id: u64) {
+        let call = ledger::called(self.posts[user].name(), &format!("lodger-{id}"), true, WITHIN);
+        let remind_at = self.rng.one_in(3).then(|| ledger::now() + self.rng.below(REMIND_WITHIN));
+        self.posts[user].with_nest(move |nest| {
+            let bird = nest.by_id::<Lodger>(id).expect("the id is valid");
+            let reply = bird.send(Lodge { call, remind_at }).deadline(millis(WITHIN)).at_once();
+            spawn_local(async move { ledger::call_ended(call, reply.await) });
+        });
+    }
+
+    pub(super) fn hoard(&mut self, user: usize, id: u64, pause: u64) {
+        let call = ledger::called(self.posts[user].name(), &format!("hoarder-{id}"), true, WITHIN);
+        self.posts[user].with_nest(move |nest| {
+            let bird = nest.by_id::<Hoarder>(id).expect("the id is valid");
+            let reply = bird.send(Hoard { call, millis: pause }).deadline(millis(WITHIN)).at_once();
+            spawn_local(async move { ledger::call_ended(call, reply.await) });
+        });
+    }
+
+    /// Sometimes calls or stops a durable bird, or makes the store fail.
+    pub(super) fn durable_deed(&mut self) {
+        let Some(user) = self.some_up() else { return };
+        let diary = self.rng.below(IDS);
+        match self.rng.below(100) {
+            0..=34 => self.some_errand(user, diary),
+            35..=46 => self.up().into_iter().for_each(|user| self.some_errand(user, diary)),
+            47..=54 => self.repeat_errand(user),
+            55 => {
+                let line = Some(Line::Doomed(ledger::next_call()));
+                self.errand(user, Errand { diary, line, is_careful: false });
+            }
+            56 => self.stop_diary(user, diary),
+            57..=60 => {
+                let hosts = self.posts.iter().map(|post| post.name()).collect();
+                self.store.as_ref().expect("durable birds have a store").fail(&mut self.rng, hosts);
+            }
+            _ => {}
+        }
+    }
+
+    pub(super) fn some_errand(&mut self, user: usize, diary: u64) {
+        let number = ledger::next_call();
+        let line = match self.rng.below(8) {
+            0..=2 => None,
+            3..=4 => Some(Line::Plain(number)),
+            5..=6 => Some(Line::Sent(number, self.rng.below(IDS))),
+            _ => Some(Line::Planned(number, ledger::now() + self.rng.below(REMIND_WITHIN))),
+        };
+        let errand = Errand { diary, line, is_careful: self.rng.one_in(2) };
+        self.errand(user, errand);
+        if errand.is_careful && line.is_some() {
+            self.keyed.push(errand);
+        }
+    }
+
+    /// Repeats a keyed call. It is mostly a recent one, which may still be in progress.
+    fn repeat_errand(&mut self, user: usize) {
+        let old = if self.rng.one_in(4) { 0 } else { self.keyed.len().saturating_sub(2) };
+        if let Some(&errand) = self.rng.pick(&self.keyed[old..]) {
+            self.errand(user, errand);
+        }
+    }
+
+    /// Returns the number of the call.
+    pub(super) fn errand(&mut self, user: usize, errand: Errand) -> u64 {
+        let within = if errand.is_careful && errand.line.is_some() { INSIST_FOR } else { WITHIN };
+        let bird = format!("diary-{}", errand.diary);
+        let call = ledger::called(self.posts[user].name(), &bird, true, within);
+        let known = ledger::errand_begins(call, errand);
+        self.posts[user].with_nest(move |nest| {
+            let answer = visit(nest, call, errand, millis(within));
+            spawn_local(async move {
+                ledger::errand_ends(call, errand, known, answer.await.as_deref());
+            });
+        });
+        call
+    }
+
+    /// The next call starts the diary again, with its lines but without its reminders.
+    fn stop_diary(&mut self, user: usize, diary: u64) {
+        let host = self.posts[user].name().to_owned();
+        ledger::note(&host, format_args!("Stop diary-{diary}"));
+        ledger::diary_may_stop(diary, ledger::now() + LATE);
+        self.posts[user].with_nest(move |nest| {
+            let stop = nest.stop(&format!("diary-{diary}"));
+            spawn_local(async move {
+                let outcome = stop.await;
+                ledger::note(&host, format_args!("Stop diary-{diary}: {outcome:?}"));
+            });
+        });
+    }
+}
+
+fn visit(
+    nest: &Flock,
+    call: u64,
+    Errand { diary, line, is_careful }: Errand,
+    within: Duration,
+) -> impl Future<Output = Result<Vec<Line>, CallError>> + use<> {
+    let bird = nest.by_id::<Diary>(diary).expect("the id is valid");
+    async move {
+        let answer = match line {
+            Some(line) if is_careful => {
+                let key = format!("{line:?}");
+                let answer = bird.send(Insist(line)).once(key).deadline(within).await;
+                ledger::keyed_call_ended(call, answer.as_ref().err());
+                return answer;
+            }
+            None if is_careful => bird.send(Visit { call, line }).fresh().deadline(within).await,
+            _ => bird.send(Visit { call, line }).deadline(within).await,
+        };
+        ledger::call_ended(call, answer.clone().map(|(noted, _)| noted));
+        answer.map(|(_, lines)| lines)
+    }
+}
+
+const fn millis(millis: u64) -> Duration {
+    Duration::from_millis(millis)
+}

@@ -1,0 +1,220 @@
+//! Logs what durable birds answer. Checks that all answers of a bird show one history (I23), and
+//! that keyed calls, letters and reminders take effect once (I24, L10).
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use flock_actix::CallError;
+
+use super::{Ledger, with};
+use crate::turmoil::birds::diary::Line;
+
+#[derive(Default)]
+pub(super) struct Diaries {
+    /// The longest answer of each diary, by its id.
+    histories: BTreeMap<u64, Vec<Line>>,
+    /// The lines that a handler has written, whether or not they were committed.
+    written: BTreeSet<Line>,
+    /// The lines whose callers were told that they aren't stored.
+    refused: BTreeSet<Line>,
+    /// The lines whose calls were answered.
+    answered: BTreeSet<Line>,
+    /// For each diary, until when a stop may remove its reminders.
+    stops: BTreeMap<u64, u64>,
+    /// When each line was first asked for.
+    asked: BTreeMap<Line, u64>,
+}
+
+/// A call to a diary.
+#[derive(Clone, Copy, Debug)]
+pub(in crate::turmoil) struct Errand {
+    pub(in crate::turmoil) diary: u64,
+    /// `None` for a read.
+    pub(in crate::turmoil) line: Option<Line>,
+    /// Whether a write has a key, or a read is fresh.
+    pub(in crate::turmoil) is_careful: bool,
+}
+
+/// Records that a call is made. Returns how many lines of the diary were answered before.
+pub(in crate::turmoil) fn errand_begins(number: u64, errand: Errand) -> usize {
+    with(|ledger| {
+        ledger.note("", format_args!("#{number} is {errand:?}"));
+        let Diaries { histories, asked, .. } = &mut ledger.diaries;
+        errand.line.into_iter().for_each(|line| _ = asked.entry(line).or_insert(ledger.now));
+        histories.get(&errand.diary).map_or(0, Vec::len)
+    })
+}
+
+pub(in crate::turmoil) fn line_written(life: u64, line: Line) {
+    with(|ledger| {
+        ledger.note("", format_args!("instance {life} writes {line:?}"));
+        ledger.diaries.written.insert(line);
+    });
+}
+
+/// Records a request to stop a diary, which may remove its reminders until this time.
+pub(in crate::turmoil) fn diary_may_stop(diary: u64, until: u64) {
+    with(|ledger| ledger.diaries.stops.insert(diary, until));
+}
+
+/// Checks the result of a call. `known` is the result of [`errand_begins`].
+pub(in crate::turmoil) fn errand_ends(
+    number: u64,
+    errand: Errand,
+    known: usize,
+    outcome: Result<&[Line], &CallError>,
+) {
+    with(|ledger| {
+        let checked = match outcome {
+            Ok(lines) => ledger.take_answer(errand, known, lines),
+            Err(error) => ledger.diaries.take_error(errand, error),
+        };
+        if let Err((invariant, what)) = checked {
+            ledger.fail(invariant, format!("#{number} to diary-{}: {what}", errand.diary));
+        }
+    });
+}
+
+type Checked = Result<(), (&'static str, String)>;
+
+impl Ledger {
+    fn take_answer(&mut self, errand: Errand, known: usize, lines: &[Line]) -> Checked {
+        self.diaries.extend(errand.diary, lines)?;
+        let Some(line) = errand.line else {
+            self.did.reads += 1;
+            return match lines.len() < known {
+                true => Err(("I23", format!("read {} lines of {known}", lines.len()))),
+                false => Ok(()),
+            };
+        };
+        if lines.last() != Some(&line) {
+            return Err(("I23", format!("the answer to {line:?} ends with {:?}", lines.last())));
+        }
+        // A line occurs once in the history, so the answers to a key are equal if they end with it.
+        let is_repeat = !self.diaries.answered.insert(line);
+        *if is_repeat { &mut self.did.repeats } else { &mut self.did.writes } += 1;
+        Ok(())
+    }
+}
+
+impl Diaries {
+    /// Checks that an answer agrees with all others, and adds its new lines to the history.
+    fn extend(&mut self, diary: u64, lines: &[Line]) -> Checked {
+        let history = self.histories.entry(diary).or_default();
+        if let Some((old, new)) = history.iter().zip(lines).find(|(old, new)| old != new) {
+            return Err(("I23", format!("{old:?} was answered, but {new:?} has its place now")));
+        }
+        for &line in lines.iter().skip(history.len()) {
+            if history.contains(&line) {
+                return Err(("I24", format!("{line:?} took effect twice")));
+            }
+            if matches!(line, Line::Doomed(_)) || self.refused.contains(&line) {
+                return Err(("I23", format!("{line:?} took effect, although its call failed")));
+            }
+            history.push(line);
+        }
+        Ok(())
+    }
+
+    fn take_error(&mut self, errand: Errand, error: &CallError) -> Checked {
+        if matches!(error, CallError::KeyReused | CallError::Unfinished) {
+            return Err(("I24", format!("failed with {error:?}")));
+        }
+        let is_refused = matches!(
+            error,
+            CallError::NotStored { .. }
+                | CallError::NotHatched { .. }
+                | CallError::NoSuchBird
+                | CallError::Grounded { .. }
+                | CallError::Crashed
+        );
+        // An error says nothing about other calls with the same key.
+        let Some(line) = errand.line.filter(|_| is_refused && !errand.is_careful) else {
+            return Ok(());
+        };
+        self.refused.insert(line);
+        match self.has(errand.diary, line) {
+            true => Err(("I23", format!("{line:?} took effect, but failed with {error:?}"))),
+            false => Ok(()),
+        }
+    }
+
+    fn has(&self, diary: u64, line: Line) -> bool {
+        self.histories.get(&diary).is_some_and(|history| history.contains(&line))
+    }
+
+    /// Describes a letter or a reminder whose line `exists` doesn't find in the given diary.
+    fn unfinished(&self, exists: impl Fn(u64, Line) -> bool) -> Option<String> {
+        let is_finished = |diary: u64, line: Line| match line {
+            Line::Sent(number, to) => {
+                exists(to, Line::Received(number)) || exists(diary, Line::Returned(number))
+            }
+            Line::Planned(number, _) => {
+                exists(diary, Line::Reminded(number))
+                    || self.stops.get(&diary) >= self.asked.get(&line)
+            }
+            _ => true,
+        };
+        self.histories.iter().find_map(|(&diary, history)| {
+            let line = history.iter().find(|line| !is_finished(diary, **line))?;
+            Some(format!("nothing has followed {line:?} of diary-{diary}"))
+        })
+    }
+
+    /// Checks that a diary has got the letters of `from` in order, and none that wasn't committed or
+    /// has returned.
+    fn check_letters(&self, from: u64, to: u64) -> Result<usize, String> {
+        let lines = |diary| self.histories.get(&diary).into_iter().flatten();
+        let sent = lines(from).filter_map(|line| match *line {
+            Line::Sent(number, receiver) if receiver == to => Some(number),
+            _ => None,
+        });
+        let sent: Vec<u64> = sent.collect();
+        let kept = sent.iter().filter(|number| !self.has(from, Line::Returned(**number)));
+        let kept: Vec<u64> = kept.copied().collect();
+        let got = lines(to).filter_map(|line| match *line {
+            Line::Received(number) if sent.contains(&number) => Some(number),
+            _ => None,
+        });
+        let got: Vec<u64> = got.collect();
+        match got == kept {
+            true => Ok(got.len()),
+            false => Err(format!("diary-{from} sent {kept:?} to diary-{to}, which got {got:?}")),
+        }
+    }
+
+    /// Checks all letters, and returns how many have arrived.
+    fn check_all_letters(&self) -> Result<usize, String> {
+        let ids = || self.histories.keys().copied();
+        let pairs = ids().flat_map(|from| ids().map(move |to| (from, to)));
+        let sent = pairs.map(|(from, to)| self.check_letters(from, to)).sum::<Result<_, _>>()?;
+        match self.count(|line| matches!(line, Line::Received(_))) == sent {
+            true => Ok(sent),
+            false => Err("a letter has arrived, although its turn wasn't committed".into()),
+        }
+    }
+
+    fn count(&self, is_wanted: impl Fn(&Line) -> bool) -> usize {
+        self.histories.values().flatten().filter(|line| is_wanted(line)).count()
+    }
+}
+
+/// Describes a letter or a reminder whose handler has never run, if there is one.
+pub(in crate::turmoil) fn unhandled_line() -> Option<String> {
+    with(|ledger| ledger.diaries.unfinished(|_, line| ledger.diaries.written.contains(&line)))
+}
+
+/// Describes a letter or a reminder whose effect no answer has shown, if there is one.
+pub(in crate::turmoil) fn unanswered_line() -> Option<String> {
+    with(|ledger| ledger.diaries.unfinished(|diary, line| ledger.diaries.has(diary, line)))
+}
+
+/// Checks the letters, once the histories are complete.
+pub(in crate::turmoil) fn check_letters() {
+    with(|ledger| match ledger.diaries.check_all_letters() {
+        Ok(letters) => {
+            let reminded = ledger.diaries.count(|line| matches!(line, Line::Reminded(_)));
+            (ledger.did.letters, ledger.did.stored_reminders) = (letters as u64, reminded as u64);
+        }
+        Err(what) => ledger.fail("I24", what),
+    });
+}
