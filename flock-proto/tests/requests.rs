@@ -4,6 +4,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
+use flock_proto::wire::Frame;
 use flock_proto::{Answer, BirdName, Input, ReqId, Why};
 
 use crate::direct::{Direct, SPECIES};
@@ -235,5 +236,94 @@ fn a_start_succeeds_if_its_bird_has_hatched_and_is_stopped_during_a_move() {
         assert!(answers(&flock, &stops).iter().all(|answer| *answer == Some(&Answer::Stopped)));
         let told = answers(&flock, &starts);
         assert!(told.iter().all(|it| is_fresh(*it)), "{step}: {told:?}");
+    }
+}
+
+/// Delivers all frames except requests and answers of nest `by`, whose links are slow.
+fn bring_all_but_requests(flock: &mut Direct, by: usize) {
+    let by = flock.nest(by).id();
+    while flock.bring_one_but(|frame| match frame {
+        Frame::Requests(requests) => requests.origin == by,
+        Frame::Responses(_) => true,
+        _ => false,
+    }) {}
+}
+
+#[test]
+fn a_start_retried_at_the_next_owner_does_not_bring_back_its_stopped_bird() {
+    for (hatches, is_stopped_first) in [(false, false), (false, true), (true, false), (true, true)]
+    {
+        let mut flock = Direct::of(3);
+        let birds = flock.names_of(1, "bird", 20);
+        let starts = start(&mut flock, 0, &birds, false);
+        if hatches {
+            flock.hatch();
+        }
+        let stop_all = |flock: &mut Direct| {
+            for name in &birds {
+                let (req, deadline) = (flock.req(), flock.now + Duration::from_secs(9));
+                flock.feed(2, Input::Stop { req, name: name.clone(), deadline });
+            }
+        };
+        if is_stopped_first {
+            stop_all(&mut flock);
+            bring_all_but_requests(&mut flock, 0);
+        }
+        let req = flock.req();
+        flock.feed(1, Input::Weigh { req, weight: 0 });
+        bring_all_but_requests(&mut flock, 0);
+        if !is_stopped_first {
+            stop_all(&mut flock);
+        }
+        for _ in 0..3 {
+            bring_all_but_requests(&mut flock, 0);
+            flock.depart();
+            flock.end();
+        }
+        flock.hatching.clear();
+        flock.break_link(0, 1);
+        flock.pass(Duration::from_secs(2));
+        flock.depart();
+        flock.end();
+        flock.pass(Duration::from_secs(1));
+
+        let case = format!("hatches: {hatches}, stopped first: {is_stopped_first}");
+        assert_eq!(flock.hatching, [], "{case}");
+        assert!(birds.iter().all(|name| flock.nest(0).find(name).is_none()), "{case}");
+        let told = answers(&flock, &starts);
+        let is_right = if hatches { is_fresh } else { has_failed };
+        assert!(told.iter().all(|it| is_right(*it)), "{case}: {told:?}");
+    }
+}
+
+#[test]
+fn a_retried_stop_ends_a_bird_that_was_started_before_it_by_a_faster_clock() {
+    for changes_owner in [false, true] {
+        let mut flock = Direct::of(2);
+        let fast = flock.add(Duration::from_secs(1), |_, _| {});
+        flock.come_up();
+        flock.pass(Duration::from_secs(2));
+        let birds = flock.names_of(fast, "bird", 20);
+        // Nest 0 hears nothing of the starts, so its stops get earlier timestamps.
+        flock.muted.insert(0);
+        flock.pass(Duration::from_millis(100));
+        let starts = start(&mut flock, 1, &birds, false);
+        flock.hatch();
+        flock.bring();
+        assert!(answers(&flock, &starts).into_iter().all(is_fresh));
+        let stops = stop(&mut flock, 0, &birds);
+        flock.break_link(0, fast);
+        if changes_owner {
+            flock.weigh(fast, 0);
+        }
+        flock.muted.clear();
+        for _ in 0..3 {
+            flock.pass(Duration::from_millis(600));
+            flock.depart();
+            flock.end();
+        }
+        flock.pass(Duration::from_millis(600));
+        assert!(answers(&flock, &stops).iter().all(|answer| *answer == Some(&Answer::Stopped)));
+        assert!(birds.iter().all(|name| flock.nest(0).find(name).is_none()), "{changes_owner}");
     }
 }

@@ -138,7 +138,12 @@ pub fn control_frames() -> Vec<Frame> {
         Frame::OpsWanted(OpsWanted {
             after: BTreeMap::from([(NestId(7), 1), (NestId(9), 70_000)]),
         }),
-        Frame::Listing(Listing { seal: 5, part: 1, listing: listing.clone() }),
+        Frame::Listing(Listing {
+            seal: 5,
+            part: 1,
+            listing: listing.clone(),
+            executed: Vec::new(),
+        }),
         Frame::Seal(Seal {
             rule: 0,
             view: Fingerprint(7),
@@ -186,6 +191,7 @@ pub fn control_frames() -> Vec<Frame> {
             granted: vec![8],
             closed: vec![9],
             made: vec![Hlc(7)],
+            traced: Vec::new(),
             number: Some(3),
         }),
         Frame::SystemClock(SystemClock { micros: 1_800_000_000_000_000 }),

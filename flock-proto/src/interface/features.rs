@@ -26,8 +26,13 @@ impl Features {
     pub const PROFILES: Self = Self(4);
     /// The nest stores and delivers reminders that have a value.
     pub const REMINDER_VALUES: Self = Self(16);
+    /// The nest tells the next owner of a name which starts and stops it has executed.
+    pub const EXECUTED_REQUESTS: Self = Self(32);
     /// The features that every build of this release supports.
-    pub const OURS: Self = Self::PAYLOADS_2.and(Self::PROFILES).and(Self::REMINDER_VALUES);
+    pub const OURS: Self = Self::PAYLOADS_2
+        .and(Self::PROFILES)
+        .and(Self::REMINDER_VALUES)
+        .and(Self::EXECUTED_REQUESTS);
 
     /// Whether the set contains all of these features.
     pub const fn has(self, features: Self) -> bool {

@@ -5,12 +5,14 @@
 //! - `owner.rs`: on the nest that owns the name and executes the request.
 //! - `delegation.rs`, `two_step_stop.rs`: start and stop requests that change the owner of a name.
 //! - `claims.rs`: ensuring that only one of several copies of a request is carried out.
+//! - `executed.rs`: telling the next owner of a name which requests were carried out.
 //! - `replicated_ack.rs`: answering a request only when two nests have stored its effect on the
 //!   registry.
 
 mod batching;
-mod claims;
+pub(super) mod claims;
 mod delegation;
+mod executed;
 pub(super) mod owner;
 mod replicated_ack;
 pub(super) mod requester;
@@ -24,6 +26,7 @@ use crate::collections::name_map::NameMap;
 use crate::collections::nest_map::NestMap;
 use crate::collections::request_map::RequestMap;
 use crate::nest::requests::batching::Lane;
+use crate::nest::requests::executed::ExecutedRequests;
 use crate::nest::requests::owner::{Asker, Key, Served};
 use crate::nest::requests::requester::Ask;
 use crate::wire::Response;
@@ -48,6 +51,7 @@ pub(crate) struct Requests {
     claimed: BTreeMap<Key, BirdName>,
     claims_sent: u64,
     askers: NestMap<Asker>,
+    pub(super) executed: ExecutedRequests,
     responses: NestMap<Vec<Response>>,
     /// Answers to local users, delayed until a second nest has stored the request's registry
     /// operation. The key starts with the operation's sequence number.

@@ -468,7 +468,8 @@ pub struct Seal {
     pub rule: u8,
 }
 
-/// The body of [`Frame::Listing`]: birds to hand over that didn't fit into `Seal::listing`.
+/// The body of [`Frame::Listing`]: birds to hand over that didn't fit into `Seal::listing`, or
+/// executed requests.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Listing {
     /// The sequence number of the [`Seal`] frame that this part belongs to.
@@ -478,6 +479,9 @@ pub struct Listing {
     /// Further birds of the list in [`Seal::listing`].
     #[serde(deserialize_with = "sparing")]
     pub listing: Vec<Listed>,
+    /// Requests that the sender knows to be executed, and whose retries may reach the receiver.
+    #[serde(default, deserialize_with = "sparing", skip_serializing_if = "Vec::is_empty")]
+    pub executed: Vec<super::Executed>,
 }
 
 /// The body of [`Frame::Ready`], which asks the receiver to begin handing over birds.

@@ -101,6 +101,9 @@ pub struct Claimed {
     /// runs an earlier release.
     #[serde(default, deserialize_with = "sparing", skip_serializing_if = "Vec::is_empty")]
     pub made: Vec<Hlc>,
+    /// The requests in `granted` that no nest has executed, unless it has listed them as [`Executed`].
+    #[serde(default, deserialize_with = "sparing", skip_serializing_if = "Vec::is_empty")]
+    pub traced: Vec<u64>,
     /// The number of the `Claims` message that this message answers.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub number: Option<u64>,
@@ -184,6 +187,22 @@ pub struct Delegated {
     pub claimed: bool,
 }
 
+/// A start or stop request that was executed. Sent in a [`Listing`](super::Listing), so that the
+/// name's next owner doesn't execute a retry.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Executed {
+    /// The nest whose user made the request.
+    pub origin: NestId,
+    /// The request's id on that nest.
+    pub id: u64,
+    /// The name of the bird.
+    pub name: BirdName,
+    /// For a start, the registry operation that started the bird. `None` for a stop.
+    pub birth: Option<Dot>,
+    /// Whether the bird of a start is known to have hatched.
+    pub hatched: bool,
+}
+
 /// Maximum encoded size of a request or answer in bytes, not counting its strings and arguments.
 const REST: usize = 160;
 
@@ -255,8 +274,13 @@ mod tests {
         for (made, map, more) in
             [(vec![], b"\x82", &b""[..]), (vec![Hlc(7)], b"\x83", b"\xa4made\x91\x07")]
         {
-            let frame =
-                Frame::Claimed(Claimed { number: None, granted: vec![8], closed: vec![9], made });
+            let frame = Frame::Claimed(Claimed {
+                number: None,
+                granted: vec![8],
+                closed: vec![9],
+                made,
+                traced: Vec::new(),
+            });
             let bytes = encode(&frame);
             let golden = [map, &b"\xa7granted\x91\x08\xa6closed\x91\x09"[..], more].concat();
             assert_eq!((bytes[1], &bytes[HEADER..]), (45, &golden[..]));

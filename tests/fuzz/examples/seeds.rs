@@ -158,7 +158,7 @@ fn frames() -> Vec<Frame> {
         Frame::Ranges(full().opening(false, true)),
         Frame::RangesWanted(wanted()),
         Frame::OpsWanted(OpsWanted { after: [(AT.origin, 2)].into() }),
-        Frame::Listing(Listing { seal: 1, part: 0, listing: listed.clone() }),
+        Frame::Listing(Listing { seal: 1, part: 0, listing: listed.clone(), executed: Vec::new() }),
         Frame::Seal(Seal {
             view,
             seq: 1,
@@ -167,6 +167,7 @@ fn frames() -> Vec<Frame> {
             wanted: true,
             listing: listed,
             parts: 0,
+            rule: 0,
         }),
         Frame::Ready(Ready { view, seal: 5 }),
         Frame::Depart(Depart {
@@ -192,7 +193,7 @@ fn frames() -> Vec<Frame> {
         Frame::Requests(Requests { origin: AT.origin, hops: 0, known: 1, oldest: 1, requests }),
         Frame::Responses(Responses { responses, delta: Some(delta) }),
         Frame::Claims(Claims { ids: vec![8] }),
-        Frame::Claimed(Claimed { granted: vec![8], closed: vec![9], made: vec![Hlc(7)] }),
+        Frame::Claimed(Claimed { granted: vec![8], closed: vec![9], made: vec![Hlc(7)], traced: vec![8], number: None }),
         Frame::SystemClock(SystemClock { micros: 1_800_000_000_000_000 }),
     ]
 }

@@ -25,7 +25,7 @@ use crate::nest::io::peers::Peers;
 use crate::nest::owners::owner_of;
 use crate::nest::replication::Replication;
 use crate::registry::{Registry, Vector};
-use crate::wire::{Frame, Listed, Listing, Ready, Seal};
+use crate::wire::{Executed, Frame, Listed, Listing, Ready, Seal};
 use crate::{BirdName, Config, NestId, NestState, View};
 
 /// Maximum number of `Listing` messages that may precede one `Seal` message. That is enough for 16
@@ -113,6 +113,11 @@ impl Agreement {
         seal.is_none_or(|seal| {
             !seal.is_current || (!settled && replication.is_behind(registry, of))
         }) || self.is_uninformed(of)
+    }
+
+    /// Whether this member is new, and has yet to confirm a view.
+    pub(crate) fn is_newcomer(&self, id: NestId) -> bool {
+        self.newcomers.contains(&id)
     }
 
     /// Whether nest `from` has already delivered a `Seal` message with sequence number `seq` or
@@ -311,6 +316,7 @@ impl Agreement {
         to: NestId,
         wanted: bool,
         listing: Vec<Listed>,
+        executed: &[Executed],
     ) {
         self.seal_seq += 1;
         let known = registry.vector_digest();
@@ -319,9 +325,14 @@ impl Agreement {
         // joined, it may own the names of half a million birds that run here.
         let most = io.config.listed_at_once.max(1);
         let (mut rest, mut parts) = (listing.into_iter(), 0);
+        for executed in executed.chunks(most).map(<[_]>::to_vec) {
+            let part = Listing { seal: self.seal_seq, part: parts, listing: Vec::new(), executed };
+            io.send(to, &Frame::Listing(part));
+            parts += 1;
+        }
         while rest.len() > most {
             let listing = rest.by_ref().take(most).collect();
-            let part = Listing { seal: self.seal_seq, part: parts, listing };
+            let part = Listing { seal: self.seal_seq, part: parts, listing, executed: Vec::new() };
             io.send(to, &Frame::Listing(part));
             parts += 1;
         }

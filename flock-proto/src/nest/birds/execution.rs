@@ -7,6 +7,7 @@
 use crate::nest::birds::Birds;
 use crate::nest::instances::instance::Phase;
 use crate::nest::io::Io;
+use crate::nest::requests::claims::Grant;
 use crate::nest::requests::owner::{Key, Served, Stage};
 use crate::wire::{Claimed, Outcome, Wish};
 use crate::{BirdName, Hlc, NestId};
@@ -74,7 +75,7 @@ impl Birds {
             ),
             // The name has a new owner, and only that nest learns what becomes of the bird. Drop
             // the request: it will be repeated, and the new owner will answer it.
-            _ if !mine => drop(self.requests.remove(name, key)),
+            _ if !mine => self.requests.leave_to_owner(name, key),
             Stage::Hatching(_, birth) => self.check_start(io, name, hash, key, birth),
             Stage::Reviving(_, birth) => self.check_revival(io, name, key, birth),
             Stage::Ending(op) if self.is_over(name) => {
@@ -96,8 +97,8 @@ impl Birds {
     /// permission, so that only one copy is executed.
     fn decide_if_granted(&mut self, io: &mut Io, name: &BirdName, key: Key) {
         if key.0 == io.id() {
-            match self.requests.grant(key.1, io.id()) {
-                Some(made) => self.decide(io, name, key, Some(made)),
+            match self.requests.grant(io.view(), key.1, io.id()) {
+                Some(grant) => self.decide(io, name, key, Some(grant)),
                 None => drop(self.requests.remove(name, key)),
             }
         } else if self.requests.served(name, key).is_some_and(|served| !served.needs_claim) {
@@ -107,8 +108,8 @@ impl Birds {
         }
     }
 
-    /// Executes a request. `made` is the time at which the user made it, if that is known.
-    fn decide(&mut self, io: &mut Io, name: &BirdName, key: Key, made: Option<Hlc>) {
+    /// Executes a request. `grant` is the permission, if there is one whose time can be trusted.
+    fn decide(&mut self, io: &mut Io, name: &BirdName, key: Key, grant: Option<Grant>) {
         let Some(Served { request, .. }) = self.requests.served(name, key) else { return };
         let again = request.again;
         match request.wish {
@@ -123,7 +124,11 @@ impl Birds {
             ),
             Wish::Start { .. } => self.decide_start(io, name, key),
             Wish::Stop => {
-                let spares = again && made.is_some_and(|made| self.is_younger(io, name, made));
+                // Timestamps alone may take an older bird for a younger one, so they decide only if
+                // an earlier attempt may have been executed.
+                let was_executed = self.requests.executed.get(name, key).is_some();
+                let grant = grant.filter(|grant| was_executed || !grant.is_traced);
+                let spares = again && grant.is_some_and(|it| self.is_younger(io, name, it.made));
                 self.decide_stop(io, name, key, !spares, again);
             }
             Wish::Revive => self.decide_revive(io, name, key, again),
@@ -143,7 +148,9 @@ impl Birds {
             // Use the permission now or not at all. A later attempt must ask for permission again,
             // because another nest may own the name by then.
             if self.owns(io, &name, hash) && self.may_decide(io, &name, hash) {
-                self.decide(io, &name, key, made.filter(|_| !is_behind));
+                let is_traced = claimed.traced.contains(&id);
+                let grant = made.filter(|_| !is_behind).map(|made| Grant { made, is_traced });
+                self.decide(io, &name, key, grant);
             }
         }
         self.requests.drop_closed(from, &claimed.closed);

@@ -35,7 +35,7 @@ impl Birds {
             Frame::OpsWanted(wanted) => {
                 self.replication.on_ops_wanted(io, &self.registry, from, &wanted)
             }
-            Frame::Listing(part) => self.agreement.on_listing(io.peers(), from, part),
+            Frame::Listing(part) => self.on_listing(io, from, part),
             Frame::Ready(ready) => self.on_ready(io, from, ready),
             Frame::Depart(depart) => self.on_depart(io, from, depart),
             Frame::Hatched(life) => self.on_taken_over(io, from, life),

@@ -45,6 +45,9 @@ impl Birds {
             self.instances.snaps.note_end(&name, birth);
             self.requests.note_start_stopped(&name, birth);
         }
+        if is_idle || conflict.is_some() {
+            self.requests.executed.forget_starts(&name);
+        }
         self.copies.forget_stopped(&self.registry, &name);
         if !io.view().is_uniform() {
             self.forget_route(io, &name);

@@ -4,7 +4,7 @@
 use crate::nest::agreement::seals::Confirmation;
 use crate::nest::birds::Birds;
 use crate::nest::io::Io;
-use crate::wire::Ready;
+use crate::wire::{Listing, Ready};
 use crate::{NestId, NestState};
 
 impl Birds {
@@ -13,7 +13,20 @@ impl Birds {
             return;
         }
         self.reminders.send_reminders_digest(io, to, true);
-        self.agreement.write_seal(io, &self.registry, to, wanted, self.instances.listing_for(to));
+        let listing = self.instances.listing_for(to);
+        let executed = self.requests.executed_for(io.view(), &self.registry, to);
+        self.agreement.write_seal(io, &self.registry, to, wanted, listing, &executed);
+    }
+
+    pub(super) fn on_listing(&mut self, io: &Io, from: NestId, mut part: Listing) {
+        // Birds from the other side of a partition may already have lost their conflicts.
+        let is_stranger = io.view().member(from).is_none() || self.agreement.is_newcomer(from);
+        for request in std::mem::take(&mut part.executed) {
+            if request.birth.is_none() || !is_stranger {
+                self.requests.executed.insert(request, io.now() + io.config.aftermath);
+            }
+        }
+        self.agreement.on_listing(io.peers(), from, part);
     }
 
     pub(crate) fn on_confirmation(

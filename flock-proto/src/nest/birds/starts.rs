@@ -10,6 +10,25 @@ use crate::{BirdName, Dot, Needs, NestId};
 impl Birds {
     /// Executes a start request: starts the bird, or answers that the name is taken.
     pub(super) fn decide_start(&mut self, io: &mut Io, name: &BirdName, key: Key) {
+        let is_gone = |birth| self.registry.covers(birth) && !self.registry.is_alive(name, birth);
+        if let Some(start) = self.requests.executed.get(name, key)
+            && start.birth.is_some_and(is_gone)
+        {
+            // An earlier copy of this request started a bird, which is gone. Don't start it again.
+            let outcome = match start.hatched {
+                true => Outcome::Started { fresh: true },
+                false => hatch_failed("it was stopped or failed before it hatched"),
+            };
+            let replication = &mut self.replication;
+            return self.requests.answer(
+                io,
+                &self.registry,
+                replication,
+                (name, key),
+                outcome,
+                None,
+            );
+        }
         let Some(served) = self.requests.served_mut(name, key) else { return };
         let Wish::Start { species, ref args, or_get } = served.request.wish else { return };
         let (token, args) = (served.request.token, args.clone());
@@ -41,11 +60,6 @@ impl Birds {
                 outcome,
                 None,
             );
-        }
-        if let Some(birth) = self.requests.delegated_birth(key) {
-            // This is a duplicate request. The original started the bird, which has since been
-            // removed. Don't start the bird again.
-            return self.requests.wait(&mut self.dirty, name, key, Stage::Hatching(birth, birth));
         }
         let runner = match Self::find_runner(io, name.hash64(), crate::Needs::new(species, &args)) {
             Ok(runner) => runner,

@@ -47,6 +47,7 @@ impl Nest {
         let is_settled = self.birds.agreement.is_complete();
         let owes = |id| !is_settled || !self.birds.elsewhere.listed_by(id).is_empty();
         self.birds.missing.note_disappeared(&self.io, &before, owes);
+        self.birds.requests.note_view(&before, &view);
         self.views.report_members(&mut self.io, &before, &view);
         self.balance.note_shares(&mut self.io, &before, &view);
         self.io.emit(Effect::Publish(view.clone()));

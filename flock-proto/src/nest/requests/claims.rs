@@ -15,10 +15,20 @@ use crate::nest::io::Io;
 use crate::nest::owners::owner_of;
 use crate::nest::replication::Replication;
 use crate::nest::requests::Requests;
+use crate::nest::requests::executed::lists_all;
 use crate::nest::requests::owner::Key;
 use crate::registry::Registry;
 use crate::wire::{Claimed, Claims, Frame};
-use crate::{BirdName, Hlc, NestId};
+use crate::{BirdName, Hlc, NestId, View};
+
+/// The permission to execute a request.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Grant {
+    /// When the user made the request.
+    pub(crate) made: Hlc,
+    /// Whether an earlier execution would have been listed: see `executed.rs`.
+    pub(crate) is_traced: bool,
+}
 
 impl Requests {
     /// Marks a request as needing new permission from the requesting nest before it is executed,
@@ -51,6 +61,7 @@ impl Requests {
         claims: Claims,
     ) {
         let (mut granted, mut closed, mut made) = (Vec::new(), Vec::new(), Vec::new());
+        let mut traced = Vec::new();
         for id in claims.ids {
             // Ignore a late claim from a former owner of the name, which may have dropped the
             // request since. Granting the claim would make this nest ignore the new owner's answer.
@@ -63,24 +74,28 @@ impl Requests {
             if is_late {
                 continue;
             }
-            match self.grant(id, from) {
-                Some(at) => {
+            match self.grant(io.view(), id, from) {
+                Some(grant) => {
                     granted.push(id);
-                    made.push(at);
+                    made.push(grant.made);
+                    traced.extend(grant.is_traced.then_some(id));
                 }
                 None => closed.push(id),
             }
         }
-        io.send(from, &Frame::Claimed(Claimed { granted, closed, made, number: claims.number }));
+        io.send(
+            from,
+            &Frame::Claimed(Claimed { granted, closed, made, traced, number: claims.number }),
+        );
     }
 
-    /// Gives nest `to` the exclusive permission to execute a local user's request. Returns the time
-    /// at which the user made the request, or `None` if the request isn't open any more.
-    pub(crate) fn grant(&mut self, id: u64, to: NestId) -> Option<Hlc> {
-        let ask = self.asks.get_mut(id)?;
+    /// Gives nest `to` the exclusive permission to execute a local user's request. Returns `None` if
+    /// the request isn't open any more, or if this nest has executed it and holds the answer.
+    pub(crate) fn grant(&mut self, view: &View, id: u64, to: NestId) -> Option<Grant> {
+        let ask = self.asks.get_mut(id).filter(|ask| !ask.is_held)?;
         ask.decider = Some(to);
         ask.grants = ask.grants.saturating_add(1);
-        Some(ask.made)
+        Some(Grant { made: ask.made, is_traced: ask.is_traced && lists_all(view) })
     }
 
     /// Asks for permission to execute a request, unless this nest is waiting for it already.

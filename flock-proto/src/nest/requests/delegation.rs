@@ -14,7 +14,7 @@ use crate::nest::replication::Replication;
 use crate::nest::requests::Requests;
 use crate::nest::requests::owner::{Key, LATE_FOR, Stage};
 use crate::registry::Registry;
-use crate::wire::{Delegated, Frame, Wish};
+use crate::wire::{Delegated, Executed, Frame, Wish};
 use crate::{BirdName, Dot, NestId, Time};
 
 impl Requests {
@@ -32,13 +32,14 @@ impl Requests {
     ) {
         let Some(served) = self.remove(name, key) else { return };
         let (mut request, claimed) = (served.request, served.needs_claim || key.0 == io.id());
-        let asker = self.askers.entry(key.0).or_default();
-        asker.delegated.insert(key.1, (served.deadline + LATE_FOR, birth));
+        let (origin, id) = key;
+        let start = Executed { origin, id, name: name.clone(), birth: Some(birth), hatched: false };
+        self.executed.insert(start, served.deadline + LATE_FOR);
         request.remaining = served.deadline.since(io.now());
         if let Wish::Start { args, .. } = &mut request.wish {
             *args = Bytes::new();
         }
-        io.send(runner, &Frame::Delegated(Delegated { origin: key.0, request, birth, claimed }));
+        io.send(runner, &Frame::Delegated(Delegated { origin, request, birth, claimed }));
     }
 
     pub(crate) fn on_delegated(&mut self, now: Time, dirty: &mut NameList, start: Delegated) {
@@ -60,10 +61,5 @@ impl Requests {
         for (from, response) in std::mem::take(&mut self.early) {
             self.on_response(io, registry, replication, from, response);
         }
-    }
-
-    /// The bird that an earlier copy of this start request has started for another nest to run.
-    pub(crate) fn delegated_birth(&self, (origin, id): Key) -> Option<Dot> {
-        Some(self.askers.get(&origin)?.delegated.get(&id)?.1)
     }
 }

@@ -13,12 +13,12 @@ use crate::nest::owners::owner_of;
 use crate::nest::replication::Replication;
 use crate::nest::requests::Requests;
 use crate::registry::Registry;
-use crate::wire::{Frame, Header, MAX_HOPS, Outcome, Request, Response, Wish};
+use crate::wire::{Executed, Frame, Header, MAX_HOPS, Outcome, Request, Response, Wish};
 use crate::{BirdName, Dot, NestId, SpeciesId, Time, View, wire};
 
 /// How many requests this nest handles at a time. Further requests are dropped, and the nests that
 /// sent them retry.
-const MAX_SERVED: usize = 1 << 20;
+pub(super) const MAX_SERVED: usize = 1 << 20;
 
 /// The longest deadline that is accepted from another nest. Without this limit, a wrong value would
 /// keep a request in memory for ever.
@@ -106,11 +106,16 @@ pub(crate) struct Asker {
     /// The ID of the requester's oldest pending request. All requests with lower IDs were answered
     /// or have timed out.
     oldest: u64,
-    /// Start requests that this nest executed and then forwarded for hatching, kept to detect
-    /// duplicates. Maps the request ID to `(expiry time, operation that started the bird)`.
-    pub(crate) delegated: BTreeMap<u64, (Time, Dot)>,
-    /// Recent answers with their expiry times, kept to answer duplicate requests.
-    pub(crate) answered: BTreeMap<u64, (Time, Response)>,
+    /// Recent answers, kept to answer duplicate requests.
+    pub(super) answered: BTreeMap<u64, Answered>,
+}
+
+#[derive(Debug)]
+pub(super) struct Answered {
+    pub(super) until: Time,
+    pub(super) response: Response,
+    /// Set if the request has started or stopped a bird.
+    pub(super) executed: Option<Executed>,
 }
 
 impl Requests {
@@ -165,7 +170,7 @@ impl Requests {
                 return;
             }
         } else if let Some(asker) = self.askers.get(&origin) {
-            if let Some((_, response)) = asker.answered.get(&request.id) {
+            if let Some(Answered { response, .. }) = asker.answered.get(&request.id) {
                 self.responses.entry(origin).or_default().push(response.clone());
                 // Also ask for permission to execute the request. The requester accepts answers
                 // only from the last nest that got permission. If that is a former owner of the
@@ -271,6 +276,7 @@ impl Requests {
         name: &BirdName,
         birth: Dot,
     ) {
+        self.executed.note_hatched(name, birth);
         for (key, op) in self.open_starts(name, birth).collect::<Vec<_>>() {
             self.finish_start(io, registry, replication, name, key, op);
         }
@@ -365,9 +371,9 @@ impl Requests {
     /// their requests can arrive.
     pub(crate) fn forget_late_requests(&mut self, now: Time, view: &View, dirty: &mut NameList) {
         for (_, asker) in &mut self.askers {
-            asker.answered.retain(|_, (until, _)| *until > now);
-            asker.delegated.retain(|_, (until, _)| *until > now);
+            asker.answered.retain(|_, answered| answered.until > now);
         }
+        self.executed.expire(now);
         let is_member = |id: &NestId| view.member(*id).is_some();
         self.askers.retain(|id, asker| !asker.answered.is_empty() || is_member(id));
         let is_late =
@@ -416,9 +422,10 @@ impl Requests {
         let Some(served) = self.served(name, key) else { return false };
         let until = served.deadline + LATE_FOR;
         self.remove(name, (key.0, start));
-        let undone =
+        let response =
             Response { id: start, outcome: Outcome::NoSuchBird, op: None, delegated: false };
-        self.askers.entry(key.0).or_default().answered.insert(start, (until, undone));
+        let undone = Answered { until, response, executed: None };
+        self.askers.entry(key.0).or_default().answered.insert(start, undone);
         true
     }
 }

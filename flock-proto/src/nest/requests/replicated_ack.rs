@@ -10,9 +10,9 @@ use crate::nest::io::Io;
 use crate::nest::io::timers::Timer;
 use crate::nest::replication::Replication;
 use crate::nest::requests::Requests;
-use crate::nest::requests::owner::{Key, LATE_FOR};
+use crate::nest::requests::owner::{Answered, Key, LATE_FOR};
 use crate::registry::Registry;
-use crate::wire::{Outcome, Response};
+use crate::wire::{Executed, Outcome, Response};
 use crate::{BirdName, Dot, ReqId, Time};
 
 impl Requests {
@@ -31,8 +31,15 @@ impl Requests {
         let response = Response { id, outcome, op, delegated: served.delegated };
         if asker != io.id() {
             let until = served.deadline + LATE_FOR;
+            let executed = match response.outcome {
+                Outcome::Started { .. } => {
+                    served.executed(key).map(|it| Executed { hatched: true, ..it })
+                }
+                Outcome::HatchFailed { .. } | Outcome::Stopped => served.executed(key),
+                _ => None,
+            };
             let answered = &mut self.askers.entry(asker).or_default().answered;
-            answered.insert(id, (until, response.clone()));
+            answered.insert(id, Answered { until, response: response.clone(), executed });
             return self.responses.entry(asker).or_default().push(response);
         }
         let own = op.filter(|op| op.origin == io.id() && !planted(Bug::OneHolder));

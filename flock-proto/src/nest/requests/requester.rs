@@ -54,6 +54,8 @@ pub(crate) struct Ask {
     /// Whether this nest has carried out the request itself. It answers the user once another nest
     /// holds the registry operation.
     pub(crate) is_held: bool,
+    /// False once a nest may have executed the request without telling the next owner.
+    pub(super) is_traced: bool,
 }
 
 impl Ask {
@@ -96,6 +98,7 @@ impl Requests {
             decider: None,
             grants: 0,
             is_held: false,
+            is_traced: true,
         };
         self.asks.push(req.0, ask);
         replication.want_ack(true);
@@ -207,6 +210,7 @@ impl Requests {
     pub(crate) fn forget_requests(&mut self, io: &mut Io) {
         for ask in self.asks.values_mut() {
             (ask.to, ask.decider, ask.has_room, ask.is_held) = (None, None, false, false);
+            ask.is_traced = false;
         }
         let (asks, ask_times) =
             (std::mem::take(&mut self.asks), std::mem::take(&mut self.ask_times));

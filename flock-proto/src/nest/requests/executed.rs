@@ -1,0 +1,121 @@
+//! Keeps a start or a stop from being executed twice when its name changes owners.
+//!
+//! The registry can't tell the new owner what has happened: a stop leaves no trace, and removes the
+//! idempotency key of the start with the record. So a nest that loses a name lists before its `Seal`
+//! message the requests that it has executed, and whose requesters may lack the answer. The new
+//! owner executes no request before it has that message.
+
+use crate::collections::name_map::NameMap;
+use crate::nest::owners::owner_of;
+use crate::nest::requests::Requests;
+use crate::nest::requests::owner::{Key, Kin, LATE_FOR, MAX_SERVED, Served, Stage};
+use crate::registry::Registry;
+use crate::wire::Executed;
+use crate::{BirdName, Dot, Features, NestId, NestState, Time, View};
+
+/// Requests that were executed, but that this nest isn't working on and hasn't answered. Each has its
+/// expiry time.
+#[derive(Debug, Default)]
+pub(crate) struct ExecutedRequests {
+    by_name: NameMap<Vec<(Executed, Time)>>,
+    /// At least the number of requests. Exact after [`Self::expire`].
+    count: usize,
+}
+
+impl ExecutedRequests {
+    pub(crate) fn insert(&mut self, request: Executed, until: Time) {
+        if self.count >= MAX_SERVED {
+            return;
+        }
+        let all = self.by_name.get_or_insert_with(&request.name, Vec::new);
+        match all.iter_mut().find(|(it, _)| (it.origin, it.id) == (request.origin, request.id)) {
+            Some((known, _)) => known.hatched |= request.hatched,
+            None => {
+                all.push((request, until));
+                self.count += 1;
+            }
+        }
+    }
+
+    pub(crate) fn get(&self, name: &BirdName, key: Key) -> Option<&Executed> {
+        self.by_name.get(name)?.iter().map(|(it, _)| it).find(|it| (it.origin, it.id) == key)
+    }
+
+    pub(super) fn note_hatched(&mut self, name: &BirdName, birth: Dot) {
+        for (request, _) in self.by_name.get_mut(name).into_iter().flatten() {
+            request.hatched |= request.birth == Some(birth);
+        }
+    }
+
+    /// Forgets the starts of a name whose bird is gone without having been stopped: it has lost a
+    /// conflict, or is left to the store. A retry must find the bird that has the name.
+    pub(crate) fn forget_starts(&mut self, name: &BirdName) {
+        if let Some(all) = self.by_name.get_mut(name) {
+            all.retain(|(request, _)| request.birth.is_none());
+        }
+    }
+
+    pub(super) fn expire(&mut self, now: Time) {
+        self.by_name.retain(|_, all| {
+            all.retain(|(_, until)| *until > now);
+            !all.is_empty()
+        });
+        self.count = self.by_name.values().map(Vec::len).sum();
+    }
+}
+
+impl Served {
+    /// Describes this request if it is a start or a stop that has been executed.
+    pub(super) fn executed(&self, (origin, id): Key) -> Option<Executed> {
+        let birth = match self.stage {
+            Stage::Hatching(_, birth) if self.kin != Kin::Finder => Some(birth),
+            Stage::Ending(_) | Stage::Stopping(_) | Stage::Stopped(_) => None,
+            Stage::New | Stage::Hatching(..) | Stage::Reviving(..) => return None,
+        };
+        Some(Executed { origin, id, name: self.request.name.clone(), birth, hatched: false })
+    }
+}
+
+impl Requests {
+    /// Stops working on an executed request, because its name has a new owner.
+    pub(crate) fn leave_to_owner(&mut self, name: &BirdName, key: Key) {
+        if let Some(served) = self.remove(name, key)
+            && let Some(request) = served.executed(key)
+        {
+            self.executed.insert(request, served.deadline + LATE_FOR);
+        }
+    }
+
+    /// The executed requests whose retries may reach nest `to`.
+    pub(crate) fn executed_for(
+        &self,
+        view: &View,
+        registry: &Registry,
+        to: NestId,
+    ) -> Vec<Executed> {
+        let left = self.executed.by_name.values().flatten().map(|(request, _)| request.clone());
+        let open = self.served.values().flatten().filter_map(|(key, it)| it.executed(*key));
+        let answered = self.askers.values().flat_map(|asker| asker.answered.values());
+        let answered = answered.filter_map(|answered| answered.executed.clone());
+        // Once a record is gone, its name returns to the owner on the ring.
+        let may_own = |Executed { name, .. }: &Executed| {
+            owner_of(view, registry, name) == Some(to) || view.owner(name.hash64()) == Some(to)
+        };
+        left.chain(open).chain(answered).filter(may_own).collect()
+    }
+
+    /// Notes which open requests of local users may have been executed without the next owner
+    /// learning of it, as this nest goes from the view `before` to the view `after`.
+    pub(crate) fn note_view(&mut self, before: &View, after: &View) {
+        let mut gone = before.members().iter().filter(|it| after.member(it.id).is_none());
+        if gone.any(|it| it.state != NestState::Leaving) || !lists_all(before) {
+            self.asks.values_mut().for_each(|ask| ask.is_traced = false);
+        }
+    }
+}
+
+/// Whether each new owner in this view learns which requests were executed. If nests differ in species
+/// or labels, names also change owners without a `Seal` message.
+pub(super) fn lists_all(view: &View) -> bool {
+    view.is_uniform() && view.features().has(Features::EXECUTED_REQUESTS)
+}
