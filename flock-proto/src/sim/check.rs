@@ -96,6 +96,8 @@ pub(super) struct Checks {
     pub(super) reminders: reminders::Expected,
     births: BTreeMap<Dot, BirdName>,
     births_of: BTreeMap<BirdName, BTreeSet<Dot>>,
+    /// The bird that hatched last under each name.
+    last_births: BTreeMap<BirdName, Dot>,
     /// Birds that were ended because their nest left without handing them over.
     left_behind: BTreeSet<BirdName>,
     /// Birds that every nest knows to be dead, identified by their start operations.
@@ -166,6 +168,7 @@ impl Default for Checks {
             reminders: reminders::Expected::default(),
             births: BTreeMap::new(),
             births_of: BTreeMap::new(),
+            last_births: BTreeMap::new(),
             left_behind: BTreeSet::new(),
             buried: BTreeSet::new(),
             ended: BTreeSet::new(),

@@ -37,6 +37,7 @@ impl Checks {
         if self.births.insert(birth, name.clone()).as_ref() != Some(name) {
             self.births_of.entry(name.clone()).or_default().insert(birth);
         }
+        self.last_births.insert(name.clone(), birth);
         self.on_fence(name, birth, fence, host, whole);
         let lives = self.lives.entry(name.clone()).or_default();
         lives.push(Life { host, since: self.now });
@@ -248,6 +249,11 @@ impl Checks {
     /// converged.
     pub(in crate::sim) fn births_of(&self, name: &BirdName) -> impl Iterator<Item = Dot> + '_ {
         self.births_of.get(name).into_iter().flatten().copied()
+    }
+
+    /// Whether this bird has run, and another one has hatched under its name since.
+    pub(super) fn is_superseded(&self, name: &BirdName, birth: Dot) -> bool {
+        self.births.contains_key(&birth) && self.last_births.get(name) != Some(&birth)
     }
 
     /// Records that a stop request succeeded. This permanently ends every bird that has had this

@@ -6,7 +6,7 @@ use crate::sim::calls::DEADLINE;
 use crate::sim::facts::{Asked, Verdict};
 use crate::sim::host::CallEnd;
 use crate::sim::world::World;
-use crate::{Answer, BirdName, NestState, Time};
+use crate::{Answer, BirdName, Nest, NestState, Time};
 
 use crate::sim::check::{Made, SETTLING};
 
@@ -80,8 +80,14 @@ impl World {
             return;
         }
         let nests = self.hosts.iter().filter_map(|host| host.nest.as_ref());
-        let holders =
-            nests.filter(|nest| nest.find(&verdict.asked.name).is_some() == alive).take(2).count();
+        // Operations of different nests arrive in any order, so a nest that has the stop may hold the
+        // record of an earlier bird for a moment.
+        let name = &verdict.asked.name;
+        let has_change = |nest: &&Nest| match nest.find(name) {
+            Some(bird) => alive || self.checks.is_superseded(name, bird.birth),
+            None => !alive,
+        };
+        let holders = nests.filter(has_change).take(2).count();
         if holders < 2 {
             let what = format!(
                 "a change of {} was acknowledged, but only {holders} nests have it",
