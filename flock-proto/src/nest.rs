@@ -59,7 +59,7 @@ use crate::nest::procedures::leaving::Leave;
 use crate::nest::requests::requester::UserRequest;
 use crate::nest::snapshots::merge::Merges;
 use crate::wire::Wish;
-use crate::{Effect, Input, Time};
+use crate::{BirdName, Effect, Input, ReqId, Time};
 
 /// The state machine of one nest. It has no sockets, threads or clock of its own: a driver passes
 /// in inputs and the time, and carries out the effects.
@@ -96,6 +96,46 @@ impl Nest {
         }
     }
 
+    /// Removes and returns the effects that the driver must carry out, in order. Call this after
+    /// every [`Nest::handle`].
+    pub fn drain(&mut self) -> impl Iterator<Item = Effect> + '_ {
+        self.io.effects().drain(..)
+    }
+
+    /// Like [`Nest::drain`], but appends to `effects`. If `effects` is empty, the buffers are
+    /// swapped instead of copied.
+    pub fn drain_into(&mut self, effects: &mut Vec<Effect>) {
+        if effects.is_empty() {
+            std::mem::swap(self.io.effects(), effects);
+        } else {
+            effects.append(self.io.effects());
+        }
+    }
+
+    /// Handles several inputs. To save time, `round` runs only once for consecutive inputs that
+    /// each concern just one bird. Any other input may change the members or the view, so `round`
+    /// runs separately for it.
+    fn handle_many(&mut self, inputs: Vec<Input>) {
+        let mut round_due = false;
+        for input in inputs {
+            let alone = !input.is_about_a_bird();
+            if alone && std::mem::take(&mut round_due) {
+                self.round();
+            }
+            if self.io.peers().has_left {
+                return;
+            }
+            self.handle_one(input);
+            if alone {
+                self.round();
+            }
+            round_due = !alone;
+        }
+        if round_due {
+            self.round();
+        }
+    }
+
     fn handle_one(&mut self, input: Input) {
         match input {
             Input::Many(inputs) => self.handle_many(inputs),
@@ -116,42 +156,13 @@ impl Nest {
                 self.seeds.on_name_taken(&mut self.io, soon_free, silent_for)
             }
             Input::Start { req, name, species, args, or_get, deadline } => {
-                self.birds.requests.submit(
-                    &mut self.io,
-                    &self.birds.registry,
-                    &mut self.birds.replication,
-                    &mut self.birds.dirty,
-                    UserRequest {
-                        req,
-                        name,
-                        wish: Wish::Start { species, args, or_get },
-                        deadline,
-                    },
-                );
+                self.submit(req, name, Wish::Start { species, args, or_get }, deadline);
             }
-            Input::Stop { req, name, deadline } => self.birds.requests.submit(
-                &mut self.io,
-                &self.birds.registry,
-                &mut self.birds.replication,
-                &mut self.birds.dirty,
-                UserRequest { req, name, wish: Wish::Stop, deadline },
-            ),
-            Input::Revive { req, name, deadline } => self.birds.requests.submit(
-                &mut self.io,
-                &self.birds.registry,
-                &mut self.birds.replication,
-                &mut self.birds.dirty,
-                UserRequest { req, name, wish: Wish::Revive, deadline },
-            ),
+            Input::Stop { req, name, deadline } => self.submit(req, name, Wish::Stop, deadline),
+            Input::Revive { req, name, deadline } => self.submit(req, name, Wish::Revive, deadline),
             Input::Undo { req, start, name, deadline } => {
                 let token = self.birds.requests.token(start);
-                self.birds.requests.submit(
-                    &mut self.io,
-                    &self.birds.registry,
-                    &mut self.birds.replication,
-                    &mut self.birds.dirty,
-                    UserRequest { req, name, wish: Wish::Undo { start: start.0, token }, deadline },
-                );
+                self.submit(req, name, Wish::Undo { start: start.0, token }, deadline);
             }
             Input::Leave { req } => self.on_leave(req),
             Input::Rebalance { req } => self.on_rebalance(req),
@@ -165,7 +176,7 @@ impl Nest {
             Input::MergeReceived { name, fence } => {
                 Merges::on_merge_received(&mut self.birds.instances, &name, fence)
             }
-            Input::Reminder(request) => self.birds.reminders.on_reminder_request(
+            Input::Reminder(request) => self.birds.reminders.on_request(
                 &mut self.io,
                 &self.birds.registry,
                 &self.birds.instances,
@@ -218,19 +229,14 @@ impl Nest {
         }
     }
 
-    /// Removes and returns the effects that the driver must carry out, in order. Call this after
-    /// every [`Nest::handle`].
-    pub fn drain(&mut self) -> impl Iterator<Item = Effect> + '_ {
-        self.io.effects().drain(..)
-    }
-
-    /// Like [`Nest::drain`], but appends to `effects`. If `effects` is empty, the buffers are
-    /// swapped instead of copied.
-    pub fn drain_into(&mut self, effects: &mut Vec<Effect>) {
-        if effects.is_empty() {
-            std::mem::swap(self.io.effects(), effects);
-        } else {
-            effects.append(self.io.effects());
-        }
+    fn submit(&mut self, req: ReqId, name: BirdName, wish: Wish, deadline: Time) {
+        let Birds { requests, registry, replication, dirty, .. } = &mut self.birds;
+        requests.submit(
+            &mut self.io,
+            registry,
+            replication,
+            dirty,
+            UserRequest { req, name, wish, deadline },
+        );
     }
 }

@@ -13,6 +13,7 @@ mod recovery;
 mod redirects;
 mod registry_changes;
 mod remote_ops;
+mod reports;
 mod round;
 mod seals;
 mod sleep;
@@ -32,15 +33,18 @@ use crate::nest::birds::durable_records::AwaitedAcks;
 use crate::nest::demand::Demand;
 use crate::nest::fencing::Fences;
 use crate::nest::instances::Instances;
+use crate::nest::io::Io;
 use crate::nest::moves::Departures;
 use crate::nest::reminders::Reminders;
 use crate::nest::replication::Replication;
 use crate::nest::requests::Requests;
+use crate::nest::requests::owner::Key;
 use crate::nest::snapshots::checkpoint_sender::Standby;
 use crate::nest::snapshots::checkpoint_store::Copies;
 use crate::nest::snapshots::merge::Merges;
 use crate::registry::Registry;
-use crate::{NestId, Time};
+use crate::wire::Outcome;
+use crate::{BirdName, Dot, NestId, Time};
 
 #[derive(Debug)]
 pub(crate) struct Birds {
@@ -102,5 +106,17 @@ impl Birds {
             unplaced: NameSet::new(),
             callers: NameMap::new(),
         }
+    }
+
+    /// Answers a request. If the result relies on a registry operation, `op` is that operation.
+    pub(super) fn answer(
+        &mut self,
+        io: &mut Io,
+        name: &BirdName,
+        key: Key,
+        outcome: Outcome,
+        op: Option<Dot>,
+    ) {
+        self.requests.answer(io, &self.registry, &mut self.replication, (name, key), outcome, op);
     }
 }

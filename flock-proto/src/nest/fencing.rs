@@ -77,7 +77,7 @@ impl Fences {
     ) {
         if instances.birds.get(name).is_some_and(|bird| bird.birth == winner) {
             self.contested_until = io.now() + io.config.aftermath;
-            self.raise_fence(io, instances, name, Fence(0));
+            self.raise(io, instances, name, Fence(0));
         }
     }
 
@@ -155,18 +155,18 @@ impl Fences {
         // - A local bird recently won a name conflict. This nest may not know the loser's token,
         //   because the loser's end may have been reported to the wrong nest.
         if merged || io.now() < self.contested_until {
-            self.raise_all_fences(io, instances);
+            self.raise_all(io, instances);
         }
     }
 
-    pub(super) fn raise_all_fences(&mut self, io: &mut Io, instances: &mut Instances) {
+    pub(super) fn raise_all(&mut self, io: &mut Io, instances: &mut Instances) {
         for name in instances.birds.keys().cloned().collect::<Vec<_>>() {
-            self.raise_fence(io, instances, &name, Fence(0));
+            self.raise(io, instances, &name, Fence(0));
         }
     }
 
     /// Forgets ended instances and tokens that can no longer matter.
-    pub(super) fn forget_old_fences(&mut self, io: &Io) {
+    pub(super) fn expire(&mut self, io: &Io) {
         let (now, passed) = (io.now(), io.last_stamp().0);
         self.lost.retain(|_, lost| now < lost.until);
 
@@ -206,14 +206,14 @@ impl Fences {
     ) {
         match instances.bird(name).filter(|bird| bird.is_alive()) {
             Some(bird) if bird.fence >= fence => {}
-            Some(_) => self.raise_fence(io, instances, name, fence),
-            None => self.note_fence(io, name, fence),
+            Some(_) => self.raise(io, instances, name, fence),
+            None => self.note_floor(io, name, fence),
         }
     }
 
     /// Gives the local instance a new fencing token. The new token exceeds the current token,
     /// `other`, and every token recorded for this name.
-    pub(super) fn raise_fence(
+    pub(super) fn raise(
         &mut self,
         io: &mut Io,
         instances: &mut Instances,
@@ -224,7 +224,7 @@ impl Fences {
         let Some(old) = bird.map(|bird| bird.fence) else {
             return;
         };
-        let new = self.next_fence(io, name, old.max(other));
+        let new = self.issue(io, name, old.max(other));
         if let Some(bird) = instances.bird_mut(name) {
             bird.fence = new;
         }
@@ -233,7 +233,7 @@ impl Fences {
 
     /// Issues a fencing token that is greater than `last` and than all tokens that were recorded
     /// for this name.
-    pub(super) fn next_fence(&mut self, io: &mut Io, name: &BirdName, last: Fence) -> Fence {
+    pub(super) fn issue(&mut self, io: &mut Io, name: &BirdName, last: Fence) -> Fence {
         let noted = self.floors.remove(name).unwrap_or_default();
         // A new timestamp alone may not be greater, because one of these fencing tokens may come
         // from a clock that was far ahead.
@@ -243,7 +243,7 @@ impl Fences {
     /// Makes sure that the next instance of this name gets a greater fencing token than `fence`.
     /// Tokens are timestamps, so nothing needs to be stored if this nest's clock is already past
     /// `fence`.
-    pub(super) fn note_fence(&mut self, io: &Io, name: &BirdName, fence: Fence) {
+    pub(super) fn note_floor(&mut self, io: &Io, name: &BirdName, fence: Fence) {
         if fence.0 > io.last_stamp().0 {
             let floor = self.floors.get_or_insert_with(name, Fence::default);
             *floor = fence.max(*floor);

@@ -9,8 +9,6 @@ use bytes::Bytes;
 #[cfg(feature = "sim")]
 use crate::Time;
 use crate::nest::Nest;
-#[cfg(feature = "sim")]
-use crate::nest::instances::in_transit::Snap;
 use crate::nest::instances::instance::{Phase, Suspension};
 use crate::nest::io::counters::Counters;
 use crate::nest::io::peers::LostNest;
@@ -258,7 +256,7 @@ impl Nest {
         let inbound = self.birds.registry.comparing_with().into_iter().count();
         let sizes = [
             ("registries being compared", inbound),
-            ("broken links", self.probes.open_probes()),
+            ("broken links", self.probes.count()),
             ("nests that hold this one", self.joining.held().len()),
         ]
         .into_iter();
@@ -272,9 +270,9 @@ impl Nest {
         ];
         sizes
             .chain(self.birds.agreement.sizes())
-            .chain(self.birds.elsewhere.listed_sizes())
+            .chain(self.birds.elsewhere.sizes())
             .chain(birds)
-            .chain(self.birds.moves.move_sizes())
+            .chain(self.birds.moves.sizes())
             .collect()
     }
 
@@ -319,11 +317,6 @@ impl Nest {
     /// The owner of a name, as far as this nest knows. `None` if the ring is empty.
     pub fn owner_of(&self, name: &BirdName) -> Option<NestId> {
         self.birds.owner_at(&self.io, name, name.hash64())
-    }
-
-    #[cfg(feature = "sim")]
-    pub(super) fn snaps(&self) -> impl Iterator<Item = (&BirdName, &Snap)> {
-        self.birds.instances.snaps()
     }
 
     /// Why this bird was told to depart. `None` unless it has an instance here that is departing.

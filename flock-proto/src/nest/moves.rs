@@ -103,7 +103,7 @@ impl Departures {
         (self.moving.len(), self.queue.values().map(NameSet::len).sum())
     }
 
-    pub(super) fn log_move_done(&self, io: &mut Io, name: &BirdName) {
+    pub(super) fn count_done(&self, io: &mut Io, name: &BirdName) {
         io.counters.moves += 1;
         let now = io.now();
         if let Some(&(since, reason)) = self.moving.get(name)
@@ -115,7 +115,7 @@ impl Departures {
 
     /// Whether a bird may begin to move to `owner` now. If not, it is queued, and
     /// [`next_queued`](Self::next_queued) returns it later.
-    pub(super) fn begin_move(&mut self, io: &Io, name: &BirdName, owner: NestId) -> bool {
+    pub(super) fn begin(&mut self, io: &Io, name: &BirdName, owner: NestId) -> bool {
         if !self.may_depart(io, owner) {
             self.queue.entry(owner).or_default().insert(name.clone());
             return false;
@@ -141,7 +141,7 @@ impl Departures {
     }
 
     /// Forgets all moves, before this nest rejoins the flock.
-    pub(super) fn forget_moves(&mut self) {
+    pub(super) fn clear(&mut self) {
         self.in_flight.clear();
         self.moving.clear();
         self.queue.clear();
@@ -149,7 +149,7 @@ impl Departures {
 
     /// Frees a bird's slot in the limit on concurrent moves, after its move has finished or was
     /// cancelled.
-    pub(super) fn release_window(&mut self, name: &BirdName) {
+    pub(super) fn finish(&mut self, name: &BirdName) {
         self.free_slot(name);
         self.moving.remove(name);
     }
@@ -225,13 +225,13 @@ impl Departures {
     }
 
     /// The sizes of tables for work in progress: see [`Nest::sizes`](crate::Nest::sizes).
-    pub(super) fn move_sizes(&self) -> [(&'static str, usize); 2] {
+    pub(super) fn sizes(&self) -> [(&'static str, usize); 2] {
         let count = |names: &NestMap<NameSet>| names.values().map(NameSet::len).sum();
         [("departing", count(&self.in_flight)), ("queued", count(&self.queue))]
     }
 
     /// Queues a suspended bird, because too many bytes of state are on their way to its owner.
-    pub(super) fn hold_back_for(&mut self, owner: NestId, name: &BirdName) {
+    pub(super) fn hold_back(&mut self, owner: NestId, name: &BirdName) {
         self.held_back.entry(owner).or_default().insert(name.clone());
     }
 

@@ -1,6 +1,7 @@
 //! What a nest does when an event concerns several topics.
 
 mod cards;
+mod confirming;
 mod joining;
 pub(super) mod leaving;
 mod links;

@@ -54,17 +54,15 @@ impl Nest {
             Timer::Move => self.birds.moves.next_queued_move(&self.io),
             // A joining nest has no birds to suspend or take over.
             Timer::Quorum if self.io.state() == NestState::Joining => Time::NEVER,
-            Timer::Quorum => self
-                .birds
-                .quorum
-                .quorum_deadline(&self.io.config)
-                .min(self.birds.missing.missing_deadline()),
+            Timer::Quorum => {
+                self.birds.quorum.deadline(&self.io.config).min(self.birds.missing.deadline())
+            }
             Timer::Barrier => self.birds.replication.barrier_deadline(),
-            Timer::Reminders => self.birds.reminders.reminder_deadline(&self.io),
+            Timer::Reminders => self.birds.reminders.deadline(&self.io),
         }
     }
 
-    fn fire(&mut self, timer: Timer) {
+    pub(super) fn fire(&mut self, timer: Timer) {
         match timer {
             Timer::Swim => self.with_swim(Swim::on_time),
             Timer::Redial => self.redial(),
@@ -99,6 +97,15 @@ impl Nest {
         }
     }
 
+    /// The background work of each second.
+    pub(super) fn sync(&mut self) {
+        self.io.timers.set(Timer::Sync, self.io.now() + self.io.config.sync_every);
+        self.birds.anti_entropy(&mut self.io);
+        self.retire_dead();
+        self.io.compare_clocks();
+        self.birds.maintain(&mut self.io);
+    }
+
     /// Dials missing nests, and repeats frames that may have been lost.
     fn redial(&mut self) {
         let jitter = self.io.rng.below(self.io.config.redial_every.as_micros() as u64 / 4);
@@ -110,27 +117,11 @@ impl Nest {
         self.announce_to_strangers();
         self.gossip.note_unlinked(&mut self.io, &self.balance);
         self.io.notify_suspects(|_| true);
-        self.birds.requests.forget_late_requests(
-            self.io.now(),
-            self.io.view(),
-            &mut self.birds.dirty,
-        );
-        self.birds.agreement.keep_parts_of(|id| self.io.peers().is_present(id));
+        self.birds.drop_late(&self.io);
         self.birds.ask_missing_seals(&mut self.io);
         self.repeat_over_relays();
         self.judge_peers_without_profile();
         self.send_held_to_joiners();
-        self.birds.fences.forget_old_fences(&self.io);
-        self.birds.instances.forget_accepted(self.io.now());
-        self.birds.merges.forget_leftovers(self.io.now());
-    }
-
-    /// The background work of each second.
-    pub(super) fn sync(&mut self) {
-        self.io.timers.set(Timer::Sync, self.io.now() + self.io.config.sync_every);
-        self.birds.anti_entropy(&mut self.io);
-        self.retire_dead();
-        self.io.compare_clocks();
-        self.birds.maintain(&mut self.io);
+        self.birds.forget_aftermath(&self.io);
     }
 }

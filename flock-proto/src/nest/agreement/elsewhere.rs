@@ -69,12 +69,12 @@ impl Elsewhere {
         self.listed.retain(|name, _| owner_of(view, registry, name) == Some(view.me()));
     }
 
-    pub(crate) fn forget_listed(&mut self) {
+    pub(crate) fn clear(&mut self) {
         self.listed.clear();
     }
 
     /// The sizes of tables for work in progress: see [`Nest::sizes`](crate::Nest::sizes).
-    pub(crate) fn listed_sizes(&self) -> [(&'static str, usize); 2] {
+    pub(crate) fn sizes(&self) -> [(&'static str, usize); 2] {
         [("listed", self.listed.len()), ("early ends", self.early_ends.len())]
     }
 

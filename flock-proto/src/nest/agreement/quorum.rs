@@ -116,11 +116,7 @@ impl Quorum {
     }
 
     /// Counts the nests that are up, and reports changes to the user.
-    pub(crate) fn check_quorum(
-        &mut self,
-        io: &mut Io,
-        registry: &Registry,
-    ) -> Option<QuorumChange> {
+    pub(crate) fn check(&mut self, io: &mut Io, registry: &Registry) -> Option<QuorumChange> {
         if io.config.policy == Policy::Available || io.state() == NestState::Joining {
             return None;
         }
@@ -162,7 +158,7 @@ impl Quorum {
     }
 
     /// When this nest must suspend its birds for lack of a quorum.
-    pub(crate) fn quorum_deadline(&self, config: &Config) -> Time {
+    pub(crate) fn deadline(&self, config: &Config) -> Time {
         let stop = self.lost.filter(|_| !self.stopped);
         stop.map_or(Time::NEVER, |since| since + config.stable_after)
     }

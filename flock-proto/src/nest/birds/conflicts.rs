@@ -12,7 +12,6 @@ use crate::bugs::{Bug, planted};
 use crate::nest::birds::Birds;
 use crate::nest::instances::instance::Phase;
 use crate::nest::io::Io;
-use crate::registry::Grounding;
 use crate::{BirdName, Dot, EndWhy};
 
 impl Birds {
@@ -71,17 +70,5 @@ impl Birds {
         if !sound && hatched && self.registry.siblings(name).len() > 1 {
             self.rewrite(io, name, None);
         }
-    }
-
-    /// Replaces all records of a name with a copy of the winning record. If `grounding` is `Some`,
-    /// the copy marks the bird as stopped after too many crashes.
-    pub(crate) fn rewrite(&mut self, io: &mut Io, name: &BirdName, grounding: Option<Grounding>) {
-        let stamp = io.stamp();
-        let change = self.registry.overwrite(name, stamp, grounding);
-        self.on_own_change(io, change);
-    }
-
-    pub(super) fn is_winner(&self, name: &BirdName, birth: Dot) -> bool {
-        self.registry.winner_birth(name).is_some_and(|(winner, _)| winner == birth)
     }
 }

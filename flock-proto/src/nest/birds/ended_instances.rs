@@ -3,9 +3,10 @@
 
 use crate::nest::birds::Birds;
 use crate::nest::fencing::Lost;
+use crate::nest::instances::instance::Bird;
 use crate::nest::io::Io;
 use crate::wire::{Ended, Frame, Life, Listed, Snapshot};
-use crate::{BirdName, Dot, NestId};
+use crate::{BirdName, Dot, Fence, NestId};
 
 impl Birds {
     /// Tells the name's owner that a local instance has ended. The owner may be waiting for this
@@ -30,7 +31,7 @@ impl Birds {
         // Send this nest's registry operations first. One of them says why the bird ended, and the
         // owner would otherwise have to ask for it.
         self.replication.flush(io, &self.registry);
-        self.reminders.push_reminders(io, &self.registry, &mut self.replication);
+        self.reminders.push(io, &self.registry, &mut self.replication);
         let after = self.registry.last_dot().seq;
         let ended = Ended { name, birth, fence, after, left: None, hatched };
         waiting.extend(owner.filter(|_| left.is_empty()));
@@ -77,7 +78,7 @@ impl Birds {
     }
 
     /// Stops waiting for the birds on nest `from` to end, because that nest is gone.
-    pub(crate) fn unlist_all(&mut self, io: &mut Io, from: NestId) {
+    pub(super) fn unlist_all(&mut self, io: &mut Io, from: NestId) {
         for entry in self.elsewhere.listed_by(from) {
             self.unlist(io, &entry.name, from);
         }
@@ -94,7 +95,7 @@ impl Birds {
     /// Raises the fencing tokens of all local birds after peers have wrongly declared this nest
     /// dead, for example while it was frozen. The peers may have hatched the same birds.
     pub(crate) fn on_declared_dead(&mut self, io: &mut Io) {
-        self.fences.raise_all_fences(io, &mut self.instances);
+        self.fences.raise_all(io, &mut self.instances);
         self.report_lost(io, None);
     }
 
@@ -135,5 +136,30 @@ impl Birds {
         for (from, ended) in self.elsewhere.take_ready_ends(&self.registry) {
             self.handle_end(io, from, ended);
         }
+    }
+
+    /// Removes and returns the local instance of this name. Returns `None` if `fence` is the token
+    /// of an earlier instance.
+    pub(super) fn take_bird(&mut self, io: &Io, name: &BirdName, fence: Fence) -> Option<Bird> {
+        self.instances.bird(name).filter(|bird| fence >= bird.first_fence())?;
+        let bird = self.instances.birds.remove(name)?;
+        self.fences.note_floor(io, name, bird.fence);
+        Some(*bird)
+    }
+
+    /// Cleans up after an ended instance, and reports the end to the owner of the name. If the
+    /// instance lost a name conflict, `left` holds its snapshots for the winner to merge.
+    pub(super) fn forget_instance(
+        &mut self,
+        io: &mut Io,
+        life: Life,
+        left: Vec<Snapshot>,
+        has_hatched: bool,
+    ) {
+        // If the bird was moving, free its slot in the limit on concurrent moves.
+        self.moves.finish(&life.name);
+        self.standby.stop_keeping(io, &self.instances, &life.name);
+        self.dirty.insert(life.name.clone());
+        self.report_ended(io, life, left, has_hatched);
     }
 }

@@ -52,41 +52,20 @@ impl Birds {
                 );
             }
             Stage::Reviving(op, birth) if runs(birth) => {
-                self.requests.answer(
-                    io,
-                    &self.registry,
-                    &mut self.replication,
-                    (name, key),
-                    Outcome::Revived,
-                    Some(op),
-                );
+                self.answer(io, name, key, Outcome::Revived, Some(op));
             }
             // Another nest executed the start and forwarded it here. Wait for the bird's record.
             Stage::Hatching(_, birth)
                 if !self.registry.covers(birth) && io.view().member(birth.origin).is_some() => {}
             Stage::Stopped(op) if self.replication.awaits_members(io.peers(), op) => {}
-            Stage::Stopped(op) => self.requests.answer(
-                io,
-                &self.registry,
-                &mut self.replication,
-                (name, key),
-                Outcome::Stopped,
-                Some(op),
-            ),
+            Stage::Stopped(op) => self.answer(io, name, key, Outcome::Stopped, Some(op)),
             // The name has a new owner, and only that nest learns what becomes of the bird. Drop
             // the request: it will be repeated, and the new owner will answer it.
             _ if !mine => self.requests.leave_to_owner(name, key),
             Stage::Hatching(_, birth) => self.check_start(io, name, hash, key, birth),
             Stage::Reviving(_, birth) => self.check_revival(io, name, key, birth),
             Stage::Ending(op) if self.is_over(name) => {
-                self.requests.answer(
-                    io,
-                    &self.registry,
-                    &mut self.replication,
-                    (name, key),
-                    Outcome::Stopped,
-                    op,
-                );
+                self.answer(io, name, key, Outcome::Stopped, op);
             }
             Stage::Ending(_) => {}
             Stage::Stopping(birth) => self.check_stop(io, name, hash, key, birth),
@@ -114,14 +93,7 @@ impl Birds {
         let again = request.again;
         match request.wish {
             Wish::Undo { start, token } => self.decide_undo(io, name, key, (start, token), again),
-            _ if self.quorum.lacks_quorum() => self.requests.answer(
-                io,
-                &self.registry,
-                &mut self.replication,
-                (name, key),
-                Outcome::NoQuorum,
-                None,
-            ),
+            _ if self.quorum.lacks_quorum() => self.answer(io, name, key, Outcome::NoQuorum, None),
             Wish::Start { .. } => self.decide_start(io, name, key),
             Wish::Stop => {
                 // Timestamps alone may take an older bird for a younger one, so they decide only if

@@ -12,17 +12,13 @@ impl Birds {
             Frame::Delegated(start) => self.requests.on_delegated(io.now(), &mut self.dirty, start),
             Frame::FirstCall(call) => self.demand.note_first_call(io, &mut self.dirty, call),
             Frame::Reminders(reminders) => self.on_reminders(io, from, reminders),
-            Frame::RemindersStored(number) => self.reminders.on_reminders_stored(io, number),
+            Frame::RemindersStored(number) => self.reminders.on_stored(io, number),
             Frame::RemindersDigest(digest) => {
-                self.reminders.on_reminders_digest(io.peers(), &io.config, from, digest)
+                self.reminders.on_digest(io.peers(), &io.config, from, digest)
             }
-            Frame::RemindersWanted(wanted) => self.reminders.on_reminders_wanted(
-                io,
-                &self.registry,
-                &mut self.replication,
-                from,
-                &wanted,
-            ),
+            Frame::RemindersWanted(wanted) => {
+                self.reminders.on_wanted(io, &self.registry, &mut self.replication, from, &wanted)
+            }
             Frame::Status(status) => {
                 self.agreement.note_knowledge(from, status.known);
                 self.replication.on_status(io, &mut self.registry, from, status);

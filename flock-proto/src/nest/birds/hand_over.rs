@@ -32,7 +32,7 @@ impl Birds {
         if !self.may_offer_to(owner) && !planted(Bug::EarlyDeparts) {
             return;
         }
-        if self.moves.begin_move(io, name, owner) {
+        if self.moves.begin(io, name, owner) {
             self.suspend(io, name);
         }
     }
@@ -75,7 +75,7 @@ impl Birds {
         // the bird back and forth.
         if self.may_offer_to(owner) {
             if self.instances.is_too_much(&io.config, name, owner) {
-                self.moves.hold_back_for(owner, name);
+                self.moves.hold_back(owner, name);
                 return;
             }
             self.instances.snaps.offer(name, owner);
@@ -85,7 +85,7 @@ impl Birds {
 
     /// Offers birds that were held back because too many bytes of state were in transit. Stops when
     /// the limit is reached again.
-    fn send_held_back(&mut self, io: &mut Io) {
+    pub(super) fn send_held_back(&mut self, io: &mut Io) {
         for owner in self.moves.held_back_owners() {
             while let Some(name) = self
                 .moves
@@ -104,7 +104,7 @@ impl Birds {
         if planted(Bug::ForgottenCrashes) {
             depart.crashes.clear();
         }
-        self.reminders.push_reminders(io, &self.registry, &mut self.replication);
+        self.reminders.push(io, &self.registry, &mut self.replication);
         io.send(to, &Frame::Depart(depart));
     }
 
@@ -117,7 +117,7 @@ impl Birds {
 
     /// Withdraws the hand-over offers to a nest that is gone, so that the birds can move elsewhere
     /// or hatch here.
-    pub(crate) fn free_snaps_sent_to(&mut self, id: NestId) {
+    pub(super) fn free_snaps_sent_to(&mut self, id: NestId) {
         for name in self.instances.sent_to(id) {
             self.instances.snaps.take_back(&name);
             self.dirty.insert(name);
@@ -127,7 +127,7 @@ impl Birds {
     /// Drops a bird's hand-over data, because the bird continues elsewhere or won't hatch again.
     fn drop_snap(&mut self, io: &mut Io, name: &BirdName, route: Route, left: Vec<Snapshot>) {
         let Some(snap) = self.instances.snaps.remove(name) else { return };
-        self.moves.release_window(name);
+        self.moves.finish(name);
         let route = if io.view().is_uniform() { route } else { Route::Outdated };
         io.emit(Effect::Route { name: name.clone(), route });
         self.standby.stop_keeping(io, &self.instances, name);
@@ -147,7 +147,7 @@ impl Birds {
         if let Some(to) = io.view().member(from).filter(|_| !is_copy).map(|m| m.name.clone()) {
             io.report(Event::Moved { bird: life.name.clone(), to });
         }
-        self.moves.log_move_done(io, &life.name);
+        self.moves.count_done(io, &life.name);
         self.fences.forget_lost_fence(&life.name);
         self.drop_snap(io, &life.name, Route::To(from), Vec::new());
     }
@@ -229,20 +229,6 @@ impl Birds {
         io.send(from, &Frame::Refused(Refused { life, view }));
     }
 
-    /// Whether a hand-over offer has arrived from every peer that is known to run this bird.
-    pub(super) fn offers_complete(&self, name: &BirdName) -> bool {
-        self.runs_on(name).is_none()
-    }
-
-    /// A peer that is known to run this bird and hasn't offered that instance yet. An older offer
-    /// doesn't count: the peer may have declared this nest dead, and hatched the bird again.
-    pub(super) fn runs_on(&self, name: &BirdName) -> Option<NestId> {
-        let offer = |by: &NestId| self.instances.offers.get(name)?.get(by);
-        let mut nests = self.elsewhere.listed(name);
-        let running = nests.find(|(by, it)| offer(by).is_none_or(|offer| offer.fence < it.fence));
-        running.map(|(by, _)| by)
-    }
-
     /// Answers all hand-over offers for this name. `winner` identifies the bird that keeps the
     /// name.
     ///
@@ -278,7 +264,7 @@ impl Birds {
         // The new fencing token must be greater than those of all offered instances. This includes
         // instances whose records lost a conflict, because they wrote to the same database.
         if let Some(last) = offers.iter().map(|(_, offer)| offer.fence).max() {
-            self.fences.note_fence(io, name, last);
+            self.fences.note_floor(io, name, last);
         }
         let winners = || offers.iter().filter(|(_, offer)| wins(offer));
         let givers = winners().filter(|(from, offer)| offer.carried.standby && *from != me);
@@ -302,7 +288,7 @@ impl Birds {
             return;
         }
         let (latest, givers) = self.take_offers(io, name, Some(birth));
-        self.fences.raise_fence(io, &mut self.instances, name, Fence(0));
+        self.fences.raise(io, &mut self.instances, name, Fence(0));
         if let Some(Snap { carried, .. }) = latest {
             // Report a merge only if two instances ran at the same time. That isn't the case if the
             // offer carries a checkpoint (`copy`): checkpoints are offered only after their
@@ -340,7 +326,7 @@ impl Birds {
     /// If an offer's sender isn't in the view, the sender may be dead, and the offer may hold the
     /// only copy of the bird's state. This nest then keeps the state and offers it to the name's
     /// owner. The refusal is still sent, in case the sender is alive.
-    pub(super) fn refuse_offers(&mut self, io: &mut Io, name: &BirdName) {
+    fn refuse_offers(&mut self, io: &mut Io, name: &BirdName) {
         for (from, offer) in self.instances.offers.remove(name).into_iter().flatten() {
             Self::refuse(io, from, offer.life(name));
             let has_another = self.instances.is_here(name);
@@ -350,11 +336,24 @@ impl Birds {
         }
     }
 
-    /// Starts as many queued moves as the limits allow, round-robin by destination.
-    pub(super) fn start_queued_moves(&mut self, io: &mut Io) {
-        self.send_held_back(io);
-        while let Some(name) = self.moves.next_queued(io) {
-            self.consider(io, &name, name.hash64());
+    /// Handles a name whose owner may have changed although the view hasn't. For example, a running
+    /// bird may lose a name conflict to a bird with another species or other labels.
+    pub(super) fn follow_owner(&mut self, io: &mut Io, name: &BirdName, hash: u64) {
+        let owner = self.owner_at(io, name, hash).filter(|&owner| owner != io.id());
+        if owner.is_some() {
+            self.refuse_offers(io, name);
+        }
+
+        if !self.instances.is_here(name) {
+            return;
+        }
+        for former in self.instances.unlist_except(name, owner) {
+            self.agreement.reseal(former);
+        }
+        if let Some(owner) = owner
+            && self.instances.away.entry(owner).or_default().insert(name.clone())
+        {
+            self.agreement.reseal(owner);
         }
     }
 }

@@ -4,8 +4,6 @@
 //! instance here, and instances that other nests have reported. If a step is due, it takes that
 //! step. Otherwise it changes nothing, so it may be called at any time.
 
-use bytes::Bytes;
-
 use crate::bugs::{Bug, planted};
 use crate::collections::nest_map::NestMap;
 use crate::nest::birds::Birds;
@@ -13,10 +11,11 @@ use crate::nest::demand::first_call::origin;
 use crate::nest::instances::in_transit::Snap;
 use crate::nest::instances::instance::{Bird, Phase, Suspension};
 use crate::nest::io::Io;
+use crate::nest::snapshots::merge::Merges;
 use crate::placement::profile::without_labels;
-use crate::registry::{Grounding, Record};
-use crate::wire::{Carried, Life, Snapshot};
-use crate::{BirdName, Cause, Dot, Effect, EndWhy, Event, Fence, SpeciesId, Why};
+use crate::registry::Record;
+use crate::wire::{Carried, Life};
+use crate::{BirdName, Effect, EndWhy, Event, Fence, Why};
 
 /// The prefix of the `grounded` reason that version 0.1.0 writes when it can't decode a bird's
 /// arguments and gives up on the bird. Later versions clear `grounded` and try to hatch the bird
@@ -101,7 +100,7 @@ impl Birds {
             }
         }
         if let Some(snap) = self.instances.snaps.remove(name) {
-            self.moves.release_window(name);
+            self.moves.finish(name);
             // The bird's inbox may still hold calls. Add the name to `callers`, so that these calls
             // get an answer even if the bird doesn't hatch again.
             self.callers.insert(name.clone(), None);
@@ -189,7 +188,7 @@ impl Birds {
         let fence = if planted(Bug::LowFences) {
             Fence(io.stamp().0)
         } else {
-            self.fences.next_fence(io, &name, snap.fence)
+            self.fences.issue(io, &name, snap.fence)
         };
         self.callers.remove(&name);
         self.demand.note_awake(&name);
@@ -230,201 +229,32 @@ impl Birds {
         }
     }
 
-    /// Removes and returns the local instance of this name. Returns `None` if `fence` is the token
-    /// of an earlier instance.
-    pub(super) fn take_bird(&mut self, io: &Io, name: &BirdName, fence: Fence) -> Option<Bird> {
-        self.instances.bird(name).filter(|bird| fence >= bird.first_fence())?;
-        let bird = self.instances.birds.remove(name)?;
-        self.fences.note_fence(io, name, bird.fence);
-        Some(*bird)
-    }
-
-    pub(crate) fn on_hatched(&mut self, io: &mut Io, name: BirdName, fence: Fence) {
-        let hash = name.hash64();
-        if let Some(bird) = self.instances.birds.get_mut(&name)
-            && fence >= bird.first_fence()
-        {
-            // Set `born` even if the bird has already begun to move. Otherwise the move would carry
-            // the snapshot that the instance hatched from, instead of its current state.
-            bird.born = true;
-            bird.lineage.forget_unborn();
-            if bird.phase == Phase::Hatching {
-                bird.phase = Phase::Running;
-                self.standby.ensure_copy(io, &self.instances, &name);
-            }
+    /// Reports a bird that can't run here, and keeps its state for the next owner.
+    fn keep_unplaced(&mut self, io: &mut Io, record: &Record, mut snap: Option<Snap>) {
+        let name = &record.name;
+        for state in self.merges.take_leftovers(name) {
+            let empty = || Snap::new(record.birth, Fence(0), Carried::default());
+            snap.get_or_insert_with(empty).carried.others.push(state);
         }
-        self.dirty.insert_at(hash, name);
-    }
-
-    pub(crate) fn on_hatch_failed(
-        &mut self,
-        io: &mut Io,
-        name: BirdName,
-        fence: Fence,
-        reason: String,
-    ) {
-        let Some(bird) = self.take_bird(io, &name, fence) else { return };
-        self.drop_unhatched(io, &name, bird.birth, &reason);
-        self.forget_failed(io, bird.life(&name));
-    }
-
-    /// Removes the record of a bird whose name belongs to a sleeping bird in the store. To the start
-    /// requests, the name was taken all along.
-    pub(crate) fn on_displaced(
-        &mut self,
-        io: &mut Io,
-        name: BirdName,
-        fence: Fence,
-        species: SpeciesId,
-    ) {
-        let Some(bird) = self.take_bird(io, &name, fence) else { return };
-        let change = self.registry.remove_birth(&name, bird.birth, Cause::Idle);
-        let op = change.is_some().then(|| self.registry.last_dot());
-        self.requests.refuse_starts(
-            io,
-            &self.registry,
-            &mut self.replication,
-            (&name, bird.birth),
-            op,
-            species,
-        );
-        self.on_own_change(io, change);
-        self.forget_failed(io, bird.life(&name));
-    }
-
-    /// Cleans up after an ended instance, and reports the end to the owner of the name. If the
-    /// instance lost a name conflict, `left` holds its snapshots for the winner to merge.
-    pub(super) fn forget_instance(
-        &mut self,
-        io: &mut Io,
-        life: Life,
-        left: Vec<Snapshot>,
-        has_hatched: bool,
-    ) {
-        // If the bird was moving, free its slot in the limit on concurrent moves.
-        self.moves.release_window(&life.name);
-        self.standby.stop_keeping(io, &self.instances, &life.name);
-        self.dirty.insert(life.name.clone());
-        self.report_ended(io, life, left, has_hatched);
-    }
-
-    /// Cleans up after an instance that failed. It may have used its fencing token before that.
-    fn forget_failed(&mut self, io: &mut Io, life: Life) {
-        if self.fences.may_have_rival(io.peers(), &self.registry, &self.replication, &life.name) {
-            self.fences.note_lost_fence(io.now(), &io.config, life.clone());
+        if let Some(snap) = snap {
+            // Include any checkpoint stored here, because it may be newer than the state that
+            // another nest has offered.
+            let mut snap = self.copies.with_copy(record, Why::Move, snap);
+            // The start of such a bird succeeds without a hatch, so a failed hatch must not undo it.
+            snap.unhatched = false;
+            // Issue a new fencing token. With the old token, the next owner could mistake the
+            // hand-over for a duplicate.
+            snap.fence = self.fences.issue(io, name, snap.fence);
+            Merges::cap(io, name, &mut snap.carried);
+            self.instances.snaps.insert(name.clone(), snap);
         }
-        self.forget_instance(io, life, Vec::new(), false);
-    }
-
-    /// Frees the name of a bird that was started but never hatched, and fails the start requests
-    /// that wait for it.
-    fn drop_unhatched(&mut self, io: &mut Io, name: &BirdName, birth: Dot, reason: &str) {
-        let mut op = None;
-        if self.is_winner(name, birth) {
-            // Remove only this bird's record. If the name has a conflicting record, that record now
-            // wins.
-            let change = self.registry.remove_birth(name, birth, Cause::HatchFailed);
-            self.on_own_change(io, change);
-            op = Some(self.registry.last_dot());
-        }
-        self.requests.fail_start(
-            io,
-            &self.registry,
-            &mut self.replication,
-            (name, birth),
-            op,
-            reason,
-        );
-    }
-
-    /// Removes an instance that has ended. If the instance ended without being told to, also
-    /// removes the bird's registry record.
-    pub(crate) fn on_ended(
-        &mut self,
-        io: &mut Io,
-        name: BirdName,
-        fence: Fence,
-        state: Option<Bytes>,
-    ) {
-        let Some(mut bird) = self.take_bird(io, &name, fence) else { return };
-        let has_hatched = !bird.is_unhatched();
-        if has_hatched {
-            // A start request may still wait for this bird to hatch. Answer it: the bird hatched,
-            // although it has already ended.
-            self.requests.finish_starts(
-                io,
-                &self.registry,
-                &mut self.replication,
-                &name,
-                bird.birth,
-            );
-        }
-        if bird.phase != Phase::Ending && self.registry.is_alive(&name, bird.birth) {
-            if self.is_winner(&name, bird.birth) {
-                let change = self.registry.end(&name, bird.fence);
-                self.on_own_change(io, change);
+        if self.unplaced.insert(name.clone()) {
+            let event = if io.view().has_profiles() {
+                Event::NoEligibleNest
             } else {
-                // This bird lost a name conflict. To remove its record, rewrite the winner's
-                // record: a rewrite replaces all records of the name.
-                let grounding = self.registry.winner(&name).and_then(|winner| winner.grounded);
-                self.rewrite(io, &name, grounding);
-            }
+                Event::UnknownSpecies
+            };
+            io.report(event(name.clone()));
         }
-        let left = self.left_by(io, &name, &mut bird, state);
-        self.fences.note_lost(
-            io,
-            &self.registry,
-            &self.replication,
-            bird.life(&name),
-            left.clone(),
-        );
-        self.forget_instance(io, bird.life(&name), left, has_hatched);
-    }
-
-    pub(crate) fn on_grounded(
-        &mut self,
-        io: &mut Io,
-        name: BirdName,
-        fence: Fence,
-        reason: String,
-        crashes: u32,
-    ) {
-        let Some(bird) = self.take_bird(io, &name, fence) else { return };
-        if self.requests.is_start_open(&name, bird.birth) {
-            // The bird moved here before its first hatch, and its start request is still pending.
-            // Fail the request and free the name, instead of marking the bird as crashed.
-            self.drop_unhatched(io, &name, bird.birth, &reason);
-        } else if self.is_winner(&name, bird.birth)
-            && !self.registry.is_stopping(name.hash64(), &name)
-        {
-            self.rewrite(io, &name, Some(Grounding { reason, crashes }));
-        }
-        self.forget_failed(io, bird.life(&name));
-    }
-
-    /// If an ended instance lost a name conflict, returns its snapshots for the winner to merge.
-    ///
-    /// If this nest owns the name, the snapshots also go to the current or next local instance.
-    /// That isn't always enough, because the winner may run on a nest that this nest hasn't met
-    /// yet. So the caller must still forward the snapshots if the name gets a new owner.
-    fn left_by(
-        &mut self,
-        io: &mut Io,
-        name: &BirdName,
-        bird: &mut Bird,
-        state: Option<Bytes>,
-    ) -> Vec<Snapshot> {
-        let winner = self.registry.winner_birth(name);
-        if bird.ends_here || winner.is_none_or(|(winner, _)| winner == bird.birth) {
-            return Vec::new();
-        }
-        let left: Vec<Snapshot> =
-            self.merges.carried_by(io, &self.standby, name, bird, state).into_all().collect();
-        if self.owns_name(io, name) {
-            left.iter().for_each(|state| {
-                self.merges.merge(io, &mut self.instances, &mut self.standby, name, state.clone())
-            });
-        }
-        left
     }
 }

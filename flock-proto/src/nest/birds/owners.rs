@@ -1,13 +1,10 @@
 //! Whether this nest owns a name and can run its bird. `nest/owners.rs` has the rule.
 
 use crate::nest::birds::Birds;
-use crate::nest::instances::in_transit::Snap;
 use crate::nest::io::Io;
 use crate::nest::owners::owner_in;
-use crate::nest::snapshots::merge::Merges;
-use crate::registry::Record;
-use crate::wire::{Carried, Listed};
-use crate::{BirdName, Event, Fence, Needs, NestId, Why};
+use crate::wire::Listed;
+use crate::{BirdName, Dot, Needs, NestId};
 
 impl Birds {
     pub(crate) fn owner_at(&self, io: &Io, name: &BirdName, hash: u64) -> Option<NestId> {
@@ -27,56 +24,6 @@ impl Birds {
             && io.view().is_eligible(io.id(), needs)
             // The view ignores all needs while a nest of version 0.1.0 is a member.
             && (!needs.is_durable() || io.me.hosting.rules(needs.species).durable)
-    }
-
-    /// Reports a bird that can't run here, and keeps its state for the next owner.
-    pub(super) fn keep_unplaced(&mut self, io: &mut Io, record: &Record, mut snap: Option<Snap>) {
-        let name = &record.name;
-        for state in self.merges.take_leftovers(name) {
-            let empty = || Snap::new(record.birth, Fence(0), Carried::default());
-            snap.get_or_insert_with(empty).carried.others.push(state);
-        }
-        if let Some(snap) = snap {
-            // Include any checkpoint stored here, because it may be newer than the state that
-            // another nest has offered.
-            let mut snap = self.copies.with_copy(record, Why::Move, snap);
-            // The start of such a bird succeeds without a hatch, so a failed hatch must not undo it.
-            snap.unhatched = false;
-            // Issue a new fencing token. With the old token, the next owner could mistake the
-            // hand-over for a duplicate.
-            snap.fence = self.fences.next_fence(io, name, snap.fence);
-            Merges::cap(io, name, &mut snap.carried);
-            self.instances.snaps.insert(name.clone(), snap);
-        }
-        if self.unplaced.insert(name.clone()) {
-            let event = if io.view().has_profiles() {
-                Event::NoEligibleNest
-            } else {
-                Event::UnknownSpecies
-            };
-            io.report(event(name.clone()));
-        }
-    }
-
-    /// Handles a name whose owner may have changed although the view hasn't. For example, a running
-    /// bird may lose a name conflict to a bird with another species or other labels.
-    pub(super) fn follow_owner(&mut self, io: &mut Io, name: &BirdName, hash: u64) {
-        let owner = self.owner_at(io, name, hash).filter(|&owner| owner != io.id());
-        if owner.is_some() {
-            self.refuse_offers(io, name);
-        }
-
-        if !self.instances.is_here(name) {
-            return;
-        }
-        for former in self.instances.unlist_except(name, owner) {
-            self.agreement.reseal(former);
-        }
-        if let Some(owner) = owner
-            && self.instances.away.entry(owner).or_default().insert(name.clone())
-        {
-            self.agreement.reseal(owner);
-        }
     }
 
     /// Whether this nest may hatch and stop this bird. Assumes that this nest owns the name.
@@ -119,5 +66,23 @@ impl Birds {
     /// The owner of a name, as far as this nest knows. `None` if the ring is empty.
     pub(crate) fn owner(&self, io: &Io, name: &BirdName) -> Option<NestId> {
         self.owner_at(io, name, name.hash64())
+    }
+
+    pub(super) fn is_winner(&self, name: &BirdName, birth: Dot) -> bool {
+        self.registry.winner_birth(name).is_some_and(|(winner, _)| winner == birth)
+    }
+
+    /// A peer that is known to run this bird and hasn't offered that instance yet. An older offer
+    /// doesn't count: the peer may have declared this nest dead, and hatched the bird again.
+    pub(super) fn runs_on(&self, name: &BirdName) -> Option<NestId> {
+        let offer = |by: &NestId| self.instances.offers.get(name)?.get(by);
+        let mut nests = self.elsewhere.listed(name);
+        let running = nests.find(|(by, it)| offer(by).is_none_or(|offer| offer.fence < it.fence));
+        running.map(|(by, _)| by)
+    }
+
+    /// Whether a hand-over offer has arrived from every peer that is known to run this bird.
+    pub(super) fn offers_complete(&self, name: &BirdName) -> bool {
+        self.runs_on(name).is_none()
     }
 }

@@ -95,7 +95,7 @@ impl Birds {
                                 &name,
                             )));
                 if is_restored {
-                    self.reminders.announce_reminders(io, &name);
+                    self.reminders.announce(io, &name);
                 } else {
                     if !own {
                         self.fences.on_removed(io.now(), &io.config, &self.instances, &name, birth);
@@ -119,12 +119,7 @@ impl Birds {
         if before.zip(after).is_some_and(|(old, new)| old.0 != new.0) {
             self.report_lost_instance(io, &name);
         }
-        self.reminders.prune_reminders(
-            io.now(),
-            &self.registry,
-            &name,
-            ended.map(|(birth, _)| birth),
-        );
+        self.reminders.prune(io.now(), &self.registry, &name, ended.map(|(birth, _)| birth));
         if let Some((winner, loser)) = conflict {
             self.fences.on_conflict(io, &mut self.instances, &name, winner);
             let (winner, loser) =
@@ -184,7 +179,7 @@ impl Birds {
             bird.ends_here = false;
         }
         self.standby.renew_checkpoint(io, &self.instances, name);
-        self.fences.raise_fence(io, &mut self.instances, name, fence);
+        self.fences.raise(io, &mut self.instances, name, fence);
         self.dirty.insert(change.name);
         true
     }
@@ -227,5 +222,13 @@ impl Birds {
     pub(super) fn check_all_names(&mut self) {
         self.check_local_names();
         self.agreement.scan_all();
+    }
+
+    /// Replaces all records of a name with a copy of the winning record. If `grounding` is `Some`,
+    /// the copy marks the bird as stopped after too many crashes.
+    pub(crate) fn rewrite(&mut self, io: &mut Io, name: &BirdName, grounding: Option<Grounding>) {
+        let stamp = io.stamp();
+        let change = self.registry.overwrite(name, stamp, grounding);
+        self.on_own_change(io, change);
     }
 }

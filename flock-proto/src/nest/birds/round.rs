@@ -5,15 +5,9 @@ use crate::nest::birds::Birds;
 use crate::nest::io::Io;
 
 impl Birds {
+    /// The part of the round that concerns birds. The view is up to date when it begins.
     pub(crate) fn round(&mut self, io: &mut Io) {
-        self.check_reachable(io);
-        if self.agreement.check_settled(io, &self.registry, &self.replication) {
-            self.check_waiting_names();
-        }
-        self.dirty.extend(self.agreement.next_gained_names(io.view(), &io.config, &self.registry));
-        self.reminders.check_reminders(io, &self.registry, &self.instances, &mut self.dirty);
-        self.dirty.extend(self.replication.passed_barriers(io.now(), io.view()));
-        self.check_awaited_acks(io);
+        self.find_due_names(io);
         // One pass is nearly always enough. Only names that change again while they are handled
         // need another.
         for _ in 0..4 {
@@ -27,14 +21,44 @@ impl Birds {
             }
             self.dirty.reuse(due);
         }
+        self.send_results(io);
+    }
+
+    /// Updates what this nest may decide, and marks the names that have waited for that or for a time.
+    fn find_due_names(&mut self, io: &mut Io) {
+        self.check_reachable(io);
+        if self.agreement.check_settled(io, &self.registry, &self.replication) {
+            self.check_waiting_names();
+        }
+        // Both steps above may have begun a scan.
+        self.dirty.extend(self.agreement.next_gained_names(io.view(), &io.config, &self.registry));
+        self.reminders.check(io, &self.registry, &self.instances, &mut self.dirty);
+        self.dirty.extend(self.replication.passed_barriers(io.now(), io.view()));
+        self.check_awaited_acks(io);
+    }
+
+    /// Sends what the names have caused. This comes last, so that many names share a frame.
+    fn send_results(&mut self, io: &mut Io) {
+        // Peers need the operations that change owners before the frames that follow from them.
         self.replication.flush_owner_changes(io, &self.registry);
-        self.reminders.replicate_reminders(io, &self.registry, &mut self.replication);
+        // A seal carries the digest of the reminders, so they go first.
+        self.reminders.replicate(io, &self.registry, &mut self.replication);
         self.send_outdated_seals(io);
+        // An answer makes room for queued requests, so the answers precede the batches.
         self.requests.release_held(io, &self.registry, &mut self.replication);
         self.requests.retry_early_responses(io, &self.registry, &mut self.replication);
         self.requests.flush_batches(io, &self.registry, &mut self.replication);
         self.request_awaited_acks(io);
+        // Whatever hasn't been pushed by now can wait for a batch.
         self.replication.schedule_flush(io, &self.registry);
+    }
+
+    /// Starts as many queued moves as the limits allow, round-robin by destination.
+    fn start_queued_moves(&mut self, io: &mut Io) {
+        self.send_held_back(io);
+        while let Some(name) = self.moves.next_queued(io) {
+            self.consider(io, &name, name.hash64());
+        }
     }
 
     /// Handles the changes of one name.
@@ -53,9 +77,11 @@ impl Birds {
 
     fn handle_name_once(&mut self, io: &mut Io, name: &BirdName, hash: u64) {
         self.demand.check_sleeper(io, &self.registry, name, hash);
+        // A first call may write the record from which `consider` hatches the bird.
         self.serve_first_call(io, name, hash);
         self.consider(io, name, hash);
-        self.reminders.fire_reminders(io, &self.instances, name);
+        // The last three steps act on what `consider` has decided.
+        self.reminders.fire(io, &self.instances, name);
         self.serve_name(io, name, hash);
         self.route_name(io, name, hash);
     }
@@ -63,7 +89,7 @@ impl Birds {
     /// Compares the registry and the reminders with those of one member.
     pub(crate) fn anti_entropy(&mut self, io: &mut Io) {
         if let Some(with) = self.replication.anti_entropy(io, &mut self.registry) {
-            self.reminders.send_reminders_digest(io, with, false);
+            self.reminders.send_digest(io, with, false);
         }
     }
 
@@ -81,6 +107,19 @@ impl Birds {
             &self.reminders,
             &mut self.dirty,
         );
-        self.reminders.maintain_reminders(io, &self.replication);
+        self.reminders.maintain(io, &self.replication);
+    }
+
+    /// Drops requests and partial lists that will never be completed.
+    pub(crate) fn drop_late(&mut self, io: &Io) {
+        self.requests.expire(io.now(), io.view(), &mut self.dirty);
+        self.agreement.keep_parts_of(|id| io.peers().is_present(id));
+    }
+
+    /// Forgets ended instances, hand-overs and states that can no longer matter.
+    pub(crate) fn forget_aftermath(&mut self, io: &Io) {
+        self.fences.expire(io);
+        self.instances.forget_accepted(io.now());
+        self.merges.forget_leftovers(io.now());
     }
 }

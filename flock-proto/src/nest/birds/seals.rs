@@ -12,7 +12,7 @@ impl Birds {
         if to == io.id() || io.state() == NestState::Joining {
             return;
         }
-        self.reminders.send_reminders_digest(io, to, true);
+        self.reminders.send_digest(io, to, true);
         let listing = self.instances.listing_for(to);
         let executed = self.requests.executed_for(io.view(), &self.registry, to);
         self.agreement.write_seal(io, &self.registry, to, wanted, listing, &executed);
@@ -87,24 +87,5 @@ impl Birds {
         if self.agreement.accept_ready(io.view(), from, &ready) {
             self.dirty.extend(self.instances.away(from).cloned());
         }
-    }
-
-    /// Repeats what nest `id` may have missed. Call it when a link to that nest has opened.
-    pub(crate) fn repeat_to(&mut self, io: &mut Io, id: NestId) {
-        let seals = io.view().member(id).is_some_and(|m| m.state != NestState::Joining);
-        if seals {
-            self.send_seal(io, id);
-        }
-        self.resend_departs(io, id);
-        self.standby.resend_checkpoints(io, &self.instances, id);
-        self.standby.resend_forgets(io, id);
-        self.report_lost(io, Some(id));
-        self.requests.resend_asks(
-            io,
-            &self.registry,
-            &mut self.replication,
-            &mut self.dirty,
-            Some(id),
-        );
     }
 }

@@ -72,7 +72,7 @@ impl Birds {
             ) && !Demand::keeps_off_plain_hosts(io.peers(), record)
             {
                 self.demand.asleep.remove(name);
-                self.reminders.push_reminders(io, &self.registry, &mut self.replication);
+                self.reminders.push(io, &self.registry, &mut self.replication);
                 // After a partition the bird may have a record from each side.
                 let mut records = self.registry.siblings(name);
                 records.retain(|it| (it.token, it.species) == (record.token, record.species));
@@ -91,9 +91,7 @@ impl Birds {
     }
 
     pub(super) fn on_reminders(&mut self, io: &mut Io, from: NestId, frame: wire::Reminders) {
-        for name in
-            self.reminders.receive_reminders(io, &self.registry, &mut self.replication, from, frame)
-        {
+        for name in self.reminders.receive(io, &self.registry, &mut self.replication, from, frame) {
             // A sleeping bird that has lost its last reminder may leave the registry.
             if self.demand.is_asleep(&name) {
                 self.dirty.insert(name);

@@ -19,15 +19,7 @@ impl Birds {
                 true => Outcome::Started { fresh: true },
                 false => hatch_failed("it was stopped or failed before it hatched"),
             };
-            let replication = &mut self.replication;
-            return self.requests.answer(
-                io,
-                &self.registry,
-                replication,
-                (name, key),
-                outcome,
-                None,
-            );
+            return self.answer(io, name, key, outcome, None);
         }
         let Some(served) = self.requests.served_mut(name, key) else { return };
         let Wish::Start { species, ref args, or_get } = served.request.wish else { return };
@@ -52,26 +44,12 @@ impl Birds {
             }
             let taken = Outcome::AlreadyExists { species: record.species };
             let outcome = if found { Outcome::Started { fresh: false } } else { taken };
-            return self.requests.answer(
-                io,
-                &self.registry,
-                &mut self.replication,
-                (name, key),
-                outcome,
-                None,
-            );
+            return self.answer(io, name, key, outcome, None);
         }
         let runner = match Self::find_runner(io, name.hash64(), crate::Needs::new(species, &args)) {
             Ok(runner) => runner,
             Err(outcome) => {
-                return self.requests.answer(
-                    io,
-                    &self.registry,
-                    &mut self.replication,
-                    (name, key),
-                    outcome,
-                    None,
-                );
+                return self.answer(io, name, key, outcome, None);
             }
         };
         let stamp = io.stamp();
@@ -125,7 +103,7 @@ impl Birds {
             return self.decide_start(io, name, key);
         }
         let outcome = hatch_failed("it was stopped before it hatched");
-        self.requests.answer(io, &self.registry, &mut self.replication, (name, key), outcome, None);
+        self.answer(io, name, key, outcome, None);
     }
 
     /// Chooses the nest that will run a new bird, preferring this nest. If no nest can run the
@@ -180,7 +158,7 @@ impl Birds {
                 );
             }
         };
-        self.requests.answer(io, &self.registry, &mut self.replication, (name, key), outcome, None);
+        self.answer(io, name, key, outcome, None);
     }
 
     /// Answers a pending revive request if the bird can't hatch: it was removed, has failed again,
@@ -193,6 +171,6 @@ impl Birds {
             Some(None) if self.unplaced.contains(name) => Outcome::Revived,
             Some(None) => return,
         };
-        self.requests.answer(io, &self.registry, &mut self.replication, (name, key), outcome, None);
+        self.answer(io, name, key, outcome, None);
     }
 }

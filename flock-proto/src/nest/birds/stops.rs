@@ -34,14 +34,7 @@ impl Birds {
             let last = Some(self.registry.last_dot()).filter(|last| last.seq > 0);
             self.requests.wait(&mut self.dirty, name, key, Stage::Ending(op.or(last)));
         } else {
-            self.requests.answer(
-                io,
-                &self.registry,
-                &mut self.replication,
-                (name, key),
-                Outcome::NoSuchBird,
-                None,
-            );
+            self.answer(io, name, key, Outcome::NoSuchBird, None);
         }
     }
 

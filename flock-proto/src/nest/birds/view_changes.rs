@@ -6,7 +6,7 @@ use crate::nest::agreement::Agreement;
 use crate::nest::agreement::quorum::QuorumChange;
 use crate::nest::birds::Birds;
 use crate::nest::io::Io;
-use crate::{NestId, View};
+use crate::{NestId, NestState, View};
 
 impl Birds {
     /// Handles a new hash ring: finds the birds that must move, and lists them in new seals.
@@ -33,7 +33,7 @@ impl Birds {
     /// Suspends or resumes birds if the quorum has changed, and checks the names that no missing nest
     /// can run any more.
     pub(super) fn check_reachable(&mut self, io: &mut Io) {
-        match self.quorum.check_quorum(io, &self.registry) {
+        match self.quorum.check(io, &self.registry) {
             Some(QuorumChange::Lost) => self.check_local_names(),
             Some(QuorumChange::Regained) => {
                 // The nests that are still unreachable may have had a quorum until just now, so their
@@ -43,7 +43,7 @@ impl Birds {
             }
             None => {}
         }
-        if self.missing.check_missing(io.now(), io.peers()) {
+        if self.missing.expire(io.now(), io.peers()) {
             self.check_all_names();
         }
     }
@@ -72,5 +72,33 @@ impl Birds {
         self.instances.group_by_owner(io.view(), &self.registry);
         self.moves.note_away(self.instances.has_birds_to_move());
         self.moves.clear_queues();
+    }
+
+    /// Drops a former member's `Seal` message, acknowledgements and list of running birds.
+    pub(crate) fn forget_member(&mut self, io: &mut Io, id: NestId) {
+        self.agreement.forget_member(id);
+        self.elsewhere.drop_ends_from(id);
+        self.replication.forget_peer(io, &mut self.registry, id);
+        self.unlist_all(io, id);
+        self.free_snaps_sent_to(id);
+    }
+
+    /// Repeats what nest `id` may have missed. Call it when a link to that nest has opened.
+    pub(crate) fn repeat_to(&mut self, io: &mut Io, id: NestId) {
+        let seals = io.view().member(id).is_some_and(|m| m.state != NestState::Joining);
+        if seals {
+            self.send_seal(io, id);
+        }
+        self.resend_departs(io, id);
+        self.standby.resend_checkpoints(io, &self.instances, id);
+        self.standby.resend_forgets(io, id);
+        self.report_lost(io, Some(id));
+        self.requests.resend_asks(
+            io,
+            &self.registry,
+            &mut self.replication,
+            &mut self.dirty,
+            Some(id),
+        );
     }
 }

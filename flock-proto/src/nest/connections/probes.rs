@@ -33,7 +33,7 @@ pub(crate) struct Probes {
 
 impl Probes {
     /// Starts to dial a live nest whose link has broken.
-    pub(crate) fn begin_probe(&mut self, io: &mut Io, id: NestId, address: &str) {
+    pub(crate) fn begin(&mut self, io: &mut Io, id: NestId, address: &str) {
         let (since, next) = (io.now(), io.now() + io.config.probe_every);
         let death = Death { since, next, refusals: 0, witnesses: BTreeSet::new() };
         self.broken.insert(id, death);
@@ -42,12 +42,12 @@ impl Probes {
     }
 
     /// Stops dialling a nest, because it has answered or is dead.
-    pub(crate) fn end_probe(&mut self, id: NestId) {
+    pub(crate) fn end(&mut self, id: NestId) {
         self.broken.remove(&id);
     }
 
     /// How many broken links are being probed.
-    pub(crate) fn open_probes(&self) -> usize {
+    pub(crate) fn count(&self) -> usize {
         self.broken.len()
     }
 

@@ -324,7 +324,7 @@ mod tests {
     use std::collections::BTreeSet;
 
     use crate::nest::connections::seeds::*;
-    use crate::{Config, Input, Me, NestName};
+    use crate::{Config, Input, Me, Nest, NestName};
 
     const START: Time = Time::from_micros(1_800_000_000_000_000);
 

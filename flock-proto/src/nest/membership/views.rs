@@ -85,7 +85,7 @@ impl Views {
 
     /// Delays additions to the hash ring by reverting them in `members`. New `Up` nests go back to
     /// `Joining`. Nests that stopped waiting for a rebalancing get their previous weight back.
-    fn hold_back(view: &View, members: &mut [Member]) {
+    pub(crate) fn hold_back(view: &View, members: &mut [Member]) {
         for member in members {
             match view.member(member.id) {
                 Some(before) if before.state != NestState::Joining => {

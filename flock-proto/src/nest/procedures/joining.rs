@@ -1,9 +1,7 @@
-//! Takes this nest from `Joining` to `Up`, and confirms the joins of other nests.
+//! Takes this nest from `Joining` to `Up`.
 
+use crate::NestState;
 use crate::nest::Nest;
-use crate::nest::membership::join::Joining;
-use crate::wire::{Frame, Held};
-use crate::{NestId, NestState};
 
 impl Nest {
     /// Changes the state from `Joining` to `Up` as soon as that is safe.
@@ -26,46 +24,5 @@ impl Nest {
             self.gossip.write_card(&mut self.io, &self.balance);
             self.send_held_to_joiners();
         }
-    }
-
-    pub(crate) fn send_held_to_joiners(&mut self) {
-        for id in self.io.view().clone().ids() {
-            self.send_held(id);
-        }
-    }
-
-    /// Sends `Held` to a joining nest, to confirm that this nest has added it to the view. The
-    /// message carries this nest's version vector and the list of nests that are up. The joining
-    /// nest needs both to become `Up`.
-    pub(super) fn send_held(&mut self, to: NestId) {
-        let joining = self.io.view().member(to).is_some_and(|m| m.state == NestState::Joining);
-        if !joining
-            || (self.io.state() == NestState::Joining && !Joining::may_form(&self.io, &self.seeds))
-        {
-            return;
-        }
-        if self.awaits_admission(to) {
-            return;
-        }
-        if !self.birds.quorum.may_admit(self.io.peers(), &self.io.config, &self.birds.registry, to)
-        {
-            let kept_out = self.birds.quorum.kept_out(self.io.view());
-            return self.io.send(to, &Frame::KeptOut(kept_out));
-        }
-        let vector = self.birds.registry.vector().clone();
-        // Find the `Up` nests in the gossiped metadata, because the view lags behind. The view may
-        // still show any nest, even this one, as joining after it has come up.
-        let is_up = |id: &NestId| {
-            self.io.peers().roster.card(*id).is_some_and(|card| card.state == NestState::Up)
-        };
-        let others = self.io.peers().alive().iter().copied().filter(is_up);
-        let me = (self.io.state() == NestState::Up).then_some(self.io.id());
-        let up = others.chain(me).collect();
-        self.io.send(to, &Frame::Held(Held { vector, up }));
-    }
-
-    /// Whether this joining nest must wait for `Held` until it has been admitted.
-    fn awaits_admission(&self, peer: NestId) -> bool {
-        !self.io.peers().admitted.contains(&peer) && self.io.peers().has_durable_species()
     }
 }

@@ -25,7 +25,7 @@ impl Nest {
         }
         self.seeds.note_contact(&mut self.io);
         self.io.peers_mut().note_change();
-        self.probes.end_probe(id);
+        self.probes.end(id);
         self.birds.replication.on_link_opened(id);
         self.probes.answer_probers(&mut self.io, id, false);
         self.drop_earlier_incarnations(id, &name);
@@ -49,7 +49,7 @@ impl Nest {
         self.io.peers_mut().note_change();
         self.io.peers_mut().forget_features(id);
         if self.io.peers().alive().contains(&id) {
-            self.probes.begin_probe(&mut self.io, id, &link.peer.address);
+            self.probes.begin(&mut self.io, id, &link.peer.address);
         }
     }
 
@@ -128,7 +128,7 @@ impl Nest {
     }
 
     pub(crate) fn declare_down(&mut self, id: NestId) {
-        self.probes.end_probe(id);
+        self.probes.end(id);
         self.io.peers_mut().note_change();
         self.with_swim(|swim, now| swim.declare_down(now, id));
     }

@@ -87,9 +87,9 @@ impl Nest {
             self.forget_member(id);
         }
         self.birds.agreement.forget_view();
-        self.birds.elsewhere.forget_listed();
+        self.birds.elsewhere.clear();
         self.birds.instances.forget_owners();
-        self.birds.moves.forget_moves();
+        self.birds.moves.clear();
         self.birds.standby.forget_lanes();
         self.birds.replication.forget_sent();
         self.probes = Probes::default();

@@ -74,16 +74,11 @@ impl Nest {
         }
     }
 
-    /// Drops a former member's `Seal` message, acknowledgements and list of running birds. Birds
-    /// that it has handed over to this nest stay.
-    pub(super) fn forget_member(&mut self, id: NestId) {
-        self.birds.agreement.forget_member(id);
-        self.birds.elsewhere.drop_ends_from(id);
+    /// Drops what a former member has sent. Birds that it has handed over to this nest stay.
+    pub(crate) fn forget_member(&mut self, id: NestId) {
         self.joining.forget_member(id);
-        self.birds.replication.forget_peer(&mut self.io, &mut self.birds.registry, id);
         self.io.forget_clock_of(id);
         self.io.peers_mut().forget_features(id);
-        self.birds.unlist_all(&mut self.io, id);
-        self.birds.free_snaps_sent_to(id);
+        self.birds.forget_member(&mut self.io, id);
     }
 }

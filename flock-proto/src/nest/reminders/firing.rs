@@ -63,7 +63,7 @@ impl Reminders {
         self.map.of(name).any(|it| it.fire_at <= io.calendar_time())
     }
 
-    pub(crate) fn on_reminder_request(
+    pub(crate) fn on_request(
         &mut self,
         io: &mut Io,
         registry: &Registry,
@@ -91,7 +91,7 @@ impl Reminders {
             match self.entry_for(io, registry, instances, request) {
                 Ok(entry) => {
                     self.fire_replaced(io, &entry);
-                    self.write_reminder(io.now(), entry.clone());
+                    self.write(io.now(), entry.clone());
                     self.requests.unsent.push(Unconfirmed { req, deadline, entry });
                 }
                 Err(answer) => io.answer(req, answer),
@@ -174,7 +174,7 @@ impl Reminders {
             }
             self.requests.sent.push((number, io.now() + io.config.retry_every, changes));
             if holder.is_none() {
-                self.on_reminders_stored(io, number);
+                self.on_stored(io, number);
             }
         }
     }
@@ -190,14 +190,14 @@ impl Reminders {
         holders
     }
 
-    pub(crate) fn on_reminders_stored(&mut self, io: &mut Io, number: u64) {
+    pub(crate) fn on_stored(&mut self, io: &mut Io, number: u64) {
         let stored = self.requests.sent.extract_if(.., |it| it.0 == number).flat_map(|it| it.2);
         io.effects()
             .extend(stored.map(|it| Effect::Answer { req: it.req, answer: Answer::Stored }));
     }
 
     /// Schedules a check of the birds whose reminders have become due, or whose turn to wake has come.
-    pub(crate) fn check_reminders(
+    pub(crate) fn check(
         &mut self,
         io: &mut Io,
         registry: &Registry,
@@ -212,13 +212,13 @@ impl Reminders {
     }
 
     /// Pushes changed reminders, retries unacknowledged changes, and pulls missing reminders.
-    pub(crate) fn replicate_reminders(
+    pub(crate) fn replicate(
         &mut self,
         io: &mut Io,
         registry: &Registry,
         replication: &mut Replication,
     ) {
-        self.push_reminders(io, registry, replication);
+        self.push(io, registry, replication);
         let (open, now) = (&mut self.requests, io.now());
         for change in open.sent.extract_if(.., |it| it.1 <= now).flat_map(|it| it.2) {
             if now < change.deadline {
@@ -228,10 +228,10 @@ impl Reminders {
             }
         }
         self.request_confirmations(io);
-        self.pull_reminders(io);
+        self.pull(io);
     }
 
-    pub(crate) fn reminder_deadline(&self, io: &Io) -> Time {
+    pub(crate) fn deadline(&self, io: &Io) -> Time {
         let retry = self.requests.sent.first().map_or(Time::NEVER, |it| it.1);
         // Cap the wait, so that `now + wait` can't overflow for a reminder in the far future.
         let wait = self.map.next_timer().since(io.calendar_time()).min(io.config.aftermath);
@@ -239,7 +239,7 @@ impl Reminders {
     }
 
     /// Fires the due reminders of a bird that runs here.
-    pub(crate) fn fire_reminders(&mut self, io: &mut Io, instances: &Instances, name: &BirdName) {
+    pub(crate) fn fire(&mut self, io: &mut Io, instances: &Instances, name: &BirdName) {
         if self.map.count() == 0 || !self.has_due_reminder(io, name) {
             return;
         }
@@ -277,13 +277,13 @@ impl Reminders {
         match (outcome, &mut fired.value) {
             (Firing::Handled, _) => {
                 dirty.insert(fired.bird.clone());
-                self.write_reminder(io.now(), after_firing(fired, now));
+                self.write(io.now(), after_firing(fired, now));
             }
             // Errors are replicated, so that the attempts and the pause go on after a move.
             (Firing::Failed, Some(value)) if value.errors < u32::MAX => {
                 value.errors += 1;
                 value.retry_at = (now + reminder_backoff(value.errors)).as_micros();
-                self.write_reminder(io.now(), fired);
+                self.write(io.now(), fired);
             }
             _ => {
                 let failures = self.map.count_undelivered(&fired);
@@ -297,7 +297,7 @@ impl Reminders {
     /// `ended` identifies a bird that was stopped or that ended itself. Its reminders are deleted.
     /// If an earlier bird is gone for another reason, such as a lost name conflict, the current
     /// bird inherits its reminders, provided that both have the same species.
-    pub(crate) fn prune_reminders(
+    pub(crate) fn prune(
         &mut self,
         now: Time,
         registry: &Registry,
@@ -317,12 +317,12 @@ impl Reminders {
                 registry.winner(name).filter(|it| passes && it.species == entry.species)
             {
                 let set = Hlc(entry.set.0.saturating_add(1));
-                self.write_reminder(now, ReminderEntry { birth: heir.birth, set, ..entry });
+                self.write(now, ReminderEntry { birth: heir.birth, set, ..entry });
             }
         }
     }
 
-    pub(crate) fn maintain_reminders(&mut self, io: &mut Io, replication: &Replication) {
+    pub(crate) fn maintain(&mut self, io: &mut Io, replication: &Replication) {
         let now = io.now();
         let late = self.requests.waiting.extract_if(.., |it| it.deadline <= now);
         io.effects()
@@ -339,7 +339,7 @@ impl Reminders {
         if io.state() == NestState::Leaving {
             self.lacking_reminders(io.peers())
                 .into_iter()
-                .for_each(|to| self.send_reminders_digest(io, to, false));
+                .for_each(|to| self.send_digest(io, to, false));
         }
     }
 

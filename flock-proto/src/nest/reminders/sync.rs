@@ -76,17 +76,12 @@ impl Reminders {
     }
 
     /// Stores a change, and schedules its push.
-    pub(super) fn write_reminder(&mut self, now: Time, entry: ReminderEntry) {
+    pub(super) fn write(&mut self, now: Time, entry: ReminderEntry) {
         self.map.merge(entry.clone(), now);
         self.sync.outbox.push(entry);
     }
 
-    pub(crate) fn push_reminders(
-        &mut self,
-        io: &mut Io,
-        registry: &Registry,
-        replication: &mut Replication,
-    ) {
+    pub(crate) fn push(&mut self, io: &mut Io, registry: &Registry, replication: &mut Replication) {
         if self.sync.outbox.is_empty() {
             return;
         }
@@ -109,7 +104,7 @@ impl Reminders {
     }
 
     /// Merges the reminders that a peer has sent. Returns the birds that have lost a reminder.
-    pub(crate) fn receive_reminders(
+    pub(crate) fn receive(
         &mut self,
         io: &mut Io,
         registry: &Registry,
@@ -124,7 +119,7 @@ impl Reminders {
             has_records &= is_known;
 
             let is_deletion = !entry.is_live();
-            if self.merge_reminder(io.now(), registry, entry) && is_deletion {
+            if self.merge(io.now(), registry, entry) && is_deletion {
                 deleted.push(bird);
             }
         }
@@ -150,7 +145,7 @@ impl Reminders {
         deleted
     }
 
-    pub(crate) fn send_reminders_digest(&self, io: &mut Io, to: NestId, urgent: bool) {
+    pub(crate) fn send_digest(&self, io: &mut Io, to: NestId, urgent: bool) {
         if !self.map.is_empty() && io.peers().profile_of(to).is_some() {
             let (map, features) = (&self.map, io.config.features);
             let digest = map.digests(false).total;
@@ -164,17 +159,17 @@ impl Reminders {
     ///
     /// Call this after restoring a bird's record, and before sending the record to peers. Otherwise
     /// the owner could receive the record without the reminders, and remove the idle bird again.
-    pub(crate) fn announce_reminders(&self, io: &mut Io, name: &crate::BirdName) {
+    pub(crate) fn announce(&self, io: &mut Io, name: &crate::BirdName) {
         if self.has_reminders(name) {
             for peer in io.peers().linked().collect::<Vec<_>>() {
-                self.send_reminders_digest(io, peer, true);
+                self.send_digest(io, peer, true);
             }
         }
     }
 
     /// Merges a reminder or tombstone from a peer. If a name was reused, the old bird's tombstone
     /// must not delete the new bird's reminder.
-    fn merge_reminder(&mut self, now: Time, registry: &Registry, entry: ReminderEntry) -> bool {
+    pub(crate) fn merge(&mut self, now: Time, registry: &Registry, entry: ReminderEntry) -> bool {
         let is_alive = |it: &ReminderEntry| registry.is_alive(&it.bird, it.birth);
         let other = self.map.get(&entry.bird, &entry.key).filter(|it| it.birth != entry.birth);
         match (is_alive(&entry), other.map(is_alive)) {
@@ -195,7 +190,7 @@ impl Reminders {
         self.map.merge(entry, now)
     }
 
-    pub(crate) fn on_reminders_digest(
+    pub(crate) fn on_digest(
         &mut self,
         peers: &Peers,
         config: &Config,
@@ -222,7 +217,7 @@ impl Reminders {
 
     /// Pulls the next page of reminders from a peer, round-robin. Does nothing while a pull request
     /// is in flight.
-    pub(super) fn pull_reminders(&mut self, io: &mut Io) {
+    pub(super) fn pull(&mut self, io: &mut Io) {
         let sync = &mut self.sync;
         let (last, until) = sync.asked;
         if sync.pulls.is_empty() || (io.now() < until && sync.pulls.contains_key(&last)) {
@@ -241,7 +236,7 @@ impl Reminders {
         io.send(peer, &Frame::RemindersWanted(wanted));
     }
 
-    pub(crate) fn on_reminders_wanted(
+    pub(crate) fn on_wanted(
         &mut self,
         io: &mut Io,
         registry: &Registry,

@@ -55,7 +55,7 @@ impl ExecutedRequests {
         }
     }
 
-    pub(super) fn expire(&mut self, now: Time) {
+    pub(crate) fn expire(&mut self, now: Time) {
         self.by_name.retain(|_, all| {
             all.retain(|(_, until)| *until > now);
             !all.is_empty()

@@ -145,7 +145,7 @@ impl Requests {
     }
 
     /// Handles a request for a name that this nest may own.
-    pub(super) fn on_request(
+    pub(crate) fn on_request(
         &mut self,
         io: &mut Io,
         registry: &Registry,
@@ -369,7 +369,7 @@ impl Requests {
 
     /// Drops requests whose deadlines have passed. Also drops stored answers once no more copies of
     /// their requests can arrive.
-    pub(crate) fn forget_late_requests(&mut self, now: Time, view: &View, dirty: &mut NameList) {
+    pub(crate) fn expire(&mut self, now: Time, view: &View, dirty: &mut NameList) {
         for (_, asker) in &mut self.askers {
             asker.answered.retain(|_, answered| answered.until > now);
         }
