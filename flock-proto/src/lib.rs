@@ -3,8 +3,9 @@
 //!
 //! The same inputs and seed give the same effects, byte for byte. In reading order:
 //!
+//! - `base`: names, IDs, times and settings.
 //! - `interface`: [`Input`] and [`Effect`], the whole interface to the driver (the code with
-//!   sockets and threads), with settings, names, ids and timestamps.
+//!   sockets and threads).
 //! - `placement`: which nest owns a name.
 //! - `registry`: the replicated map of live birds, a delta CRDT.
 //! - `membership`: which nests are alive.
@@ -39,6 +40,7 @@
 //! # }
 //! ```
 
+mod base;
 mod bugs;
 pub(crate) mod calls;
 pub(crate) mod collections;
@@ -51,28 +53,29 @@ mod registry;
 pub mod sim;
 pub mod wire;
 
+pub use crate::base::cause::Cause;
+pub use crate::base::config::{Config, Me, Policy, Rebalancing, RegistryConfig, SwimConfig};
+pub use crate::base::features::Features;
+pub use crate::base::histogram::Histogram;
+pub use crate::base::hosting::{Exclusion, Hosting, SpeciesRules};
+pub use crate::base::ids::{
+    BirdName, Dot, Fence, Fingerprint, MessageId, NameError, NestId, NestName, ReqId, SpeciesId,
+    hash64,
+};
+pub use crate::base::rng::Rng;
+pub use crate::base::sanitize::Shown;
+pub use crate::base::time::{Clock, Hlc, Time};
 #[cfg(feature = "planted-bugs")]
 pub use crate::bugs::{Bug, plant};
 pub use crate::calls::call_route::{Callee, Local, MAX_CALL_HOPS, Step, pass_on, route};
 pub use crate::calls::pending_calls::Pending;
-pub use crate::interface::config::{Config, Me, Policy, Rebalancing, RegistryConfig, SwimConfig};
 pub use crate::interface::demand::{
-    Firing, FirstCall, MAX_REMINDER_VALUE, Origin, ReminderRequest, ReminderWish, reminder_backoff,
+    Firing, MAX_REMINDER_VALUE, Origin, ReminderRequest, ReminderWish, reminder_backoff,
 };
-pub use crate::interface::event::{Cause, Event, TooFew};
-pub use crate::interface::features::Features;
-pub use crate::interface::histogram::Histogram;
-pub use crate::interface::hosting::{Exclusion, Hosting, SpeciesRules};
-pub use crate::interface::ids::{
-    BirdName, Dot, Fence, Fingerprint, MessageId, NameError, NestId, NestName, ReqId, SpeciesId,
-    hash64,
-};
+pub use crate::interface::event::{Event, TooFew};
 pub use crate::interface::io::{
     Answer, DialFailure, Effect, EndWhy, Input, Peer, Route, Unheld, Why,
 };
-pub use crate::interface::rng::Rng;
-pub use crate::interface::sanitize::Shown;
-pub use crate::interface::time::{Clock, Hlc, Time};
 pub use crate::nest::connections::hints::MAX_HINTS;
 pub use crate::nest::reminders::firing::MAX_REMINDERS;
 pub use crate::nest::{
@@ -86,4 +89,4 @@ pub use crate::registry::{
     Change, Changes, Compared, DecodeError, Delta, Grounding, Joined, Opening, Ranges,
     RangesWanted, Record, Registry, Standing, Status, Vector,
 };
-pub use crate::wire::{CallHead, CallId, CallKind, DataFrame, HeadError, ReplyHead};
+pub use crate::wire::{CallHead, CallId, CallKind, DataFrame, FirstCall, HeadError, ReplyHead};

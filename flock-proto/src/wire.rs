@@ -30,7 +30,8 @@ pub use crate::wire::reminders::{
     ReminderEntry, ReminderValue, Reminders, RemindersDigest, RemindersWanted,
 };
 pub use crate::wire::requests::{
-    Claimed, Claims, Delegated, Executed, Outcome, Request, Requests, Response, Responses, Wish,
+    Claimed, Claims, Delegated, Executed, FirstCall, Outcome, Request, Requests, Response,
+    Responses, Wish,
 };
 pub use crate::wire::trace::TraceContext;
 pub use crate::wire::walk::{MAX_DEPTH, check_payload};

@@ -2,11 +2,8 @@
 
 use std::time::Duration;
 
-use bytes::Bytes;
-use serde::{Deserialize, Serialize};
-
 use crate::wire::ReminderValue;
-use crate::{BirdName, Fence, Hlc, ReqId, SpeciesId, Time};
+use crate::{BirdName, Fence, ReqId, Time};
 
 /// The largest encoded value of a reminder, in bytes.
 pub const MAX_REMINDER_VALUE: usize = 4096;
@@ -14,19 +11,6 @@ pub const MAX_REMINDER_VALUE: usize = 4096;
 /// How long a reminder waits after its handler has failed this many times in a row.
 pub fn reminder_backoff(failures: u32) -> Duration {
     Duration::from_secs((1 << failures.saturating_sub(1).min(10)).min(600))
-}
-
-/// A call that starts its bird if the bird doesn't exist yet.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct FirstCall {
-    /// The bird's name.
-    pub name: BirdName,
-    /// The species that the caller expects.
-    pub species: SpeciesId,
-    /// The bird's encoded start arguments, derived from its name.
-    pub args: Bytes,
-    /// The calling nest's [last timestamp](crate::Nest::last_stamp) when the call was made.
-    pub made: Hlc,
 }
 
 /// How a bird's registry record came about. The driver compares this with the row of a durable bird.

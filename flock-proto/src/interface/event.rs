@@ -2,26 +2,8 @@
 
 use std::fmt;
 
-use serde::{Deserialize, Serialize};
-
-use crate::interface::sanitize::Shown;
-use crate::{BirdName, NestName};
-
-/// Why a bird ended for good.
-#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-#[non_exhaustive]
-pub enum Cause {
-    /// A user stopped the bird.
-    Stopped,
-    /// The bird ended itself.
-    Ended,
-    /// The bird's first hatch failed.
-    HatchFailed,
-    /// Both sides of a partition started a bird of this name, and the other side's bird won.
-    LostConflict,
-    /// The bird was started on demand, and became idle. The next call starts it again.
-    Idle,
-}
+use crate::base::sanitize::Shown;
+use crate::{BirdName, Cause, NestName};
 
 /// Something that happened in the flock.
 ///

@@ -49,7 +49,7 @@ use std::ops::RangeInclusive;
 
 pub(super) use crate::registry::codec::read::{Blob, Item, Items, Reader};
 
-use crate::interface::ids;
+use crate::base::ids;
 use crate::registry::Record;
 use crate::registry::digest::Sum;
 use crate::{Cause, Dot, Fence, Hlc, NameError, NestId, SpeciesId, hash64};

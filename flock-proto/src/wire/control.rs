@@ -22,7 +22,7 @@ use bytes::{Buf, BufMut, Bytes, BytesMut};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
-use crate::interface::ids::shared_text;
+use crate::base::ids::shared_text;
 use crate::registry::{Delta, Ranges, RangesWanted, Status, Vector};
 use crate::wire::carried::{Carried, Snapshot};
 use crate::wire::decode::Decoder;

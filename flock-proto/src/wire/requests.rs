@@ -233,6 +233,19 @@ impl Response {
     }
 }
 
+/// A call that starts its bird if the bird doesn't exist yet.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct FirstCall {
+    /// The bird's name.
+    pub name: BirdName,
+    /// The species that the caller expects.
+    pub species: SpeciesId,
+    /// The bird's encoded start arguments, derived from its name.
+    pub args: Bytes,
+    /// The calling nest's [last timestamp](crate::Nest::last_stamp) when the call was made.
+    pub made: Hlc,
+}
+
 #[cfg(test)]
 mod tests {
     use crate::wire::requests::*;

@@ -1,7 +1,7 @@
 //! Checks that there is no dependency cycle between the folders of a crate. To understand one
 //! folder in a cycle, a reader would have to know all of them.
 //!
-//! The test reads the imports in the sources.
+//! The tests read the imports in the sources, and in the core the calls between files.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -112,23 +112,17 @@ impl Crate {
             self.modules.keys().any(|it| it.len() > module.len() && it.starts_with(module));
         if is_folder { module } else { module.split_last().map_or(module, |(_, parent)| parent) }
     }
+}
 
-    /// All modules that a module uses directly or through others.
-    fn reached(
-        &self,
-        uses: &BTreeMap<&Module, BTreeSet<Module>>,
-        from: &Module,
-    ) -> BTreeSet<Module> {
-        let (mut open, mut reached) = (vec![from.clone()], BTreeSet::new());
-        while let Some(module) = open.pop() {
-            for next in &uses[&module] {
-                if reached.insert(next.clone()) {
-                    open.push(next.clone());
-                }
-            }
-        }
-        reached
+/// All nodes of a graph that can be reached from this one.
+fn reached(edges: &BTreeMap<Module, BTreeSet<Module>>, from: &Module) -> BTreeSet<Module> {
+    let (mut open, mut reached) = (vec![from], BTreeSet::new());
+    while let Some(node) = open.pop() {
+        open.extend(
+            edges.get(node).into_iter().flatten().filter(|it| reached.insert((*it).clone())),
+        );
     }
+    reached
 }
 
 /// Removes comments, strings and unit tests.
@@ -195,13 +189,13 @@ fn expand(tree: &str) -> Vec<String> {
 
 #[test]
 fn no_files_of_different_folders_import_each_other_in_a_circle() {
-    let root = Path::new(env!("CARGO_MANIFEST_DIR")).parent().expect("the repository");
     let mut circles = BTreeSet::new();
     for name in ["flock-proto", "flock-actix"] {
-        let files = Crate::read(&root.join(name).join("src"));
-        let uses = files.modules.keys().map(|module| (module, files.used_by(module))).collect();
+        let files = source_of(name);
+        let uses =
+            files.modules.keys().map(|module| (module.clone(), files.used_by(module))).collect();
         let reached: BTreeMap<_, _> =
-            files.modules.keys().map(|module| (module, files.reached(&uses, module))).collect();
+            files.modules.keys().map(|module| (module, reached(&uses, module))).collect();
         assert!(
             reached.values().filter(|it| !it.is_empty()).count() > 50,
             "few imports were found"
@@ -218,4 +212,78 @@ fn no_files_of_different_folders_import_each_other_in_a_circle() {
     }
     let circles: Vec<_> = circles.into_iter().collect();
     assert!(circles.is_empty(), "circles of imports:\n{}", circles.join("\n"));
+}
+
+fn source_of(name: &str) -> Crate {
+    let root = Path::new(env!("CARGO_MANIFEST_DIR")).parent().expect("the repository");
+    Crate::read(&root.join(name).join("src"))
+}
+
+/// The nodes of a graph that lie on a circle.
+fn on_circles(edges: &BTreeMap<Module, BTreeSet<Module>>) -> Vec<String> {
+    let on_circle = edges.keys().filter(|node| reached(edges, node).contains(*node));
+    on_circle.map(|node| node.join("/")).collect()
+}
+
+#[test]
+fn the_folders_of_the_protocol_import_each_other_one_way() {
+    let files = source_of("flock-proto");
+    let mut edges: BTreeMap<Module, BTreeSet<Module>> = BTreeMap::new();
+    for module in files.modules.keys() {
+        for used in files.used_by(module).iter().filter(|used| !used.starts_with(module)) {
+            // The import counts for the two modules at which the paths part.
+            let depth = module.iter().zip(used).take_while(|(a, b)| a == b).count() + 1;
+            let (from, to) = (&module[..depth], &used[..depth]);
+            // The files of one folder are one topic, and may share their types.
+            if depth == 1 || (depth == 2 && module[0] == "nest") {
+                edges.entry(from.to_vec()).or_default().insert(to.to_vec());
+            }
+        }
+    }
+    assert!(edges.len() > 20, "few imports were found");
+    assert_eq!(on_circles(&edges), [""; 0]);
+}
+
+/// A method needs no import, so the test above can't see these calls.
+#[test]
+fn the_files_of_nest_and_birds_call_each_other_one_way() {
+    let files = source_of("flock-proto");
+    for owner in ["Nest", "Birds"] {
+        let header = format!("\nimpl {owner} {{");
+        let blocks = files.modules.iter().filter_map(|(module, code)| {
+            let block = code.split_once(&header)?.1.split("\n}").next()?;
+            Some((
+                module,
+                block.split_whitespace().collect::<Vec<_>>().join(" ").replace(" .", "."),
+            ))
+        });
+        let blocks: Vec<(&Module, String)> = blocks.collect();
+        let names_after = |block: &str, prefix: &str| -> BTreeSet<String> {
+            let names =
+                block.split(prefix).skip(1).filter_map(|rest| rest.split(['(', '<']).next());
+            names.map(String::from).collect()
+        };
+        let edges = blocks.iter().map(|(module, block)| {
+            let called = &names_after(block, "self.") | &names_after(block, "Self::");
+            // A module is the parent of its folder's files, and may both call them and serve them.
+            let callees = blocks.iter().filter(|(other, code)| {
+                !module.starts_with(other) && !called.is_disjoint(&names_after(code, "fn "))
+            });
+            ((*module).clone(), callees.map(|(other, _)| (*other).clone()).collect())
+        });
+        let edges: BTreeMap<Module, BTreeSet<Module>> = edges.collect();
+        assert!(edges.values().filter(|it| !it.is_empty()).count() > 8, "few calls were found");
+        assert_eq!(on_circles(&edges), [""; 0], "files of {owner}");
+    }
+}
+
+#[test]
+fn only_connections_and_membership_change_what_a_nest_knows_of_its_peers() {
+    let allowed = ["io", "connections", "membership", "procedures", "frames"];
+    let files = source_of("flock-proto");
+    let writers = files.modules.iter().filter(|(_, code)| code.contains("peers_mut"));
+    let (right, wrong): (Vec<_>, Vec<_>) = writers
+        .map(|(module, _)| module)
+        .partition(|module| module.get(1).is_some_and(|topic| allowed.contains(&topic.as_str())));
+    assert!(!right.is_empty() && wrong.is_empty(), "{wrong:?}");
 }

@@ -14,9 +14,9 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use crate::base::wall_clock::{Side, WallClock};
 use crate::bugs::{Bug, planted};
 use crate::collections::nest_map::NestMap;
-use crate::interface::wall_clock::{Side, WallClock};
 use crate::nest::io::flock_time::FlockTime;
 use crate::nest::io::peers::Peers;
 use crate::wire::{Header, SystemClock};

@@ -166,7 +166,7 @@ impl Clock {
 
 #[cfg(test)]
 mod tests {
-    use crate::interface::time::*;
+    use crate::base::time::*;
 
     #[test]
     fn timestamps_grow_even_if_time_stands_still() {

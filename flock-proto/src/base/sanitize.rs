@@ -37,7 +37,7 @@ fn is_treacherous(c: char) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use crate::interface::sanitize::*;
+    use crate::base::sanitize::*;
 
     #[test]
     fn harmful_characters_are_escaped_and_long_texts_are_cut() {

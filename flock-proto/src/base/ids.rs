@@ -59,7 +59,7 @@ pub(crate) fn check(text: &str) -> Result<(), NameError> {
 
 /// Serialises `Arc<str>` fields of frames: `#[serde(with = "shared_text")]`.
 pub(crate) mod shared_text {
-    use crate::interface::ids::{Arc, Deserialize, Deserializer, Serializer};
+    use crate::base::ids::{Arc, Deserialize, Deserializer, Serializer};
 
     pub(crate) fn serialize<S: Serializer>(text: &Arc<str>, to: S) -> Result<S::Ok, S::Error> {
         to.serialize_str(text)
@@ -280,7 +280,7 @@ impl fmt::Debug for Dot {
 
 #[cfg(test)]
 mod tests {
-    use crate::interface::ids::*;
+    use crate::base::ids::*;
 
     #[test]
     fn a_name_has_1_to_255_bytes_and_no_control_characters() {

@@ -95,7 +95,7 @@ impl WallClock {
 
 #[cfg(test)]
 mod tests {
-    use crate::interface::wall_clock::*;
+    use crate::base::wall_clock::*;
 
     const NOW: Time = Time::from_micros(1_800_000_000_000_000);
     const SECOND: i64 = 1_000_000;

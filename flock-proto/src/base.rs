@@ -1,0 +1,12 @@
+//! The types that every other module uses: names, IDs, times and settings.
+
+pub(crate) mod cause;
+pub(crate) mod config;
+pub(crate) mod features;
+pub(crate) mod histogram;
+pub(crate) mod hosting;
+pub(crate) mod ids;
+pub(crate) mod rng;
+pub(crate) mod sanitize;
+pub(crate) mod time;
+pub(crate) mod wall_clock;
