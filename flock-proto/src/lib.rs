@@ -12,6 +12,7 @@
 //! - `wire`: the format of frames between nests.
 //! - `nest`: the state machine that combines all of these.
 //! - `calls`: calls and casts, which never pass through the state machine.
+//! - `older`: what exists only for nests of older releases.
 //! - `collections`: maps whose order is the same in every run.
 //! - `sim` (feature): a simulator that runs many nests in virtual time, for tests.
 //! - `bugs` (feature `planted-bugs`): deliberately wrong rules that the simulator must detect.
@@ -47,6 +48,7 @@ pub(crate) mod collections;
 pub(crate) mod interface;
 mod membership;
 mod nest;
+mod older;
 pub(crate) mod placement;
 mod registry;
 #[cfg(feature = "sim")]
@@ -82,11 +84,11 @@ pub use crate::nest::{
     BirdInfo, BirdSummary, Counters, Forecast, LostNest, Move, MoveReason, Moves, Nest, Plan,
     Share, Suspension, WhatIf, WhatIfError,
 };
-pub use crate::placement::profile::{Needs, Profile, with_labels};
+pub use crate::placement::profile::{Arguments, Needs, Profile, with_labels};
 pub use crate::placement::ring::{Arc, MAX_WEIGHT, POINTS_PER_WEIGHT, Ring, Rule};
 pub use crate::placement::view::{Member, NestState, Via, View};
 pub use crate::registry::{
-    Change, Changes, Compared, DecodeError, Delta, Grounding, Joined, Opening, Ranges,
-    RangesWanted, Record, Registry, Standing, Status, Vector,
+    Change, Changes, Compared, DecodeError, Delta, Grounding, Halt, Joined, Opening, Ranges,
+    RangesWanted, Record, Registry, Standing, StartedBy, Status, Vector,
 };
 pub use crate::wire::{CallHead, CallId, CallKind, DataFrame, FirstCall, HeadError, ReplyHead};

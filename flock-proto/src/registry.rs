@@ -13,6 +13,7 @@
 //! them. A replica must not drop a sibling on its own: without an operation to replicate, the other
 //! replicas could keep the sibling forever.
 //!
+//! - `record`: a bird's record, and how to add a field to it.
 //! - `vector`: version vectors.
 //! - `live_records`, `packed`: the live records, stored compactly in a tree.
 //! - `changes`: what operations changed for each name.
@@ -36,6 +37,7 @@ mod digest;
 mod live_records;
 mod packed;
 mod ranges;
+mod record;
 mod retirement;
 mod status;
 #[cfg(test)]
@@ -44,8 +46,6 @@ mod vector;
 
 use std::collections::{BTreeSet, VecDeque};
 use std::ops::RangeInclusive;
-
-use bytes::Bytes;
 
 use crate::Needs;
 pub use crate::registry::changes::{Change, Changes};
@@ -58,70 +58,13 @@ use crate::registry::delta::Logged;
 pub use crate::registry::delta::{Delta, Joined};
 use crate::registry::live_records::LiveRecords;
 pub use crate::registry::ranges::{Opening, Ranges, RangesWanted};
+pub use crate::registry::record::{Grounding, Halt, Record, StartedBy};
 use crate::registry::retirement::Outdone;
 pub use crate::registry::status::{Standing, Status};
 pub use crate::registry::vector::Vector;
 
 use crate::bugs::{Bug, planted};
 use crate::{BirdName, Cause, Dot, Fence, Hlc, NestId, RegistryConfig, SpeciesId};
-
-/// The registry entry of a live bird.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Record {
-    /// The operation that wrote this record.
-    pub dot: Dot,
-    /// The operation that started the bird. Overwriting the record doesn't change this value.
-    pub birth: Dot,
-    /// When the record was written. If a name has several records after concurrent starts, a lookup
-    /// returns the one with the greatest timestamp. A get-or-start request writes a very small
-    /// timestamp ([`Hlc::yielding`]), so that an existing bird wins.
-    pub hlc: Hlc,
-    /// The bird's name.
-    pub name: BirdName,
-    /// The bird's species.
-    pub species: SpeciesId,
-    /// The arguments from which the bird is hatched.
-    pub args: Bytes,
-    /// The idempotency key of the start request: a repeated request isn't executed twice.
-    pub token: u64,
-    /// Set if the bird crashed too often. A grounded bird is not hatched.
-    pub grounded: Option<Grounding>,
-    /// Whether this record is a copy of the bird's original record. Nests make such copies to settle
-    /// a conflict, and to drop a dead nest from the version vectors. A concurrent removal of the
-    /// original also removes the copy.
-    pub anew: bool,
-}
-
-/// Why a bird was grounded.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Grounding {
-    /// The error message of the last crash.
-    pub reason: String,
-    /// How often the bird crashed before it was grounded.
-    pub crashes: u32,
-}
-
-/// A sentinel for `Record::grounded` (reason, crash count) that means "being stopped". Real values
-/// have a crash count of at least 1.
-const STOPPING: (&str, u32) = ("the bird is being stopped", 0);
-
-impl Record {
-    /// What a nest needs to run the bird.
-    pub fn needs(&self) -> Needs<'_> {
-        Needs::new(self.species, &self.args)
-    }
-
-    /// False for a record that has restored or revived its bird. Such a record and its copies must
-    /// survive an earlier removal of the original.
-    fn is_original_or_copy(&self) -> bool {
-        self.anew || self.dot == self.birth
-    }
-
-    /// Whether a stop is in progress. The owning nest removes the record once the bird has ended.
-    pub(crate) fn is_stopping(&self) -> bool {
-        self.entry().grounded == Some(STOPPING)
-    }
-}
 
 /// One nest's replica of the registry.
 #[derive(Clone, Debug)]
@@ -253,7 +196,7 @@ impl Registry {
         self.winning(hash, name).map(Record::from)
     }
 
-    /// Whether the name has exactly one record, with this `birth` and with `grounded` unset.
+    /// Whether the name has exactly one record, with this `birth` and without a halt.
     pub(crate) fn is_sound(&self, hash: u64, name: &BirdName, birth: Dot) -> bool {
         let mut siblings = self.live.siblings(hash, name.as_str());
         siblings.next().is_some_and(|entry| entry.life() == (birth, false))
@@ -273,17 +216,13 @@ impl Registry {
 
     /// Whether the bird of this name is marked as being stopped.
     pub(crate) fn is_stopping(&self, hash: u64, name: &BirdName) -> bool {
-        self.winning(hash, name).is_some_and(|entry| entry.grounded == Some(STOPPING))
+        self.winning(hash, name).is_some_and(|entry| entry.is_stopping())
     }
 
     /// Marks a bird as being stopped, by overwriting its record. The new record has timestamp 0, so
     /// it loses against any record that is written concurrently.
     pub(crate) fn mark_stopping(&mut self, name: &BirdName) -> Option<Change> {
-        self.overwrite(
-            name,
-            Hlc(0),
-            Some(Grounding { reason: STOPPING.0.into(), crashes: STOPPING.1 }),
-        )
+        self.overwrite(name, Hlc(0), Some(Halt::Stopping))
     }
 
     fn winning<'a>(&'a self, hash: u64, name: &'a BirdName) -> Option<Entry<'a>> {
@@ -322,7 +261,7 @@ impl Registry {
     ) -> impl Iterator<Item = (BirdName, SpeciesId, bool)> {
         let entries = self.first_records_in(hashes);
         entries.map(|it| {
-            (BirdName::trusted(it.name), it.species, it.grounded.is_some_and(|it| it != STOPPING))
+            (BirdName::trusted(it.name), it.species, it.grounded.is_some() && !it.is_stopping())
         })
     }
 
@@ -371,7 +310,7 @@ impl Registry {
         token: u64,
         hlc: Hlc,
     ) -> Change {
-        self.start_at(name.hash64(), name, species, args, token, hlc)
+        self.start_at(name.hash64(), name, species, args, StartedBy::Request(token), hlc)
     }
 
     /// Like [`Registry::start`], for a caller that already has the name's hash.
@@ -381,7 +320,7 @@ impl Registry {
         name: &BirdName,
         species: SpeciesId,
         args: &[u8],
-        token: u64,
+        started_by: StartedBy,
         hlc: Hlc,
     ) -> Change {
         let dot = self.next_dot();
@@ -390,7 +329,7 @@ impl Registry {
             birth: dot,
             hlc,
             species,
-            token,
+            token: started_by.encoded(),
             grounded: None,
             anew: false,
             name: name.as_str(),
@@ -399,20 +338,15 @@ impl Registry {
         self.write(name, hash, &entry, |_| true)
     }
 
-    /// Replaces all records of a name by a copy of the one with the greatest timestamp. `grounded`
-    /// says whether the bird is grounded from now on. Returns `None` and changes nothing if the
+    /// Replaces all records of a name by a copy of the one with the greatest timestamp. `halt`
+    /// says whether the bird is halted from now on. Returns `None` and changes nothing if the
     /// name has no record.
-    pub fn overwrite(
-        &mut self,
-        name: &BirdName,
-        hlc: Hlc,
-        grounded: Option<Grounding>,
-    ) -> Option<Change> {
+    pub fn overwrite(&mut self, name: &BirdName, hlc: Hlc, halt: Option<Halt>) -> Option<Change> {
         let winner = self.winner(name)?;
-        // Unless `grounded` changes, the new record is a mere copy. A nest that removes the original
+        // Unless `halt` changes, the new record is a mere copy. A nest that removes the original
         // at the same time must remove the copy too.
-        let anew = winner.is_original_or_copy() && winner.grounded == grounded;
-        let record = Record { dot: self.next_dot(), hlc, grounded, anew, ..winner };
+        let anew = winner.is_original_or_copy() && winner.halt == halt;
+        let record = Record { dot: self.next_dot(), hlc, halt, anew, ..winner };
         Some(self.write(name, name.hash64(), &record.entry(), |_| true))
     }
 
@@ -426,25 +360,25 @@ impl Registry {
 
     /// Removes all records of a name. Returns `None` and does nothing if there are none.
     pub fn remove(&mut self, name: &BirdName, cause: Cause) -> Option<Change> {
-        self.remove_those(name, Removal::new(&cause, Fence(0)), |_| true)
+        self.remove_those(name, Removal::new(&cause), |_| true)
     }
 
     /// Like [`Registry::remove`], but only for records with this `birth` (start operation).
     pub fn remove_birth(&mut self, name: &BirdName, birth: Dot, cause: Cause) -> Option<Change> {
-        self.remove_those(name, Removal::new(&cause, Fence(0)), |other| other == birth)
+        self.remove_those(name, Removal::new(&cause), |other| other == birth)
     }
 
     /// Removes all records of a bird that ended by itself. The removal carries `fence`, the fencing
     /// token of the ended instance. If a second instance survives on another nest, that nest raises
     /// the survivor's token above `fence`.
     pub fn end(&mut self, name: &BirdName, fence: Fence) -> Option<Change> {
-        self.remove_those(name, Removal::new(&Cause::Ended, fence), |_| true)
+        self.remove_those(name, Removal::ended(fence), |_| true)
     }
 
     /// Removes the records of a stopped bird. Calls made at or before `at` must not restart the
     /// bird on demand.
     pub(crate) fn stop_at(&mut self, name: &BirdName, birth: Dot, at: Hlc) -> Option<Change> {
-        self.remove_those(name, Removal::new(&Cause::Stopped, Fence(at.0)), |other| other == birth)
+        self.remove_those(name, Removal::stopped(at), |other| other == birth)
     }
 
     fn remove_those(
@@ -530,8 +464,8 @@ impl Registry {
         // If the operation marks a bird as stopping, store the cause `Stopped` in its log entry. A
         // peer may fetch the operation after the marked record is gone. The peer can then learn
         // only from the log entry why the bird ended.
-        let marks = matches!(op, Op::Add(entry) if entry.grounded == Some(STOPPING));
-        let removal = removal.or(marks.then_some(Removal::new(&Cause::Stopped, Fence(0))));
+        let marks = matches!(op, Op::Add(entry) if entry.is_stopping());
+        let removal = removal.or(marks.then_some(Removal::new(&Cause::Stopped)));
         self.log(Logged { dot, hash, covers, removal });
     }
 
@@ -586,33 +520,4 @@ impl Registry {
     fn knows(&self, dot: Dot) -> bool {
         self.vector.covers(dot) || self.dead.contains(&dot)
     }
-}
-
-impl From<Entry<'_>> for Record {
-    fn from(entry: Entry<'_>) -> Self {
-        let grounded = entry.grounded;
-        Self {
-            dot: entry.dot,
-            birth: entry.birth,
-            hlc: entry.hlc,
-            name: BirdName::trusted(entry.name),
-            species: entry.species,
-            args: copy_args(entry.args),
-            token: entry.token,
-            grounded: grounded
-                .map(|(reason, crashes)| Grounding { reason: reason.into(), crashes }),
-            anew: entry.anew,
-        }
-    }
-}
-
-/// Copies a bird's arguments for long-term storage. Arguments of up to 16 bytes share one
-/// allocation with the reference count of `Bytes`, instead of needing a second one.
-fn copy_args(args: &[u8]) -> Bytes {
-    let mut short = [0; 16];
-    let Some(used) = short.get_mut(..args.len()) else { return Bytes::copy_from_slice(args) };
-    used.copy_from_slice(args);
-    let mut bytes = Bytes::from_owner(short);
-    bytes.truncate(args.len());
-    bytes
 }

@@ -82,7 +82,7 @@ pub fn control_frames() -> Vec<Frame> {
     let listing = vec![Listed { name: bird(), birth: dot(3), fence: Fence(9) }];
     let carried =
         Carried { snapshot: Some(snapshot()), others: vec![snapshot()], standby: true, copy: true };
-    let start = Wish::Start { species: TALLY, args: Bytes::from_static(b"\x07"), or_get: true };
+    let start = Wish::Start { species: TALLY, args: Bytes::from_static(b"\x07").into(), or_get: true };
     let request = |wish| Request {
         id: 8,
         name: bird(),
@@ -199,7 +199,7 @@ pub fn control_frames() -> Vec<Frame> {
         Frame::FirstCall(FirstCall {
             name: bird(),
             species: TALLY,
-            args: Bytes::new(),
+            args: Bytes::new().into(),
             made: Hlc(7),
         }),
         Frame::Reminders(Reminders {

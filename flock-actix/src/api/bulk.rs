@@ -185,7 +185,7 @@ impl<B: Bird> StartMany<B> {
                 let species = SpeciesId::of(B::SPECIES);
                 Input::Start { req, name, species, args, or_get: false, deadline }
             };
-            let size = |(_, args): &(_, Bytes)| args.len();
+            let size = |(_, args): &(_, flock_proto::Arguments)| args.size();
             let mut ends = ask_all(&flock, within, requests, size, start, roll_back).await;
             if roll_back && ends.iter().any(|end| end.outcome.is_err()) {
                 undo(&flock, within, &names, &mut ends).await;

@@ -1,13 +1,13 @@
 //! Restricts a bird to nests with certain labels, and predicts where a bird would run.
 
 use bytes::Bytes;
-use flock_proto::{BirdName, Needs, NestName, SpeciesId, with_labels};
+use flock_proto::{Arguments, BirdName, NestName, SpeciesId, with_labels};
 
 use crate::delivery::missing_labels::Need;
 use crate::{Bird, Flock, RequestError, Start, StartOrGet};
 
 /// Validates the required nest labels, and adds them to a bird's encoded arguments.
-pub(super) fn labelled(args: Bytes, labels: &[String]) -> Result<Bytes, RequestError> {
+pub(super) fn labelled(args: Bytes, labels: &[String]) -> Result<Arguments, RequestError> {
     match labels.iter().find(|label| NestName::new(label).is_err()) {
         Some(bad) => Err(RequestError::BadLabel(bad.clone())),
         None => Ok(with_labels(args, labels)),
@@ -46,7 +46,7 @@ impl Flock {
             return Err(RequestError::OldNests);
         }
         let args = labelled(Bytes::new(), &labels.iter().map(|&it| it.into()).collect::<Vec<_>>())?;
-        let runner = view.runner(hash, Needs::new(SpeciesId::of(B::SPECIES), &args));
+        let runner = view.runner(hash, args.needs(SpeciesId::of(B::SPECIES)));
         let runner = runner.and_then(|id| view.member(id));
         runner.map(|nest| nest.name.clone()).ok_or(RequestError::NoEligibleNest)
     }

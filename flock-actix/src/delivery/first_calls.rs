@@ -29,7 +29,7 @@ impl DataPlane {
         let args = caught(|| args(name.as_str(), self.format()))
             .map_err(|reason| CallError::NotHatched { reason })?;
         let args = args.ok_or(CallError::NoSuchBird)?.map_err(CallError::NotEncodable)?;
-        Ok(FirstCall { name: name.clone(), species, args, made })
+        Ok(FirstCall { name: name.clone(), species, args: args.into(), made })
     }
 
     /// Asks the nest's core to locate the bird and, if this call allows it, to wake the bird from

@@ -9,8 +9,8 @@ use std::time::Duration;
 use bytes::Bytes;
 
 use crate::wire::ReminderEntry;
+use crate::{Arguments, Exclusion, Firing, FirstCall, Origin, ReminderRequest};
 use crate::{BirdName, Dot, Event, Fence, Hlc, NestId, NestName, ReqId, SpeciesId, Time, View};
-use crate::{Exclusion, Firing, FirstCall, Origin, ReminderRequest};
 
 /// The nest at the other end of a link. The driver checked these values during the handshake.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -99,7 +99,7 @@ pub enum Input {
         /// The bird's species.
         species: SpeciesId,
         /// The encoded arguments from which the bird hatches.
-        args: Bytes,
+        args: Arguments,
         /// If a bird of this name and species already runs, succeed instead of failing.
         or_get: bool,
         /// When the request times out.

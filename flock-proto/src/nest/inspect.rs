@@ -13,7 +13,7 @@ use crate::nest::instances::instance::{Phase, Suspension};
 use crate::nest::io::counters::Counters;
 use crate::nest::io::peers::LostNest;
 use crate::nest::moves::Move;
-use crate::registry::Record;
+use crate::registry::{Halt, Record};
 use crate::wire::ReminderEntry;
 use crate::{BirdName, Dot, Features, Hlc, NestId, NestName, NestState, SpeciesId, View};
 
@@ -232,14 +232,14 @@ impl Nest {
 
     fn info(&self, record: Record) -> BirdInfo {
         let owner = self.owner_of(&record.name);
-        let is_stopping = record.is_stopping();
+
         BirdInfo {
             unplaced: owner.is_some_and(|owner| !self.io.view().is_eligible(owner, record.needs())),
             labels: record.needs().labels().map(String::from).collect(),
             name: record.name,
             species: record.species,
             birth: record.birth,
-            grounded: record.grounded.filter(|_| !is_stopping).map(|grounding| grounding.reason),
+            grounded: record.halt.and_then(Halt::into_grounding).map(|grounding| grounding.reason),
             owner,
         }
     }

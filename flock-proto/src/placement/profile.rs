@@ -8,6 +8,7 @@ use xxhash_rust::xxh3::Xxh3;
 
 use crate::SpeciesId;
 use crate::bugs::{Bug, planted};
+use crate::older::{durable_label, is_durable_label, join_labels, split_labels};
 
 /// What a nest can run. Only `keeps_plain_ring` and `version` change while the nest runs.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -91,20 +92,6 @@ impl From<WireProfile> for Profile {
     }
 }
 
-/// Prefix of the reserved label of a durable species. Users' labels have no control characters, so
-/// none begins like this.
-const DURABLE: &str = "\u{1}durable:";
-
-fn durable_label(species: SpeciesId) -> String {
-    format!("{DURABLE}{:016x}", species.0)
-}
-
-/// Prefix of a bird's stored arguments if the bird needs labels. The labels follow, one per line,
-/// then a zero byte, then the user's arguments. No user payload starts with this prefix.
-///
-/// Registry records have no field for labels, because version 0.1.0 would drop that field.
-const LABELLED: &[u8] = b"\xc1\xffon:";
-
 /// What a nest must have to run a bird.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Needs<'a> {
@@ -114,19 +101,19 @@ pub struct Needs<'a> {
 }
 
 impl<'a> Needs<'a> {
-    /// Reads the needs of a bird from its species and its stored arguments.
+    /// Reads the needs of a bird from its species and its encoded [`Arguments`].
     pub fn new(species: SpeciesId, args: &'a [u8]) -> Self {
-        Self { species, labels: labels_in(args).unwrap_or_default() }
+        Self { species, labels: split_labels(args).0 }
     }
 
     /// The nest labels required by the bird's start request.
     pub fn labels(self) -> impl Iterator<Item = &'a str> {
-        self.labels.lines().filter(|label| !label.starts_with(DURABLE))
+        self.labels.lines().filter(|label| !is_durable_label(label))
     }
 
     /// Whether the bird may run only on nests that keep its species in a store.
     pub fn is_durable(self) -> bool {
-        self.labels.lines().any(|label| label.starts_with(DURABLE))
+        self.labels.lines().any(is_durable_label)
     }
 
     /// Whether the bird needs more than its species: labels, or a store.
@@ -135,31 +122,55 @@ impl<'a> Needs<'a> {
     }
 }
 
-fn labels_in(args: &[u8]) -> Option<&str> {
-    std::ffi::CStr::from_bytes_until_nul(args.strip_prefix(LABELLED)?).ok()?.to_str().ok()
-}
+/// What a bird is started with: the user's encoded arguments, and what a nest needs to run the bird.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(transparent)]
+pub struct Arguments(Bytes);
 
-/// Prepends the required nest labels to a bird's arguments. The labels must not contain control
+/// Adds the labels that a nest needs to a bird's arguments. The labels must not contain control
 /// characters.
-pub fn with_labels(args: Bytes, labels: &[String]) -> Bytes {
-    if labels.is_empty() {
-        return args;
+pub fn with_labels(args: Bytes, labels: &[String]) -> Arguments {
+    Arguments(join_labels(labels, args))
+}
+
+/// The arguments of a bird that needs no labels.
+impl From<Bytes> for Arguments {
+    fn from(args: Bytes) -> Self {
+        Self(args)
     }
-    [LABELLED, labels.join("\n").as_bytes(), &[0], &args].concat().into()
 }
 
-/// Returns a bird's stored arguments with the need for a store added: see [`Needs::is_durable`].
-pub(crate) fn with_need_for_store(species: SpeciesId, args: &Bytes) -> Bytes {
-    let labels = Needs::new(species, args).labels().map(String::from);
-    let labels: Vec<_> = labels.chain([durable_label(species)]).collect();
-    with_labels(without_labels(args), &labels)
-}
+impl Arguments {
+    /// The user's part, from which the bird hatches.
+    pub fn payload(&self) -> Bytes {
+        match split_labels(&self.0).1 {
+            0 => self.0.clone(),
+            at => self.0.slice(at..),
+        }
+    }
 
-/// Returns the user's part of a bird's stored arguments.
-pub(crate) fn without_labels(args: &Bytes) -> Bytes {
-    match labels_in(args) {
-        Some(labels) => args.slice(LABELLED.len() + labels.len() + 1..),
-        None => args.clone(),
+    /// What a nest needs to run a bird of this species with these arguments.
+    pub fn needs(&self, species: SpeciesId) -> Needs<'_> {
+        Needs::new(species, &self.0)
+    }
+
+    /// The length of the encoding in bytes.
+    pub const fn size(&self) -> usize {
+        self.0.len()
+    }
+
+    /// Adds the need for a store: see [`Needs::is_durable`].
+    pub(crate) fn with_store(&self, species: SpeciesId) -> Self {
+        let labels = self.needs(species).labels().map(String::from);
+        with_labels(self.payload(), &labels.chain([durable_label(species)]).collect::<Vec<_>>())
+    }
+
+    pub(crate) fn encoded(&self) -> &[u8] {
+        &self.0
+    }
+
+    pub(crate) const fn from_encoded(encoded: Bytes) -> Self {
+        Self(encoded)
     }
 }
 
@@ -194,9 +205,10 @@ mod tests {
 
     #[test]
     fn the_need_for_a_store_is_no_label_of_the_user_and_only_durable_hosts_meet_it() {
-        let args = with_need_for_store(ROOM, &with_labels("args".into(), &["gpu".into()]));
+        let args = with_labels("args".into(), &["gpu".into()]).with_store(ROOM);
         assert_eq!(args, with_labels("args".into(), &["gpu".into(), ROOM_LABEL.into()]));
-        let needs = Needs::new(ROOM, &args);
+        let needs = args.needs(ROOM);
+        assert_eq!(args.payload(), "args");
         assert_eq!(needs.labels().collect::<Vec<_>>(), ["gpu"]);
         assert!(host(&["gpu"], &[ROOM]).meets(needs));
         assert!(!host(&["gpu"], &[SpeciesId(7)]).meets(needs));

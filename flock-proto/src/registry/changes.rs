@@ -8,7 +8,7 @@ use indexmap::IndexMap;
 
 use crate::registry::Registry;
 use crate::registry::codec::{Entry, Removal};
-use crate::{BirdName, Cause, Dot, Fence};
+use crate::{BirdName, Cause, Dot, Fence, Hlc};
 
 /// The net change to one name. It results from either one local operation or a whole batch of
 /// operations from another nest.
@@ -28,9 +28,10 @@ pub struct Change<Name = BirdName> {
     /// of the same name replaced it. Also `None` if the cause is unknown: when nests compare their
     /// whole registries, they see only that a record is missing.
     pub cause: Option<Cause>,
-    /// If the bird ended by itself: its last fencing token. If an on-demand bird was stopped: the
-    /// timestamp of the stop. Otherwise 0.
+    /// If the bird ended by itself: its last fencing token. Otherwise 0.
     pub fence: Fence,
+    /// The timestamp of the stop, if the bird was stopped and a call could start it again.
+    pub stopped_at: Option<Hlc>,
     /// Set if birds of this name were started separately, for example on two sides of a partition.
     /// Contains the start operation that won, and the one that lost.
     pub conflict: Option<(Dot, Dot)>,
@@ -38,7 +39,16 @@ pub struct Change<Name = BirdName> {
 
 impl<Name> Change<Name> {
     pub(super) const fn nothing(name: Name, hash: u64) -> Self {
-        Self { name, hash, before: None, after: None, cause: None, fence: Fence(0), conflict: None }
+        Self {
+            name,
+            hash,
+            before: None,
+            after: None,
+            cause: None,
+            fence: Fence(0),
+            stopped_at: None,
+            conflict: None,
+        }
     }
 }
 
@@ -51,9 +61,10 @@ impl Iterator for Changes<'_> {
     type Item = Change;
 
     fn next(&mut self) -> Option<Change> {
-        let Change { name, hash, before, after, cause, fence, conflict } = self.0.pop_front()?;
+        let Change { name, hash, before, after, cause, fence, stopped_at, conflict } =
+            self.0.pop_front()?;
         let name = BirdName::trusted(&name);
-        Some(Change { name, hash, before, after, cause, fence, conflict })
+        Some(Change { name, hash, before, after, cause, fence, stopped_at, conflict })
     }
 }
 
@@ -160,7 +171,7 @@ impl Registry {
             match (end, change.after) {
                 (RecordEvent::Removed(removal), _) => {
                     change.cause = Some(removal.cause());
-                    change.fence = Fence(removal.fence);
+                    (change.fence, change.stopped_at) = (removal.fence(), removal.stopped_at());
                 }
                 // Another bird of the same name overwrote the record. So the name was started twice
                 // concurrently, and another nest has already chosen the winner.

@@ -50,7 +50,7 @@ use std::ops::RangeInclusive;
 pub(super) use crate::registry::codec::read::{Blob, Item, Items, Reader};
 
 use crate::base::ids;
-use crate::registry::Record;
+use crate::older::STOPPING;
 use crate::registry::digest::Sum;
 use crate::{Cause, Dot, Fence, Hlc, NameError, NestId, SpeciesId, hash64};
 
@@ -117,7 +117,8 @@ pub enum DecodeError {
     Misplaced,
 }
 
-/// A record that borrows its data from the registry's memory, a received message, or the caller.
+/// A record as it is encoded, with the spellings of `older.rs`. It borrows its data from the
+/// registry's memory, a received message, or the caller.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Entry<'a> {
     pub(super) dot: Dot,
@@ -126,7 +127,7 @@ pub(super) struct Entry<'a> {
     pub(super) species: SpeciesId,
     pub(super) token: u64,
     pub(super) grounded: Option<(&'a str, u32)>,
-    /// Whether this record is a copy of a dead nest's record: see [`Record::anew`].
+    /// Whether this record is a copy of a dead nest's record: see [`Record::anew`](crate::Record::anew).
     pub(super) anew: bool,
     /// The bird's name. If the record comes from a peer's message, [`Entry::check`] must validate
     /// the name first.
@@ -139,10 +140,10 @@ pub(super) struct Entry<'a> {
 pub(super) struct Removal {
     /// The cause of the removal. A number, so that this nest can pass on causes that only later
     /// versions know.
-    pub(super) cause: u8,
+    cause: u8,
     /// If the bird ended by itself: its last fencing token. If an on-demand bird was stopped: the
     /// timestamp of the stop. Otherwise 0.
-    pub(super) fence: u64,
+    fence: u64,
 }
 
 /// What an operation does, apart from replacing or removing earlier records.
@@ -155,7 +156,7 @@ pub(super) enum Op<'a> {
 }
 
 impl Removal {
-    pub(super) const fn new(cause: &Cause, fence: Fence) -> Self {
+    pub(super) const fn new(cause: &Cause) -> Self {
         let cause = match cause {
             Cause::Stopped => 1,
             Cause::Ended => 2,
@@ -163,7 +164,25 @@ impl Removal {
             Cause::LostConflict => 4,
             Cause::Idle => 5,
         };
-        Self { cause, fence: fence.0 }
+        Self { cause, fence: 0 }
+    }
+
+    /// The removal of a bird that ended by itself, with its last fencing token.
+    pub(super) const fn ended(fence: Fence) -> Self {
+        Self { fence: fence.0, ..Self::new(&Cause::Ended) }
+    }
+
+    /// The removal of a stopped bird. `at` is 0 unless a call could start the bird again.
+    pub(super) const fn stopped(at: Hlc) -> Self {
+        Self { fence: at.0, ..Self::new(&Cause::Stopped) }
+    }
+
+    pub(super) fn fence(self) -> Fence {
+        if self.cause() == Cause::Stopped { Fence(0) } else { Fence(self.fence) }
+    }
+
+    pub(super) fn stopped_at(self) -> Option<Hlc> {
+        (self.cause() == Cause::Stopped && self.fence > 0).then_some(Hlc(self.fence))
     }
 
     /// Returns the cause. Causes that only newer versions know count as `Ended`.
@@ -184,6 +203,10 @@ impl Entry<'_> {
         (self.birth, self.grounded.is_some())
     }
 
+    pub(super) fn is_stopping(&self) -> bool {
+        self.grounded == Some(STOPPING)
+    }
+
     pub(super) fn hash(&self) -> u64 {
         hash64(self.name)
     }
@@ -192,22 +215,6 @@ impl Entry<'_> {
     /// because most records are decoded from this nest's own memory and need no validation.
     pub(super) fn check(&self) -> Result<(), DecodeError> {
         Ok(ids::check(self.name)?)
-    }
-}
-
-impl Record {
-    pub(super) fn entry(&self) -> Entry<'_> {
-        Entry {
-            dot: self.dot,
-            birth: self.birth,
-            hlc: self.hlc,
-            species: self.species,
-            token: self.token,
-            grounded: self.grounded.as_ref().map(|g| (g.reason.as_str(), g.crashes)),
-            anew: self.anew,
-            name: self.name.as_str(),
-            args: &self.args,
-        }
     }
 }
 

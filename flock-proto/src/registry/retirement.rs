@@ -16,7 +16,7 @@ use std::collections::BTreeMap;
 use crate::registry::changes::{RecordEvent, Touched};
 use crate::registry::codec::{Entry, Op, Removal};
 use crate::registry::delta::Logged;
-use crate::registry::{Change, Registry, STOPPING};
+use crate::registry::{Change, Registry};
 use crate::{BirdName, Cause, Dot, NestId};
 
 /// A rewritten record, queued for `remove_outdone`. It must be removed if another nest concurrently
@@ -35,7 +35,7 @@ impl Outdone {
     /// of a stop, which that stop removes itself.
     fn of(entry: &Entry<'_>, removal: Option<Removal>) -> Option<Self> {
         let &Entry { dot, birth, anew: is_copy, .. } = entry;
-        let is_rewritten = is_copy || (dot != birth && entry.grounded != Some(STOPPING));
+        let is_rewritten = is_copy || (dot != birth && !entry.is_stopping());
         let name = || BirdName::trusted(entry.name);
         is_rewritten.then(|| Self { name: name(), dot, birth, is_copy, removal })
     }

@@ -35,7 +35,7 @@ impl World {
         (may && self.nest(host)?.view().has_profiles()).then(|| FirstCall {
             name,
             species: SPECIES,
-            args: Bytes::new(),
+            args: Bytes::new().into(),
             made,
         })
     }

@@ -18,7 +18,7 @@ impl World {
         let start = |name: &BirdName| {
             let req = self.ask(host, name);
             reqs.push(req);
-            let args = Bytes::copy_from_slice(name.as_str().as_bytes());
+            let args = Bytes::copy_from_slice(name.as_str().as_bytes()).into();
             let name = name.clone();
             Input::Start { req, name, species: SPECIES, args, or_get: false, deadline }
         };

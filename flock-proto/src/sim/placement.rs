@@ -6,7 +6,7 @@ use bytes::Bytes;
 
 use crate::sim::World;
 use crate::sim::world::SPECIES;
-use crate::{BirdName, Hosting, SpeciesId, SpeciesRules, with_labels};
+use crate::{Arguments, BirdName, Hosting, SpeciesId, SpeciesRules, with_labels};
 
 /// How long a nest keeps the unused birds of a dead nest. Scripts decide when a running bird is idle.
 const IDLE_AFTER: std::time::Duration = std::time::Duration::from_secs(1);
@@ -104,11 +104,11 @@ impl World {
 
     /// Returns the arguments for a new bird. A bird that requires the label `gpu` also gets "gpu"
     /// as its arguments, so that `check_eligible` can recognise it.
-    pub(super) fn args(&mut self, name: &BirdName) -> Bytes {
+    pub(super) fn args(&mut self, name: &BirdName) -> Arguments {
         if self.variety.all_need_gpu || (self.variety.random && self.whims.one_in(3)) {
             return with_labels(GPU.into(), &[GPU.into()]);
         }
-        Bytes::copy_from_slice(name.as_str().as_bytes())
+        Bytes::copy_from_slice(name.as_str().as_bytes()).into()
     }
 
     /// Checks invariant I20: a bird hatches only on a nest with its species and labels.

@@ -3,12 +3,11 @@
 
 use std::time::Duration;
 
-use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use crate::registry::Delta;
 use crate::wire::walk::sparing;
-use crate::{BirdName, Dot, Hlc, NestId, SpeciesId};
+use crate::{Arguments, BirdName, Dot, Hlc, NestId, SpeciesId};
 
 /// The body of [`Frame::Requests`](super::Frame::Requests), which sends users' requests to the nest
 /// that owns the names.
@@ -55,7 +54,7 @@ pub enum Wish {
         /// The bird's species.
         species: SpeciesId,
         /// The encoded arguments from which the bird hatches.
-        args: Bytes,
+        args: Arguments,
         /// Whether the request also succeeds if a bird of this name and species exists.
         or_get: bool,
     },
@@ -217,7 +216,7 @@ impl Wish {
     /// The size of the arguments that the user gave, in bytes.
     pub const fn size(&self) -> usize {
         match self {
-            Self::Start { args, .. } => args.len(),
+            Self::Start { args, .. } => args.size(),
             Self::Stop | Self::Revive | Self::Undo { .. } => 0,
         }
     }
@@ -241,7 +240,7 @@ pub struct FirstCall {
     /// The species that the caller expects.
     pub species: SpeciesId,
     /// The bird's encoded start arguments, derived from its name.
-    pub args: Bytes,
+    pub args: Arguments,
     /// The calling nest's [last timestamp](crate::Nest::last_stamp) when the call was made.
     pub made: Hlc,
 }
@@ -252,7 +251,7 @@ mod tests {
     use crate::wire::{Frame, HEADER, Header};
     use crate::{Hlc, NameError};
 
-    fn encode(frame: &Frame) -> Bytes {
+    fn encode(frame: &Frame) -> bytes::Bytes {
         let header = Header { hops: 0, stamp: Hlc(1), author: NestId(2), dest: NestId(3) };
         frame.encode(header)
     }
@@ -317,7 +316,11 @@ mod tests {
     fn no_request_or_answer_is_larger_than_its_size_says() -> Result<(), NameError> {
         let most = u64::MAX;
         let wishes = [
-            Wish::Start { species: SpeciesId(most), args: vec![7; 70_000].into(), or_get: true },
+            Wish::Start {
+                species: SpeciesId(most),
+                args: bytes::Bytes::from(vec![7; 70_000]).into(),
+                or_get: true,
+            },
             Wish::Stop,
             Wish::Revive,
             Wish::Undo { start: most, token: most },

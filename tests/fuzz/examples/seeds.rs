@@ -81,7 +81,7 @@ fn full() -> Registry {
     let named = |n: u8| BirdName::new(&format!("bird-{n}")).expect("the name is valid");
     let _ = b.join(&a.delta_since(&Vector::new()).expect("the registry has operations"));
     let grounding = flock_proto::Grounding { reason: "ow".into(), crashes: 3 };
-    b.overwrite(&named(1), Hlc(9000), Some(grounding));
+    b.overwrite(&named(1), Hlc(9000), Some(flock_proto::Halt::Grounded(grounding)));
     b.end(&named(2), Fence(0x0102_0304));
     b.remove(&named(3), Cause::Stopped);
     let _ = a.join(&b.delta_since(&Vector::new()).expect("the registry has operations"));
@@ -123,7 +123,7 @@ fn frames() -> Vec<Frame> {
         Request { id, name: bird(), wish, token: 9, again: false, remaining }
     };
     let start =
-        Wish::Start { species: SpeciesId(5), args: Bytes::from_static(b"abc"), or_get: true };
+        Wish::Start { species: SpeciesId(5), args: Bytes::from_static(b"abc").into(), or_get: true };
     let undo = Wish::Undo { start: 5, token: 6 };
     let wishes = [start, Wish::Stop, Wish::Revive, undo].into_iter().zip(1..);
     let requests = wishes.map(|(wish, id)| request(id, wish)).collect();

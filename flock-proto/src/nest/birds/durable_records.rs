@@ -6,14 +6,11 @@
 //!
 //! The need is written even if the flock has no plain host, because it may merge with one that has.
 
-use bytes::Bytes;
-
 use crate::nest::birds::Birds;
 use crate::nest::io::Io;
-use crate::placement::profile::with_need_for_store;
 use crate::registry::Record;
 use crate::wire::{Frame, Ops};
-use crate::{Dot, Needs, NestId, SpeciesId, Time};
+use crate::{Arguments, Dot, Needs, NestId, SpeciesId, Time};
 
 /// The acknowledgements for which hatches wait. One request covers all birds that wait.
 #[derive(Debug, Default)]
@@ -27,22 +24,18 @@ pub(crate) struct AwaitedAcks {
 impl Birds {
     /// Returns the arguments for the record of a new bird. If the bird will hatch here and is
     /// durable, they have the need for a store, which saves a second registry operation.
-    pub(super) fn args_for_record(io: &Io, species: SpeciesId, args: Bytes) -> Bytes {
-        if Self::runs_durably(io, Needs::new(species, &args)) {
-            with_need_for_store(species, &args)
-        } else {
-            args
-        }
+    pub(super) fn args_for_record(io: &Io, species: SpeciesId, args: Arguments) -> Arguments {
+        if Self::runs_durably(io, args.needs(species)) { args.with_store(species) } else { args }
     }
 
     /// Whether the bird must not hatch yet, because a plain host could still take it over. If so,
     /// its name is checked again later.
     pub(super) fn awaits_durable_record(&mut self, io: &mut Io, record: &Record) -> bool {
-        if record.grounded.is_some() || !Self::runs_durably(io, record.needs()) {
+        if record.halt.is_some() || !Self::runs_durably(io, record.needs()) {
             return false;
         }
         if !record.needs().is_durable() {
-            let args = with_need_for_store(record.species, &record.args);
+            let args = record.args.with_store(record.species);
             // Keep the timestamp, which decides conflicts with other birds of this name.
             let change = self.registry.re_add(&Record { args, ..record.clone() }, record.hlc);
             self.on_own_change(io, [change]);

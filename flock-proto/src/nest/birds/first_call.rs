@@ -1,8 +1,8 @@
 //! Starts a bird on demand, when a call waits for it.
 
 use crate::nest::birds::Birds;
-use crate::nest::demand::first_call::ON_DEMAND;
 use crate::nest::io::Io;
+use crate::registry::StartedBy;
 use crate::wire::Frame;
 use crate::{BirdName, FirstCall, Route};
 
@@ -49,7 +49,14 @@ impl Birds {
             }
             let stamp = io.stamp().yielding();
             let args = Self::args_for_record(io, call.species, call.args);
-            let change = self.registry.start_at(hash, name, call.species, &args, ON_DEMAND, stamp);
+            let change = self.registry.start_at(
+                hash,
+                name,
+                call.species,
+                args.encoded(),
+                StartedBy::Call,
+                stamp,
+            );
             self.on_own_change(io, [change]);
         }
     }

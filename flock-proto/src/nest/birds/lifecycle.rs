@@ -12,15 +12,9 @@ use crate::nest::instances::in_transit::Snap;
 use crate::nest::instances::instance::{Bird, Phase, Suspension};
 use crate::nest::io::Io;
 use crate::nest::snapshots::merge::Merges;
-use crate::placement::profile::without_labels;
-use crate::registry::Record;
+use crate::registry::{Halt, Record};
 use crate::wire::{Carried, Life};
 use crate::{BirdName, Effect, EndWhy, Event, Fence, Why};
-
-/// The prefix of the `grounded` reason that version 0.1.0 writes when it can't decode a bird's
-/// arguments and gives up on the bird. Later versions clear `grounded` and try to hatch the bird
-/// again.
-const UNDECODABLE: &str = "its arguments are not decodable";
 
 impl Birds {
     pub(super) fn consider(&mut self, io: &mut Io, name: &BirdName, hash: u64) {
@@ -36,15 +30,15 @@ impl Birds {
                     self.review_move(io, name);
                 }
                 // The common case needs no conflict check: the name's only registry record belongs
-                // to this instance, and doesn't have `grounded` set.
+                // to this instance, and has no halt.
                 let sound = self.registry.is_sound(hash, name, birth);
                 if !sound && self.registry.winner_birth(name) == Some((birth, true)) {
                     if self.registry.is_stopping(hash, name) {
                         return self.end_stopped(io, name);
                     }
-                    // The record says that the bird was stopped after too many crashes
-                    // (`grounded`). But an instance is running here, so the crashes happened on the
-                    // other side of a partition. Clear `grounded`, so that this instance keeps
+                    // The record says that the bird was stopped after too many crashes.
+                    // But an instance is running here, so the crashes happened on the
+                    // other side of a partition. Clear the halt, so that this instance keeps
                     // running.
                     self.rewrite(io, name, None);
                 }
@@ -83,10 +77,9 @@ impl Birds {
         if winner.as_ref().is_some_and(|winner| self.awaits_durable_record(io, winner)) {
             return;
         }
-        let grounding = winner.as_ref().and_then(|winner| winner.grounded.as_ref());
-        if grounding.is_some_and(|grounding| grounding.reason.starts_with(UNDECODABLE)) {
+        if matches!(&winner, Some(Record { halt: Some(Halt::Undecodable(_)), .. })) {
             // A nest running version 0.1.0 couldn't decode the arguments, but this nest may be able
-            // to. Clear `grounded`, so that the bird hatches at the next check of its name.
+            // to. Clear the halt, so that the bird hatches at the next check of its name.
             self.rewrite(io, name, None);
             self.dirty.insert(name.clone());
             return;
@@ -108,14 +101,14 @@ impl Birds {
         }
         let (snap, givers) = self.take_offers(io, name, winner.as_ref().map(|winner| winner.birth));
         if let Some(record) = &winner
-            && record.grounded.is_none()
+            && record.halt.is_none()
             && !Self::can_run(io, record.needs())
         {
             return self.keep_unplaced(io, record, snap);
         }
         self.unplaced.remove(name);
         let winner = match winner {
-            Some(winner) if winner.grounded.is_none() => winner,
+            Some(winner) if winner.halt.is_none() => winner,
             Some(winner) if winner.is_stopping() => {
                 if snap.is_some_and(|snap| !snap.unhatched) {
                     self.requests.finish_starts(
@@ -203,7 +196,7 @@ impl Birds {
             birth: record.birth,
             fence,
             species: record.species,
-            args: without_labels(&record.args),
+            args: record.args.payload(),
             why,
             crashes: snap.crashes,
             snapshot,
@@ -213,11 +206,21 @@ impl Birds {
         if self.audience {
             io.report(Event::Hatching { bird: name.clone(), why });
         }
-        let Record { birth, species, token, args, .. } = record;
+        let Record { birth, species, started_by, args, .. } = record;
         let phase = Phase::Hatching;
         let (born, first, ends_here) = (false, why == Why::Start, false);
-        let bird =
-            Bird { birth, species, token, args, fence, lineage, phase, born, first, ends_here };
+        let bird = Bird {
+            birth,
+            species,
+            started_by,
+            args,
+            fence,
+            lineage,
+            phase,
+            born,
+            first,
+            ends_here,
+        };
         self.instances.birds.insert(name, Box::new(bird));
     }
 

@@ -2,7 +2,6 @@
 
 use crate::nest::birds::Birds;
 use crate::nest::io::Io;
-use crate::registry::{Grounding, Record};
 use crate::{BirdName, Effect, Route};
 
 impl Birds {
@@ -79,12 +78,7 @@ impl Birds {
         }
         match self.registry.winner(name) {
             None => Some(Route::NoSuchBird),
-            Some(record) if record.is_stopping() => None,
-            Some(Record { grounded: Some(Grounding { reason, .. }), .. }) => {
-                Some(Route::Grounded { reason })
-            }
-
-            Some(_) => None,
+            Some(record) => Some(Route::Grounded { reason: record.halt?.into_grounding()?.reason }),
         }
     }
 }

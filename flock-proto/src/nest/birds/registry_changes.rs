@@ -2,9 +2,8 @@
 //! to be checked.
 
 use crate::nest::birds::Birds;
-use crate::nest::demand::first_call::ON_DEMAND;
 use crate::nest::io::Io;
-use crate::registry::{Change, Grounding, Record};
+use crate::registry::{Change, Grounding, Halt, Record, StartedBy};
 use crate::{BirdName, Cause, Effect, Event, Fence, Route};
 
 impl Birds {
@@ -28,14 +27,14 @@ impl Birds {
     /// Handles the change of one name. `own` is true if this nest issued the operation that caused
     /// the change.
     pub(super) fn on_change(&mut self, io: &mut Io, change: Change, own: bool) {
-        let Change { name, hash, before, after, cause, fence, conflict } = change;
+        let Change { name, hash, before, after, cause, fence, stopped_at, conflict } = change;
         let is_idle = cause == Some(Cause::Idle);
         // `ended` is the bird that this change has ended for good, if any. An idle bird hasn't
         // ended for good. If the cause is unknown, assume that the bird was stopped, unless there
         // is a name conflict.
         let ended = before.filter(|_| !is_idle && (cause.is_some() || conflict.is_none()));
-        if cause == Some(Cause::Stopped) && fence > Fence(0) {
-            self.demand.note_stopped(io.now(), &io.config, &name, crate::Hlc(fence.0));
+        if let Some(at) = stopped_at {
+            self.demand.note_stopped(io.now(), &io.config, &name, at);
         }
         if let Some((birth, _)) = before.filter(|_| cause.is_some() && !is_idle) {
             let bird = self.instances.bird_mut(&name);
@@ -104,11 +103,8 @@ impl Birds {
                 }
             }
             (Some((_, false)), Some((_, true))) => {
-                let grounding = self
-                    .registry
-                    .winner(&name)
-                    .filter(|it| !it.is_stopping())
-                    .and_then(|it| it.grounded);
+                let grounding =
+                    self.registry.winner(&name).and_then(|it| it.halt?.into_grounding());
                 if let Some(Grounding { reason, crashes }) = grounding {
                     io.report(Event::Grounded { bird: name.clone(), reason, crashes });
                 }
@@ -124,7 +120,8 @@ impl Birds {
             self.fences.on_conflict(io, &mut self.instances, &name, winner);
             let (winner, loser) =
                 (io.peers().nest_name(winner.origin), io.peers().nest_name(loser.origin));
-            let is_same_bird = self.registry.winner(&name).is_some_and(|it| it.token == ON_DEMAND);
+            let is_same_bird =
+                self.registry.winner(&name).is_some_and(|it| it.started_by == StartedBy::Call);
             if !is_same_bird && !self.registry.siblings(&name).iter().any(Record::is_stopping) {
                 io.report(Event::Conflict { bird: name.clone(), winner, loser });
             }
@@ -224,11 +221,11 @@ impl Birds {
         self.agreement.scan_all();
     }
 
-    /// Replaces all records of a name with a copy of the winning record. If `grounding` is `Some`,
-    /// the copy marks the bird as stopped after too many crashes.
-    pub(crate) fn rewrite(&mut self, io: &mut Io, name: &BirdName, grounding: Option<Grounding>) {
+    /// Replaces all records of a name with a copy of the winning record. `halt` says whether
+    /// the bird is halted from now on.
+    pub(crate) fn rewrite(&mut self, io: &mut Io, name: &BirdName, halt: Option<Halt>) {
         let stamp = io.stamp();
-        let change = self.registry.overwrite(name, stamp, grounding);
+        let change = self.registry.overwrite(name, stamp, halt);
         self.on_own_change(io, change);
     }
 }

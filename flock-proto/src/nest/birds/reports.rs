@@ -5,7 +5,7 @@ use bytes::Bytes;
 use crate::nest::birds::Birds;
 use crate::nest::instances::instance::{Bird, Phase};
 use crate::nest::io::Io;
-use crate::registry::Grounding;
+use crate::registry::{Grounding, Halt};
 use crate::wire::{Life, Snapshot};
 use crate::{BirdName, Cause, Dot, Fence, SpeciesId};
 
@@ -79,7 +79,7 @@ impl Birds {
         } else if self.is_winner(&name, bird.birth)
             && !self.registry.is_stopping(name.hash64(), &name)
         {
-            self.rewrite(io, &name, Some(Grounding { reason, crashes }));
+            self.rewrite(io, &name, Some(Halt::Grounded(Grounding { reason, crashes })));
         }
         self.forget_failed(io, bird.life(&name));
     }
@@ -113,8 +113,8 @@ impl Birds {
             } else {
                 // This bird lost a name conflict. To remove its record, rewrite the winner's
                 // record: a rewrite replaces all records of the name.
-                let grounding = self.registry.winner(&name).and_then(|winner| winner.grounded);
-                self.rewrite(io, &name, grounding);
+                let halt = self.registry.winner(&name).and_then(|winner| winner.halt);
+                self.rewrite(io, &name, halt);
             }
         }
         let left = self.left_by(io, &name, &mut bird, state);

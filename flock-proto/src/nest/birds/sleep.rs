@@ -3,10 +3,9 @@
 use crate::bugs::{Bug, planted};
 use crate::nest::birds::Birds;
 use crate::nest::demand::Demand;
-use crate::nest::demand::first_call::ON_DEMAND;
 use crate::nest::demand::sleep::Sleeper;
 use crate::nest::io::Io;
-use crate::registry::Record;
+use crate::registry::{Record, StartedBy};
 use crate::{BirdName, Cause, Fence, NestId, Time, Why, wire};
 
 impl Birds {
@@ -42,7 +41,7 @@ impl Birds {
         else {
             return Some(Why::NestLost);
         };
-        let is_recreated = record.token == ON_DEMAND || rules.durable;
+        let is_recreated = record.started_by == StartedBy::Call || rules.durable;
         let is_removable =
             is_recreated && (!self.reminders.has_reminders(name) || planted(Bug::IdleDeletes));
         let sleeper = self.demand.asleep.get(name);
@@ -52,7 +51,8 @@ impl Birds {
         };
         // A started bird has a row for certain only once it has run here. It may have been asleep
         // since before its species became durable.
-        let may_lack_row = rules.durable && record.token != ON_DEMAND && sleeper.is_none();
+        let may_lack_row =
+            rules.durable && record.started_by != StartedBy::Call && sleeper.is_none();
         if may_lack_row
             || self.callers.contains_key(name)
             || self.requests.is_hatch_awaited(name)
@@ -75,7 +75,9 @@ impl Birds {
                 self.reminders.push(io, &self.registry, &mut self.replication);
                 // After a partition the bird may have a record from each side.
                 let mut records = self.registry.siblings(name);
-                records.retain(|it| (it.token, it.species) == (record.token, record.species));
+                records.retain(|it| {
+                    (it.started_by, it.species) == (record.started_by, record.species)
+                });
                 records.sort_by_key(|it| it.birth == record.birth);
                 for Record { birth, .. } in records {
                     let change = self.registry.remove_birth(name, birth, Cause::Idle);

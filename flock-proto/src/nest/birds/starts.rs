@@ -3,7 +3,7 @@
 use crate::nest::birds::Birds;
 use crate::nest::io::Io;
 use crate::nest::requests::owner::{Key, Kin, Stage, hatch_failed};
-use crate::registry::Grounding;
+use crate::registry::StartedBy;
 use crate::wire::{Outcome, Wish};
 use crate::{BirdName, Dot, Needs, NestId};
 
@@ -25,13 +25,14 @@ impl Birds {
         let Wish::Start { species, ref args, or_get } = served.request.wish else { return };
         let (token, args) = (served.request.token, args.clone());
         let winner = self.registry.winner(name);
-        let is_finder = winner.as_ref().is_some_and(|record| record.token != token);
+        let is_finder =
+            winner.as_ref().is_some_and(|record| record.started_by != StartedBy::Request(token));
         served.kin = if is_finder { Kin::Finder } else { Kin::Starter };
         if let Some(record) = winner {
             let found = or_get && record.species == species;
             // If the idempotency tokens are equal, an earlier copy of this request started the
             // bird.
-            let started = record.token == token;
+            let started = record.started_by == StartedBy::Request(token);
             // With `or_get`, the user gets the bird only after it has hatched. Before that nobody
             // can call it, and its first hatch may still fail.
             if started || (found && self.is_unhatched(name, record.birth)) {
@@ -46,7 +47,7 @@ impl Birds {
             let outcome = if found { Outcome::Started { fresh: false } } else { taken };
             return self.answer(io, name, key, outcome, None);
         }
-        let runner = match Self::find_runner(io, name.hash64(), crate::Needs::new(species, &args)) {
+        let runner = match Self::find_runner(io, name.hash64(), args.needs(species)) {
             Ok(runner) => runner,
             Err(outcome) => {
                 return self.answer(io, name, key, outcome, None);
@@ -58,7 +59,14 @@ impl Birds {
         // low-priority timestamp, which loses the conflict when the partition heals.
         let stamp = if or_get { stamp.yielding() } else { stamp };
         let args = Self::args_for_record(io, species, args);
-        let change = self.registry.start_at(name.hash64(), name, species, &args, token, stamp);
+        let change = self.registry.start_at(
+            name.hash64(),
+            name,
+            species,
+            args.encoded(),
+            StartedBy::Request(token),
+            stamp,
+        );
         let dot = self.registry.last_dot();
         if runner != io.id() {
             self.requests.delegate(io, name, key, runner, dot);
@@ -132,7 +140,7 @@ impl Birds {
         let outcome = match self.registry.winner(name) {
             None => Outcome::NoSuchBird,
             // An earlier attempt of this request may already have revived the bird.
-            Some(record) if record.grounded.is_none() && again => {
+            Some(record) if record.halt.is_none() && again => {
                 return self.requests.wait(
                     &mut self.dirty,
                     name,
@@ -140,7 +148,7 @@ impl Birds {
                     Stage::Reviving(record.dot, record.birth),
                 );
             }
-            Some(record) if record.grounded.is_none() => Outcome::NotGrounded,
+            Some(record) if record.halt.is_none() => Outcome::NotGrounded,
             Some(record) if !io.view().is_eligible(io.id(), record.needs()) => {
                 Outcome::NoEligibleNest
             }
@@ -165,9 +173,9 @@ impl Birds {
     /// or has no suitable nest. Otherwise the request keeps waiting.
     pub(super) fn check_revival(&mut self, io: &mut Io, name: &BirdName, key: Key, birth: Dot) {
         let record = self.registry.winner(name).filter(|record| record.birth == birth);
-        let outcome = match record.map(|record| record.grounded) {
+        let outcome = match record.map(|record| record.halt) {
             None => Outcome::NoSuchBird,
-            Some(Some(Grounding { reason, .. })) => hatch_failed(&reason),
+            Some(Some(halt)) => hatch_failed(halt.reason()),
             Some(None) if self.unplaced.contains(name) => Outcome::Revived,
             Some(None) => return,
         };

@@ -3,6 +3,7 @@
 use crate::nest::birds::Birds;
 use crate::nest::io::Io;
 use crate::nest::requests::owner::{Key, Stage};
+use crate::registry::StartedBy;
 use crate::wire::Outcome;
 use crate::{BirdName, Cause, Dot, Hlc};
 
@@ -82,7 +83,8 @@ impl Birds {
             return;
         }
         let winner = self.registry.winner(name);
-        let created = winner.as_ref().is_some_and(|record| record.token == token);
+        let created =
+            winner.as_ref().is_some_and(|record| record.started_by == StartedBy::Request(token));
         self.decide_stop(io, name, key, created, again && winner.is_none());
     }
 }

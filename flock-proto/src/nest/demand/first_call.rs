@@ -14,12 +14,8 @@ use crate::nest::demand::Demand;
 use crate::nest::io::Io;
 use crate::nest::reminders::Reminders;
 use crate::nest::requests::Requests;
-use crate::registry::{Record, Registry};
-use crate::{BirdName, Config, FirstCall, Hlc, Me, Needs, Origin, Route, Time, View};
-
-/// The idempotency key shared by all on-demand starts. If two nests start the same name on demand,
-/// the equal keys make this count as one start instead of a conflict.
-pub(crate) const ON_DEMAND: u64 = u64::from_le_bytes(*b"ondemand");
+use crate::registry::{Record, Registry, StartedBy};
+use crate::{BirdName, Config, FirstCall, Hlc, Me, Origin, Route, Time, View};
 
 /// How long a request to start a bird on demand is kept. The driver resends the request every
 /// second while calls wait for the bird.
@@ -27,7 +23,11 @@ const KEPT_FOR: Duration = Duration::from_secs(3);
 
 pub(crate) fn origin(record: &Record) -> Origin {
     let labels = record.needs().labels().map(String::from).collect();
-    Origin { request: Some(record.token).filter(|token| *token != ON_DEMAND), labels }
+    let request = match record.started_by {
+        StartedBy::Request(key) => Some(key),
+        StartedBy::Call => None,
+    };
+    Origin { request, labels }
 }
 
 impl Demand {
@@ -66,7 +66,7 @@ impl Demand {
         requests: &Requests,
         call: &FirstCall,
     ) -> Option<Route> {
-        let needs = Needs::new(call.species, &call.args);
+        let needs = call.args.needs(call.species);
         match self.stopped_at(view, requests, &call.name) {
             Some(at) if call.made <= at => Some(Route::Stopped { at }),
             _ if quorum.lacks_quorum() => Some(Route::NoQuorum),
@@ -83,7 +83,7 @@ impl Demand {
 
     /// Whether this bird was just started on demand, for a call that is pending on this nest.
     pub(crate) fn is_demanded(&self, io: &Io, reminders: &Reminders, record: &Record) -> bool {
-        record.token == ON_DEMAND
+        record.started_by == StartedBy::Call
             && self.first_calls.contains_key(&record.name)
             && !self.asleep.contains_key(&record.name)
             && !reminders.has_reminders(&record.name)
@@ -102,6 +102,6 @@ impl Demand {
     /// from a store.
     pub(crate) fn is_on_demand(me: &Me, record: &Record) -> bool {
         let rules = me.hosting.rules(record.species);
-        record.token == ON_DEMAND || rules.on_demand || rules.durable
+        record.started_by == StartedBy::Call || rules.on_demand || rules.durable
     }
 }

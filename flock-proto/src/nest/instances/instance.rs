@@ -3,9 +3,9 @@
 use bytes::Bytes;
 
 use crate::nest::instances::lineage::Lineage;
-use crate::registry::Record;
+use crate::registry::{Record, StartedBy};
 use crate::wire::{Life, Snapshot};
-use crate::{BirdName, Dot, Fence, Hlc, SpeciesId};
+use crate::{Arguments, BirdName, Dot, Fence, Hlc, SpeciesId};
 
 /// An instance of a bird on this nest.
 #[derive(Debug)]
@@ -14,8 +14,8 @@ pub(crate) struct Bird {
     // while the bird still runs.
     pub(crate) birth: Dot,
     pub(crate) species: SpeciesId,
-    pub(crate) token: u64,
-    pub(crate) args: Bytes,
+    pub(crate) started_by: StartedBy,
+    pub(crate) args: Arguments,
     /// The current fencing token. It is raised after a partition if the bird ran on both sides.
     pub(crate) fence: Fence,
     pub(crate) lineage: Lineage,
@@ -41,7 +41,7 @@ impl Bird {
     }
 
     pub(crate) fn needs(&self) -> crate::Needs<'_> {
-        crate::Needs::new(self.species, &self.args)
+        self.args.needs(self.species)
     }
 
     /// The fencing token with which this instance hatched.
@@ -65,8 +65,8 @@ impl Bird {
             name: name.clone(),
             species: self.species,
             args: self.args.clone(),
-            token: self.token,
-            grounded: None,
+            started_by: self.started_by,
+            halt: None,
             anew: false,
         }
     }

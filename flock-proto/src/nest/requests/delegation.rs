@@ -6,8 +6,6 @@
 //! requester's retry reaches the runner. The runner recognizes the retry by the idempotency key in
 //! the record.
 
-use bytes::Bytes;
-
 use crate::collections::name_sets::NameList;
 use crate::nest::io::Io;
 use crate::nest::replication::Replication;
@@ -15,7 +13,7 @@ use crate::nest::requests::Requests;
 use crate::nest::requests::owner::{Key, LATE_FOR, Stage};
 use crate::registry::Registry;
 use crate::wire::{Delegated, Executed, Frame, Wish};
-use crate::{BirdName, Dot, NestId, Time};
+use crate::{Arguments, BirdName, Dot, NestId, Time};
 
 impl Requests {
     /// Forwards a start request to `runner`, the nest that will hatch the bird.
@@ -37,7 +35,7 @@ impl Requests {
         self.executed.insert(start, served.deadline + LATE_FOR);
         request.remaining = served.deadline.since(io.now());
         if let Wish::Start { args, .. } = &mut request.wish {
-            *args = Bytes::new();
+            *args = Arguments::default();
         }
         io.send(runner, &Frame::Delegated(Delegated { origin, request, birth, claimed }));
     }

@@ -81,7 +81,7 @@ impl Requests {
         }
         if let Wish::Start { species, args, .. } = &wish
             && !io.view().has_profiles()
-            && crate::Needs::new(*species, args).has_labels()
+            && args.needs(*species).has_labels()
         {
             return io.answer(req, Answer::OldNests);
         }

@@ -10,7 +10,10 @@ fn a_started_bird_is_found() {
     assert_eq!((change.before, change.after), (None, Some((dot, false))));
     let record = nest.winner(&name("robin")).unwrap();
     assert_eq!((record.dot, record.birth, record.hlc), (dot, dot, Hlc(5)));
-    assert_eq!((&record.args[..], record.token), (&b"args"[..], 7));
+    assert_eq!(
+        (record.args.encoded(), record.started_by),
+        (&b"args"[..], crate::StartedBy::Request(7))
+    );
     assert_eq!((nest.len(), nest.last_dot()), (1, dot));
     assert!(nest.covers(dot) && nest.is_alive(&name("robin"), dot));
     assert_eq!(nest.winner(&name("wren")), None);
@@ -40,13 +43,13 @@ fn removing_an_absent_bird_does_nothing() {
 fn an_overwrite_keeps_birth_and_arguments_and_grounds() {
     let mut nest = registry(1);
     let birth = start(&mut nest, "robin", 1).after.unwrap().0;
-    let grounding = Grounding { reason: "boom".into(), crashes: 5 };
+    let grounding = crate::Halt::Grounded(Grounding { reason: "boom".into(), crashes: 5 });
     let change = nest.overwrite(&name("robin"), Hlc(2), Some(grounding.clone())).unwrap();
     assert_eq!((change.before, change.after), (Some((birth, false)), Some((birth, true))));
     assert_eq!(change.conflict, None);
     let record = nest.winner(&name("robin")).unwrap();
-    assert_eq!((record.birth, record.dot.seq, &record.args[..]), (birth, 2, &b"args"[..]));
-    assert_eq!(record.grounded, Some(grounding));
+    assert_eq!((record.birth, record.dot.seq, record.args.encoded()), (birth, 2, &b"args"[..]));
+    assert_eq!(record.halt, Some(grounding));
     let mut peer = registry(2);
     sync(&nest, &mut peer);
     assert_eq!(peer.winner(&name("robin")), Some(record));
@@ -122,7 +125,7 @@ fn missing_a_grounding_and_its_revival_is_no_conflict() {
     let (mut owner, mut late) = (registry(1), registry(2));
     start(&mut owner, "robin", 1);
     sync(&owner, &mut late);
-    let grounding = Grounding { reason: "boom".into(), crashes: 6 };
+    let grounding = crate::Halt::Grounded(Grounding { reason: "boom".into(), crashes: 6 });
     owner.overwrite(&name("robin"), Hlc(2), Some(grounding)).unwrap();
     owner.overwrite(&name("robin"), Hlc(3), None).unwrap();
     let change = sync(&owner, &mut late).pop().unwrap();

@@ -27,7 +27,11 @@ fn mixed() -> Registry {
         a.start(&name(&format!("bird-{i}")), SpeciesId(5), b"xyz", 300 + i, Hlc(4096 + i));
     }
     sync(&a, &mut b);
-    b.overwrite(&name("bird-1"), Hlc(9000), Some(Grounding { reason: "ow".into(), crashes: 3 }));
+    b.overwrite(
+        &name("bird-1"),
+        Hlc(9000),
+        Some(crate::Halt::Grounded(Grounding { reason: "ow".into(), crashes: 3 })),
+    );
     b.end(&name("bird-2"), Fence(0x0102_0304_0506_0708));
     b.remove(&name("bird-3"), Cause::Stopped);
     sync(&b, &mut a);
@@ -201,7 +205,7 @@ fn broken_and_random_bytes_never_panic() {
 }
 
 /// Returns a randomly corrupted copy of the bytes, or entirely random bytes.
-fn broken(rng: &mut Rng, blob: &[u8]) -> Bytes {
+fn broken(rng: &mut Rng, blob: &[u8]) -> bytes::Bytes {
     let mut bytes = blob.to_vec();
     for _ in 0..=rng.below(4) {
         let at = rng.below(bytes.len() as u64) as usize;

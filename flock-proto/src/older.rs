@@ -1,0 +1,62 @@
+//! What this crate has only for nests of older releases.
+//!
+//! Version 0.1.0 drops the fields of a record that it doesn't know. So newer facts travel in the
+//! fields that it does know, spelled as below. Only the codecs use these spellings: the rest of the
+//! crate sees [`Record`](crate::Record), [`Arguments`](crate::Arguments) and
+//! [`Profile`](crate::Profile). No store holds them.
+//!
+//! The rules for a flock of several releases are these:
+//!
+//! | while a member is older than | rule | where |
+//! |---|---|---|
+//! | 0.1.1 | Placement ignores species and labels. Labels, reminders, starts on demand and two-step stops are off. | the callers of `View::has_profiles` |
+//! | 0.1.1 | The ring uses `Rule::Plain`. | `nest/membership/plain_ring.rs` |
+//! | 0.1.2 | Reminders with a value are sent as placeholders. | the users of `Features::REMINDER_VALUES` |
+//! | 0.1.2 | A retried stop is judged by timestamps alone. | the users of `Features::EXECUTED_REQUESTS` |
+//! | 0.1.2 | Nests that would run durable birds without their store are kept out. | `placement/plain_hosts.rs` |
+
+use bytes::Bytes;
+
+use crate::SpeciesId;
+
+/// A bird that is being stopped is sent as grounded, with this reason and crash count. Real counts
+/// are at least 1.
+pub(crate) const STOPPING: (&str, u32) = ("the bird is being stopped", 0);
+
+/// Version 0.1.0 grounds a bird whose arguments it can't decode, with a reason that begins like this.
+pub(crate) const UNDECODABLE: &str = "its arguments are not decodable";
+
+/// A bird that a call has started is sent with this idempotency key.
+pub(crate) const ON_DEMAND: u64 = u64::from_le_bytes(*b"ondemand");
+
+/// The need for a store, and a nest's durable species, are sent as labels that begin like this.
+/// Users' labels have no control characters.
+const DURABLE: &str = "\u{1}durable:";
+
+/// A bird's labels are sent in front of its arguments: this prefix, the labels one per line, and a
+/// zero byte. No user's arguments begin like this.
+const LABELLED: &[u8] = b"\xc1\xffon:";
+
+pub(crate) fn durable_label(species: SpeciesId) -> String {
+    format!("{DURABLE}{:016x}", species.0)
+}
+
+pub(crate) fn is_durable_label(label: &str) -> bool {
+    label.starts_with(DURABLE)
+}
+
+/// Puts labels in front of a bird's arguments.
+pub(crate) fn join_labels(labels: &[String], args: Bytes) -> Bytes {
+    if labels.is_empty() {
+        return args;
+    }
+    [LABELLED, labels.join("\n").as_bytes(), &[0], &args].concat().into()
+}
+
+/// Returns the labels in front of a bird's arguments, one per line, and where the arguments begin.
+pub(crate) fn split_labels(joined: &[u8]) -> (&str, usize) {
+    let labels = joined
+        .strip_prefix(LABELLED)
+        .and_then(|rest| std::ffi::CStr::from_bytes_until_nul(rest).ok()?.to_str().ok());
+    labels.map_or(("", 0), |labels| (labels, LABELLED.len() + labels.len() + 1))
+}

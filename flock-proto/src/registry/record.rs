@@ -1,0 +1,232 @@
+//! A bird's record, and its translation to and from the codec's [`Entry`].
+//!
+//! To add a field:
+//!
+//! 1. Add it to [`Record`]. The compiler then leads to both translations below, and to
+//!    `Instance::record` in `nest/instances/instance.rs`, which rebuilds a removed record.
+//! 2. Add it to `Entry` in `codec.rs`, and write and read it in `put_details` and `Reader::details`.
+//!    Messages and the records in memory (`packed.rs`) share those two.
+//! 3. Set it in `Registry::start_at`, which `nest/birds/starts.rs` and `nest/birds/first_call.rs` call.
+//!
+//! Released nests reject a message with unknown flags, and drop what they don't know when they copy
+//! a record. So either write the field only while all members have a new bit of
+//! [`Features`](crate::Features), or spell it in an old field, as `older.rs` does. A field changes
+//! neither the digests, which cover only a record's name and `dot`, nor which of two records wins.
+//! Records are never stored on disk.
+
+use bytes::Bytes;
+
+use crate::older::{ON_DEMAND, STOPPING, UNDECODABLE};
+use crate::registry::codec::Entry;
+use crate::{Arguments, BirdName, Dot, Hlc, Needs, SpeciesId};
+
+/// The registry entry of a live bird.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Record {
+    /// The operation that wrote this record.
+    pub dot: Dot,
+    /// The operation that started the bird. Overwriting the record doesn't change this value.
+    pub birth: Dot,
+    /// When the record was written. If a name has several records after concurrent starts, a lookup
+    /// returns the one with the greatest timestamp. A get-or-start request writes a very small
+    /// timestamp ([`Hlc::yielding`]), so that an existing bird wins.
+    pub hlc: Hlc,
+    /// The bird's name.
+    pub name: BirdName,
+    /// The bird's species.
+    pub species: SpeciesId,
+    /// The arguments from which the bird is hatched.
+    pub args: Arguments,
+    /// What has started the bird.
+    pub started_by: StartedBy,
+    /// Set if the bird must not hatch.
+    pub halt: Option<Halt>,
+    /// Whether this record is a copy of the bird's original record. Nests make such copies to settle
+    /// a conflict, and to drop a dead nest from the version vectors. A concurrent removal of the
+    /// original also removes the copy.
+    pub anew: bool,
+}
+
+/// What has started a bird.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum StartedBy {
+    /// A start request with this idempotency key: a repeated request isn't executed twice.
+    Request(u64),
+    /// A call. If calls on two nests start the same name, that is one start and no conflict.
+    Call,
+}
+
+/// Why a bird must not hatch.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Halt {
+    /// The bird crashed too often.
+    Grounded(Grounding),
+    /// A nest of version 0.1.0 couldn't decode the bird's arguments. A newer owner tries again.
+    Undecodable(Grounding),
+    /// A stop is in progress. The owning nest removes the record once the bird has ended.
+    Stopping,
+}
+
+/// Why a bird was grounded.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Grounding {
+    /// The error message of the last crash.
+    pub reason: String,
+    /// How often the bird crashed before it was grounded.
+    pub crashes: u32,
+}
+
+impl Record {
+    /// What a nest needs to run the bird.
+    pub fn needs(&self) -> Needs<'_> {
+        self.args.needs(self.species)
+    }
+
+    /// False for a record that has restored or revived its bird. Such a record and its copies must
+    /// survive an earlier removal of the original.
+    pub(super) fn is_original_or_copy(&self) -> bool {
+        self.anew || self.dot == self.birth
+    }
+
+    pub(crate) const fn is_stopping(&self) -> bool {
+        matches!(self.halt, Some(Halt::Stopping))
+    }
+
+    pub(super) fn entry(&self) -> Entry<'_> {
+        let Self { dot, birth, hlc, ref name, species, ref args, started_by, ref halt, anew } =
+            *self;
+        let (token, grounded) = (started_by.encoded(), halt.as_ref().map(Halt::encoded));
+        Entry {
+            dot,
+            birth,
+            hlc,
+            species,
+            token,
+            grounded,
+            anew,
+            name: name.as_str(),
+            args: args.encoded(),
+        }
+    }
+}
+
+impl From<Entry<'_>> for Record {
+    fn from(entry: Entry<'_>) -> Self {
+        let Entry { dot, birth, hlc, species, token, grounded, anew, name, args } = entry;
+        Self {
+            dot,
+            birth,
+            hlc,
+            name: BirdName::trusted(name),
+            species,
+            args: Arguments::from_encoded(copy_args(args)),
+            started_by: if token == ON_DEMAND {
+                StartedBy::Call
+            } else {
+                StartedBy::Request(token)
+            },
+            halt: grounded.map(Halt::from_encoded),
+            anew,
+        }
+    }
+}
+
+impl StartedBy {
+    pub(super) const fn encoded(self) -> u64 {
+        match self {
+            Self::Request(key) => key,
+            Self::Call => ON_DEMAND,
+        }
+    }
+}
+
+impl Halt {
+    /// Why the bird was grounded. `None` if it is being stopped.
+    pub(crate) fn into_grounding(self) -> Option<Grounding> {
+        match self {
+            Self::Grounded(it) | Self::Undecodable(it) => Some(it),
+            Self::Stopping => None,
+        }
+    }
+
+    /// The reason, as a text for users.
+    pub(crate) fn reason(&self) -> &str {
+        self.encoded().0
+    }
+
+    fn encoded(&self) -> (&str, u32) {
+        match self {
+            Self::Grounded(it) | Self::Undecodable(it) => (&it.reason, it.crashes),
+            Self::Stopping => STOPPING,
+        }
+    }
+
+    fn from_encoded((reason, crashes): (&str, u32)) -> Self {
+        let grounding = || Grounding { reason: reason.into(), crashes };
+        if (reason, crashes) == STOPPING {
+            Self::Stopping
+        } else if reason.starts_with(UNDECODABLE) {
+            Self::Undecodable(grounding())
+        } else {
+            Self::Grounded(grounding())
+        }
+    }
+}
+
+/// Copies a bird's arguments for long-term storage. Arguments of up to 16 bytes share one
+/// allocation with the reference count of `Bytes`, instead of needing a second one.
+fn copy_args(args: &[u8]) -> Bytes {
+    let mut short = [0; 16];
+    let Some(used) = short.get_mut(..args.len()) else { return Bytes::copy_from_slice(args) };
+    used.copy_from_slice(args);
+    let mut bytes = Bytes::from_owner(short);
+    bytes.truncate(args.len());
+    bytes
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::NestId;
+    use crate::registry::record::*;
+
+    #[test]
+    fn facts_are_spelled_as_released_nests_expect_them() {
+        let dot = Dot { origin: NestId(1), seq: 1 };
+        let entry = |token, grounded| Entry {
+            dot,
+            birth: dot,
+            hlc: Hlc(1),
+            species: SpeciesId(1),
+            token,
+            grounded,
+            anew: false,
+            name: "robin",
+            args: b"",
+        };
+        let grounding = |reason: &str| Grounding { reason: reason.into(), crashes: 1 };
+        let undecodable = "its arguments are not decodable: 7";
+        for (entry, started_by, halt) in [
+            (entry(7, None), StartedBy::Request(7), None),
+            (entry(u64::from_le_bytes(*b"ondemand"), None), StartedBy::Call, None),
+            (
+                entry(7, Some(("the bird is being stopped", 0))),
+                StartedBy::Request(7),
+                Some(Halt::Stopping),
+            ),
+            (
+                entry(7, Some(("the bird is being stopped", 1))),
+                StartedBy::Request(7),
+                Some(Halt::Grounded(grounding("the bird is being stopped"))),
+            ),
+            (
+                entry(7, Some((undecodable, 1))),
+                StartedBy::Request(7),
+                Some(Halt::Undecodable(grounding(undecodable))),
+            ),
+        ] {
+            let record = Record::from(entry);
+            assert_eq!((record.started_by, &record.halt), (started_by, &halt));
+            assert_eq!(record.entry(), entry);
+        }
+    }
+}
