@@ -11,7 +11,7 @@ use std::collections::BTreeMap;
 use std::io;
 use std::net::SocketAddr;
 
-use flock_proto::{BirdName, NameError, NestName, Shown, Unheld};
+use flock_proto::{BirdName, CheckpointFailure, NameError, NestName, Shown};
 
 pub use crate::error::feeds::{FollowError, PublishError};
 use crate::store::StoreError;
@@ -590,11 +590,11 @@ pub enum CheckpointError {
     Over,
 }
 
-impl From<Unheld> for CheckpointError {
-    fn from(unheld: Unheld) -> Self {
+impl From<CheckpointFailure> for CheckpointError {
+    fn from(unheld: CheckpointFailure) -> Self {
         match unheld {
-            Unheld::Full => Self::Full,
-            Unheld::NoOtherZone => Self::NoOtherZone,
+            CheckpointFailure::Full => Self::Full,
+            CheckpointFailure::NoOtherZone => Self::NoOtherZone,
             _ => Self::NoOtherNest,
         }
     }

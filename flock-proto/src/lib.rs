@@ -72,11 +72,11 @@ pub use crate::bugs::{Bug, plant};
 pub use crate::calls::call_route::{Callee, Local, MAX_CALL_HOPS, Step, pass_on, route};
 pub use crate::calls::pending_calls::Pending;
 pub use crate::interface::demand::{
-    Firing, MAX_REMINDER_VALUE, Origin, ReminderRequest, ReminderWish, reminder_backoff,
+    Firing, MAX_REMINDER_VALUE, Origin, ReminderAction, ReminderRequest, reminder_backoff,
 };
 pub use crate::interface::event::{Event, TooFew};
 pub use crate::interface::io::{
-    Answer, DialFailure, Effect, EndWhy, Input, Peer, Route, Unheld, Why,
+    Answer, CheckpointFailure, DialFailure, Effect, EndWhy, Input, Peer, Route, Why,
 };
 pub use crate::nest::connections::hints::MAX_HINTS;
 pub use crate::nest::reminders::firing::MAX_REMINDERS;
@@ -85,10 +85,22 @@ pub use crate::nest::{
     Share, Suspension, WhatIf, WhatIfError,
 };
 pub use crate::placement::profile::{Arguments, Needs, Profile, with_labels};
-pub use crate::placement::ring::{Arc, MAX_WEIGHT, POINTS_PER_WEIGHT, Ring, Rule};
+pub use crate::placement::ring::{MAX_WEIGHT, POINTS_PER_WEIGHT, Ring, Rule, Segment};
 pub use crate::placement::view::{Member, NestState, Via, View};
 pub use crate::registry::{
     Change, Changes, Compared, DecodeError, Delta, Grounding, Halt, Joined, Opening, Ranges,
     RangesWanted, Record, Registry, Standing, StartedBy, Status, Vector,
 };
 pub use crate::wire::{CallHead, CallId, CallKind, DataFrame, FirstCall, HeadError, ReplyHead};
+
+/// The former name of [`Segment`].
+#[deprecated(since = "0.1.2", note = "renamed to `Segment`")]
+pub type Arc = Segment;
+
+/// The former name of [`ReminderAction`].
+#[deprecated(since = "0.1.2", note = "renamed to `ReminderAction`")]
+pub type ReminderWish = ReminderAction;
+
+/// The former name of [`CheckpointFailure`].
+#[deprecated(since = "0.1.2", note = "renamed to `CheckpointFailure`")]
+pub type Unheld = CheckpointFailure;

@@ -58,7 +58,7 @@ pub use crate::nest::moves::{Move, MoveReason};
 use crate::nest::procedures::leaving::Leave;
 use crate::nest::requests::requester::UserRequest;
 use crate::nest::snapshots::merge::Merges;
-use crate::wire::Wish;
+use crate::wire::Action;
 use crate::{BirdName, Effect, Input, ReqId, Time};
 
 /// The state machine of one nest. It has no sockets, threads or clock of its own: a driver passes
@@ -156,13 +156,15 @@ impl Nest {
                 self.seeds.on_name_taken(&mut self.io, soon_free, silent_for)
             }
             Input::Start { req, name, species, args, or_get, deadline } => {
-                self.submit(req, name, Wish::Start { species, args, or_get }, deadline);
+                self.submit(req, name, Action::Start { species, args, or_get }, deadline);
             }
-            Input::Stop { req, name, deadline } => self.submit(req, name, Wish::Stop, deadline),
-            Input::Revive { req, name, deadline } => self.submit(req, name, Wish::Revive, deadline),
+            Input::Stop { req, name, deadline } => self.submit(req, name, Action::Stop, deadline),
+            Input::Revive { req, name, deadline } => {
+                self.submit(req, name, Action::Revive, deadline)
+            }
             Input::Undo { req, start, name, deadline } => {
                 let token = self.birds.requests.token(start);
-                self.submit(req, name, Wish::Undo { start: start.0, token }, deadline);
+                self.submit(req, name, Action::Undo { start: start.0, token }, deadline);
             }
             Input::Leave { req } => self.on_leave(req),
             Input::Rebalance { req } => self.on_rebalance(req),
@@ -229,14 +231,14 @@ impl Nest {
         }
     }
 
-    fn submit(&mut self, req: ReqId, name: BirdName, wish: Wish, deadline: Time) {
+    fn submit(&mut self, req: ReqId, name: BirdName, action: Action, deadline: Time) {
         let Birds { requests, registry, replication, dirty, .. } = &mut self.birds;
         requests.submit(
             &mut self.io,
             registry,
             replication,
             dirty,
-            UserRequest { req, name, wish, deadline },
+            UserRequest { req, name, action, deadline },
         );
     }
 }

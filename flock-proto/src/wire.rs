@@ -18,20 +18,33 @@ mod requests;
 mod trace;
 mod walk;
 
-pub use crate::wire::carried::{Carried, LifeId, Moment, Snapshot};
+pub use crate::wire::carried::{Carried, InstanceId, Moment, Snapshot};
 pub(crate) use crate::wire::control::is_replication;
 pub use crate::wire::control::{
     Acked, Card, Checkpoint, Checkpointed, Depart, Ended, Forget, Frame, FrameError, HEADER,
-    Header, Heartbeat, Held, KeptOut, Knows, Life, Listed, Listing, MAX_HOPS, Ops, OpsWanted,
-    Probe, Probed, Ready, Refused, Roster, Seal, Suspected, Swim, SystemClock, WIRE_VERSION,
+    Header, Heartbeat, Held, InstanceKey, KeptOut, Knows, Listed, Listing, MAX_HOPS, Ops,
+    OpsWanted, Probe, Probed, Ready, Refused, Roster, Seal, Suspected, Swim, SystemClock,
+    WIRE_VERSION,
 };
 pub use crate::wire::data::{CallHead, CallId, CallKind, DataFrame, HeadError, ReplyHead};
 pub use crate::wire::reminders::{
     ReminderEntry, ReminderValue, Reminders, RemindersDigest, RemindersWanted,
 };
 pub use crate::wire::requests::{
-    Claimed, Claims, Delegated, Executed, FirstCall, Outcome, Request, Requests, Response,
-    Responses, Wish,
+    Action, Claimed, Claims, Delegated, Executed, FirstCall, Outcome, Request, Requests, Response,
+    Responses,
 };
 pub use crate::wire::trace::TraceContext;
 pub use crate::wire::walk::{MAX_DEPTH, check_payload};
+
+/// The former name of [`InstanceKey`].
+#[deprecated(since = "0.1.2", note = "renamed to `InstanceKey`")]
+pub type Life = InstanceKey;
+
+/// The former name of [`InstanceId`].
+#[deprecated(since = "0.1.2", note = "renamed to `InstanceId`")]
+pub type LifeId = InstanceId;
+
+/// The former name of [`Action`].
+#[deprecated(since = "0.1.2", note = "renamed to `Action`")]
+pub type Wish = Action;

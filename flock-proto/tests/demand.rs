@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use flock_proto::sim::{Build, CallEnd, World};
-use flock_proto::{Answer, BirdName, MAX_REMINDERS, ReminderWish, ReqId, Rng};
+use flock_proto::{Answer, BirdName, MAX_REMINDERS, ReminderAction, ReqId, Rng};
 
 use crate::common::{flock_on, names};
 
@@ -339,7 +339,7 @@ fn a_stop_or_a_cancellation_across_a_cut_ends_a_periodic_reminder() {
             it.world.ask_about_reminders(
                 host,
                 &it.bird,
-                ReminderWish::Cancel { key: name("tick") },
+                ReminderAction::Cancel { key: name("tick") },
             );
         } else {
             it.stop(host)?;
@@ -362,7 +362,7 @@ fn a_reminder_stays_cancelled_if_a_long_cut_heals_over_slow_links() {
         it.remind(host, "tick", SECOND, SECOND)?;
         it.isolate(host);
         it.world.run(12 * SECOND);
-        it.world.ask_about_reminders(host, &it.bird, ReminderWish::Cancel { key: name("tick") });
+        it.world.ask_about_reminders(host, &it.bird, ReminderAction::Cancel { key: name("tick") });
         it.world.run(90 * SECOND);
         it.world.heal();
         for _ in 0..1000 {

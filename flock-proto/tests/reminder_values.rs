@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use flock_proto::sim::{Build, World};
-use flock_proto::{Answer, BirdName, ReminderWish, ReqId};
+use flock_proto::{Answer, BirdName, ReminderAction, ReqId};
 
 use crate::common::{flock_on, names};
 
@@ -126,7 +126,7 @@ fn a_bird_on_an_old_nest_can_cancel_a_reminder_with_a_value() {
     }
     let old = join(&mut world, true);
     let bird = birds.iter().find(|bird| call(&mut world, bird) == old).expect("one has moved");
-    let req = world.ask_about_reminders(old, bird, ReminderWish::Cancel { key: name("rent") });
+    let req = world.ask_about_reminders(old, bird, ReminderAction::Cancel { key: name("rent") });
     assert_eq!(answer(&mut world, req), Some(Answer::Stored));
     world.run(SECOND);
     assert!((0..3).all(|host| values(&world, host, bird).is_empty()));

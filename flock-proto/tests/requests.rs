@@ -14,7 +14,10 @@ fn start(flock: &mut Direct, by: usize, birds: &[BirdName], or_get: bool) -> Vec
     let deadline = flock.now + Duration::from_secs(9);
     let ask = |name: &BirdName| {
         let (req, name, args) = (flock.req(), name.clone(), Bytes::new());
-        flock.feed(by, Input::Start { req, name, species: SPECIES, args: args.into(), or_get, deadline });
+        flock.feed(
+            by,
+            Input::Start { req, name, species: SPECIES, args: args.into(), or_get, deadline },
+        );
         (by, req)
     };
     let asked = birds.iter().map(ask).collect();

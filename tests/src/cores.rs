@@ -157,7 +157,17 @@ impl Cores {
     pub fn start(&mut self, at: usize, name: &BirdName, args: &[u8]) -> ReqId {
         let (req, deadline) = (self.req(), self.now + Duration::from_secs(5));
         let (name, args) = (name.clone(), Bytes::copy_from_slice(args));
-        self.feed(at, Input::Start { req, name, species: SPECIES, args: args.into(), or_get: false, deadline });
+        self.feed(
+            at,
+            Input::Start {
+                req,
+                name,
+                species: SPECIES,
+                args: args.into(),
+                or_get: false,
+                deadline,
+            },
+        );
         req
     }
 

@@ -6,10 +6,10 @@ use std::time::Duration;
 use bytes::Bytes;
 use flock_proto::FirstCall;
 use flock_proto::wire::{
-    Acked, Card, Carried, Checkpoint, Checkpointed, Claimed, Claims, Depart, Ended, Forget, Frame,
-    Heartbeat, Held, KeptOut, Knows, Life, LifeId, Listed, Listing, Moment, Ops, OpsWanted,
-    Outcome, Probe, Probed, Ready, Refused, Request, Requests, Response, Responses, Roster, Seal,
-    Snapshot, Suspected, Swim, SystemClock, Wish,
+    Acked, Action, Card, Carried, Checkpoint, Checkpointed, Claimed, Claims, Depart, Ended, Forget,
+    Frame, Heartbeat, Held, InstanceId, InstanceKey, KeptOut, Knows, Listed, Listing, Moment, Ops,
+    OpsWanted, Outcome, Probe, Probed, Ready, Refused, Request, Requests, Response, Responses,
+    Roster, Seal, Snapshot, Suspected, Swim, SystemClock,
 };
 use flock_proto::wire::{
     ReminderEntry, ReminderValue, Reminders, RemindersDigest, RemindersWanted,
@@ -40,17 +40,17 @@ fn dot(seq: u64) -> Dot {
     Dot { origin: NestId(0x0123_4567_89ab_cdef), seq }
 }
 
-fn life() -> Life {
-    Life { name: bird(), birth: dot(3), fence: Fence(9) }
+fn instance() -> InstanceKey {
+    InstanceKey { name: bird(), birth: dot(3), fence: Fence(9) }
 }
 
 fn snapshot() -> Snapshot {
-    let of = LifeId(NestId(5), Fence(8));
+    let of = InstanceId(NestId(5), Fence(8));
     Snapshot {
         species: TALLY,
-        life: of,
+        instance: of,
         number: Some(2),
-        past: vec![Moment(of, Some(1)), Moment(LifeId(NestId(6), Fence(7)), None)],
+        past: vec![Moment(of, Some(1)), Moment(InstanceId(NestId(6), Fence(7)), None)],
         state: Bytes::from_static(b"what it had in mind"),
     }
 }
@@ -82,16 +82,17 @@ pub fn control_frames() -> Vec<Frame> {
     let listing = vec![Listed { name: bird(), birth: dot(3), fence: Fence(9) }];
     let carried =
         Carried { snapshot: Some(snapshot()), others: vec![snapshot()], standby: true, copy: true };
-    let start = Wish::Start { species: TALLY, args: Bytes::from_static(b"\x07").into(), or_get: true };
-    let request = |wish| Request {
+    let start =
+        Action::Start { species: TALLY, args: Bytes::from_static(b"\x07").into(), or_get: true };
+    let request = |action| Request {
         id: 8,
         name: bird(),
-        wish,
+        action,
         token: 9,
         again: true,
         remaining: Duration::from_millis(7003),
     };
-    let wishes = [start, Wish::Stop, Wish::Revive, Wish::Undo { start: 5, token: 6 }];
+    let wishes = [start, Action::Stop, Action::Revive, Action::Undo { start: 5, token: 6 }];
     let outcomes = [
         Outcome::Started { fresh: true },
         Outcome::AlreadyExists { species: TALLY },
@@ -156,14 +157,14 @@ pub fn control_frames() -> Vec<Frame> {
         }),
         Frame::Ready(Ready { view: Fingerprint(7), seal: 5 }),
         Frame::Depart(Depart {
-            life: life(),
+            instance: instance(),
             crashes: vec![Duration::from_secs(3)],
             carried,
             unhatched: false,
         }),
-        Frame::Hatched(life()),
-        Frame::Refused(Refused { life: life(), view: Fingerprint(7) }),
-        Frame::Gone(life()),
+        Frame::Hatched(instance()),
+        Frame::Refused(Refused { instance: instance(), view: Fingerprint(7) }),
+        Frame::Gone(instance()),
         Frame::Ended(Ended {
             name: bird(),
             birth: dot(3),
@@ -172,9 +173,9 @@ pub fn control_frames() -> Vec<Frame> {
             left: Some(snapshot()),
             hatched: false,
         }),
-        Frame::Checkpoint(Checkpoint { life: life(), number: 4, snapshot: snapshot() }),
+        Frame::Checkpoint(Checkpoint { instance: instance(), number: 4, snapshot: snapshot() }),
         Frame::Checkpointed(Checkpointed { name: bird(), number: 4, refused: true }),
-        Frame::Forget(Forget { life: life(), number: 4 }),
+        Frame::Forget(Forget { instance: instance(), number: 4 }),
         Frame::Requests(Requests {
             origin: NestId(2),
             hops: 0,
@@ -235,7 +236,7 @@ pub fn control_frames() -> Vec<Frame> {
         }),
         Frame::Delegated(flock_proto::wire::Delegated {
             origin: NestId(2),
-            request: request(Wish::Stop),
+            request: request(Action::Stop),
             birth: dot(3),
             claimed: true,
         }),

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use flock_proto::wire::ReminderValue;
-use flock_proto::{Answer, BirdName, Input, ReminderRequest, ReminderWish, SpeciesId};
+use flock_proto::{Answer, BirdName, Input, ReminderAction, ReminderRequest, SpeciesId};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use tokio::sync::oneshot;
@@ -97,7 +97,7 @@ impl Reminders {
     ///   take effect.
     pub fn cancel(&self, name: &str) -> impl Future<Output = Result<(), RequestError>> + use<> {
         let (this, key) = (self.clone(), BirdName::new(name));
-        async move { this.ask(ReminderWish::Cancel { key: key? }).await.map(drop) }
+        async move { this.ask(ReminderAction::Cancel { key: key? }).await.map(drop) }
     }
 
     /// Returns the bird's reminders, the earliest first, without their values.
@@ -105,7 +105,7 @@ impl Reminders {
     /// # Errors
     /// As for [`cancel`](Self::cancel).
     pub fn list(&self) -> impl Future<Output = Result<Vec<Reminder>, RequestError>> + use<> {
-        self.clone().ask(ReminderWish::List)
+        self.clone().ask(ReminderAction::List)
     }
 
     fn species(&self) -> Result<&Species, RequestError> {
@@ -113,43 +113,43 @@ impl Reminders {
         species.ok_or(RequestError::NoReminderHandler)
     }
 
-    async fn ask(self, wish: ReminderWish) -> Result<Vec<Reminder>, RequestError> {
+    async fn ask(self, action: ReminderAction) -> Result<Vec<Reminder>, RequestError> {
         match &self.gate {
-            Some(gate) => self.ask_stored(gate, wish).await,
-            None => self.ask_core(wish).await,
+            Some(gate) => self.ask_stored(gate, action).await,
+            None => self.ask_core(action).await,
         }
     }
 
     async fn ask_stored(
         &self,
         gate: &Gate,
-        wish: ReminderWish,
+        action: ReminderAction,
     ) -> Result<Vec<Reminder>, RequestError> {
-        let change = match wish {
-            ReminderWish::Set { key, due, every, value } => {
+        let change = match action {
+            ReminderAction::Set { key, due, every, value } => {
                 Some((key.clone(), Some(StoredReminder::of_wish(key, due, every, value))))
             }
-            ReminderWish::Cancel { key } => Some((key, None)),
-            ReminderWish::List => None,
+            ReminderAction::Cancel { key } => Some((key, None)),
+            ReminderAction::List => None,
         };
         let (changed, (answer, answered)) =
             (change.as_ref().map(|it| it.0.clone()), oneshot::channel());
         gate.add_wish(Wish { change, answer });
         let stored = answered.await.unwrap_or(Err(RequestError::NoSuchBird))?;
         // The reminders from before the species became durable are still in memory.
-        let mut all = self.ask_core(ReminderWish::List).await.unwrap_or_default();
+        let mut all = self.ask_core(ReminderAction::List).await.unwrap_or_default();
         if let Some(key) = changed.filter(|key| all.iter().any(|it| it.name == key.as_str())) {
-            self.ask_core(ReminderWish::Cancel { key }).await?;
+            self.ask_core(ReminderAction::Cancel { key }).await?;
         }
         all.extend(stored.own().map(Reminder::of_stored));
         all.sort_by_key(|reminder| reminder.due);
         Ok(all)
     }
 
-    async fn ask_core(&self, wish: ReminderWish) -> Result<Vec<Reminder>, RequestError> {
+    async fn ask_core(&self, action: ReminderAction) -> Result<Vec<Reminder>, RequestError> {
         let (name, fence) = (self.bird.clone(), self.fence.now());
         let input = move |req, deadline| {
-            Input::Reminder(Box::new(ReminderRequest { req, name, fence, wish, deadline }))
+            Input::Reminder(Box::new(ReminderRequest { req, name, fence, action, deadline }))
         };
         match self.flock.ask(DEADLINE, input).await? {
             Answer::Stored => Ok(Vec::new()),
@@ -190,7 +190,7 @@ impl IntoFuture for Remind {
                 return Err(RequestError::NoReminderHandler);
             }
             let (key, every) = (BirdName::new(&self.name)?, micros(self.every));
-            self.reminders.ask(ReminderWish::Set { key, due, every, value }).await.map(drop)
+            self.reminders.ask(ReminderAction::Set { key, due, every, value }).await.map(drop)
         })
     }
 }

@@ -7,8 +7,8 @@ use std::time::Duration;
 use actix::Message;
 use bytes::Bytes;
 use flock_proto::{
-    BirdName, EndWhy, Fence, Hlc, Input, NestId, NestName, Origin, Route, SpeciesId, Suspension,
-    Unheld, View, Why,
+    BirdName, CheckpointFailure, EndWhy, Fence, Hlc, Input, NestId, NestName, Origin, Route,
+    SpeciesId, Suspension, View, Why,
 };
 
 use crate::delivery::bird_entry::{Entry, InstanceHandle, Phase};
@@ -207,7 +207,7 @@ impl DataPlane {
         name: &BirdName,
         fence: Fence,
         number: u64,
-        by: Result<NestName, Unheld>,
+        by: Result<NestName, CheckpointFailure>,
     ) {
         if let Some(checkpoints) = self.instance(name, fence).and_then(|it| it.checkpoints) {
             checkpoints.settle(number, &by.map_err(CheckpointError::from));

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use flock_proto::{BirdName, FirstCall, Hlc, Input, MessageId,  SpeciesId, with_labels};
+use flock_proto::{BirdName, FirstCall, Hlc, Input, MessageId, SpeciesId, with_labels};
 
 use crate::codec;
 use crate::delivery::DataPlane;
@@ -65,8 +65,7 @@ impl DataPlane {
 
     /// Reports the missing labels of a sleeping bird. Its caller can't, as only the row has them.
     fn check_stored_labels(&self, call: &FirstCall) {
-        let labels: Vec<_> =
-            call.args.needs(call.species).labels().map(String::from).collect();
+        let labels: Vec<_> = call.args.needs(call.species).labels().map(String::from).collect();
         if !labels.is_empty() {
             self.check_labels(self.need_of(call.species, &labels));
         }

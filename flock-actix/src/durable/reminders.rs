@@ -119,7 +119,7 @@ impl StoredReminder {
         Self { name, due, every: when.every.map(micros), value, retry: None, is_return: false }
     }
 
-    /// Makes a reminder from the fields of `ReminderWish::Set`.
+    /// Makes a reminder from the fields of `ReminderAction::Set`.
     pub(crate) fn of_wish(
         name: BirdName,
         due: u64,

@@ -32,14 +32,14 @@ pub struct ReminderRequest {
     /// The fencing token of the requesting instance.
     pub fence: Fence,
     /// The requested action.
-    pub wish: ReminderWish,
+    pub action: ReminderAction,
     /// When the request times out.
     pub deadline: Time,
 }
 
 /// What a bird does with its reminders.
 #[derive(Clone, Debug)]
-pub enum ReminderWish {
+pub enum ReminderAction {
     /// Set a reminder, or replace the one with this key.
     Set {
         /// The reminder's name.

@@ -355,7 +355,7 @@ pub enum DialFailure {
 /// Why no other nest holds a bird's checkpoint.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 #[non_exhaustive]
-pub enum Unheld {
+pub enum CheckpointFailure {
     /// No other nest is on the hash ring, so none can store the checkpoint.
     Alone,
     /// The nest that should hold the checkpoint has no room: see
@@ -366,7 +366,7 @@ pub enum Unheld {
     NoOtherZone,
 }
 
-impl fmt::Display for Unheld {
+impl fmt::Display for CheckpointFailure {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
             Self::Alone => "no other nest owns names",
@@ -639,7 +639,7 @@ pub enum Effect {
         /// all earlier checkpoints of the instance.
         number: u64,
         /// The nest that holds the checkpoint, or why none does at the moment.
-        by: Result<NestName, Unheld>,
+        by: Result<NestName, CheckpointFailure>,
     },
     /// End an instance gracefully, or cancel its hatch. Then report [`Input::Ended`].
     End {

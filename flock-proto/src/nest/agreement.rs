@@ -19,9 +19,8 @@ use std::collections::{BTreeSet, VecDeque};
 
 use crate::collections::nest_map::NestMap;
 use crate::nest::agreement::seals::{Parts, Sealed};
-use crate::placement::ring;
 use crate::registry::{Registry, Vector};
-use crate::{BirdName, NestId};
+use crate::{BirdName, NestId, Segment};
 
 /// Tracks which members have confirmed this nest's view, and which of this nest's birds are still
 /// running on other members.
@@ -136,7 +135,7 @@ impl Agreement {
 
     /// Schedules a scan of all names for birds to hatch.
     pub(super) fn scan_all(&mut self) {
-        self.unchecked.extend(ring::Arc::whole().ranges());
+        self.unchecked.extend(Segment::whole().ranges());
     }
 
     /// Makes all names wait until the members have confirmed the view.

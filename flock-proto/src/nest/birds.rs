@@ -2,7 +2,7 @@
 
 mod conflicts;
 mod durable_records;
-mod ended_instances;
+mod ends;
 mod execution;
 mod first_call;
 mod frames;

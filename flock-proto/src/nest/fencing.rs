@@ -17,28 +17,28 @@ use crate::nest::io::Io;
 use crate::nest::io::peers::Peers;
 use crate::nest::replication::Replication;
 use crate::registry::Registry;
-use crate::wire::{Life, LifeId, Snapshot};
+use crate::wire::{InstanceId, InstanceKey, Snapshot};
 use crate::{BirdName, Config, Dot, Effect, Fence, NestId, Time};
 
 /// An instance that ended on this nest, while another instance of the same name may still run on
 /// another nest.
 #[derive(Clone, Debug)]
 pub(crate) struct Lost {
-    pub(crate) life: Life,
+    pub(crate) instance: InstanceKey,
     pub(crate) left: Vec<Snapshot>,
     until: Time,
 }
 
 /// The instances on other nests whose ends were reported recently. Such reports are repeated.
 #[derive(Debug, Default)]
-struct HeardEnds(NameMap<Vec<(LifeId, Time)>>);
+struct HeardEnds(NameMap<Vec<(InstanceId, Time)>>);
 
 impl HeardEnds {
     /// Returns whether this end is new.
-    pub(super) fn insert(&mut self, name: &BirdName, life: LifeId, now: Time) -> bool {
+    pub(super) fn insert(&mut self, name: &BirdName, instance: InstanceId, now: Time) -> bool {
         let heard = self.0.get_or_insert_with(name, Vec::new);
-        let is_new = heard.iter().all(|(other, _)| *other != life);
-        heard.extend(is_new.then_some((life, now)));
+        let is_new = heard.iter().all(|(other, _)| *other != instance);
+        heard.extend(is_new.then_some((instance, now)));
         is_new
     }
 
@@ -89,11 +89,11 @@ impl Fences {
         io: &Io,
         registry: &Registry,
         replication: &Replication,
-        life: Life,
+        instance: InstanceKey,
         left: Vec<Snapshot>,
     ) {
-        if self.may_have_rival(io.peers(), registry, replication, &life.name) {
-            self.remember_lost(io.now(), &io.config, life, left);
+        if self.may_have_rival(io.peers(), registry, replication, &instance.name) {
+            self.remember_lost(io.now(), &io.config, instance, left);
         }
     }
 
@@ -112,14 +112,20 @@ impl Fences {
 
     /// Like `note_lost`, for an instance that left no state. If an earlier instance left snapshots
     /// behind, they are kept, because another nest may still have to merge them.
-    pub(super) fn note_lost_fence(&mut self, now: Time, config: &Config, life: Life) {
-        let earlier = self.lost.remove(&life.name);
-        self.remember_lost(now, config, life, earlier.map(|it| it.left).unwrap_or_default());
+    pub(super) fn note_lost_fence(&mut self, now: Time, config: &Config, instance: InstanceKey) {
+        let earlier = self.lost.remove(&instance.name);
+        self.remember_lost(now, config, instance, earlier.map(|it| it.left).unwrap_or_default());
     }
 
-    fn remember_lost(&mut self, now: Time, config: &Config, life: Life, left: Vec<Snapshot>) {
+    fn remember_lost(
+        &mut self,
+        now: Time,
+        config: &Config,
+        instance: InstanceKey,
+        left: Vec<Snapshot>,
+    ) {
         let until = now + config.aftermath;
-        self.lost.insert(life.name.clone(), Lost { life, left, until });
+        self.lost.insert(instance.name.clone(), Lost { instance, left, until });
     }
 
     /// Stops reporting an earlier instance, because a later one has taken a greater token along.
@@ -140,8 +146,8 @@ impl Fences {
         birth: Dot,
     ) {
         let bird = instances.birds.get(name).filter(|bird| bird.birth == birth);
-        if let Some(life) = bird.map(|bird| bird.life(name)) {
-            self.remember_lost(now, config, life, Vec::new());
+        if let Some(instance) = bird.map(|bird| bird.key(name)) {
+            self.remember_lost(now, config, instance, Vec::new());
         }
     }
 
@@ -187,7 +193,7 @@ impl Fences {
         // An instance that was handed over had ended before the one here began. So had one whose
         // end is reported again.
         let is_news = !instances.was_accepted(name, from, fence)
-            && self.heard_ends.insert(name, LifeId(from, fence), io.now());
+            && self.heard_ends.insert(name, InstanceId(from, fence), io.now());
         self.ensure_fence_above(io, instances, name, fence);
         if let Some(bird) = instances.bird(name).filter(|bird| is_news && bird.is_alive()) {
             io.emit(Effect::Rivalled { name: name.clone(), fence: bird.fence });

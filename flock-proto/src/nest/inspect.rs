@@ -9,7 +9,7 @@ use bytes::Bytes;
 #[cfg(feature = "sim")]
 use crate::Time;
 use crate::nest::Nest;
-use crate::nest::instances::instance::{Phase, Suspension};
+use crate::nest::instances::instance::{InstancePhase, Suspension};
 use crate::nest::io::counters::Counters;
 use crate::nest::io::peers::LostNest;
 use crate::nest::moves::Move;
@@ -193,7 +193,7 @@ impl Nest {
         self.birds
             .instances
             .birds()
-            .filter(|(_, b)| b.phase == Phase::Running)
+            .filter(|(_, b)| b.phase == InstancePhase::Running)
             .map(|(name, _)| name)
     }
 
@@ -261,7 +261,7 @@ impl Nest {
         ]
         .into_iter();
         let in_transit =
-            self.birds.instances.snaps.keys().filter(|it| !self.birds.unplaced.contains(it));
+            self.birds.instances.suspended.keys().filter(|it| !self.birds.unplaced.contains(it));
         let birds = [
             ("wanted", self.birds.callers.len()),
             ("on hold", self.birds.on_hold.len()),

@@ -14,39 +14,39 @@ use std::time::Duration;
 use crate::collections::name_map::NameMap;
 use crate::collections::name_sets::NameSet;
 use crate::collections::nest_map::NestMap;
-use crate::nest::instances::in_transit::{Snap, Snaps};
-use crate::nest::instances::instance::{Bird, Phase, Suspension};
+use crate::nest::instances::in_transit::{Handover, Handovers};
+use crate::nest::instances::instance::{Instance, InstancePhase, Suspension};
 use crate::nest::io::Io;
 use crate::nest::owners::owner_of;
 use crate::registry::Registry;
-use crate::wire::{Life, LifeId, Listed};
+use crate::wire::{InstanceId, InstanceKey, Listed};
 use crate::{BirdName, Config, Effect, EndWhy, Fence, NestId, Time, View};
 
 #[derive(Debug, Default)]
 pub(crate) struct Instances {
-    // Boxed, because an `IndexMap` reserves memory for more entries than it holds, and a `Bird` is
+    // Boxed, because an `IndexMap` reserves memory for more entries than it holds, and a `Instance` is
     // large.
-    pub(crate) birds: NameMap<Box<Bird>>,
-    pub(crate) snaps: Snaps,
+    pub(crate) birds: NameMap<Box<Instance>>,
+    pub(crate) suspended: Handovers,
     /// Birds that other nests want to hand over to this one.
-    pub(crate) offers: NameMap<NestMap<Snap>>,
+    pub(crate) offers: NameMap<NestMap<Handover>>,
     /// Instances that this nest took over from other nests, each with the time of the hand-over.
-    accepted: NameMap<Vec<(LifeId, Time)>>,
+    accepted: NameMap<Vec<(InstanceId, Time)>>,
     /// Local birds, running or suspended, that must move to other nests. Grouped by new owner, and
     /// rebuilt when this nest enters a view.
     pub(crate) away: NestMap<NameSet>,
 }
 
 impl Instances {
-    pub(super) fn bird(&self, name: &BirdName) -> Option<&Bird> {
+    pub(super) fn bird(&self, name: &BirdName) -> Option<&Instance> {
         self.birds.get(name).map(Box::as_ref)
     }
 
-    pub(super) fn bird_mut(&mut self, name: &BirdName) -> Option<&mut Bird> {
+    pub(super) fn bird_mut(&mut self, name: &BirdName) -> Option<&mut Instance> {
         self.birds.get_mut(name).map(Box::as_mut)
     }
 
-    pub(super) fn birds(&self) -> impl Iterator<Item = (&BirdName, &Bird)> {
+    pub(super) fn birds(&self) -> impl Iterator<Item = (&BirdName, &Instance)> {
         self.birds.iter().map(|(name, bird)| (name, bird.as_ref()))
     }
 
@@ -57,26 +57,26 @@ impl Instances {
 
     /// Whether this nest has no birds, neither running nor in transit to or from it.
     pub(super) fn is_empty(&self) -> bool {
-        self.birds.is_empty() && self.snaps.is_empty() && self.offers.is_empty()
+        self.birds.is_empty() && self.suspended.is_empty() && self.offers.is_empty()
     }
 
     /// The names of all birds on this nest, running or in transit.
     pub(super) fn names(&self) -> impl Iterator<Item = &BirdName> {
-        self.birds.keys().chain(self.snaps.keys())
+        self.birds.keys().chain(self.suspended.keys())
     }
 
     /// The hand-over data of a bird that was suspended here: state, crash times and fencing token.
-    pub(super) fn snap(&self, name: &BirdName) -> Option<&Snap> {
-        self.snaps.get(name)
+    pub(super) fn handover(&self, name: &BirdName) -> Option<&Handover> {
+        self.suspended.get(name)
     }
 
     #[cfg(feature = "sim")]
-    pub(super) fn snaps(&self) -> impl Iterator<Item = (&BirdName, &Snap)> {
-        self.snaps.iter()
+    pub(super) fn suspended(&self) -> impl Iterator<Item = (&BirdName, &Handover)> {
+        self.suspended.iter()
     }
 
     /// The birds that other nests want to hand over to this one.
-    pub(super) fn offers(&self) -> impl Iterator<Item = (&BirdName, &Snap)> {
+    pub(super) fn offers(&self) -> impl Iterator<Item = (&BirdName, &Handover)> {
         self.offers.iter().flat_map(|(name, by)| by.values().map(move |offer| (name, offer)))
     }
 
@@ -99,7 +99,7 @@ impl Instances {
 
     /// Whether the bird runs here, or is suspended here.
     pub(super) fn is_here(&self, name: &BirdName) -> bool {
-        self.birds.contains_key(name) || self.snaps.contains_key(name)
+        self.birds.contains_key(name) || self.suspended.contains_key(name)
     }
 
     /// Finds the local birds that belong to other nests in this view.
@@ -115,7 +115,7 @@ impl Instances {
     }
 
     /// Records that this nest has taken an instance over from another nest.
-    pub(super) fn note_accepted(&mut self, now: Time, name: &BirdName, instance: LifeId) {
+    pub(super) fn note_accepted(&mut self, now: Time, name: &BirdName, instance: InstanceId) {
         self.accepted.get_or_insert_with(name, Vec::new).push((instance, now));
     }
 
@@ -138,7 +138,7 @@ impl Instances {
     /// they met.
     pub(super) fn was_accepted(&self, name: &BirdName, from: NestId, fence: Fence) -> bool {
         let mut accepted = self.accepted.get(name).into_iter().flatten();
-        accepted.any(|(life, _)| *life == LifeId(from, fence))
+        accepted.any(|(instance, _)| *instance == InstanceId(from, fence))
     }
 
     /// The running and suspended birds that this nest must still hand over to nest `to`.
@@ -146,38 +146,44 @@ impl Instances {
         let mut listing = Vec::new();
         for name in self.away(to) {
             let bird = self.bird(name).map(|bird| (bird.birth, bird.fence));
-            let snap = self.snap(name).map(|snap| (snap.birth, snap.fence));
-            let life = bird.or(snap);
-            listing.extend(life.map(|(birth, fence)| Listed { name: name.clone(), birth, fence }));
+            let handover = self.handover(name).map(|handover| (handover.birth, handover.fence));
+            let instance = bird.or(handover);
+            listing.extend(instance.map(|(birth, fence)| Listed {
+                name: name.clone(),
+                birth,
+                fence,
+            }));
         }
         listing
     }
 
     pub(super) fn sent_to(&self, nest: NestId) -> Vec<BirdName> {
-        let sent = self.snaps.iter().filter(|(_, snap)| snap.is_sent_to(nest));
+        let sent = self.suspended.iter().filter(|(_, handover)| handover.is_sent_to(nest));
         sent.map(|(name, _)| name.clone()).collect()
     }
 
     /// The nests to which this nest has offered birds, and that haven't answered yet.
     pub(super) fn offered_to(&self) -> BTreeSet<NestId> {
-        self.snaps.values().filter_map(|snap| snap.sent_to).collect()
+        self.suspended.values().filter_map(|handover| handover.sent_to).collect()
     }
 
-    pub(super) fn is_my_snap(&self, life: &Life) -> bool {
-        let snap = self.snaps.get(&life.name);
-        snap.is_some_and(|snap| (snap.birth, snap.fence) == (life.birth, life.fence))
+    pub(super) fn is_my_handover(&self, instance: &InstanceKey) -> bool {
+        let handover = self.suspended.get(&instance.name);
+        handover.is_some_and(|handover| {
+            (handover.birth, handover.fence) == (instance.birth, instance.fence)
+        })
     }
 
     /// Whether too many bytes of state are already in transit to this owner.
     pub(super) fn is_too_much(&self, config: &Config, name: &BirdName, owner: NestId) -> bool {
-        let size = self.snaps.get(name).map_or(0, |snap| snap.carried.size());
-        let under_way = self.snaps.under_way_to(owner);
+        let size = self.suspended.get(name).map_or(0, |handover| handover.carried.size());
+        let under_way = self.suspended.under_way_to(owner);
         size > 0 && under_way > 0 && under_way + size > config.depart_bytes
     }
 
     pub(super) fn end(&mut self, io: &mut Io, name: &BirdName, why: EndWhy) {
         let Some(bird) = self.birds.get_mut(name) else { return };
-        bird.phase = Phase::Ending;
+        bird.phase = InstancePhase::Ending;
         let fence = bird.fence;
         io.emit(Effect::End { name: name.clone(), fence, why });
     }
@@ -188,14 +194,14 @@ impl Instances {
         why: Suspension,
     ) -> Option<crate::Fence> {
         let bird = self.bird_mut(name)?;
-        bird.phase = Phase::Departing(why);
+        bird.phase = InstancePhase::Departing(why);
         Some(bird.fence)
     }
 
     /// Why this bird was told to depart. `None` unless it has an instance here that is departing.
     pub(super) fn suspension_of(&self, name: &BirdName) -> Option<Suspension> {
         match self.bird(name)?.phase {
-            Phase::Departing(why) => Some(why),
+            InstancePhase::Departing(why) => Some(why),
             _ => None,
         }
     }

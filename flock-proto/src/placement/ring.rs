@@ -164,49 +164,55 @@ impl Ring {
 
     /// The fraction of all hashes that a nest owns, from 0 to 1.
     pub fn share(&self, nest: NestId) -> f64 {
-        let owned: u128 = self.arcs(nest).map(Arc::len).sum();
+        let owned: u128 = self.arcs(nest).map(Segment::len).sum();
         owned as f64 / (1u128 << 64) as f64
     }
 
     /// The hash ranges that a nest owns, in ascending order.
-    pub fn arcs(&self, nest: NestId) -> impl Iterator<Item = Arc> + '_ {
-        let mut arcs = Vec::<Arc>::new();
+    pub fn arcs(&self, nest: NestId) -> impl Iterator<Item = Segment> + '_ {
+        let mut arcs = Vec::<Segment>::new();
         if let (Some(slots), Ok(index)) = (&self.slots, self.weights.find_index(&nest)) {
             for (first, to) in slots.owned_by(index) {
                 let after = first.wrapping_sub(1);
                 match arcs.last_mut() {
                     Some(last) if last.to == after => last.to = to,
-                    _ => arcs.push(Arc { after, to }),
+                    _ => arcs.push(Segment { after, to }),
                 }
             }
         } else {
             let previous = self.points.last().into_iter().chain(&self.points);
             let owned = previous.zip(&self.points).filter(|(_, point)| point.nest == nest);
-            arcs.extend(owned.map(|(previous, point)| Arc { after: previous.at, to: point.at }));
+            arcs.extend(
+                owned.map(|(previous, point)| Segment { after: previous.at, to: point.at }),
+            );
         }
         arcs.into_iter()
     }
 
     /// The hash ranges that `nest` owns in this ring but didn't own in `before`. If the rings use a
     /// different `Rule`, returns all ranges of `nest`.
-    pub fn gained(&self, before: &Self, nest: NestId) -> Vec<Arc> {
+    pub fn gained(&self, before: &Self, nest: NestId) -> Vec<Segment> {
         if self.slots.is_some() != before.slots.is_some() {
             return self.arcs(nest).collect();
         }
         if let (Some(slots), Ok(index)) = (&self.slots, self.weights.find_index(&nest)) {
             let gained = slots.owned_by(index).filter(|&(_, to)| before.owner(to) != Some(nest));
-            return gained.map(|(first, to)| Arc { after: first.wrapping_sub(1), to }).collect();
+            return gained
+                .map(|(first, to)| Segment { after: first.wrapping_sub(1), to })
+                .collect();
         }
         let parts = self.arcs(nest).flat_map(|arc| before.split(arc));
         parts.filter(|part| before.owner(part.to) != Some(nest)).collect()
     }
 
     /// Splits a hash range at the points of this ring, so that each part has a single owner.
-    fn split(&self, arc: Arc) -> impl Iterator<Item = Arc> {
+    fn split(&self, arc: Segment) -> impl Iterator<Item = Segment> {
         let inner = self.points_from(arc.after.wrapping_add(1)).map(|point| point.at);
         let inner = inner.take_while(move |&at| at != arc.to && arc.contains(at));
         let mut after = arc.after;
-        inner.chain([arc.to]).map(move |to| Arc { after: std::mem::replace(&mut after, to), to })
+        inner
+            .chain([arc.to])
+            .map(move |to| Segment { after: std::mem::replace(&mut after, to), to })
     }
 }
 
@@ -219,14 +225,14 @@ impl fmt::Debug for Ring {
 /// An arc of the ring: the hashes above `after`, up to and including `to`. If `to` isn't greater
 /// than `after`, the arc wraps around the end of the circle.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Arc {
+pub struct Segment {
     /// The last hash before the arc.
     pub after: u64,
     /// The last hash of the arc.
     pub to: u64,
 }
 
-impl Arc {
+impl Segment {
     /// The arc that contains all hashes.
     pub(crate) const fn whole() -> Self {
         Self { after: u64::MAX, to: u64::MAX }

@@ -8,7 +8,9 @@ use crate::sim::World;
 use crate::sim::host::{CallEnd, Envelope, Later, State};
 use crate::sim::world::SPECIES;
 use crate::wire::{ReminderEntry, ReminderValue};
-use crate::{BirdName, Fence, Firing, FirstCall, Hlc, Input, ReminderRequest, ReminderWish, ReqId};
+use crate::{
+    BirdName, Fence, Firing, FirstCall, Hlc, Input, ReminderAction, ReminderRequest, ReqId,
+};
 
 /// The duration of an idle bird's shutdown, and of a reminder's handler.
 const BUSY_FOR: Duration = Duration::from_millis(20);
@@ -116,8 +118,8 @@ impl World {
         every: Duration,
     ) -> ReqId {
         let (due, every) = ((self.local(host) + after).as_micros(), every.as_micros() as u64);
-        let wish = ReminderWish::Set { key: key.clone(), due, every, value: None };
-        self.ask_about_reminders(host, name, wish)
+        let action = ReminderAction::Set { key: key.clone(), due, every, value: None };
+        self.ask_about_reminders(host, name, action)
     }
 
     /// Makes the bird on this host set a reminder with a value. The handler returns as many errors
@@ -135,7 +137,7 @@ impl World {
         self.ask_about_reminders(
             host,
             name,
-            ReminderWish::Set { key: key.clone(), due, every: 0, value },
+            ReminderAction::Set { key: key.clone(), due, every: 0, value },
         )
     }
 
@@ -144,11 +146,11 @@ impl World {
         &mut self,
         host: usize,
         name: &BirdName,
-        wish: ReminderWish,
+        action: ReminderAction,
     ) -> ReqId {
         let fence = self.hosts[host].body.table.get(name).map_or(Fence(0), |entry| entry.fence);
         let (req, deadline) = (self.next_req(), self.local(host) + Duration::from_secs(5));
-        let request = ReminderRequest { req, name: name.clone(), fence, wish, deadline };
+        let request = ReminderRequest { req, name: name.clone(), fence, action, deadline };
         self.feed(host, Input::Reminder(Box::new(request)));
         req
     }

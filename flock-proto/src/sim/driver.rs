@@ -515,7 +515,7 @@ impl World {
         if frame.get(1) == Some(&REFUSED)
             && let Ok(Frame::Refused(refused)) = Frame::decode(frame)
         {
-            self.checks.on_refused(&refused.life.name, refused.life.fence);
+            self.checks.on_refused(&refused.instance.name, refused.instance.fence);
         }
         if let Some(&hops) = frame.get(3)
             && hops > crate::wire::MAX_HOPS

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use crate::sim::host::{Later, State};
 use crate::sim::world::World;
-use crate::{BirdName, Fence, Input, NestName, Unheld};
+use crate::{BirdName, CheckpointFailure, Fence, Input, NestName};
 
 impl World {
     /// Makes each bird take, on average, one checkpoint per `one_in` calls. 0 disables checkpoints.
@@ -50,7 +50,7 @@ impl World {
         host: usize,
         name: &BirdName,
         number: u64,
-        by: &Result<NestName, Unheld>,
+        by: &Result<NestName, CheckpointFailure>,
     ) {
         let Ok(by) = by else { return };
         let Some(holder) = self.hosts.iter().position(|it| it.name == *by) else { return };

@@ -10,12 +10,12 @@ use crate::{Fence, NestId, SpeciesId};
 /// The fencing token alone isn't unique, because the two sides of a partition may assign the same
 /// fencing token.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub struct LifeId(pub NestId, pub Fence);
+pub struct InstanceId(pub NestId, pub Fence);
 
 /// Identifies a snapshot by its instance and checkpoint number. The number is `None` for the
 /// instance's final state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Moment(pub LifeId, pub Option<u64>);
+pub struct Moment(pub InstanceId, pub Option<u64>);
 
 impl Moment {
     /// Whether both states belong to the same instance, and `other` is no newer than `self`.
@@ -36,7 +36,8 @@ pub struct Snapshot {
     /// The species whose code can read the state.
     pub species: SpeciesId,
     /// The instance that had this state.
-    pub life: LifeId,
+    #[serde(rename = "life")]
+    pub instance: InstanceId,
     /// The sequence number of the checkpoint; `None` for the final state of an instance.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub number: Option<u64>,
@@ -57,7 +58,7 @@ impl Snapshot {
 
     /// The identifier of this state.
     pub const fn moment(&self) -> Moment {
-        Moment(self.life, self.number)
+        Moment(self.instance, self.number)
     }
 
     /// Whether this snapshot already includes the state that `moment` identifies. If so, merging

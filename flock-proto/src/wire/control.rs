@@ -159,12 +159,12 @@ frames! {
     32 Depart(Depart),
     /// The answer to `Depart`: the sender has taken over the bird. Also sent if the sender already
     /// runs an instance that takes precedence over the offered one.
-    33 Hatched(Life),
+    33 Hatched(InstanceKey),
     /// The answer to `Depart`: the sender doesn't own the name in its view.
     34 Refused(Refused),
     /// The answer to `Depart`: the bird was stopped, or lost a conflict with another bird of the
     /// same name.
-    35 Gone(Life),
+    35 Gone(InstanceKey),
     /// Cancels a hand-over announced in the sender's last `Seal` frame, because the bird has ended.
     36 Ended(Ended),
     /// A bird's checkpoint, for the nest that would own the bird if the sender died.
@@ -498,7 +498,8 @@ pub struct Ready {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Depart {
     /// The bird, with the fencing token of the instance that ended.
-    pub life: Life,
+    #[serde(rename = "life")]
+    pub instance: InstanceKey,
     /// The age of each of the bird's crashes within the restart window.
     #[serde(deserialize_with = "sparing")]
     pub crashes: Vec<Duration>,
@@ -513,7 +514,7 @@ pub struct Depart {
 
 /// Identifies one instance of a bird.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Life {
+pub struct InstanceKey {
     /// The bird's name.
     pub name: BirdName,
     /// The registry operation that started the bird.
@@ -526,7 +527,8 @@ pub struct Life {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Refused {
     /// The bird that the sender didn't take over.
-    pub life: Life,
+    #[serde(rename = "life")]
+    pub instance: InstanceKey,
     /// The hash of the sender's member list. Under that list, the sender doesn't own the name.
     pub view: Fingerprint,
 }
@@ -559,7 +561,8 @@ pub struct Ended {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Checkpoint {
     /// The bird, with the current fencing token of its instance.
-    pub life: Life,
+    #[serde(rename = "life")]
+    pub instance: InstanceKey,
     /// The checkpoint's sequence number, counted per instance.
     pub number: u64,
     /// The bird's state.
@@ -582,8 +585,9 @@ pub struct Checkpointed {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Forget {
     /// An instance of the bird. The receiver deletes all checkpoints of earlier instances.
-    pub life: Life,
-    /// The receiver also deletes the checkpoints of `life` itself, up to this sequence number.
+    #[serde(rename = "life")]
+    pub instance: InstanceKey,
+    /// The receiver also deletes the checkpoints of `instance` itself, up to this sequence number.
     pub number: u64,
 }
 

@@ -36,7 +36,8 @@ pub struct Request {
     /// The name of the bird that the request concerns.
     pub name: BirdName,
     /// The requested action.
-    pub wish: Wish,
+    #[serde(rename = "wish")]
+    pub action: Action,
     /// An idempotency key, the same for each retry. A start request stores its key in the new
     /// bird's registry record, so that a retry doesn't start the bird again.
     pub token: u64,
@@ -48,7 +49,7 @@ pub struct Request {
 
 /// The action that a user requests for a bird.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Wish {
+pub enum Action {
     /// Start a bird.
     Start {
         /// The bird's species.
@@ -208,11 +209,11 @@ const REST: usize = 160;
 impl Request {
     /// An upper bound of the request's encoded size in bytes.
     pub fn size(&self) -> usize {
-        self.name.as_str().len() + self.wish.size() + REST
+        self.name.as_str().len() + self.action.size() + REST
     }
 }
 
-impl Wish {
+impl Action {
     /// The size of the arguments that the user gave, in bytes.
     pub const fn size(&self) -> usize {
         match self {
@@ -263,10 +264,10 @@ mod tests {
 
     #[test]
     fn frames_of_requests_have_their_fixed_encoding_and_decode_again() -> Result<(), NameError> {
-        let wish = Wish::Undo { start: 5, token: 6 };
+        let action = Action::Undo { start: 5, token: 6 };
         let name = BirdName::new("robin")?;
         let remaining = Duration::from_secs(7);
-        let request = Request { id: 8, name, wish, token: 9, again: true, remaining };
+        let request = Request { id: 8, name, action, token: 9, again: true, remaining };
         let frame = batch(vec![request]);
         let bytes = encode(&frame);
         let golden = [
@@ -316,21 +317,21 @@ mod tests {
     fn no_request_or_answer_is_larger_than_its_size_says() -> Result<(), NameError> {
         let most = u64::MAX;
         let wishes = [
-            Wish::Start {
+            Action::Start {
                 species: SpeciesId(most),
                 args: bytes::Bytes::from(vec![7; 70_000]).into(),
                 or_get: true,
             },
-            Wish::Stop,
-            Wish::Revive,
-            Wish::Undo { start: most, token: most },
+            Action::Stop,
+            Action::Revive,
+            Action::Undo { start: most, token: most },
         ];
         let name = BirdName::new(&"x".repeat(255))?;
         let remaining = Duration::new(most, 999_999_999);
         let empty = encode(&batch(Vec::new())).len();
-        for wish in wishes {
+        for action in wishes {
             let name = name.clone();
-            let one = Request { id: most, name, wish, token: most, again: true, remaining };
+            let one = Request { id: most, name, action, token: most, again: true, remaining };
             let size = one.size();
             assert!(encode(&batch(vec![one])).len() - empty <= size);
         }

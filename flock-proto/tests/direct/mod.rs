@@ -176,7 +176,14 @@ impl Direct {
     pub(crate) fn start(&mut self, name: &BirdName, args: usize) -> Input {
         let (req, deadline) = (self.req(), self.now + Duration::from_secs(5));
         let args = Bytes::from(vec![7; args]);
-        Input::Start { req, name: name.clone(), species: SPECIES, args: args.into(), or_get: false, deadline }
+        Input::Start {
+            req,
+            name: name.clone(),
+            species: SPECIES,
+            args: args.into(),
+            or_get: false,
+            deadline,
+        }
     }
 
     /// Generates `count` bird names that are owned by the nest `at`.

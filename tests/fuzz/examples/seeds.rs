@@ -51,16 +51,16 @@ fn bird() -> BirdName {
     BirdName::new("robin").expect("the name is valid")
 }
 
-fn life() -> Life {
-    Life { name: bird(), birth: AT, fence: Fence(7) }
+fn instance() -> InstanceKey {
+    InstanceKey { name: bird(), birth: AT, fence: Fence(7) }
 }
 
 fn snapshot() -> Snapshot {
-    let life = LifeId(NestId(9), Fence(7));
-    let past = vec![Moment(LifeId(NestId(8), Fence(6)), Some(3)), Moment(life, None)];
+    let instance = InstanceId(NestId(9), Fence(7));
+    let past = vec![Moment(InstanceId(NestId(8), Fence(6)), Some(3)), Moment(instance, None)];
     Snapshot {
         species: SpeciesId(5),
-        life,
+        instance,
         number: Some(4),
         past,
         state: Bytes::from_static(b"state"),
@@ -118,15 +118,15 @@ fn frames() -> Vec<Frame> {
     };
     let view = Fingerprint(7);
     let listed = vec![Listed { name: bird(), birth: AT, fence: Fence(7) }];
-    let request = |id, wish| {
+    let request = |id, action| {
         let remaining = Duration::from_secs(5);
-        Request { id, name: bird(), wish, token: 9, again: false, remaining }
+        Request { id, name: bird(), action, token: 9, again: false, remaining }
     };
     let start =
-        Wish::Start { species: SpeciesId(5), args: Bytes::from_static(b"abc").into(), or_get: true };
-    let undo = Wish::Undo { start: 5, token: 6 };
-    let wishes = [start, Wish::Stop, Wish::Revive, undo].into_iter().zip(1..);
-    let requests = wishes.map(|(wish, id)| request(id, wish)).collect();
+        Action::Start { species: SpeciesId(5), args: Bytes::from_static(b"abc").into(), or_get: true };
+    let undo = Action::Undo { start: 5, token: 6 };
+    let wishes = [start, Action::Stop, Action::Revive, undo].into_iter().zip(1..);
+    let requests = wishes.map(|(action, id)| request(id, action)).collect();
     let outcomes = [
         Outcome::Started { fresh: true },
         Outcome::AlreadyExists { species: SpeciesId(5) },
@@ -171,14 +171,14 @@ fn frames() -> Vec<Frame> {
         }),
         Frame::Ready(Ready { view, seal: 5 }),
         Frame::Depart(Depart {
-            life: life(),
+            instance: instance(),
             crashes: vec![Duration::from_millis(7)],
             carried,
             unhatched: true,
         }),
-        Frame::Hatched(life()),
-        Frame::Refused(Refused { life: life(), view }),
-        Frame::Gone(life()),
+        Frame::Hatched(instance()),
+        Frame::Refused(Refused { instance: instance(), view }),
+        Frame::Gone(instance()),
         Frame::Ended(Ended {
             name: bird(),
             birth: AT,
@@ -187,9 +187,9 @@ fn frames() -> Vec<Frame> {
             left: Some(snapshot()),
             hatched: true,
         }),
-        Frame::Checkpoint(Checkpoint { life: life(), number: 4, snapshot: snapshot() }),
+        Frame::Checkpoint(Checkpoint { instance: instance(), number: 4, snapshot: snapshot() }),
         Frame::Checkpointed(Checkpointed { name: bird(), number: 4, refused: true }),
-        Frame::Forget(Forget { life: life(), number: 4 }),
+        Frame::Forget(Forget { instance: instance(), number: 4 }),
         Frame::Requests(Requests { origin: AT.origin, hops: 0, known: 1, oldest: 1, requests }),
         Frame::Responses(Responses { responses, delta: Some(delta) }),
         Frame::Claims(Claims { ids: vec![8] }),

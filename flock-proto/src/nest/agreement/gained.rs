@@ -4,9 +4,8 @@
 use std::sync::Arc;
 
 use crate::nest::owners::owner_in;
-use crate::placement::ring;
 use crate::registry::Registry;
-use crate::{BirdName, View};
+use crate::{BirdName, Segment, View};
 
 /// Maximum number of old views to store, to limit memory. Beyond the limit, this nest treats all
 /// its names as newly owned.
@@ -56,11 +55,11 @@ impl Gained {
     }
 
     /// The hash ranges to scan for newly owned names. `records` is the size of the registry.
-    pub(super) fn arcs(&self, view: &View, records: usize) -> Vec<ring::Arc> {
+    pub(super) fn arcs(&self, view: &View, records: usize) -> Vec<Segment> {
         match self.since.as_slice() {
             // If the registry is small, one full scan is faster than a separate scan for each of
             // this nest's thousands of hash ranges.
-            _ if self.all || self.anywhere || records < 1024 => vec![ring::Arc::whole()],
+            _ if self.all || self.anywhere || records < 1024 => vec![Segment::whole()],
             [before] => view.ring().gained(before.ring(), view.me()),
             _ => view.ring().arcs(view.me()).collect(),
         }

@@ -10,7 +10,7 @@
 
 use crate::bugs::{Bug, planted};
 use crate::nest::birds::Birds;
-use crate::nest::instances::instance::Phase;
+use crate::nest::instances::instance::InstancePhase;
 use crate::nest::io::Io;
 use crate::{BirdName, Dot, EndWhy};
 
@@ -66,7 +66,7 @@ impl Birds {
         // After a name conflict, keep the losers' records until this bird has hatched. If the hatch
         // fails, one of the losers gets the name.
         let hatched =
-            self.instances.birds.get(name).is_some_and(|bird| bird.phase == Phase::Running);
+            self.instances.birds.get(name).is_some_and(|bird| bird.phase == InstancePhase::Running);
         if !sound && hatched && self.registry.siblings(name).len() > 1 {
             self.rewrite(io, name, None);
         }

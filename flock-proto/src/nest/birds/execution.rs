@@ -5,11 +5,11 @@
 //! `requests/replicated_ack.rs`.
 
 use crate::nest::birds::Birds;
-use crate::nest::instances::instance::Phase;
+use crate::nest::instances::instance::InstancePhase;
 use crate::nest::io::Io;
 use crate::nest::requests::claims::Grant;
 use crate::nest::requests::owner::{Key, Served, Stage};
-use crate::wire::{Claimed, Outcome, Wish};
+use crate::wire::{Action, Claimed, Outcome};
 use crate::{BirdName, Hlc, NestId};
 
 impl Birds {
@@ -29,8 +29,9 @@ impl Birds {
         }
         let (stage, mine) = (served.stage, self.owns(io, name, hash));
         let bird = || self.instances.bird(name);
-        let runs =
-            |birth| bird().is_some_and(|bird| bird.birth == birth && bird.phase == Phase::Running);
+        let runs = |birth| {
+            bird().is_some_and(|bird| bird.birth == birth && bird.phase == InstancePhase::Running)
+        };
         match stage {
             Stage::New if mine && self.may_decide(io, name, hash) => {
                 self.decide_if_granted(io, name, key)
@@ -91,11 +92,11 @@ impl Birds {
     fn decide(&mut self, io: &mut Io, name: &BirdName, key: Key, grant: Option<Grant>) {
         let Some(Served { request, .. }) = self.requests.served(name, key) else { return };
         let again = request.again;
-        match request.wish {
-            Wish::Undo { start, token } => self.decide_undo(io, name, key, (start, token), again),
+        match request.action {
+            Action::Undo { start, token } => self.decide_undo(io, name, key, (start, token), again),
             _ if self.quorum.lacks_quorum() => self.answer(io, name, key, Outcome::NoQuorum, None),
-            Wish::Start { .. } => self.decide_start(io, name, key),
-            Wish::Stop => {
+            Action::Start { .. } => self.decide_start(io, name, key),
+            Action::Stop => {
                 // Timestamps alone may take an older bird for a younger one, so they decide only if
                 // an earlier attempt may have been executed.
                 let was_executed = self.requests.executed.get(name, key).is_some();
@@ -103,7 +104,7 @@ impl Birds {
                 let spares = again && grant.is_some_and(|it| self.is_younger(io, name, it.made));
                 self.decide_stop(io, name, key, !spares, again);
             }
-            Wish::Revive => self.decide_revive(io, name, key, again),
+            Action::Revive => self.decide_revive(io, name, key, again),
         }
     }
 

@@ -34,9 +34,9 @@ impl Birds {
             Frame::Listing(part) => self.on_listing(io, from, part),
             Frame::Ready(ready) => self.on_ready(io, from, ready),
             Frame::Depart(depart) => self.on_depart(io, from, depart),
-            Frame::Hatched(life) => self.on_taken_over(io, from, life),
+            Frame::Hatched(instance) => self.on_taken_over(io, from, instance),
             Frame::Refused(refused) => self.on_refused(io, from, refused),
-            Frame::Gone(life) => self.on_gone(io, from, life),
+            Frame::Gone(instance) => self.on_gone(io, from, instance),
             Frame::Ended(ended) => self.on_listed_ended(io, from, ended),
             Frame::Checkpoint(checkpoint) => {
                 self.copies.on_checkpoint(io, &self.registry, from, checkpoint)

@@ -1,7 +1,7 @@
 //! Hand-over: moves a bird from the nest that runs it to the nest that owns its name.
 //!
 //! The old nest runs the bird until the new owner is ready. Then the old nest ends the instance,
-//! and offers the new owner a `Snap` with the hand-over data: state, crash times and fencing token.
+//! and offers the new owner a `Handover` with the hand-over data: state, crash times and fencing token.
 //! The old nest keeps this data until it learns that the bird runs elsewhere or was stopped.
 
 use std::collections::BTreeSet;
@@ -12,10 +12,10 @@ use bytes::Bytes;
 use crate::bugs::{Bug, planted};
 use crate::collections::nest_map::NestMap;
 use crate::nest::birds::Birds;
-use crate::nest::instances::in_transit::Snap;
-use crate::nest::instances::instance::Bird;
+use crate::nest::instances::in_transit::Handover;
+use crate::nest::instances::instance::Instance;
 use crate::nest::io::Io;
-use crate::wire::{Carried, Depart, Frame, Life, LifeId, Refused, Snapshot};
+use crate::wire::{Carried, Depart, Frame, InstanceId, InstanceKey, Refused, Snapshot};
 use crate::{BirdName, Dot, Effect, Event, Fence, Hlc, NestId, Route};
 
 impl Birds {
@@ -50,9 +50,10 @@ impl Birds {
         let Some(mut bird) = self.take_bird(io, &name, fence) else { return false };
         let carried = self.merges.carried_by(io, &self.standby, &name, &mut bird, state);
         let unhatched = bird.is_unhatched();
-        let Bird { birth, fence, ends_here, .. } = bird;
-        let snap = Snap { crashes, unhatched, ends_here, ..Snap::new(birth, fence, carried) };
-        self.instances.snaps.insert(name.clone(), snap);
+        let Instance { birth, fence, ends_here, .. } = bird;
+        let handover =
+            Handover { crashes, unhatched, ends_here, ..Handover::new(birth, fence, carried) };
+        self.instances.suspended.insert(name.clone(), handover);
         if io.peers().leaves_nobody() {
             // Fail the calls to this bird now instead of letting them time out. The callers may be
             // other birds, which can't finish until they get a reply.
@@ -66,10 +67,10 @@ impl Birds {
     /// drops the hand-over data instead.
     pub(super) fn move_on(&mut self, io: &mut Io, name: &BirdName, hash: u64) {
         let Some(owner) = self.owner_at(io, name, hash) else { return };
-        let snap = self.instances.snaps.get(name);
-        let Some(snap) = snap.filter(|snap| snap.sent_to.is_none()) else { return };
-        if !self.registry.is_alive(name, snap.birth) {
-            return self.abandon_snap(io, name, Route::To(owner));
+        let handover = self.instances.suspended.get(name);
+        let Some(handover) = handover.filter(|handover| handover.sent_to.is_none()) else { return };
+        if !self.registry.is_alive(name, handover.birth) {
+            return self.abandon_handover(io, name, Route::To(owner));
         }
         // Offer the bird only to an owner with the same view. Otherwise the two nests could send
         // the bird back and forth.
@@ -78,7 +79,7 @@ impl Birds {
                 self.moves.hold_back(owner, name);
                 return;
             }
-            self.instances.snaps.offer(name, owner);
+            self.instances.suspended.offer(name, owner);
             self.send_depart(io, name, owner);
         }
     }
@@ -99,8 +100,8 @@ impl Birds {
     }
 
     fn send_depart(&mut self, io: &mut Io, name: &BirdName, to: NestId) {
-        let Some(snap) = self.instances.snaps.get(name) else { return };
-        let mut depart = snap.depart(name);
+        let Some(handover) = self.instances.suspended.get(name) else { return };
+        let mut depart = handover.depart(name);
         if planted(Bug::ForgottenCrashes) {
             depart.crashes.clear();
         }
@@ -117,61 +118,65 @@ impl Birds {
 
     /// Withdraws the hand-over offers to a nest that is gone, so that the birds can move elsewhere
     /// or hatch here.
-    pub(super) fn free_snaps_sent_to(&mut self, id: NestId) {
+    pub(super) fn withdraw_offers_to(&mut self, id: NestId) {
         for name in self.instances.sent_to(id) {
-            self.instances.snaps.take_back(&name);
+            self.instances.suspended.take_back(&name);
             self.dirty.insert(name);
         }
     }
 
     /// Drops a bird's hand-over data, because the bird continues elsewhere or won't hatch again.
-    fn drop_snap(&mut self, io: &mut Io, name: &BirdName, route: Route, left: Vec<Snapshot>) {
-        let Some(snap) = self.instances.snaps.remove(name) else { return };
+    fn drop_handover(&mut self, io: &mut Io, name: &BirdName, route: Route, left: Vec<Snapshot>) {
+        let Some(handover) = self.instances.suspended.remove(name) else { return };
         self.moves.finish(name);
         let route = if io.view().is_uniform() { route } else { Route::Outdated };
         io.emit(Effect::Route { name: name.clone(), route });
         self.standby.stop_keeping(io, &self.instances, name);
         // Report that the instance has ended, because the name's current owner may still be waiting
         // for that.
-        self.report_ended(io, snap.life(name), left, !snap.unhatched);
+        self.report_ended(io, handover.key(name), left, !handover.unhatched);
         self.dirty.insert(name.clone());
     }
 
     /// Completes a hand-over that nest `from` has accepted.
-    pub(super) fn on_taken_over(&mut self, io: &mut Io, from: NestId, life: Life) {
-        if !self.instances.is_my_snap(&life) {
+    pub(super) fn on_taken_over(&mut self, io: &mut Io, from: NestId, instance: InstanceKey) {
+        if !self.instances.is_my_handover(&instance) {
             return;
         }
-        self.copies.keep_for(io.now(), &io.config, &self.instances, &life.name, from);
-        let is_copy = self.instances.snaps.get(&life.name).is_some_and(|snap| snap.carried.copy);
+        self.copies.keep_for(io.now(), &io.config, &self.instances, &instance.name, from);
+        let is_copy = self
+            .instances
+            .suspended
+            .get(&instance.name)
+            .is_some_and(|handover| handover.carried.copy);
         if let Some(to) = io.view().member(from).filter(|_| !is_copy).map(|m| m.name.clone()) {
-            io.report(Event::Moved { bird: life.name.clone(), to });
+            io.report(Event::Moved { bird: instance.name.clone(), to });
         }
-        self.moves.count_done(io, &life.name);
-        self.fences.forget_lost_fence(&life.name);
-        self.drop_snap(io, &life.name, Route::To(from), Vec::new());
+        self.moves.count_done(io, &instance.name);
+        self.fences.forget_lost_fence(&instance.name);
+        self.drop_handover(io, &instance.name, Route::To(from), Vec::new());
     }
 
     /// Cancels a hand-over that nest `from` has declined because the bird was stopped or lost a
     /// name conflict.
-    pub(super) fn on_gone(&mut self, io: &mut Io, from: NestId, life: Life) {
-        if self.instances.is_my_snap(&life) {
-            self.abandon_snap(io, &life.name, Route::To(from));
+    pub(super) fn on_gone(&mut self, io: &mut Io, from: NestId, instance: InstanceKey) {
+        if self.instances.is_my_handover(&instance) {
+            self.abandon_handover(io, &instance.name, Route::To(from));
         }
     }
 
     /// Drops the hand-over data of a bird that won't hatch again. If the bird lost a name conflict,
     /// its state is merged into the winner.
-    fn abandon_snap(&mut self, io: &mut Io, name: &BirdName, route: Route) {
-        let Some(snap) = self.instances.snaps.get(name) else { return };
-        let life = snap.life(name);
-        let outdone = !snap.ends_here
-            && !snap.carried.copy
-            && !self.registry.is_alive(name, snap.birth)
+    fn abandon_handover(&mut self, io: &mut Io, name: &BirdName, route: Route) {
+        let Some(handover) = self.instances.suspended.get(name) else { return };
+        let instance = handover.key(name);
+        let outdone = !handover.ends_here
+            && !handover.carried.copy
+            && !self.registry.is_alive(name, handover.birth)
             && self.registry.winner_birth(name).is_some();
-        let carried = outdone.then(|| snap.carried.clone());
+        let carried = outdone.then(|| handover.carried.clone());
         let left: Vec<_> = carried.into_iter().flat_map(Carried::into_all).collect();
-        self.drop_snap(io, name, route, left.clone());
+        self.drop_handover(io, name, route, left.clone());
         if !left.is_empty() {
             if self.owns_name(io, name) {
                 left.iter().for_each(|state| {
@@ -184,49 +189,59 @@ impl Birds {
                     )
                 });
             }
-            self.fences.note_lost(io, &self.registry, &self.replication, life, left);
+            self.fences.note_lost(io, &self.registry, &self.replication, instance, left);
         }
     }
 
-    pub(super) fn on_refused(&mut self, io: &mut Io, from: NestId, Refused { life, .. }: Refused) {
-        if !self.instances.is_my_snap(&life) {
+    pub(super) fn on_refused(
+        &mut self,
+        io: &mut Io,
+        from: NestId,
+        Refused { instance, .. }: Refused,
+    ) {
+        if !self.instances.is_my_handover(&instance) {
             return;
         }
-        if self.instances.snaps.get(&life.name).is_some_and(|snap| snap.is_sent_to(from)) {
-            self.instances.snaps.take_back(&life.name);
-            self.dirty.insert(life.name);
+        if self
+            .instances
+            .suspended
+            .get(&instance.name)
+            .is_some_and(|handover| handover.is_sent_to(from))
+        {
+            self.instances.suspended.take_back(&instance.name);
+            self.dirty.insert(instance.name);
         }
         self.void_seal(io, from);
     }
 
     pub(super) fn on_depart(&mut self, io: &mut Io, from: NestId, depart: Depart) {
-        let life = &depart.life;
-        let is_alive = self.registry.is_alive(&life.name, life.birth);
-        if self.instances.was_accepted(&life.name, from, life.fence) {
-            io.send(from, &Frame::Hatched(depart.life));
-        } else if !self.replication.is_known(&self.registry, &life.name, life.birth, from)
-            && self.registry.covers(life.birth)
+        let instance = &depart.instance;
+        let is_alive = self.registry.is_alive(&instance.name, instance.birth);
+        if self.instances.was_accepted(&instance.name, from, instance.fence) {
+            io.send(from, &Frame::Hatched(depart.instance));
+        } else if !self.replication.is_known(&self.registry, &instance.name, instance.birth, from)
+            && self.registry.covers(instance.birth)
         {
             // This nest can't tell whether the bird was stopped. The nest that started the bird is
             // dead, and this nest has pruned it from the version vector. The sender hasn't yet. A
             // new `Seal` message makes the sender prune the dead nest too, and then retry the
             // hand-over.
             self.send_seal(io, from);
-        } else if self.registry.vector().covers(life.birth) && !is_alive {
-            self.unlist(io, &depart.life.name, from);
-            io.send(from, &Frame::Gone(depart.life));
-        } else if self.owns_name(io, &life.name) {
-            let (name, offer) = Snap::offered(depart);
+        } else if self.registry.vector().covers(instance.birth) && !is_alive {
+            self.unlist(io, &depart.instance.name, from);
+            io.send(from, &Frame::Gone(depart.instance));
+        } else if self.owns_name(io, &instance.name) {
+            let (name, offer) = Handover::offered(depart);
             self.dirty.insert(name.clone());
             self.instances.offers.get_or_insert_with(&name, NestMap::new).insert(from, offer);
         } else {
-            Self::refuse(io, from, depart.life);
+            Self::refuse(io, from, depart.instance);
         }
     }
 
-    fn refuse(io: &mut Io, from: NestId, life: Life) {
+    fn refuse(io: &mut Io, from: NestId, instance: InstanceKey) {
         let view = io.view().fingerprint();
-        io.send(from, &Frame::Refused(Refused { life, view }));
+        io.send(from, &Frame::Refused(Refused { instance, view }));
     }
 
     /// Answers all hand-over offers for this name. `winner` identifies the bird that keeps the
@@ -242,24 +257,24 @@ impl Birds {
         io: &mut Io,
         name: &BirdName,
         winner: Option<Dot>,
-    ) -> (Option<Snap>, BTreeSet<NestId>) {
+    ) -> (Option<Handover>, BTreeSet<NestId>) {
         let Some(offers) = self.instances.offers.remove(name) else {
             return (None, BTreeSet::new());
         };
-        let mut offers: Vec<(NestId, Snap)> = offers.into_iter().collect();
-        let (me, wins) = (io.id(), |offer: &Snap| Some(offer.birth) == winner);
+        let mut offers: Vec<(NestId, Handover)> = offers.into_iter().collect();
+        let (me, wins) = (io.id(), |offer: &Handover| Some(offer.birth) == winner);
         offers.sort_by_key(|(_, offer)| (wins(offer), offer.rank()));
         for (from, offer) in offers.iter().filter(|(from, _)| *from != me) {
             self.unlist(io, name, *from);
             if !wins(offer) {
-                io.send(*from, &Frame::Gone(offer.life(name)));
+                io.send(*from, &Frame::Gone(offer.key(name)));
                 continue;
             }
-            self.instances.note_accepted(io.now(), name, LifeId(*from, offer.fence));
+            self.instances.note_accepted(io.now(), name, InstanceId(*from, offer.fence));
             // Fencing tokens are timestamps. Move this nest's clock past the token of the offered
             // bird, so that the next token is greater.
             io.observe(Hlc(offer.fence.0));
-            io.send(*from, &Frame::Hatched(offer.life(name)));
+            io.send(*from, &Frame::Hatched(offer.key(name)));
         }
         // The new fencing token must be greater than those of all offered instances. This includes
         // instances whose records lost a conflict, because they wrote to the same database.
@@ -272,7 +287,7 @@ impl Birds {
         // After a partition, the bird counts as unhatched only if it is unhatched on both sides.
         let unhatched = winners().all(|(_, offer)| offer.unhatched);
         let latest = offers.pop_if(|(_, offer)| wins(offer));
-        let latest = latest.map(|(_, offer)| Snap { unhatched, ..offer });
+        let latest = latest.map(|(_, offer)| Handover { unhatched, ..offer });
         if winner.is_some() {
             let others = offers.into_iter().flat_map(|(_, offer)| offer.carried.into_all());
             others.for_each(|state| {
@@ -289,7 +304,7 @@ impl Birds {
         }
         let (latest, givers) = self.take_offers(io, name, Some(birth));
         self.fences.raise(io, &mut self.instances, name, Fence(0));
-        if let Some(Snap { carried, .. }) = latest {
+        if let Some(Handover { carried, .. }) = latest {
             // Report a merge only if two instances ran at the same time. That isn't the case if the
             // offer carries a checkpoint (`copy`): checkpoints are offered only after their
             // instance is gone.
@@ -328,10 +343,10 @@ impl Birds {
     /// owner. The refusal is still sent, in case the sender is alive.
     fn refuse_offers(&mut self, io: &mut Io, name: &BirdName) {
         for (from, offer) in self.instances.offers.remove(name).into_iter().flatten() {
-            Self::refuse(io, from, offer.life(name));
+            Self::refuse(io, from, offer.key(name));
             let has_another = self.instances.is_here(name);
             if io.view().member(from).is_none() && !has_another {
-                self.instances.snaps.insert(name.clone(), offer);
+                self.instances.suspended.insert(name.clone(), offer);
             }
         }
     }

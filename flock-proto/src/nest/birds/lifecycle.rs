@@ -8,12 +8,12 @@ use crate::bugs::{Bug, planted};
 use crate::collections::nest_map::NestMap;
 use crate::nest::birds::Birds;
 use crate::nest::demand::first_call::origin;
-use crate::nest::instances::in_transit::Snap;
-use crate::nest::instances::instance::{Bird, Phase, Suspension};
+use crate::nest::instances::in_transit::Handover;
+use crate::nest::instances::instance::{Instance, InstancePhase, Suspension};
 use crate::nest::io::Io;
 use crate::nest::snapshots::merge::Merges;
 use crate::registry::{Halt, Record};
-use crate::wire::{Carried, Life};
+use crate::wire::{Carried, InstanceKey};
 use crate::{BirdName, Effect, EndWhy, Event, Fence, Why};
 
 impl Birds {
@@ -24,9 +24,9 @@ impl Birds {
         let bird = self.instances.birds.get(name);
         match bird.map(|bird| (bird.phase, bird.birth)) {
             None => self.consider_absent(io, name, hash),
-            Some((Phase::Ending, _)) => {}
+            Some((InstancePhase::Ending, _)) => {}
             Some((phase, birth)) => {
-                if phase == Phase::Departing(Suspension::Move) {
+                if phase == InstancePhase::Departing(Suspension::Move) {
                     self.review_move(io, name);
                 }
                 // The common case needs no conflict check: the name's only registry record belongs
@@ -42,7 +42,7 @@ impl Birds {
                     // running.
                     self.rewrite(io, name, None);
                 }
-                if !matches!(phase, Phase::Departing(_)) {
+                if !matches!(phase, InstancePhase::Departing(_)) {
                     self.consider_living(io, name, hash, birth, sound);
                 }
             }
@@ -55,7 +55,7 @@ impl Birds {
             return self.move_on(io, name, hash);
         }
         if self.quorum.is_stopped() {
-            if self.instances.snaps.contains_key(name) {
+            if self.instances.suspended.contains_key(name) {
                 // The bird is suspended, and its inbox may still hold calls. Add the name to
                 // `callers`, so that these calls get an answer.
                 self.callers.insert(name.clone(), None);
@@ -84,33 +84,35 @@ impl Birds {
             self.dirty.insert(name.clone());
             return;
         }
-        if let Some(snap) = self.instances.snaps.get(name) {
+        if let Some(handover) = self.instances.suspended.get(name) {
             let mut offers = self.instances.offers.get(name).into_iter().flatten();
-            if snap.sent_to.is_some() && !offers.any(|(_, offer)| offer.fence >= snap.fence) {
+            if handover.sent_to.is_some() && !offers.any(|(_, offer)| offer.fence >= handover.fence)
+            {
                 // This nest has offered the bird to another nest, which may already run it. Wait
                 // for the answer.
                 return;
             }
         }
-        if let Some(snap) = self.instances.snaps.remove(name) {
+        if let Some(handover) = self.instances.suspended.remove(name) {
             self.moves.finish(name);
             // The bird's inbox may still hold calls. Add the name to `callers`, so that these calls
             // get an answer even if the bird doesn't hatch again.
             self.callers.insert(name.clone(), None);
-            self.instances.offers.get_or_insert_with(name, NestMap::new).insert(io.id(), snap);
+            self.instances.offers.get_or_insert_with(name, NestMap::new).insert(io.id(), handover);
         }
-        let (snap, givers) = self.take_offers(io, name, winner.as_ref().map(|winner| winner.birth));
+        let (handover, givers) =
+            self.take_offers(io, name, winner.as_ref().map(|winner| winner.birth));
         if let Some(record) = &winner
             && record.halt.is_none()
             && !Self::can_run(io, record.needs())
         {
-            return self.keep_unplaced(io, record, snap);
+            return self.keep_unplaced(io, record, handover);
         }
         self.unplaced.remove(name);
         let winner = match winner {
             Some(winner) if winner.halt.is_none() => winner,
             Some(winner) if winner.is_stopping() => {
-                if snap.is_some_and(|snap| !snap.unhatched) {
+                if handover.is_some_and(|handover| !handover.unhatched) {
                     self.requests.finish_starts(
                         io,
                         &self.registry,
@@ -124,10 +126,10 @@ impl Birds {
             _ => return,
         };
         let birth = winner.birth;
-        let starts = match &snap {
+        let starts = match &handover {
             // If the first hatch of a bird fails, the start request fails. If a later hatch fails,
             // it is retried.
-            Some(snap) => snap.unhatched,
+            Some(handover) => handover.unhatched,
             None => {
                 self.requests.is_being_started(io.peers(), name, birth)
                     || self.requests.is_first_hatch(io.view(), name, birth)
@@ -136,7 +138,7 @@ impl Birds {
         };
         let why = if starts {
             Why::Start
-        } else if snap.is_some() {
+        } else if handover.is_some() {
             Why::Move
         } else if self.requests.is_being_revived(io.peers(), name) {
             Why::Revive
@@ -144,10 +146,11 @@ impl Birds {
             let Some(why) = self.wake_or_sleep(io, &winner) else { return };
             why
         };
-        let snap = snap.unwrap_or_else(|| Snap::new(birth, Fence(0), Carried::default()));
-        let snap = self.copies.with_copy(&winner, why, snap);
-        let why = if snap.carried.copy { Why::NestLost } else { why };
-        self.hatch(io, winner, why, snap);
+        let handover =
+            handover.unwrap_or_else(|| Handover::new(birth, Fence(0), Carried::default()));
+        let handover = self.copies.with_copy(&winner, why, handover);
+        let why = if handover.carried.copy { Why::NestLost } else { why };
+        self.hatch(io, winner, why, handover);
         self.standby.note_givers(io, &self.instances, name, givers);
     }
 
@@ -167,7 +170,8 @@ impl Birds {
             // hand-over and hatched the bird, and its reply may have been lost.
             return true;
         }
-        let kept = || self.instances.snaps.get(name).is_some_and(|snap| snap.birth == birth);
+        let kept =
+            || self.instances.suspended.get(name).is_some_and(|handover| handover.birth == birth);
         io.joins_wait()
             && !(kept()
                 || self.demand.is_demanded(io, &self.reminders, winner)
@@ -176,21 +180,25 @@ impl Birds {
                 || self.requests.is_being_revived(io.peers(), name))
     }
 
-    fn hatch(&mut self, io: &mut Io, record: Record, why: Why, snap: Snap) {
+    fn hatch(&mut self, io: &mut Io, record: Record, why: Why, handover: Handover) {
         let name = record.name.clone();
         let fence = if planted(Bug::LowFences) {
             Fence(io.stamp().0)
         } else {
-            self.fences.issue(io, &name, snap.fence)
+            self.fences.issue(io, &name, handover.fence)
         };
         self.callers.remove(&name);
         self.demand.note_awake(&name);
         io.counters.hatches += 1;
-        if snap.carried.standby {
-            self.standby.begin_keeping(Life { name: name.clone(), birth: record.birth, fence });
+        if handover.carried.standby {
+            self.standby.begin_keeping(InstanceKey {
+                name: name.clone(),
+                birth: record.birth,
+                fence,
+            });
         }
         let (lineage, snapshot, merges) =
-            self.merges.inherit(io.peers(), &record, fence, snap.carried);
+            self.merges.inherit(io.peers(), &record, fence, handover.carried);
         io.emit(Effect::Hatch {
             name: name.clone(),
             birth: record.birth,
@@ -198,7 +206,7 @@ impl Birds {
             species: record.species,
             args: record.args.payload(),
             why,
-            crashes: snap.crashes,
+            crashes: handover.crashes,
             snapshot,
             merges,
             origin: io.me.hosting.rules(record.species).durable.then(|| Box::new(origin(&record))),
@@ -207,9 +215,9 @@ impl Birds {
             io.report(Event::Hatching { bird: name.clone(), why });
         }
         let Record { birth, species, started_by, args, .. } = record;
-        let phase = Phase::Hatching;
+        let phase = InstancePhase::Hatching;
         let (born, first, ends_here) = (false, why == Why::Start, false);
-        let bird = Bird {
+        let bird = Instance {
             birth,
             species,
             started_by,
@@ -233,23 +241,23 @@ impl Birds {
     }
 
     /// Reports a bird that can't run here, and keeps its state for the next owner.
-    fn keep_unplaced(&mut self, io: &mut Io, record: &Record, mut snap: Option<Snap>) {
+    fn keep_unplaced(&mut self, io: &mut Io, record: &Record, mut handover: Option<Handover>) {
         let name = &record.name;
         for state in self.merges.take_leftovers(name) {
-            let empty = || Snap::new(record.birth, Fence(0), Carried::default());
-            snap.get_or_insert_with(empty).carried.others.push(state);
+            let empty = || Handover::new(record.birth, Fence(0), Carried::default());
+            handover.get_or_insert_with(empty).carried.others.push(state);
         }
-        if let Some(snap) = snap {
+        if let Some(handover) = handover {
             // Include any checkpoint stored here, because it may be newer than the state that
             // another nest has offered.
-            let mut snap = self.copies.with_copy(record, Why::Move, snap);
+            let mut handover = self.copies.with_copy(record, Why::Move, handover);
             // The start of such a bird succeeds without a hatch, so a failed hatch must not undo it.
-            snap.unhatched = false;
+            handover.unhatched = false;
             // Issue a new fencing token. With the old token, the next owner could mistake the
             // hand-over for a duplicate.
-            snap.fence = self.fences.issue(io, name, snap.fence);
-            Merges::cap(io, name, &mut snap.carried);
-            self.instances.snaps.insert(name.clone(), snap);
+            handover.fence = self.fences.issue(io, name, handover.fence);
+            Merges::cap(io, name, &mut handover.carried);
+            self.instances.suspended.insert(name.clone(), handover);
         }
         if self.unplaced.insert(name.clone()) {
             let event = if io.view().has_profiles() {

@@ -48,9 +48,9 @@ impl Birds {
     /// may be running.
     pub(super) fn is_over(&self, name: &BirdName) -> bool {
         let bird = self.instances.bird(name).map(|bird| bird.birth);
-        let snap = self.instances.snap(name).map(|snap| snap.birth);
+        let handover = self.instances.handover(name).map(|handover| handover.birth);
         let listed = self.elsewhere.listed(name).map(|(_, listed)| listed.birth);
-        let mut births = bird.into_iter().chain(snap).chain(listed);
+        let mut births = bird.into_iter().chain(handover).chain(listed);
         births.all(|birth| self.registry.is_alive(name, birth))
     }
 

@@ -2,7 +2,7 @@
 
 use crate::BirdName;
 use crate::nest::birds::Birds;
-use crate::nest::instances::in_transit::Snap;
+use crate::nest::instances::in_transit::Handover;
 use crate::nest::io::Io;
 use crate::nest::snapshots::checkpoint_store::HeldCopy;
 
@@ -33,12 +33,12 @@ impl Birds {
             copies.into_iter().for_each(|held| {
                 self.merges.merge(io, &mut self.instances, &mut self.standby, name, held.snapshot)
             });
-        } else if self.instances.snap(name).is_none()
+        } else if self.instances.handover(name).is_none()
             && let Some(HeldCopy { birth, fence, snapshot, .. }) = copies.pop()
         {
-            let mut snap = Snap::of_copy(birth, fence, snapshot);
-            snap.carried.others.extend(copies.into_iter().map(|held| held.snapshot));
-            self.instances.snaps.insert(name.clone(), snap);
+            let mut handover = Handover::of_copy(birth, fence, snapshot);
+            handover.carried.others.extend(copies.into_iter().map(|held| held.snapshot));
+            self.instances.suspended.insert(name.clone(), handover);
         }
     }
 }

@@ -72,7 +72,7 @@ impl Birds {
         }
         if !settled
             || self.instances.offers.contains_key(name)
-            || self.instances.snaps.contains_key(name)
+            || self.instances.suspended.contains_key(name)
         {
             return None;
         }

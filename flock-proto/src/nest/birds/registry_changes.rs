@@ -41,7 +41,7 @@ impl Birds {
             if let Some(bird) = bird.filter(|bird| bird.birth == birth) {
                 bird.ends_here = true;
             }
-            self.instances.snaps.note_end(&name, birth);
+            self.instances.suspended.note_end(&name, birth);
             self.requests.note_start_stopped(&name, birth);
         }
         if is_idle || conflict.is_some() {
@@ -193,7 +193,7 @@ impl Birds {
     pub(crate) fn check_waiting_names(&mut self) {
         self.dirty.extend(self.elsewhere.listed_names().cloned());
         self.dirty.extend(self.instances.offers.keys().cloned());
-        self.dirty.extend(self.instances.snaps.keys().cloned());
+        self.dirty.extend(self.instances.suspended.keys().cloned());
         self.dirty.extend(self.callers.keys().cloned());
         self.dirty.extend(self.requests.names().cloned());
         self.check_on_hold();

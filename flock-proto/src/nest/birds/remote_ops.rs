@@ -33,11 +33,11 @@ impl Birds {
         &mut self,
         io: &mut Io,
         from: NestId,
-        told: &Ranges,
+        ranges: &Ranges,
         held: &NestMap<Held>,
     ) {
         let Some(Difference { changes, is_repair, next }) =
-            self.replication.compare(io, &mut self.registry, from, told)
+            self.replication.compare(io, &mut self.registry, from, ranges)
         else {
             return;
         };

@@ -3,10 +3,10 @@
 use bytes::Bytes;
 
 use crate::nest::birds::Birds;
-use crate::nest::instances::instance::{Bird, Phase};
+use crate::nest::instances::instance::{Instance, InstancePhase};
 use crate::nest::io::Io;
 use crate::registry::{Grounding, Halt};
-use crate::wire::{Life, Snapshot};
+use crate::wire::{InstanceKey, Snapshot};
 use crate::{BirdName, Cause, Dot, Fence, SpeciesId};
 
 impl Birds {
@@ -19,8 +19,8 @@ impl Birds {
             // the snapshot that the instance hatched from, instead of its current state.
             bird.born = true;
             bird.lineage.forget_unborn();
-            if bird.phase == Phase::Hatching {
-                bird.phase = Phase::Running;
+            if bird.phase == InstancePhase::Hatching {
+                bird.phase = InstancePhase::Running;
                 self.standby.ensure_copy(io, &self.instances, &name);
             }
         }
@@ -36,7 +36,7 @@ impl Birds {
     ) {
         let Some(bird) = self.take_bird(io, &name, fence) else { return };
         self.drop_unhatched(io, &name, bird.birth, &reason);
-        self.forget_failed(io, bird.life(&name));
+        self.forget_failed(io, bird.key(&name));
     }
 
     /// Removes the record of a bird whose name belongs to a sleeping bird in the store. To the start
@@ -60,7 +60,7 @@ impl Birds {
             species,
         );
         self.on_own_change(io, change);
-        self.forget_failed(io, bird.life(&name));
+        self.forget_failed(io, bird.key(&name));
     }
 
     pub(crate) fn on_grounded(
@@ -81,7 +81,7 @@ impl Birds {
         {
             self.rewrite(io, &name, Some(Halt::Grounded(Grounding { reason, crashes })));
         }
-        self.forget_failed(io, bird.life(&name));
+        self.forget_failed(io, bird.key(&name));
     }
 
     /// Removes an instance that has ended. If the instance ended without being told to, also
@@ -106,7 +106,7 @@ impl Birds {
                 bird.birth,
             );
         }
-        if bird.phase != Phase::Ending && self.registry.is_alive(&name, bird.birth) {
+        if bird.phase != InstancePhase::Ending && self.registry.is_alive(&name, bird.birth) {
             if self.is_winner(&name, bird.birth) {
                 let change = self.registry.end(&name, bird.fence);
                 self.on_own_change(io, change);
@@ -118,14 +118,8 @@ impl Birds {
             }
         }
         let left = self.left_by(io, &name, &mut bird, state);
-        self.fences.note_lost(
-            io,
-            &self.registry,
-            &self.replication,
-            bird.life(&name),
-            left.clone(),
-        );
-        self.forget_instance(io, bird.life(&name), left, has_hatched);
+        self.fences.note_lost(io, &self.registry, &self.replication, bird.key(&name), left.clone());
+        self.forget_instance(io, bird.key(&name), left, has_hatched);
     }
 
     /// If an ended instance lost a name conflict, returns its snapshots for the winner to merge.
@@ -137,7 +131,7 @@ impl Birds {
         &mut self,
         io: &mut Io,
         name: &BirdName,
-        bird: &mut Bird,
+        bird: &mut Instance,
         state: Option<Bytes>,
     ) -> Vec<Snapshot> {
         let winner = self.registry.winner_birth(name);
@@ -155,11 +149,12 @@ impl Birds {
     }
 
     /// Cleans up after an instance that failed. It may have used its fencing token before that.
-    fn forget_failed(&mut self, io: &mut Io, life: Life) {
-        if self.fences.may_have_rival(io.peers(), &self.registry, &self.replication, &life.name) {
-            self.fences.note_lost_fence(io.now(), &io.config, life.clone());
+    fn forget_failed(&mut self, io: &mut Io, instance: InstanceKey) {
+        if self.fences.may_have_rival(io.peers(), &self.registry, &self.replication, &instance.name)
+        {
+            self.fences.note_lost_fence(io.now(), &io.config, instance.clone());
         }
-        self.forget_instance(io, life, Vec::new(), false);
+        self.forget_instance(io, instance, Vec::new(), false);
     }
 
     /// Frees the name of a bird that was started but never hatched, and fails the start requests

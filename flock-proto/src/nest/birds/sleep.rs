@@ -20,7 +20,7 @@ impl Birds {
         {
             // Remember this instance, because another instance of the bird may be running on the
             // other side of a partition.
-            self.fences.note_lost_fence(io.now(), &io.config, bird.life(&name));
+            self.fences.note_lost_fence(io.now(), &io.config, bird.key(&name));
         }
         if called {
             self.callers.insert(name.clone(), None);
@@ -28,7 +28,7 @@ impl Birds {
         let sleeper =
             Sleeper { record: bird.record(&name), until: Time::NEVER, orphan_until: None };
         self.demand.asleep.insert(name.clone(), sleeper);
-        self.forget_instance(io, bird.life(&name), Vec::new(), true);
+        self.forget_instance(io, bird.key(&name), Vec::new(), true);
     }
 
     /// Decides whether to hatch a bird that this nest owns. The bird must be neither running nor

@@ -4,7 +4,7 @@ use crate::nest::birds::Birds;
 use crate::nest::io::Io;
 use crate::nest::requests::owner::{Key, Kin, Stage, hatch_failed};
 use crate::registry::StartedBy;
-use crate::wire::{Outcome, Wish};
+use crate::wire::{Action, Outcome};
 use crate::{BirdName, Dot, Needs, NestId};
 
 impl Birds {
@@ -22,7 +22,7 @@ impl Birds {
             return self.answer(io, name, key, outcome, None);
         }
         let Some(served) = self.requests.served_mut(name, key) else { return };
-        let Wish::Start { species, ref args, or_get } = served.request.wish else { return };
+        let Action::Start { species, ref args, or_get } = served.request.action else { return };
         let (token, args) = (served.request.token, args.clone());
         let winner = self.registry.winner(name);
         let is_finder =

@@ -40,7 +40,7 @@ impl Birds {
         let is_simple = io.view().owner(name.hash64()) == Some(io.id())
             && !self.agreement.is_new_on_ring(name.hash64())
             && self.elsewhere.listed(name).next().is_none()
-            && self.instances.snap(name).is_none()
+            && self.instances.handover(name).is_none()
             && !Demand::is_on_demand(&io.me, &record);
         if is_simple || !io.view().has_profiles() {
             return false;

@@ -80,7 +80,7 @@ impl Birds {
         self.elsewhere.drop_ends_from(id);
         self.replication.forget_peer(io, &mut self.registry, id);
         self.unlist_all(io, id);
-        self.free_snaps_sent_to(id);
+        self.withdraw_offers_to(id);
     }
 
     /// Repeats what nest `id` may have missed. Call it when a link to that nest has opened.

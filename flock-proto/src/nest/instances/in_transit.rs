@@ -6,13 +6,13 @@ use std::time::Duration;
 
 use crate::collections::name_map::NameMap;
 use crate::collections::nest_map::NestMap;
-use crate::wire::{Carried, Depart, Life, Snapshot};
+use crate::wire::{Carried, Depart, InstanceKey, Snapshot};
 use crate::{BirdName, Dot, Fence, NestId};
 
 /// The hand-over data of an ended instance, from which the bird continues on another nest. Both the
 /// sender and the receiver of a hand-over store it.
 #[derive(Debug)]
-pub(crate) struct Snap {
+pub(crate) struct Handover {
     pub(crate) birth: Dot,
     pub(crate) fence: Fence,
     pub(crate) crashes: Vec<Duration>,
@@ -26,7 +26,7 @@ pub(crate) struct Snap {
     pub(crate) sent_to: Option<NestId>,
 }
 
-impl Snap {
+impl Handover {
     /// Creates hand-over data that hasn't been offered to any nest.
     pub(crate) fn new(birth: Dot, fence: Fence, carried: Carried) -> Self {
         let (crashes, unhatched, ends_here, sent_to) = (Vec::new(), false, false, None);
@@ -41,19 +41,20 @@ impl Snap {
 
     /// Splits a received `Depart` message into the bird's name and its hand-over data.
     pub(crate) fn offered(depart: Depart) -> (BirdName, Self) {
-        let Depart { life: Life { name, birth, fence }, crashes, carried, unhatched } = depart;
+        let Depart { instance: InstanceKey { name, birth, fence }, crashes, carried, unhatched } =
+            depart;
         (name, Self { crashes, unhatched, ..Self::new(birth, fence, carried) })
     }
 
     /// The message that offers the bird to another nest.
     pub(crate) fn depart(&self, name: &BirdName) -> Depart {
         let (crashes, carried) = (self.crashes.clone(), self.carried.clone());
-        Depart { life: self.life(name), crashes, carried, unhatched: self.unhatched }
+        Depart { instance: self.key(name), crashes, carried, unhatched: self.unhatched }
     }
 
     /// Identifies the instance that ended.
-    pub(crate) fn life(&self, name: &BirdName) -> Life {
-        Life { name: name.clone(), birth: self.birth, fence: self.fence }
+    pub(crate) fn key(&self, name: &BirdName) -> InstanceKey {
+        InstanceKey { name: name.clone(), birth: self.birth, fence: self.fence }
     }
 
     /// The sort key for several instances of one bird. The latest instance has the greatest key.
@@ -69,29 +70,29 @@ impl Snap {
 
 /// The hand-over data of all birds that are suspended on this nest, by name.
 #[derive(Debug, Default)]
-pub(crate) struct Snaps {
-    all: NameMap<Snap>,
+pub(crate) struct Handovers {
+    all: NameMap<Handover>,
     /// For each nest, the bytes of state in unanswered offers to that nest. Cached, because summing
     /// the sizes for each new offer would be slow.
     under_way: NestMap<usize>,
 }
 
-impl Deref for Snaps {
-    type Target = NameMap<Snap>;
+impl Deref for Handovers {
+    type Target = NameMap<Handover>;
 
-    fn deref(&self) -> &NameMap<Snap> {
+    fn deref(&self) -> &NameMap<Handover> {
         &self.all
     }
 }
 
-impl Snaps {
+impl Handovers {
     /// Stores hand-over data that hasn't been offered to any nest.
-    pub(crate) fn insert(&mut self, name: BirdName, snap: Snap) {
+    pub(crate) fn insert(&mut self, name: BirdName, handover: Handover) {
         self.remove(&name);
-        self.all.insert(name, snap);
+        self.all.insert(name, handover);
     }
 
-    pub(crate) fn remove(&mut self, name: &BirdName) -> Option<Snap> {
+    pub(crate) fn remove(&mut self, name: &BirdName) -> Option<Handover> {
         self.take_back(name);
         self.all.remove(name)
     }
@@ -99,26 +100,26 @@ impl Snaps {
     /// Records that this bird is gone for good, because it was stopped or ended itself. `birth` is
     /// the operation that started it.
     pub(crate) fn note_end(&mut self, name: &BirdName, birth: Dot) {
-        if let Some(snap) = self.all.get_mut(name).filter(|snap| snap.birth == birth) {
-            snap.ends_here = true;
+        if let Some(handover) = self.all.get_mut(name).filter(|handover| handover.birth == birth) {
+            handover.ends_here = true;
         }
     }
 
     /// Records that the bird is offered to nest `to`, and counts its state as bytes in transit.
     pub(crate) fn offer(&mut self, name: &BirdName, to: NestId) {
         self.take_back(name);
-        if let Some(snap) = self.all.get_mut(name) {
-            snap.sent_to = Some(to);
-            *self.under_way.entry(to).or_default() += snap.carried.size();
+        if let Some(handover) = self.all.get_mut(name) {
+            handover.sent_to = Some(to);
+            *self.under_way.entry(to).or_default() += handover.carried.size();
         }
     }
 
     /// Withdraws a bird's hand-over offer, so that the bird can be offered to another nest.
     pub(crate) fn take_back(&mut self, name: &BirdName) {
-        let Some(snap) = self.all.get_mut(name) else { return };
-        let Some(to) = snap.sent_to.take() else { return };
+        let Some(handover) = self.all.get_mut(name) else { return };
+        let Some(to) = handover.sent_to.take() else { return };
         if let Some(bytes) = self.under_way.get_mut(&to) {
-            *bytes = bytes.saturating_sub(snap.carried.size());
+            *bytes = bytes.saturating_sub(handover.carried.size());
             if *bytes == 0 {
                 self.under_way.remove(&to);
             }

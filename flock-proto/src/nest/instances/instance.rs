@@ -4,12 +4,12 @@ use bytes::Bytes;
 
 use crate::nest::instances::lineage::Lineage;
 use crate::registry::{Record, StartedBy};
-use crate::wire::{Life, Snapshot};
+use crate::wire::{InstanceKey, Snapshot};
 use crate::{Arguments, BirdName, Dot, Fence, Hlc, SpeciesId};
 
 /// An instance of a bird on this nest.
 #[derive(Debug)]
-pub(crate) struct Bird {
+pub(crate) struct Instance {
     // The first four fields are copied from the bird's record, because the record may be removed
     // while the bird still runs.
     pub(crate) birth: Dot,
@@ -19,7 +19,7 @@ pub(crate) struct Bird {
     /// The current fencing token. It is raised after a partition if the bird ran on both sides.
     pub(crate) fence: Fence,
     pub(crate) lineage: Lineage,
-    pub(crate) phase: Phase,
+    pub(crate) phase: InstancePhase,
     /// True if this instance has hatched.
     pub(crate) born: bool,
     /// True if no earlier instance of this bird has hatched on any nest.
@@ -29,10 +29,10 @@ pub(crate) struct Bird {
     pub(crate) ends_here: bool,
 }
 
-impl Bird {
+impl Instance {
     /// True if the instance is hatching or running, and hasn't been told to end or to move.
     pub(crate) const fn is_alive(&self) -> bool {
-        matches!(self.phase, Phase::Hatching | Phase::Running)
+        matches!(self.phase, InstancePhase::Hatching | InstancePhase::Running)
     }
 
     /// True if the bird was started but has never hatched on any nest.
@@ -51,8 +51,8 @@ impl Bird {
 
     /// Identifies this instance by the bird's name, the operation that started the bird, and the
     /// current fencing token.
-    pub(crate) fn life(&self, name: &BirdName) -> Life {
-        Life { name: name.clone(), birth: self.birth, fence: self.fence }
+    pub(crate) fn key(&self, name: &BirdName) -> InstanceKey {
+        InstanceKey { name: name.clone(), birth: self.birth, fence: self.fence }
     }
 
     /// The bird's registry record, rebuilt from this instance. Needed if another nest has removed
@@ -74,15 +74,15 @@ impl Bird {
     /// Builds the snapshot of this instance. `number` is the checkpoint's sequence number, or `None` for
     /// the final state of an ended instance.
     pub(crate) fn snapshot(&self, number: Option<u64>, state: Option<Bytes>) -> Option<Snapshot> {
-        let (species, life) = (self.species, self.lineage.own);
+        let (species, instance) = (self.species, self.lineage.own);
         let past = self.lineage.past().to_vec();
-        state.map(|state| Snapshot { species, life, number, past, state })
+        state.map(|state| Snapshot { species, instance, number, past, state })
     }
 }
 
 /// The lifecycle phase of an instance.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Phase {
+pub(crate) enum InstancePhase {
     /// The bird was told to hatch, and hasn't reported yet that it did.
     Hatching,
     /// The bird has hatched.

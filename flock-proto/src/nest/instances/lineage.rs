@@ -1,12 +1,12 @@
 //! Records which snapshots an instance has restored or merged, so that none is merged twice.
 
-use crate::wire::{Carried, LifeId, Moment, Snapshot};
+use crate::wire::{Carried, InstanceId, Moment, Snapshot};
 
 /// Identifies an instance, and lists the snapshots that it has restored or merged.
 #[derive(Debug)]
 pub(crate) struct Lineage {
     /// The id of the instance itself. It stays the same if the nest gets a new incarnation.
-    pub(crate) own: LifeId,
+    pub(crate) own: InstanceId,
     /// The snapshots inherited from other instances of the bird. Usually `None`, because most birds
     /// have had no earlier instance.
     more: Option<Box<More>>,
@@ -26,7 +26,7 @@ struct More {
 }
 
 impl Lineage {
-    pub(crate) const fn new(own: LifeId) -> Self {
+    pub(crate) const fn new(own: InstanceId) -> Self {
         Self { own, more: None }
     }
 
@@ -68,7 +68,7 @@ impl Lineage {
     pub(crate) fn has(&self, snapshot: &Snapshot) -> bool {
         let moment = snapshot.moment();
         let covers = |known: &Moment| known.covers(&moment);
-        snapshot.life == self.own || self.past().iter().any(covers)
+        snapshot.instance == self.own || self.past().iter().any(covers)
     }
 
     /// Records that this instance has restored or merged `snapshot`.

@@ -5,7 +5,7 @@
 
 use crate::collections::name_sets::{NameList, NameSet};
 use crate::nest::instances::Instances;
-use crate::nest::instances::instance::Phase;
+use crate::nest::instances::instance::InstancePhase;
 use crate::nest::io::Io;
 use crate::nest::io::peers::Peers;
 use crate::nest::reminders::Reminders;
@@ -14,8 +14,8 @@ use crate::nest::replication::Replication;
 use crate::registry::Registry;
 use crate::wire::{Frame, ReminderEntry, ReminderValue};
 use crate::{
-    Answer, BirdName, Dot, Effect, Features, Firing, Hlc, NestId, NestState, ReminderRequest,
-    ReminderWish, ReqId, SpeciesId, Time, reminder_backoff, wire,
+    Answer, BirdName, Dot, Effect, Features, Firing, Hlc, NestId, NestState, ReminderAction,
+    ReminderRequest, ReqId, SpeciesId, Time, reminder_backoff, wire,
 };
 
 /// The maximum number of reminders that one bird can set.
@@ -120,26 +120,26 @@ impl Reminders {
         instances: &Instances,
         request: ReminderRequest,
     ) -> Result<ReminderEntry, Answer> {
-        let ReminderRequest { name, fence, wish, .. } = request;
+        let ReminderRequest { name, fence, action, .. } = request;
         let bird = instances.bird(&name).filter(|bird| fence >= bird.first_fence());
         let bird = bird.filter(|bird| !bird.ends_here && registry.is_alive(&name, bird.birth));
         let (birth, species) = bird.map(|it| (it.birth, it.species)).ok_or(Answer::NoSuchBird)?;
         let has_values = io.view().features().has(Features::REMINDER_VALUES);
-        let (key, due, every, value) = match wish {
-            ReminderWish::List => {
+        let (key, due, every, value) = match action {
+            ReminderAction::List => {
                 // A placeholder never fires. If it were listed, its bird wouldn't set it again.
                 let mut all = self.reminders_of(&name);
                 all.retain(|it| !it.is_placeholder());
                 return Err(Answer::Reminders(all));
             }
-            ReminderWish::Cancel { key } => (key, ReminderEntry::DELETED, 0, None),
-            ReminderWish::Set { .. } if !io.view().has_profiles() => {
+            ReminderAction::Cancel { key } => (key, ReminderEntry::DELETED, 0, None),
+            ReminderAction::Set { .. } if !io.view().has_profiles() => {
                 return Err(Answer::OldNests);
             }
-            ReminderWish::Set { value: Some(_), .. } if !has_values => {
+            ReminderAction::Set { value: Some(_), .. } if !has_values => {
                 return Err(Answer::OldNests);
             }
-            ReminderWish::Set { key, due, every, value } => {
+            ReminderAction::Set { key, due, every, value } => {
                 if self.map.of(&name).filter(|it| it.entry.key != key).count() >= MAX_REMINDERS {
                     return Err(Answer::TooManyReminders);
                 }
@@ -243,7 +243,7 @@ impl Reminders {
         if self.map.count() == 0 || !self.has_due_reminder(io, name) {
             return;
         }
-        let bird = instances.bird(name).filter(|bird| bird.phase == Phase::Running);
+        let bird = instances.bird(name).filter(|bird| bird.phase == InstancePhase::Running);
         let Some(birth) = bird.map(|bird| bird.birth) else { return };
         if !self.knows_all_reminders(io.view()) {
             self.requests.delayed.insert(name.clone());

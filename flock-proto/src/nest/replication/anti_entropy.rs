@@ -114,7 +114,7 @@ impl Replication {
                 Self::go_on_comparing(io, registry, peer);
             }
         }
-        let suspect = self.catch_up.diverged.iter().find(|(_, told)| !**told);
+        let suspect = self.catch_up.diverged.iter().find(|(_, ranges)| !**ranges);
         let with = suspect.map(|(&id, _)| id).or_else(|| Self::next_partner(io))?;
         self.send_digests(io, registry, with);
         Some(with)
@@ -276,8 +276,8 @@ impl Replication {
         wanted: &RangesWanted,
     ) {
         match registry.ranges(wanted) {
-            Ok(told) => {
-                for ranges in told {
+            Ok(ranges) => {
+                for ranges in ranges {
                     io.send(from, &Frame::Ranges(ranges));
                 }
             }
@@ -342,11 +342,11 @@ impl Replication {
         io: &mut Io,
         registry: &mut Registry,
         from: NestId,
-        told: &Ranges,
+        ranges: &Ranges,
     ) -> Option<Difference> {
-        let repairs = told.opening.as_ref().filter(|opening| opening.repair);
+        let repairs = ranges.opening.as_ref().filter(|opening| opening.repair);
         if let Some(opening) = repairs {
-            if told.known != registry.vector_digest() {
+            if ranges.known != registry.vector_digest() {
                 // Skip the repair. The two version vectors are no longer equal, so the records may
                 // differ simply because one nest is behind.
                 return None;
@@ -357,7 +357,7 @@ impl Replication {
             }
         }
         let is_repair = registry.is_repairing() || repairs.is_some();
-        let (changes, next) = match registry.compare(from, told) {
+        let (changes, next) = match registry.compare(from, ranges) {
             Compared::Going(changes, wanted) => (changes, Next::Going(wanted)),
             Compared::Done(changes) => (changes, Next::Done),
             Compared::Stray => return None,

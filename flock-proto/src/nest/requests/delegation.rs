@@ -12,7 +12,7 @@ use crate::nest::replication::Replication;
 use crate::nest::requests::Requests;
 use crate::nest::requests::owner::{Key, LATE_FOR, Stage};
 use crate::registry::Registry;
-use crate::wire::{Delegated, Executed, Frame, Wish};
+use crate::wire::{Action, Delegated, Executed, Frame};
 use crate::{Arguments, BirdName, Dot, NestId, Time};
 
 impl Requests {
@@ -34,7 +34,7 @@ impl Requests {
         let start = Executed { origin, id, name: name.clone(), birth: Some(birth), hatched: false };
         self.executed.insert(start, served.deadline + LATE_FOR);
         request.remaining = served.deadline.since(io.now());
-        if let Wish::Start { args, .. } = &mut request.wish {
+        if let Action::Start { args, .. } = &mut request.action {
             *args = Arguments::default();
         }
         io.send(runner, &Frame::Delegated(Delegated { origin, request, birth, claimed }));

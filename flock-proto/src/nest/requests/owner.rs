@@ -13,7 +13,7 @@ use crate::nest::owners::owner_of;
 use crate::nest::replication::Replication;
 use crate::nest::requests::Requests;
 use crate::registry::Registry;
-use crate::wire::{Executed, Frame, Header, MAX_HOPS, Outcome, Request, Response, Wish};
+use crate::wire::{Action, Executed, Frame, Header, MAX_HOPS, Outcome, Request, Response};
 use crate::{BirdName, Dot, NestId, SpeciesId, Time, View, wire};
 
 /// How many requests this nest handles at a time. Further requests are dropped, and the nests that
@@ -310,8 +310,8 @@ impl Requests {
         species: SpeciesId,
     ) {
         for (key, _) in self.open_starts(name, birth).collect::<Vec<_>>() {
-            let outcome = match self.served(name, key).map(|it| &it.request.wish) {
-                Some(Wish::Start { species: wanted, or_get: true, .. }) if *wanted == species => {
+            let outcome = match self.served(name, key).map(|it| &it.request.action) {
+                Some(Action::Start { species: wanted, or_get: true, .. }) if *wanted == species => {
                     Outcome::Started { fresh: false }
                 }
                 _ => Outcome::AlreadyExists { species },

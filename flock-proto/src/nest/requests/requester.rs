@@ -11,7 +11,7 @@ use crate::nest::replication::Replication;
 use crate::nest::requests::Requests;
 use crate::nest::requests::owner::Way;
 use crate::registry::Registry;
-use crate::wire::{Outcome, Request, Response, Wish};
+use crate::wire::{Action, Outcome, Request, Response};
 use crate::{Answer, BirdName, Hlc, NestId, NestState, ReqId, Rng, Time};
 
 /// A request as a user of this nest has made it.
@@ -19,7 +19,7 @@ use crate::{Answer, BirdName, Hlc, NestId, NestState, ReqId, Rng, Time};
 pub(crate) struct UserRequest {
     pub(crate) req: ReqId,
     pub(crate) name: BirdName,
-    pub(crate) wish: Wish,
+    pub(crate) action: Action,
     pub(crate) deadline: Time,
 }
 
@@ -27,7 +27,7 @@ pub(crate) struct UserRequest {
 #[derive(Debug)]
 pub(crate) struct Ask {
     pub(super) name: BirdName,
-    wish: Wish,
+    action: Action,
     /// When the user made the request.
     pub(crate) made: Hlc,
     deadline: Time,
@@ -61,7 +61,7 @@ pub(crate) struct Ask {
 impl Ask {
     /// The length of the name and the arguments in bytes.
     pub(crate) fn size(&self) -> usize {
-        self.name.as_str().len() + self.wish.size()
+        self.name.as_str().len() + self.action.size()
     }
 }
 
@@ -75,11 +75,11 @@ impl Requests {
         dirty: &mut NameList,
         request: UserRequest,
     ) {
-        let UserRequest { req, name, wish, deadline } = request;
+        let UserRequest { req, name, action, deadline } = request;
         if io.state() == NestState::Leaving {
             return io.answer(req, Answer::Leaving);
         }
-        if let Wish::Start { species, args, .. } = &wish
+        if let Action::Start { species, args, .. } = &action
             && !io.view().has_profiles()
             && args.needs(*species).has_labels()
         {
@@ -87,7 +87,7 @@ impl Requests {
         }
         let ask = Ask {
             name,
-            wish,
+            action,
             made: io.stamp(),
             deadline,
             due: Time::NEVER,
@@ -123,7 +123,7 @@ impl Requests {
         let Some(ask) = self.asks.get_mut(req.0) else { return };
         // A large request gets more time, one second for each megabyte, so that it isn't sent again
         // while the first copy is in transit.
-        let patience = io.config.retry_every + Duration::from_micros(ask.wish.size() as u64);
+        let patience = io.config.retry_every + Duration::from_micros(ask.action.size() as u64);
         ask.due = ask.deadline.min(io.now() + patience);
         self.ask_times.insert(ask.due, req);
         self.send_ask(io, registry, replication, dirty, req);
@@ -176,8 +176,8 @@ impl Requests {
             }
         }
         let remaining = ask.deadline.since(io.now());
-        let (name, wish) = (ask.name.clone(), ask.wish.clone());
-        Some(Request { id: req.0, name, wish, token, again, remaining })
+        let (name, action) = (ask.name.clone(), ask.action.clone());
+        Some(Request { id: req.0, name, action, token, again, remaining })
     }
 
     /// Sends open requests again if the owner of the name has changed. After a link to nest

@@ -20,11 +20,13 @@ use crate::collections::name_map::NameMap;
 use crate::collections::name_sets::NameSet;
 use crate::collections::nest_map::NestMap;
 use crate::nest::instances::Instances;
-use crate::nest::instances::instance::Phase;
+use crate::nest::instances::instance::InstancePhase;
 use crate::nest::io::Io;
 use crate::nest::io::peers::Peers;
-use crate::wire::{Checkpoint, Checkpointed, Forget, Frame, Life};
-use crate::{BirdName, Config, Effect, Event, Fence, Me, NestId, NestState, Time, Unheld};
+use crate::wire::{Checkpoint, Checkpointed, Forget, Frame, InstanceKey};
+use crate::{
+    BirdName, CheckpointFailure, Config, Effect, Event, Fence, Me, NestId, NestState, Time,
+};
 
 /// How many birds are asked for a checkpoint at the same time. After a change of the ring, half of
 /// all birds may need a copy on another nest, and each checkpoint takes memory here until it is
@@ -49,13 +51,13 @@ pub(crate) struct Standby {
     to_ask: NameSet,
     /// Instances that recently ended because they were idle, as
     /// `(expiry time, instance, nests that stored its checkpoints)`.
-    idled: VecDeque<(Time, Life, BTreeSet<NestId>)>,
+    idled: VecDeque<(Time, InstanceKey, BTreeSet<NestId>)>,
 }
 
 /// A bird here that must have a copy on another nest.
 #[derive(Debug)]
 struct Kept {
-    life: Life,
+    instance: InstanceKey,
     /// The last checkpoint. Kept until another nest has acknowledged it.
     latest: Option<Checkpoint>,
     /// The last standby nest that acknowledged a checkpoint of this instance.
@@ -73,10 +75,10 @@ struct Kept {
 
 impl Standby {
     /// Returns the entry of a local instance in `kept`, and creates it if necessary.
-    fn keep(&mut self, life: Life) -> &mut Kept {
-        let name = life.name.clone();
+    fn keep(&mut self, instance: InstanceKey) -> &mut Kept {
+        let name = instance.name.clone();
         let new = || Kept {
-            life,
+            instance,
             latest: None,
             holder: None,
             holders: BTreeSet::new(),
@@ -160,11 +162,11 @@ impl Standby {
     }
 
     /// Starts to track the checkpoints of a new local instance that needs a standby copy.
-    pub(crate) fn begin_keeping(&mut self, life: Life) {
-        self.withdraw(&life.name);
-        let before = self.kept.remove(&life.name);
+    pub(crate) fn begin_keeping(&mut self, instance: InstanceKey) {
+        self.withdraw(&instance.name);
+        let before = self.kept.remove(&instance.name);
         let before = before.into_iter().flat_map(|before| before.holders);
-        self.keep(life).holders.extend(before);
+        self.keep(instance).holders.extend(before);
     }
 
     /// Records the nests that handed this bird over, and requests a new checkpoint. These nests
@@ -182,8 +184,8 @@ impl Standby {
         let Some(bird) = instances.bird(name) else {
             return;
         };
-        let life = Life { name: name.clone(), birth: bird.birth, fence: bird.fence };
-        self.keep(life).holders.extend(givers);
+        let instance = InstanceKey { name: name.clone(), birth: bird.birth, fence: bird.fence };
+        self.keep(instance).holders.extend(givers);
         self.renew_checkpoint(io, instances, name);
     }
 
@@ -203,10 +205,10 @@ impl Standby {
         if let Some(bird) = bird
             && let Some(snapshot) = bird.snapshot(Some(number), state)
         {
-            let life = Life { name: name.clone(), birth: bird.birth, fence: bird.fence };
-            let kept = self.keep(life.clone());
-            kept.life = life.clone();
-            kept.latest = Some(Checkpoint { life, number, snapshot });
+            let instance = InstanceKey { name: name.clone(), birth: bird.birth, fence: bird.fence };
+            let kept = self.keep(instance.clone());
+            kept.instance = instance.clone();
+            kept.latest = Some(Checkpoint { instance, number, snapshot });
             kept.due = false;
             self.ensure_copy(io, instances, &name);
         }
@@ -228,8 +230,10 @@ impl Standby {
             kept.holder = None;
             if let Some(Checkpoint { number, .. }) = kept.latest.take() {
                 let spread = io.me.hosting.rules(bird.species).spread;
-                let (fence, why) =
-                    (bird.fence, if spread { Unheld::NoOtherZone } else { Unheld::Alone });
+                let (fence, why) = (
+                    bird.fence,
+                    if spread { CheckpointFailure::NoOtherZone } else { CheckpointFailure::Alone },
+                );
                 io.emit(Effect::Checkpointed { name: name.clone(), fence, number, by: Err(why) });
                 if spread && kept.refused_by.replace(io.id()) != Some(io.id()) {
                     io.report(Event::NotCheckpointed { bird: name.clone(), why: why.to_string() });
@@ -244,7 +248,7 @@ impl Standby {
         let lacks = kept.due || (kept.holder != Some(next) && kept.refused_by != Some(next));
         if kept.latest.is_some() {
             self.send_checkpoint(io, name, next);
-        } else if lacks && bird.phase == Phase::Running {
+        } else if lacks && bird.phase == InstancePhase::Running {
             self.to_ask.insert(name.clone());
             self.request_queued(io, instances);
         }
@@ -304,16 +308,16 @@ impl Standby {
                 outdated = std::mem::replace(&mut kept.holders, BTreeSet::from([from]));
                 outdated.remove(&from);
             }
-            let life = kept.life.clone();
-            let by = io.peers().nest_name(from).filter(|_| !refused).ok_or(Unheld::Full);
+            let instance = kept.instance.clone();
+            let by = io.peers().nest_name(from).filter(|_| !refused).ok_or(CheckpointFailure::Full);
             if first {
-                let why = Unheld::Full.to_string();
+                let why = CheckpointFailure::Full.to_string();
                 io.report(Event::NotCheckpointed { bird: name.clone(), why });
             }
             if let Some(fence) = instances.bird(&name).map(|bird| bird.fence) {
                 io.emit(Effect::Checkpointed { name: name.clone(), fence, number, by });
             }
-            io.send_to_all(outdated, &Frame::Forget(Forget { life, number }));
+            io.send_to_all(outdated, &Frame::Forget(Forget { instance, number }));
             self.ensure_copy(io, instances, &name);
         }
         self.send_queued(io, instances, from);
@@ -339,10 +343,10 @@ impl Standby {
     /// Stops replicating an ended instance, and tells the nests that store its checkpoints to drop
     /// them.
     pub(crate) fn stop_keeping(&mut self, io: &mut Io, instances: &Instances, name: &BirdName) {
-        let Some(Kept { life, holders, .. }) = self.kept.remove(name) else { return };
+        let Some(Kept { instance, holders, .. }) = self.kept.remove(name) else { return };
         self.withdraw(name);
         self.asked.remove(name);
-        io.send_to_all(holders, &Frame::Forget(Forget { life, number: u64::MAX }));
+        io.send_to_all(holders, &Frame::Forget(Forget { instance, number: u64::MAX }));
         self.request_queued(io, instances);
     }
 
@@ -353,15 +357,15 @@ impl Standby {
     pub(crate) fn repeat_forgets(&mut self, now: Time, config: &Config, name: &BirdName) {
         if let Some(kept) = self.kept.get(name) {
             let until = now + config.aftermath;
-            self.idled.push_back((until, kept.life.clone(), kept.holders.clone()));
+            self.idled.push_back((until, kept.instance.clone(), kept.holders.clone()));
         }
     }
 
     /// Repeats the `Forget` frames that nest `to` may have missed. Called when a link to it opens.
     pub(crate) fn resend_forgets(&self, io: &mut Io, to: NestId) {
         let idled = self.idled.iter().filter(|(.., nests)| nests.contains(&to));
-        for life in idled.map(|(_, life, _)| life.clone()).collect::<Vec<_>>() {
-            io.send(to, &Frame::Forget(Forget { life, number: u64::MAX }));
+        for instance in idled.map(|(_, instance, _)| instance.clone()).collect::<Vec<_>>() {
+            io.send(to, &Frame::Forget(Forget { instance, number: u64::MAX }));
         }
     }
 

@@ -9,10 +9,10 @@ use bytes::Bytes;
 
 use crate::collections::name_map::NameMap;
 use crate::nest::instances::Instances;
-use crate::nest::instances::in_transit::Snap;
+use crate::nest::instances::in_transit::Handover;
 use crate::nest::io::Io;
 use crate::registry::{Record, Registry};
-use crate::wire::{Checkpoint, Checkpointed, Forget, Frame, Life, Snapshot};
+use crate::wire::{Checkpoint, Checkpointed, Forget, Frame, InstanceKey, Snapshot};
 use crate::{BirdName, Config, Dot, Fence, NestId, Time, View, Why};
 
 /// The copy of a bird's state that this nest holds for another nest.
@@ -54,7 +54,9 @@ impl Copies {
     /// Stores a copy, and drops the older copies that it replaces.
     pub(crate) fn put(&mut self, name: &BirdName, held: HeldCopy) {
         let new = &held.snapshot;
-        self.take(name, |old| new.has(&old.snapshot.moment()) || old.snapshot.life == new.life);
+        self.take(name, |old| {
+            new.has(&old.snapshot.moment()) || old.snapshot.instance == new.instance
+        });
         self.bytes += held.snapshot.state.len();
         let copies = self.held.get_or_insert_with(name, Vec::new);
         copies.push(held);
@@ -92,7 +94,8 @@ impl Copies {
         from: NestId,
         checkpoint: Checkpoint,
     ) {
-        let Checkpoint { life: Life { name, birth, fence }, number, snapshot } = checkpoint;
+        let Checkpoint { instance: InstanceKey { name, birth, fence }, number, snapshot } =
+            checkpoint;
         let stopped = registry.covers(birth) && !registry.is_alive(&name, birth);
         if io.view().member(from).is_none() || stopped {
             // Ignore the checkpoint if the sender isn't a member or the bird was stopped. The
@@ -120,8 +123,10 @@ impl Copies {
     }
 
     pub(crate) fn on_forget(&mut self, from: NestId, forget: &Forget) {
-        let Forget { life, number } = forget;
-        self.take(&life.name, |held| held.runner == from && held.rank() <= (life.fence, *number));
+        let Forget { instance, number } = forget;
+        self.take(&instance.name, |held| {
+            held.runner == from && held.rank() <= (instance.fence, *number)
+        });
     }
 
     /// Keeps the last state of a bird that was handed over to nest `runner`, as a backup until the
@@ -134,11 +139,12 @@ impl Copies {
         name: &BirdName,
         runner: NestId,
     ) {
-        let Some(snap) = instances.snap(name).filter(|snap| snap.carried.standby) else {
+        let Some(handover) = instances.handover(name).filter(|handover| handover.carried.standby)
+        else {
             return;
         };
-        let Some(snapshot) = snap.carried.snapshot.clone() else { return };
-        let (birth, fence, number) = (snap.birth, snap.fence, snapshot.moment().reach());
+        let Some(snapshot) = handover.carried.snapshot.clone() else { return };
+        let (birth, fence, number) = (handover.birth, handover.fence, snapshot.moment().reach());
         if self.store_copy(config, name, HeldCopy { birth, fence, number, runner, snapshot }) {
             let until = now + config.aftermath;
             self.given.insert(name.clone(), until);
@@ -162,16 +168,21 @@ impl Copies {
         }
     }
 
-    /// Moves a bird's stored checkpoints into `snap`, the data from which the bird will hatch next.
-    pub(crate) fn with_copy(&mut self, record: &Record, why: Why, mut snap: Snap) -> Snap {
+    /// Moves a bird's stored checkpoints into `handover`, the data from which the bird will hatch next.
+    pub(crate) fn with_copy(
+        &mut self,
+        record: &Record,
+        why: Why,
+        mut handover: Handover,
+    ) -> Handover {
         let mut copies = self.take(&record.name, |_| true);
         copies.retain(|held| held.birth == record.birth);
         if matches!(why, Why::Revive) {
             copies.clear();
         }
-        let carried = &mut snap.carried;
+        let carried = &mut handover.carried;
         for HeldCopy { fence, snapshot, .. } in copies.into_iter().rev() {
-            snap.fence = snap.fence.max(fence);
+            handover.fence = handover.fence.max(fence);
             carried.standby = true;
             let moment = snapshot.moment();
             match &carried.snapshot {
@@ -183,7 +194,7 @@ impl Copies {
                 }
             }
         }
-        snap
+        handover
     }
 
     /// The number of birds whose checkpoints this nest stores for other nests, and the total size

@@ -10,7 +10,7 @@ use bytes::Bytes;
 use crate::bugs::{Bug, planted};
 use crate::collections::name_map::NameMap;
 use crate::nest::instances::Instances;
-use crate::nest::instances::instance::Bird;
+use crate::nest::instances::instance::Instance;
 use crate::nest::instances::lineage::Lineage;
 use crate::nest::io::Io;
 use crate::nest::io::peers::Peers;
@@ -18,7 +18,7 @@ use crate::nest::snapshots::checkpoint_sender::Standby;
 use crate::registry::Record;
 #[cfg(feature = "sim")]
 use crate::registry::Registry;
-use crate::wire::{Carried, LifeId, Moment, Snapshot};
+use crate::wire::{Carried, InstanceId, Moment, Snapshot};
 use crate::{BirdName, Config, Effect, Event, Fence, Time};
 
 /// The state of an instance that ended. This nest keeps it for the bird's next instance to merge.
@@ -46,7 +46,7 @@ impl Merges {
         io: &mut Io,
         standby: &Standby,
         name: &BirdName,
-        bird: &mut Bird,
+        bird: &mut Instance,
         state: Option<Bytes>,
     ) -> Carried {
         let mut carried = if !bird.born {
@@ -90,7 +90,7 @@ impl Merges {
         fence: Fence,
         mut carried: Carried,
     ) -> (Lineage, Option<Bytes>, Vec<Bytes>) {
-        let mut lineage = Lineage::new(LifeId(peers.id, fence));
+        let mut lineage = Lineage::new(InstanceId(peers.id, fence));
         carried.others.extend(self.take_leftovers(&record.name));
         let reads = |snapshot: &Snapshot| snapshot.species == record.species;
         carried.snapshot.take_if(|snapshot| !reads(snapshot));
@@ -184,11 +184,11 @@ impl Merges {
     ) -> Vec<(crate::Dot, Bytes)> {
         let birds = instances.birds();
         let birds = birds.filter_map(|(_, bird)| Some((bird.birth, bird.lineage.to_hatch_from()?)));
-        let kept = instances.snaps().map(|(_, snap)| snap);
-        let kept = kept.filter(move |snap| !dead.is_some_and(|dead| snap.is_sent_to(dead)));
-        let snaps = kept.map(|snap| (snap.birth, &snap.carried));
+        let kept = instances.suspended().map(|(_, handover)| handover);
+        let kept = kept.filter(move |handover| !dead.is_some_and(|dead| handover.is_sent_to(dead)));
+        let suspended = kept.map(|handover| (handover.birth, &handover.carried));
         let offers = instances.offers().map(|(_, offer)| (offer.birth, &offer.carried));
-        let carried = birds.chain(snaps).chain(offers);
+        let carried = birds.chain(suspended).chain(offers);
         let carried =
             carried.flat_map(|(birth, c)| c.clone().into_all().map(move |s| (birth, s.state)));
         let left = self.leftovers.iter().flat_map(|(name, left)| {

@@ -3,9 +3,9 @@
 
 use crate::nest::birds::Birds;
 use crate::nest::fencing::Lost;
-use crate::nest::instances::instance::Bird;
+use crate::nest::instances::instance::Instance;
 use crate::nest::io::Io;
-use crate::wire::{Ended, Frame, Life, Listed, Snapshot};
+use crate::wire::{Ended, Frame, InstanceKey, Listed, Snapshot};
 use crate::{BirdName, Dot, Fence, NestId};
 
 impl Birds {
@@ -15,11 +15,11 @@ impl Birds {
     pub(super) fn report_ended(
         &mut self,
         io: &mut Io,
-        life: Life,
+        instance: InstanceKey,
         left: Vec<Snapshot>,
         hatched: bool,
     ) {
-        let Life { name, birth, fence } = life;
+        let InstanceKey { name, birth, fence } = instance;
         let owner = self.owner(io, &name).filter(|&owner| owner != io.id());
         // Notify former owners too, because they may still be waiting for this instance to end.
         // Removing the bird's record may have changed the owner a moment ago.
@@ -111,7 +111,7 @@ impl Birds {
     /// If an instance of this name ended here, reports it to the owner of the name. A new bird of
     /// this name needs a greater fencing token than that instance had.
     pub(super) fn report_lost_instance(&mut self, io: &mut Io, name: &BirdName) {
-        let Some(Lost { life, left, .. }) = self.fences.lost_instance(name).cloned() else {
+        let Some(Lost { instance, left, .. }) = self.fences.lost_instance(name).cloned() else {
             return;
         };
         if !self.instances.is_here(name) {
@@ -126,7 +126,7 @@ impl Birds {
                     )
                 });
             }
-            self.report_ended(io, life, left, false);
+            self.report_ended(io, instance, left, false);
         }
     }
 
@@ -140,7 +140,7 @@ impl Birds {
 
     /// Removes and returns the local instance of this name. Returns `None` if `fence` is the token
     /// of an earlier instance.
-    pub(super) fn take_bird(&mut self, io: &Io, name: &BirdName, fence: Fence) -> Option<Bird> {
+    pub(super) fn take_bird(&mut self, io: &Io, name: &BirdName, fence: Fence) -> Option<Instance> {
         self.instances.bird(name).filter(|bird| fence >= bird.first_fence())?;
         let bird = self.instances.birds.remove(name)?;
         self.fences.note_floor(io, name, bird.fence);
@@ -152,14 +152,14 @@ impl Birds {
     pub(super) fn forget_instance(
         &mut self,
         io: &mut Io,
-        life: Life,
+        instance: InstanceKey,
         left: Vec<Snapshot>,
         has_hatched: bool,
     ) {
         // If the bird was moving, free its slot in the limit on concurrent moves.
-        self.moves.finish(&life.name);
-        self.standby.stop_keeping(io, &self.instances, &life.name);
-        self.dirty.insert(life.name.clone());
-        self.report_ended(io, life, left, has_hatched);
+        self.moves.finish(&instance.name);
+        self.standby.stop_keeping(io, &self.instances, &instance.name);
+        self.dirty.insert(instance.name.clone());
+        self.report_ended(io, instance, left, has_hatched);
     }
 }
