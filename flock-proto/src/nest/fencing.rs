@@ -265,3 +265,19 @@ impl Fences {
         self.lost.get(name)
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use crate::Config;
+    use crate::nest::fencing::*;
+    use crate::nest::io::testing::bird;
+
+    #[test]
+    fn a_token_from_a_clock_that_was_ahead_raises_only_the_tokens_of_its_name() {
+        let (mut io, mut fences) = (Io::with_peers(0, Config::default()), Fences::default());
+        let ahead = Fence(io.stamp().0 + (1 << 50));
+        fences.note_floor(&io, &bird("a"), ahead);
+        assert!(fences.issue(&mut io, &bird("b"), Fence(0)) < ahead);
+        assert!(fences.issue(&mut io, &bird("a"), Fence(0)) > ahead);
+    }
+}

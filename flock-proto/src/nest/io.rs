@@ -8,6 +8,8 @@ mod frames;
 mod hosts;
 pub(super) mod links;
 pub(super) mod peers;
+#[cfg(test)]
+pub(super) mod testing;
 pub(super) mod timers;
 
 use std::collections::BTreeSet;

@@ -258,3 +258,45 @@ fn pop(names: &mut NestMap<NameSet>, of: NestId) -> Option<BirdName> {
     }
     name
 }
+
+#[cfg(test)]
+mod tests {
+    use crate::nest::io::testing::bird;
+    use crate::nest::moves::*;
+
+    #[test]
+    fn a_bird_over_the_rate_limit_waits_for_its_time() {
+        let mut io = Io::with_peers(1, Config { moves_per_second: Some(2), ..Config::default() });
+        let mut moves = Departures::default();
+        assert!(moves.begin(&io, &bird("a"), NestId(1)));
+        assert!(!moves.begin(&io, &bird("b"), NestId(1)));
+        assert_eq!(moves.next_queued(&io), None);
+        assert_eq!(moves.next_queued_move(&io), io.now() + (Duration::from_millis(500) - LATE));
+        io.pass(Duration::from_millis(500));
+        assert_eq!(moves.next_queued(&io), Some(bird("b")));
+    }
+
+    #[test]
+    fn free_slots_go_to_the_destinations_in_turn() {
+        let io = Io::with_peers(2, Config { moves_at_once: 1, ..Config::default() });
+        let mut moves = Departures::default();
+        for (name, owner) in [("a", 1), ("b", 1), ("c", 1), ("d", 2)] {
+            moves.begin(&io, &bird(name), NestId(owner));
+        }
+        assert_eq!(moves.next_queued(&io), None);
+        moves.finish(&bird("a"));
+        let order: Vec<_> = std::iter::from_fn(|| moves.next_queued(&io)).collect();
+        assert_eq!((order.len(), &order[1]), (3, &bird("d")));
+    }
+
+    #[test]
+    fn a_healed_partition_lifts_the_limits() {
+        let io = Io::with_peers(
+            1,
+            Config { moves_at_once: 1, moves_per_second: Some(1), ..Config::default() },
+        );
+        let mut moves = Departures::default();
+        moves.on_partition_ended();
+        assert!(["a", "b", "c"].iter().all(|name| moves.begin(&io, &bird(name), NestId(1))));
+    }
+}

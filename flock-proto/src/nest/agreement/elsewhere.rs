@@ -107,3 +107,24 @@ impl Elsewhere {
         self.early_ends.extend(over.into_iter().map(|entry| (from, ended(entry))));
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use crate::nest::agreement::elsewhere::*;
+    use crate::nest::io::Io;
+    use crate::nest::io::testing::bird;
+    use crate::{Config, Fence};
+
+    #[test]
+    fn a_bird_that_a_new_listing_lacks_has_ended_once_the_senders_operations_are_here() {
+        let io = Io::with_peers(0, Config::default());
+        let (mut elsewhere, mut registry, from) = (Elsewhere::default(), io.registry(), io.id());
+        let listed =
+            Listed { name: bird("a"), birth: Dot { origin: from, seq: 1 }, fence: Fence(1) };
+        elsewhere.replace_listing(from, vec![listed], 0);
+        elsewhere.replace_listing(from, Vec::new(), 1);
+        assert!(elsewhere.take_ready_ends(&registry).is_empty());
+        registry.arrive();
+        assert_eq!(elsewhere.take_ready_ends(&registry).len(), 1);
+    }
+}

@@ -163,3 +163,30 @@ impl Quorum {
         stop.map_or(Time::NEVER, |since| since + config.stable_after)
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use crate::nest::agreement::quorum::*;
+
+    #[test]
+    fn a_minority_suspends_its_birds_after_a_while_and_resumes_with_the_majority() {
+        let mut io = Io::with_peers(4, Config { policy: Policy::Majority, ..Config::default() });
+        let (mut quorum, registry) = (Quorum::default(), io.registry());
+        io.see(1);
+        assert_eq!((quorum.check(&mut io, &registry), quorum.lacks_quorum()), (None, true));
+        io.advance_to(quorum.deadline(&io.config));
+        assert_eq!(quorum.check(&mut io, &registry), Some(QuorumChange::Lost));
+        io.see(2);
+        assert_eq!(quorum.check(&mut io, &registry), Some(QuorumChange::Regained));
+        assert_eq!(quorum.check(&mut io, &registry), None);
+    }
+
+    #[test]
+    fn a_minority_admits_only_former_members() {
+        let mut io = Io::with_peers(4, Config { policy: Policy::Majority, ..Config::default() });
+        io.see(1);
+        let admits =
+            |id| Quorum::default().may_admit(io.peers(), &io.config, &io.registry(), NestId(id));
+        assert_eq!((admits(4), admits(9)), (true, false));
+    }
+}

@@ -141,3 +141,25 @@ impl Missing {
         self.0.iter().map(|it| it.until).min().unwrap_or(Time::NEVER)
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use crate::Config;
+    use crate::nest::agreement::unreachable::*;
+    use crate::nest::io::testing::bird;
+
+    #[test]
+    fn only_the_names_of_a_missing_nest_wait_and_only_for_a_while() {
+        let mut io = Io::with_peers(2, Config { policy: Policy::Majority, ..Config::default() });
+        let (mut missing, registry, before) =
+            (Missing::default(), io.registry(), io.view().clone());
+        io.see(1);
+        missing.note_disappeared(&io, &before, |_| false);
+        for name in (0..30).map(|n| bird(&n.to_string())) {
+            let was_its = before.owner(name.hash64()) == Some(NestId(2));
+            assert_eq!(missing.may_run_on_missing_nest(&registry, &name), was_its, "{name}");
+        }
+        assert!(!missing.expire(io.now(), io.peers()));
+        assert!(missing.expire(io.now() + io.config.take_over_after, io.peers()));
+    }
+}

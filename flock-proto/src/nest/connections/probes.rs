@@ -117,3 +117,18 @@ impl Probes {
         io.send_to_all(probers, &Frame::Probed(Probed { target, refused }));
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use crate::nest::connections::probes::*;
+
+    #[test]
+    fn without_witnesses_a_nest_is_dead_after_several_refusals_unless_it_answers() {
+        let mut io = Io::with_peers(1, Config { lone_refusals: 2, ..Config::default() });
+        let (mut probes, id) = (Probes::default(), NestId(1));
+        probes.begin(&mut io, id, "host-1:1");
+        assert_eq!([(); 2].map(|()| probes.on_refusal(&mut io, id)), [false, true]);
+        probes.end(id);
+        assert!(!probes.on_refusal(&mut io, id));
+    }
+}

@@ -264,3 +264,24 @@ impl Clocks {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use crate::Config;
+    use crate::nest::io::Io;
+    use crate::nest::io::clocks::*;
+
+    #[test]
+    fn a_large_jump_of_the_system_clock_is_adopted_once_all_peers_show_the_new_time() {
+        const HOUR: Duration = Duration::from_secs(3600);
+        let io = Io::with_peers(2, Config::default());
+        let (mut clocks, now, mut out) =
+            (Clocks::new(io.config.max_clock_skew), io.now(), Vec::new());
+        clocks.on_system_clock(now, io.peers(), HOUR.as_micros() as i64, &mut out);
+        for (author, expected) in [(NestId(1), now), (NestId(2), now + HOUR)] {
+            let header = Header { hops: 0, stamp: Hlc::at(now + HOUR), author, dest: io.id() };
+            clocks.observe_peer(now, io.peers(), &header, &mut out);
+            assert_eq!(clocks.wall_time(now), expected);
+        }
+    }
+}

@@ -161,3 +161,26 @@ impl Gossip {
         io.answer(req, answer);
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use crate::Config;
+    use crate::nest::membership::card_gossip::*;
+
+    #[test]
+    fn differing_digests_exchange_all_cards_at_most_once_a_second() {
+        let (mut io, mut gossip) = (Io::with_peers(2, Config::default()), Gossip::default());
+        let (same, other) = (io.peers().roster.digest(), 1);
+        for (pause, cards, exchanges) in [
+            (Duration::ZERO, same, false),
+            (Duration::ZERO, other, true),
+            (AGAIN_AFTER / 2, other, false),
+            (AGAIN_AFTER / 2, other, true),
+        ] {
+            io.pass(pause);
+            gossip.on_heartbeat(&mut io, NestId(1), Heartbeat { cards });
+            let is_roster = |(_, frame): &(NestId, Frame)| matches!(frame, Frame::Roster(it) if it.cards.len() == 3);
+            assert_eq!(io.sent().iter().any(is_roster), exchanges, "{pause:?} {cards}");
+        }
+    }
+}

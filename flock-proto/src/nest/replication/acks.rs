@@ -112,3 +112,31 @@ impl Replication {
         Self::expect_ack(io);
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use crate::Config;
+    use crate::nest::io::testing::bird;
+    use crate::nest::replication::acks::*;
+
+    #[test]
+    fn a_barrier_passes_with_the_last_acknowledgement_or_after_a_second() {
+        let io = Io::with_peers(2, Config::default());
+        let mut registry = io.registry();
+        registry.arrive();
+        for (acked, after, passes) in [
+            (1, std::time::Duration::ZERO, false),
+            (2, std::time::Duration::ZERO, true),
+            (0, BARRIER_FOR, true),
+        ] {
+            let mut replication = Replication::default();
+            replication.await_all_acks(io.now(), io.view(), &registry, &bird("a"));
+            (1..=acked).for_each(|id| replication.note_acked(NestId(id), 1));
+            assert_eq!(
+                replication.passed_barriers(io.now() + after, io.view()).len(),
+                usize::from(passes),
+                "{acked}"
+            );
+        }
+    }
+}

@@ -91,7 +91,7 @@ pub(crate) enum Stage {
 
 /// How a request has come to this nest.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Way {
+pub(crate) struct Way {
     /// The nest whose user made the request.
     pub(super) origin: NestId,
     pub(super) hops: u8,

@@ -300,3 +300,36 @@ impl Requests {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use crate::nest::io::testing::bird;
+    use crate::nest::requests::requester::*;
+    use crate::wire::Frame;
+    use crate::{Config, Effect};
+
+    #[test]
+    fn an_unanswered_request_is_repeated_and_then_times_out() {
+        let mut io = Io::with_peers(1, Config::default());
+        let (mut requests, mut replication, mut dirty) =
+            (Requests::new(1), Replication::default(), NameList::new());
+        let (registry, deadline) = (io.registry(), io.now() + io.config.retry_every * 2);
+        let mut names = (0..).map(|n: u32| bird(&n.to_string()));
+        let name =
+            names.find(|name| io.view().owner(name.hash64()) == Some(NestId(1))).expect("a name");
+        let request = UserRequest { req: ReqId(1), name, action: Action::Stop, deadline };
+        requests.submit(&mut io, &registry, &mut replication, &mut dirty, request);
+        for again in [false, true] {
+            requests.flush_batches(&mut io, &registry, &mut replication);
+            assert!(
+                matches!(io.sent().as_slice(), [(_, Frame::Requests(it))] if it.requests[0].again == again)
+            );
+            io.advance_to(requests.deadline());
+            requests.on_ask_times(&mut io, &registry, &mut replication, &mut dirty);
+        }
+        assert!(matches!(
+            io.effects().as_slice(),
+            [Effect::Answer { answer: Answer::TimedOut, .. }]
+        ));
+    }
+}

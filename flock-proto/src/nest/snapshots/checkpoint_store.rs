@@ -224,3 +224,43 @@ impl Copies {
         self.take(name, |held| view.member(held.runner).is_none())
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use crate::nest::io::testing::bird;
+    use crate::nest::snapshots::checkpoint_store::*;
+    use crate::wire::InstanceId;
+    use crate::{Config, SpeciesId};
+
+    #[test]
+    fn a_full_store_refuses_checkpoints_until_the_runner_lets_it_forget_one() {
+        let mut io = Io::with_peers(2, Config { standby_bytes: 10, ..Config::default() });
+        let (mut copies, registry, runner) = (Copies::default(), io.registry(), NestId(1));
+        let key = |name| InstanceKey {
+            name: bird(name),
+            birth: Dot { origin: runner, seq: 1 },
+            fence: Fence(1),
+        };
+        let mut is_stored = |copies: &mut Copies, name| {
+            let snapshot = Snapshot {
+                species: SpeciesId(1),
+                instance: InstanceId(runner, Fence(1)),
+                number: Some(1),
+                past: Vec::new(),
+                state: vec![7; 6].into(),
+            };
+            copies.on_checkpoint(
+                &mut io,
+                &registry,
+                runner,
+                Checkpoint { instance: key(name), number: 1, snapshot },
+            );
+            matches!(io.sent().as_slice(), [(_, Frame::Checkpointed(answer))] if !answer.refused)
+        };
+        assert!(is_stored(&mut copies, "a"));
+        for (from, frees) in [(NestId(2), false), (runner, true)] {
+            copies.on_forget(from, &Forget { instance: key("a"), number: 1 });
+            assert_eq!(is_stored(&mut copies, "b"), frees);
+        }
+    }
+}
