@@ -10,7 +10,7 @@
 //! - `registry`: the replicated map of live birds, a delta CRDT.
 //! - `membership`: which nests are alive.
 //! - `wire`: the format of frames between nests.
-//! - `nest`: the state machine that combines all of these.
+//! - `nest`: the state machine that combines all of these. Its header says where to add what.
 //! - `calls`: calls and casts, which never pass through the state machine.
 //! - `older`: what exists only for nests of older releases.
 //! - `collections`: maps whose order is the same in every run.

@@ -1,23 +1,44 @@
 //! The core: the state machine of one nest, for membership, registry, ownership and requests.
 //!
-//! This file contains the state, [`Nest::handle`] for inputs and [`Nest::drain`] for effects. In
-//! reading order:
+//! It consists of *topics*. A topic is a type with its own state. Its methods are given what they
+//! need, so a signature shows all that a method can read and change. Calls go only downwards in the
+//! following list, which a test of the layout enforces.
 //!
-//! - `new`: the initial state.
-//! - `round`: the steps that run after every input, and timers.
-//! - `frames`: sending, receiving and relaying control frames.
-//! - `connections`: opening and closing links, and detecting that a peer's process is dead.
-//! - `membership`: joining, leaving, and the view.
-//! - `agreement`: whether this nest may hatch or stop birds. To do so, it needs a quorum and must
-//!   know which birds other nests run.
-//! - `ownership`: hatching, ending and moving birds.
-//! - `requests`: users' requests to start, stop or revive a bird.
-//! - `demand`: birds on demand, idle birds and reminders.
-//! - `snapshots`: birds' states, and their copies on other nests.
-//! - `sync`: replication of the registry, and pruning dead nests from version vectors.
-//! - `flock_time`: the time for fencing tokens on a nest whose clock is far behind.
-//! - `clocks`: which time is used for timestamps after the system clock was changed.
-//! - `inspect`: read-only access for users, monitoring and tests.
+//! [`Nest`] connects the topics:
+//!
+//! - this file: [`Nest::handle`] passes each input to its topic, and `frames` each frame.
+//! - `round`: the steps that run after every input.
+//! - `tick`: when each timer is due, and what it does.
+//! - `procedures`: the events that concern several topics, such as a new link or a new view.
+//! - `new`, `inspect`, `forecast`: the initial state, and read-only access.
+//!
+//! The topics about nests, which can't reach any bird:
+//!
+//! - `membership`: cards, joining, the view, and this nest's share of the ring.
+//! - `connections`: seeds, and whether the process behind a broken link is dead.
+//!
+//! The topics about birds, which can't change who is a member:
+//!
+//! - `birds`: the rules that hatch, move and end birds. It holds the topics below.
+//! - `demand`: pending first calls, and sleeping birds.
+//! - `reminders`: the timers of birds.
+//! - `requests`: sending, deduplicating and answering users' requests.
+//! - `agreement`: whether this nest may decide about a name: seals, quorum and missing nests.
+//! - `snapshots`: checkpoints, and states to merge.
+//! - `fencing`: fencing tokens.
+//! - `moves`: the limits on moves.
+//! - `instances`: the table of the birds that are here.
+//! - `replication`: keeps the registries of all nests equal.
+//! - `owners`: which nest owns a name.
+//!
+//! Below all topics, `io` has the time, the timers, the peers and the effects.
+//!
+//! | to add | begin at |
+//! |---|---|
+//! | a timer | `nest/io/timers.rs` |
+//! | a rule for placement | `placement.rs` |
+//! | a field of a bird's record | `registry/record.rs` |
+//! | a frame | `wire/control.rs`; the compiler then leads to `nest/birds/frames.rs` |
 
 mod agreement;
 mod birds;

@@ -2,7 +2,7 @@
 //! nest must also know which other nests may still be running the bird.
 //!
 //! - `seals.rs`: the messages by which nests confirm a view and list the birds that they run.
-//! - `ended_instances.rs`: the messages by which nests report that an instance has ended.
+//! - `elsewhere.rs`: the birds that other nests have listed.
 //! - `gained.rs`: newly owned names, which must wait until all members have confirmed the view.
 //! - `late_ops.rs`: registry operations that arrive late because of a partition.
 //! - `unreachable.rs`: nests that disappeared and may still be running.

@@ -1,4 +1,23 @@
-//! The rules about birds.
+//! The rules about birds. Hatching, moving, ending and executing requests all decide about one name
+//! from the same facts, and each can cause the next. So they are one topic, [`Birds`].
+//!
+//! An input or frame updates a table and marks the name as *dirty*. The round then decides about
+//! each dirty name. A file calls only files further down:
+//!
+//! - `round.rs`, `frames.rs`: the order of the steps, and the frames.
+//! - `lifecycle.rs`: the next step for one name, and the hatch.
+//! - `execution.rs`, `starts.rs`, `stops.rs`, `first_call.rs`: executing requests and first calls.
+//! - `view_changes.rs`: new views, new links, and the quorum.
+//! - `conflicts.rs`: whether a running instance stays, moves or ends.
+//! - `hand_over.rs`: moving a bird to the nest that owns its name.
+//! - `reports.rs`: the driver's reports that an instance has hatched, failed or ended.
+//! - `sleep.rs`, `two_step_stop.rs`, `durable_records.rs`: idle birds, stops in two steps, and
+//!   keeping durable birds on nests with a store.
+//! - `remote_ops.rs`, `registry_changes.rs`: what follows from a change of a record.
+//! - `seals.rs`, `ends.rs`: telling peers which instances run here, and which have ended.
+//! - `recovery.rs`, `redirects.rs`, `suspension.rs`: checkpoints of lost birds, where calls go, and
+//!   why an instance departs.
+//! - `owners.rs`: whether this nest may decide about a name.
 
 mod conflicts;
 mod durable_records;
@@ -46,6 +65,7 @@ use crate::registry::Registry;
 use crate::wire::Outcome;
 use crate::{BirdName, Dot, NestId, Time};
 
+/// The registry, the birds of this nest, and the topics that their rules need.
 #[derive(Debug)]
 pub(crate) struct Birds {
     pub(super) registry: Registry,

@@ -1,12 +1,11 @@
-//! Links to other nests, and the addresses that this nest dials.
+//! How this nest finds its flock, and finds out that a peer is dead.
 //!
-//! - `links.rs`: opening and closing links, heartbeats, and finding out whether the process behind
-//!   a broken link is dead.
-//! - `pings.rs`: measuring round-trip times and clock offsets.
-//! - `seeds.rs`: when an address is dialled again, and what happens if no seed accepts this nest.
+//! - `seeds.rs`: which addresses are dialled, and what happens if no seed accepts this nest.
 //! - `hints.rs`: addresses from the store, which are seeds for a while.
+//! - `name_claim.rs`: how a joining nest waits while another nest has its name.
+//! - `probes.rs`: whether the process behind a broken link is dead.
 //!
-//! Other files ask [`Connections`] which nests are linked.
+//! The links themselves are in `io/links.rs`.
 
 pub(crate) mod hints;
 mod name_claim;

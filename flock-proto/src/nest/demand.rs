@@ -1,13 +1,9 @@
-//! Birds that run only while they are needed.
+//! What this nest remembers about birds that run only while they are needed.
 //!
-//! - `first_call.rs`: a call to a free name starts a bird.
-//! - `sleep.rs`: idle birds end, and hatch again when they are needed.
-//! - `reminder_map.rs`: the replicated map of reminders.
-//! - `reminder_digests.rs`: the digests of that map.
-//! - `reminder_pages.rs`: which entries fit into one frame.
-//! - `reminder_sync.rs`: replication of the map.
-//! - `reminders.rs`: setting, firing and deleting reminders.
-//! - `wake_ups.rs`: how many birds wake for their reminders at the same time.
+//! - `first_call.rs`: calls to free names, and recent stops.
+//! - `sleep.rs`: idle birds that have a record but no instance.
+//!
+//! The files of the same names in `birds` start, wake and remove these birds.
 
 pub(super) mod first_call;
 pub(super) mod sleep;

@@ -1,4 +1,4 @@
-//! Sending, receiving and relaying control frames.
+//! Passes each received frame to its topic. `birds/frames.rs` does so for the frames about birds.
 
 use crate::nest::Nest;
 use crate::nest::agreement::seals::Received;

@@ -1,4 +1,11 @@
 //! What a topic needs from outside the nest: time, randomness, links, and the driver.
+//!
+//! - `timers.rs`: the list of timers.
+//! - `peers.rs`, `hosts.rs`: what this nest knows about the nests of its flock.
+//! - `frames.rs`: sending, receiving and relaying frames.
+//! - `links.rs`, `dials.rs`: the open links, and the addresses that are being dialled.
+//! - `clocks.rs`, `flock_time.rs`: the time for timestamps and fencing tokens.
+//! - `counters.rs`: what the nest counts.
 
 mod clocks;
 pub(super) mod counters;

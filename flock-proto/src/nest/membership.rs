@@ -1,16 +1,13 @@
-//! Who belongs to the flock: how a nest joins and leaves, which metadata nests publish, and how the
-//! view is computed from that metadata.
+//! Who belongs to the flock, and with which share of the ring.
 //!
-//! - `join.rs`: from `Joining` to `Up`.
-//! - `name_claim.rs`: how a joining nest waits while another nest has its name.
+//! - `join.rs`: when a joining nest may come up.
 //! - `card_gossip.rs`: gossip of cards, the metadata that each nest publishes.
-//! - `features.rs`: the protocol features that all nests of a view support.
-//! - `profiles.rs`: what each nest can run, and when the placement rule changes.
 //! - `admission.rs`: keeping out nests that would run durable birds without their store.
-//! - `view_change.rs`: from the list of members to the view.
-//! - `leave.rs`: leaving the flock.
+//! - `views.rs`: from the list of members to the view.
+//! - `rebalance.rs`, `plain_ring.rs`: when this nest takes its share, and when the ring's rule changes.
 //!
-//! The failure detector (SWIM) and the cards themselves are in `crate::membership`.
+//! The results are written to `Peers`. The failure detector (SWIM) and the table of cards are in
+//! `crate::membership`.
 
 pub(super) mod admission;
 pub(super) mod card_gossip;

@@ -1,4 +1,13 @@
-//! What a nest does when an event concerns several topics.
+//! What a nest does when an event concerns several topics. These are methods of
+//! [`Nest`](crate::Nest). A file calls only files further down:
+//!
+//! - `leaving.rs`, `joining.rs`: this nest leaves, or comes up.
+//! - `cards.rs`: a card or profile arrives, or a user changes this nest's card.
+//! - `links.rs`: a link opens or closes, or the failure detector has news.
+//! - `pruning.rs`: dead nests leave the version vector.
+//! - `rejoining.rs`: this nest takes a new ID.
+//! - `views.rs`: the view changes.
+//! - `confirming.rs`: another nest joins.
 
 mod cards;
 mod confirming;

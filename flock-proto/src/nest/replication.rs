@@ -1,8 +1,9 @@
-//! Keeps the registries of all nests equal.
+//! Keeps the registries of all nests equal. Received changes are returned to the caller.
 //!
-//! - `replication.rs`: pushing operations, and anti-entropy.
-//! - `retirement.rs`: pruning dead nests from version vectors, and rejoining after being pruned by
-//!   mistake.
+//! - `push.rs`: sending this nest's operations to all members.
+//! - `acks.rs`: which members have them.
+//! - `anti_entropy.rs`: finding and fetching lost operations.
+//! - `retirement.rs`: which dead nests may be pruned from the version vector.
 
 mod acks;
 pub(super) mod anti_entropy;

@@ -1,9 +1,10 @@
-//! Users' requests to start, stop or revive a bird.
+//! Carries users' requests to start, stop or revive a bird to the name's owner, and the answers
+//! back. `birds/execution.rs` executes them.
 //!
 //! - `requester.rs`: on the nest whose user made the request.
 //! - `batching.rs`: sending requests and answers together.
-//! - `owner.rs`: on the nest that owns the name and executes the request.
-//! - `delegation.rs`, `two_step_stop.rs`: start and stop requests that change the owner of a name.
+//! - `owner.rs`: on the nest that owns the name.
+//! - `delegation.rs`: start requests for birds that run on another nest.
 //! - `claims.rs`: ensuring that only one of several copies of a request is carried out.
 //! - `executed.rs`: telling the next owner of a name which requests were carried out.
 //! - `replicated_ack.rs`: answering a request only when two nests have stored its effect on the

@@ -1,6 +1,5 @@
 //! Snapshots of birds' states: checkpoints, and the final states of ended instances.
 //!
-//! - `lineage.rs`: which snapshots an instance has already restored or merged.
 //! - `merge.rs`: which states an instance restores or merges.
 //! - `checkpoint_sender.rs`: copies of this nest's birds on other nests.
 //! - `checkpoint_store.rs`: copies of other nests' birds on this one.

@@ -1,6 +1,6 @@
-//! Decides the next step for one name, and starts and ends instances of birds.
+//! Decides the next step for one name, and hatches birds.
 //!
-//! [`Nest::consider`] examines everything that is known about a name: its record, its owner, the
+//! [`Birds::consider`] examines everything that is known about a name: its record, its owner, the
 //! instance here, and instances that other nests have reported. If a step is due, it takes that
 //! step. Otherwise it changes nothing, so it may be called at any time.
 

@@ -1,4 +1,5 @@
-//! Whether this nest owns a name and can run its bird. `nest/owners.rs` has the rule.
+//! Whether this nest owns a name, may decide about it, and can run its bird. `nest/owners.rs` says who
+//! the owner is.
 
 use crate::nest::birds::Birds;
 use crate::nest::io::Io;

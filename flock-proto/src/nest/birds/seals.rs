@@ -1,5 +1,4 @@
-//! Sends and receives seals with the birds that they list, and checks the names that an agreement
-//! releases. `agreement/seals.rs` explains seals.
+//! Sends and receives seals with the birds that they list. `agreement/seals.rs` explains seals.
 
 use crate::nest::agreement::seals::Confirmation;
 use crate::nest::birds::Birds;

@@ -1,4 +1,4 @@
-//! What a new view, or the loss of a quorum, means for the birds.
+//! What a new view, a new link, or the loss of a quorum means for the birds.
 
 use std::sync::Arc;
 

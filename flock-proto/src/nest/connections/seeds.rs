@@ -1,5 +1,5 @@
-//! Backoff for redialling an address after a failure, and handling of the case that no seed accepts
-//! this nest.
+//! Dials the seeds and missing nests, and decides whether this nest may found a flock because no seed
+//! leads to one.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -33,7 +33,7 @@ impl Seeds {
         if Self::asks_for_name_later(io) || io.state() == NestState::Leaving {
             return;
         }
-        // `redial` takes care of known nests, and leaves out those that have said goodbye.
+        // `dial_missing` takes care of known nests, and leaves out those that have said goodbye.
         let is_known =
             |address: &str| io.peers().roster.cards().any(|card| *card.address == *address);
         let is_wanted = |address: &&String| {
@@ -149,7 +149,7 @@ impl Seeds {
     }
 
     /// Redials the failed seeds whose backoff has expired. Does nothing unless this nest is
-    /// joining: later, [`redial`](Nest::redial) looks for missing nests.
+    /// joining: later, [`dial_missing`](Self::dial_missing) looks for missing nests.
     pub(crate) fn retry_seeds(&self, io: &mut Io) {
         io.timers.stop(Timer::Seeds);
         // If this nest is waiting for its name to become free, `ask_for_name` dials the seeds

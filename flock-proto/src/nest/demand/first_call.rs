@@ -4,7 +4,7 @@
 //! concurrent first calls start only one bird.
 //!
 //! After a bird is stopped, a call that was made earlier must not restart it. So calls and stop
-//! requests carry timestamps: see `requests/two_step_stop.rs`.
+//! requests carry timestamps: see `birds/two_step_stop.rs`.
 
 use std::time::Duration;
 

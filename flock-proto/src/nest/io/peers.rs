@@ -1,6 +1,6 @@
 //! What this nest knows about the nests of its flock, including itself.
 //!
-//! `connections`, `membership` and the procedures of `Nest` write this. All other topics only read it.
+//! `connections`, `membership` and `Nest` write this. All other topics only read it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

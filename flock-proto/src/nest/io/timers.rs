@@ -1,7 +1,19 @@
 //! The one list of a nest's timers.
 //!
-//! To add a timer, add a variant to [`Timer`]. The compiler then asks, in `nest/tick.rs`, when it is
-//! due and what it does. [`Nest::deadline`](crate::Nest::deadline) covers it from then on.
+//! To add a timer:
+//!
+//! 1. Add a variant to [`Timer`].
+//! 2. In `nest/tick.rs`, the compiler then asks when the timer is due (`due_at`) and what it does
+//!    (`fire`).
+//! 3. Set it with `io.timers.set` or `advance`. If it is periodic, start it in [`Timers::new`]. Its
+//!    task must set or stop it, or it fires again at once.
+//!
+//! [`Nest::deadline`](crate::Nest::deadline) covers every variant, so the driver and the simulator
+//! need no change. A timer can affect only what its arm of `fire` is given. The round follows every
+//! tick, so an extra tick may send a waiting frame sooner, which shifts the runs of simulator seeds.
+//!
+//! Work that is due about once a second needs no timer: see `Birds::maintain`. The timers of users'
+//! birds are `nest/reminders.rs`.
 
 use crate::{Config, Time};
 
