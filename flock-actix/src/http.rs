@@ -76,7 +76,7 @@ impl Flock {
     }
 
     fn site(&self) -> Option<Arc<Site>> {
-        self.core()?.http.get()?.clone().downcast().ok()
+        self.core().http.get().cloned()
     }
 }
 

@@ -121,7 +121,7 @@ impl Inspector {
     pub(crate) fn listen(self) {
         let (posts, mut received) = mpsc::channel(4096);
         let Some(thread) = self.flock.plane().side_thread.get().cloned() else { return };
-        let _ = self.flock.core().map(|core| core.posts.set(posts));
+        let _ = self.flock.core().posts.set(posts);
         let queries = Arc::new(Semaphore::new(MAX_QUERIES));
         thread.spawn(async move {
             while let Some((from, body)) = received.recv().await {
@@ -195,7 +195,7 @@ impl Inspector {
             waiting.insert((peer, number), answer);
         }
         self.post(peer, &Post::Query(number, query));
-        let core = self.flock.core().ok_or(Absent::Silent)?;
+        let core = self.flock.core();
         tokio::select! {
             answer = answered => answer.map_err(|_| Absent::Silent),
             () = core.closed() => Err(Absent::Silent),
@@ -219,7 +219,7 @@ impl Inspector {
             Query::Stored { name, with_state } => {
                 json!(stored::read(flock, name, with_state).await?)
             }
-            Query::Events { after } => json!(flock.core()?.events.journal.read(after, for_peer)),
+            Query::Events { after } => json!(flock.core().events.journal.read(after, for_peer)),
             Query::Drain => {
                 if weight > 0 {
                     state.weight.store(weight, Relaxed);

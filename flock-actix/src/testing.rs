@@ -223,7 +223,7 @@ impl TestFlock {
     /// If a nest doesn't start.
     pub async fn restart_all(&mut self) {
         let old = std::mem::take(&mut self.nests);
-        let cores = || old.iter().flatten().filter_map(Flock::core);
+        let cores = || old.iter().flatten().map(Flock::core);
         cores().for_each(|core| core.shut_down());
         for core in cores() {
             core.ended().await;
@@ -261,10 +261,8 @@ impl TestFlock {
         let Some(nest) = self.nests.get_mut(i).and_then(Option::take) else {
             panic!("there is no nest {i} to kill");
         };
-        if let Some(core) = nest.core() {
-            core.shut_down();
-            core.ended().await;
-        }
+        nest.core().shut_down();
+        nest.core().ended().await;
     }
 
     /// Waits until the surviving nests all see each other as up, and see no other nests.

@@ -475,9 +475,7 @@ impl Builder {
         http.start(&flock)?;
         let joined = joined.await.unwrap_or(Err(StartError::Closed));
         if joined.is_err() && has_threads {
-            if let Some(core) = flock.core() {
-                core.withdraw().await;
-            }
+            flock.core().withdraw().await;
             // Waits until the ports are free, so that the caller can try again at once.
             flock.shut_down().await;
         }

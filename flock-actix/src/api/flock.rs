@@ -1,6 +1,5 @@
 //! The methods of [`Flock`] that start, stop and find birds.
 
-use std::any::Any;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
@@ -45,16 +44,14 @@ impl Flock {
         Self::keeping(plane, Arc::new(Keeper(core)))
     }
 
-    /// Returns the nest's core (its state machine). `None` only in tests that run the data plane on
-    /// its own.
-    pub(crate) fn core(&self) -> Option<&Core> {
-        let core: &dyn Any = &*self.plane().nest;
-        core.downcast_ref()
+    /// Returns the nest's core (its state machine).
+    pub(crate) fn core(&self) -> &Core {
+        self.plane().nest.core()
     }
 
     /// Returns the nest's links. `None` once the nest is shut down.
     pub(crate) fn links(&self) -> Option<Arc<Links>> {
-        self.core()?.parts()?.links.upgrade()
+        self.core().parts()?.links.upgrade()
     }
 
     /// Returns the name of this nest.
@@ -65,7 +62,7 @@ impl Flock {
     /// Returns the address that this nest listens on. `None` if the nest is [local](Builder::local)
     /// or shut down.
     pub fn address(&self) -> Option<SocketAddr> {
-        self.core()?.parts()?.address
+        self.core().parts()?.address
     }
 
     /// Returns the threads that run the birds of this nest (see [`Builder::workers`]). Empty once
@@ -74,7 +71,7 @@ impl Flock {
     /// Calls are faster from these threads, because each answer arrives directly on the calling
     /// thread. Don't block these threads, or you block the birds too.
     pub fn arbiters(&self) -> Vec<ArbiterHandle> {
-        let parts = self.core().and_then(|core| core.parts());
+        let parts = self.core().parts();
         parts.map(|parts| parts.threads.arbiters()).unwrap_or_default()
     }
 
@@ -219,7 +216,7 @@ impl Flock {
 
     /// Shuts this nest down immediately, without handing its birds over.
     pub(crate) async fn shut_down(&self) {
-        let Some(core) = self.core() else { return };
+        let core = self.core();
         core.shut_down();
         if core.parts().is_some_and(|parts| !self.is_within(parts)) {
             core.ended().await;
@@ -234,14 +231,14 @@ impl Flock {
 
     /// Returns a receiver for the events that this nest sees from now on.
     pub fn events(&self) -> Events {
-        self.core().map(|core| core.events.clone()).unwrap_or_default().listen()
+        self.core().events.listen()
     }
 
     /// Returns the address of the actor that accepts [`Call`](crate::Call) and
     /// [`Cast`](crate::Cast). Store it rather than calling this for each message: cloning an actix
     /// `Addr` allocates twice. Once the nest is shut down, the address is closed.
     pub fn router(&self) -> Addr<Router> {
-        let router = self.core().and_then(|core| core.parts()).map(|parts| parts.router.clone());
+        let router = self.core().parts().map(|parts| parts.router.clone());
         // There is no router after shutdown, so return an address whose mailbox is closed.
         router.unwrap_or_else(|| Context::<Router>::new().address())
     }
@@ -251,7 +248,7 @@ impl Flock {
         within: Duration,
         make: impl FnOnce(ReqId, Time) -> Input + Send + 'static,
     ) -> Result<Answer, RequestError> {
-        self.core().ok_or(RequestError::Closed)?.ask(within, make).await
+        self.core().ask(within, make).await
     }
 
     /// Sends a request that has no return value, such as a request to stop a bird.

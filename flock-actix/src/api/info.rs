@@ -225,7 +225,7 @@ impl Flock {
     /// - [`BadName`](RequestError::BadName): the text isn't a valid name.
     pub async fn watch(&self, name: &str) -> Result<Cause, RequestError> {
         let name = BirdName::new(name)?;
-        let core = self.core().ok_or(RequestError::Closed)?;
+        let core = self.core();
         let watch =
             core.run_in_driver(|actor| actor.watch(name)).await.ok_or(RequestError::Closed)?;
         watch.ok_or(RequestError::NoSuchBird)?.await.map_err(|_| RequestError::Closed)
@@ -240,7 +240,7 @@ impl Flock {
         &self,
         read: impl FnOnce(&Nest) -> T + Send + 'static,
     ) -> Option<T> {
-        self.core()?.inspect(read).await
+        self.core().inspect(read).await
     }
 }
 

@@ -1,9 +1,5 @@
 //! Leaving the flock, at the program's request or after a signal.
 
-use std::any::Any;
-use std::sync::Arc;
-
-use crate::control::core_handle::Core;
 use crate::control::leave::Departure;
 use crate::error::RequestError;
 use crate::flock::Flock;
@@ -51,8 +47,7 @@ impl Flock {
     /// # Errors
     /// [`RequestError::Closed`] if the nest was shut down before it had left.
     pub async fn leave(&self) -> Result<Departure, RequestError> {
-        let core: Arc<dyn Any + Send + Sync> = self.plane().nest.clone();
-        let core = core.downcast::<Core>().map_err(|_| RequestError::Closed)?;
+        let core = self.plane().nest.clone().into_core();
         let parts = core.parts().ok_or(RequestError::Closed)?;
         let mut outcome = core.leave.outcome(&core, parts);
         let left = match outcome.wait_for(Option::is_some).await {
@@ -104,7 +99,7 @@ impl Flock {
     /// After a signal, the errors of [`leave`](Self::leave) are possible, too.
     pub async fn run_until_signal(&self) -> Result<Ended, RequestError> {
         let mut signals = Signals::listen().map_err(|e| RequestError::NoSignals(e.to_string()))?;
-        let core = self.core().ok_or(RequestError::Closed)?;
+        let core = self.core();
         let signal = tokio::select! {
             signal = signals.next() => signal,
             () = core.failed() => return Err(RequestError::Closed),

@@ -133,7 +133,7 @@ impl Flock {
     /// [`PlanError`] if the change is impossible, or this nest is shut down.
     pub async fn plan(&self, change: Change) -> Result<flock_proto::Plan, PlanError> {
         let what = change.parse()?;
-        let core = self.core().ok_or(PlanError::Closed)?;
+        let core = self.core();
         let mut forecast = None;
         loop {
             let what = what.clone();

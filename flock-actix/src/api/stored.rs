@@ -170,8 +170,7 @@ impl Flock {
         name: BirdName,
         within: Duration,
     ) -> Result<(), RequestError> {
-        let (core, plane, wanted) =
-            (self.core().ok_or(RequestError::Closed)?, self.plane(), name.clone());
+        let (core, plane, wanted) = (self.core(), self.plane(), name.clone());
         let registered =
             core.inspect(move |nest| nest.find(&wanted)).await.ok_or(RequestError::Closed)?;
         let view = plane.view();

@@ -51,9 +51,10 @@ pub(crate) struct Core {
     /// Passes messages from other nests to the `inspector` module. These are the live page's
     /// queries and the replies to them.
     pub(crate) posts: OnceLock<mpsc::Sender<(flock_proto::NestId, bytes::Bytes)>>,
-    /// The state of the `http` module. Type-erased, because `control` must not depend on `http`.
+    /// The state of the `http` module.  Only that module uses it.
+
     #[cfg(feature = "http")]
-    pub(crate) http: OnceLock<Arc<dyn std::any::Any + Send + Sync>>,
+    pub(crate) http: OnceLock<Arc<crate::http::Site>>,
     /// How long each call of `inspect_blocking` kept the core busy. Such calls come from metrics
     /// scrapes and the live page, for example.
     #[cfg(feature = "metrics")]
@@ -342,6 +343,14 @@ impl fmt::Debug for Core {
 }
 
 impl interface::NestHandle for Core {
+    fn core(&self) -> &Self {
+        self
+    }
+
+    fn into_core(self: Arc<Self>) -> Arc<Self> {
+        self
+    }
+
     fn tell(&self, input: Input) {
         self.send([CoreMessage::Input(input)]);
     }

@@ -138,7 +138,5 @@ fn log(inspector: &Inspector, request: &HttpRequest, action: &str, outcome: &Out
     };
     let text = format!("{user} at {from} asked to {}: {}", Shown(action), Shown(&result));
     tracing::info!(target: "flock_actix::audit", "{text}");
-    if let Some(core) = inspector.flock.core() {
-        core.events.journal.add_action(inspector.flock.plane().now(), text);
-    }
+    inspector.flock.core().events.journal.add_action(inspector.flock.plane().now(), text);
 }

@@ -61,7 +61,7 @@ pub(super) async fn respond(
             let pause = pause.filter(|_| !is_over)?;
             // Cut the pause short if the nest shuts down, so that its last events go out without
             // delay.
-            let is_open = tokio::time::timeout(pause, flock.core()?.closed()).await.is_err();
+            let is_open = tokio::time::timeout(pause, flock.core().closed()).await.is_err();
             let retry = if pause.is_zero() { "retry: 500\n\n" } else { "" };
             let batch = format!("{retry}{}", cursor.advance(&context.inspector).await);
             Some((Ok::<_, Infallible>(Bytes::from(batch)), (cursor, is_open.then_some(POLL_EVERY))))

@@ -19,7 +19,7 @@ const MAX_CONNECTIONS: usize = 256;
 
 /// Starts the HTTP server on its own thread. The server runs until the nest is shut down.
 pub(crate) fn start(flock: Flock, listener: TcpListener) -> io::Result<()> {
-    let running = flock.core().map(|core| core.server.subscribe());
+    let running = flock.core().server.subscribe();
     let run = move || {
         if let Err(error) = actix_rt::System::new().block_on(serve(&flock, listener)) {
             tracing::error!(nest = flock.name(), "the HTTP server has failed: {error}");
@@ -45,9 +45,7 @@ async fn serve(flock: &Flock, listener: TcpListener) -> io::Result<()> {
     let server = server.keep_alive(None).listen(listener)?.run();
     let handle = server.handle();
     actix_rt::spawn(async move {
-        if let Some(core) = watched.core() {
-            core.closed().await;
-        }
+        watched.core().closed().await;
         // Give the event streams a moment to finish, then stop the server forcibly. actix-web's
         // graceful shutdown would take a whole second.
         let has_streams = || watched.site().is_some_and(|it| Arc::strong_count(&it.streams) > 1);

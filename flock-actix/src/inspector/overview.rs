@@ -88,7 +88,7 @@ impl Inspector {
         }
         let view = self.flock.plane().view();
         let answers = self.ask_all::<Report>(&view, |_| Query::Report).await;
-        let states = lock(&self.flock.core()?.status).states.clone();
+        let states = lock(&self.flock.core().status).states.clone();
         reports.nests.retain(|name, known| {
             if view.members().iter().all(|member| member.name != *name) {
                 *known = Known { last: known.last.take(), ..Known::default() };
@@ -131,7 +131,7 @@ impl Inspector {
         let mut busiest: Vec<_> = reports.fresh().flat_map(|(_, it)| &it.busiest).collect();
         busiest.sort_by(|a, b| b.handled_per_second.total_cmp(&a.handled_per_second));
         busiest.truncate(LISTED);
-        let lost = lock(&self.flock.core()?.status).lost.clone();
+        let lost = lock(&self.flock.core().status).lost.clone();
         Some(json!({
             "nest": plane.name,
             "view": format!("{:016x}", plane.view().fingerprint().0),
@@ -144,7 +144,7 @@ impl Inspector {
 
     pub(crate) async fn nests(&self) -> Option<Value> {
         let (reports, plane) = (self.reports().await?, self.flock.plane());
-        let (view, status) = (plane.view(), lock(&self.flock.core()?.status).clone());
+        let (view, status) = (plane.view(), lock(&self.flock.core().status).clone());
         let (unknown, birds) = (Known::default(), reports.birds().max(1));
         let nests = status.states.iter().map(|(name, (state, since))| {
             let member = view.members().iter().find(|it| it.name == *name);

@@ -148,7 +148,7 @@ impl Reporter {
         };
         report.problems = flock.health().problems.iter().map(ToString::to_string).collect();
         let me = flock.plane().name.clone();
-        flock.core()?.inspect_blocking(move |nest| with_moves(report, nest, &me))
+        flock.core().inspect_blocking(move |nest| with_moves(report, nest, &me))
     }
 
     fn count(&mut self, flock: &Flock) -> Option<Report> {

@@ -86,7 +86,7 @@ pub(crate) fn scan(
     while !ranges.is_empty() {
         let birds;
         (birds, ranges) = flock
-            .core()?
+            .core()
             .inspect_blocking(|nest| (nest.scan(&mut ranges, BIRDS_PER_STEP), ranges))?;
         birds.into_iter().filter(|bird| bird.owner == Some(owner)).for_each(&mut visit);
     }

@@ -110,12 +110,13 @@ impl Flock {
     /// Returns whether this nest is alive and ready, and what is wrong. Never waits.
     pub fn health(&self) -> Health {
         let plane = self.plane();
-        let Some(core) = self.core().filter(|_| !plane.is_closed()) else {
+        if plane.is_closed() {
             return Health { alive: false, ready: false, problems: vec![Problem::ShutDown] };
-        };
-        let status = lock(&core.status).clone();
+        }
+        let status = lock(&self.core().status).clone();
         let alive = status.updated.is_none_or(|at| at.elapsed() < STUCK_AFTER);
-        let (leaves, is_alone) = (core.leave.has_begun(), !status.unreached_seeds.is_empty());
+        let (leaves, is_alone) =
+            (self.core().leave.has_begun(), !status.unreached_seeds.is_empty());
         let cut: Vec<_> =
             status.lost.into_iter().filter(|it| !it.has_ended).map(|it| it.name).collect();
         let problems = [

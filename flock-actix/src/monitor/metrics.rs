@@ -83,8 +83,9 @@ impl Collector for NestCollector {
             checkpoint_bytes: nest.copies().1,
             clock_offsets: nest.clock_offsets(),
         };
+        let core = flock.core();
         // If the core doesn't answer, its metrics are left out. Zeros would look like real values.
-        if let Some((core, all_links)) = flock.core().zip(flock.links())
+        if let Some(all_links) = flock.links()
             && let Some(figures) = core.inspect_blocking(read)
             && let Some(census) = Census::take(flock, |_, _| {})
         {

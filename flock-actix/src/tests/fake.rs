@@ -18,6 +18,7 @@ use tokio::sync::{Notify, mpsc, oneshot};
 use crate::bird::Bird;
 use crate::calls::bird_ref::BirdRef;
 use crate::codec;
+use crate::control::core_handle::Core;
 use crate::delivery::effects::HatchOrder;
 use crate::delivery::inbox::InboxLimits;
 use crate::delivery::species::{HatchLimit, Outage, Species, SpeciesTable};
@@ -51,6 +52,14 @@ pub(super) struct FakeCore {
 }
 
 impl NestHandle for FakeCore {
+    fn core(&self) -> &Core {
+        unreachable!("these tests have no `Flock`")
+    }
+
+    fn into_core(self: Arc<Self>) -> Arc<Core> {
+        unreachable!("these tests have no `Flock`")
+    }
+
     fn tell(&self, input: Input) {
         if let Input::Wanted { name } = &input {
             let answer = (lock(&self.answers))(name);

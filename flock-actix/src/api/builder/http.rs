@@ -110,7 +110,7 @@ impl Prepared {
     pub(super) fn start(self, flock: &Flock) -> Result<(), StartError> {
         let (Self(site, listener), flock) = (self, Flock::within(flock.plane().clone()));
         Inspector { flock: flock.clone(), state: site.inspector.clone() }.listen();
-        let _ = flock.core().map(|core| core.http.set(Arc::new(site)));
+        let _ = flock.core().http.set(Arc::new(site));
         listener.map_or(Ok(()), |it| server::start(flock, it).map_err(StartError::Thread))
     }
 }

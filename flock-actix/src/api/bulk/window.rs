@@ -53,7 +53,7 @@ pub(super) async fn ask_all<Q: Send + 'static>(
     all_or_nothing: bool,
 ) -> Vec<End> {
     let mut ends = vec![End::unanswered(RequestError::Closed); requests.len()];
-    let Some(core) = flock.core() else { return ends };
+    let core = flock.core();
     let deadline = flock.plane().now() + within;
     let loads: Vec<usize> = requests.iter().map(|request| OVERHEAD + size(request)).collect();
     let mut requests = requests.into_iter();
