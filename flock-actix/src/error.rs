@@ -6,6 +6,7 @@
 //! - `feeds`: the errors of followers and of publishing.
 
 mod feeds;
+mod wire;
 
 use std::collections::BTreeMap;
 use std::io;
@@ -448,75 +449,6 @@ impl CallError {
             Self::KeyReused => "key_reused",
             Self::Unfinished => "unfinished",
             Self::BadKey => "bad_key",
-        }
-    }
-
-    /// The error's code on the wire. 0 means that there is no error.
-    pub(crate) const fn code(&self) -> u8 {
-        match self {
-            Self::NoSuchBird | Self::OldNests => 1,
-            Self::WrongSpecies { .. } => 2,
-            Self::NotHeard => 3,
-            Self::Crashed => 4,
-            Self::Grounded { .. } => 5,
-            Self::Interrupted => 6,
-            // `TimedOut` and `NotHatched` share a code, and only the accompanying text tells them
-            // apart. Older versions ignore the text, so they see `NotHatched` as a timeout.
-            Self::TimedOut | Self::NotHatched { .. } => 7,
-            Self::OutcomeUnknown => 8,
-            Self::Overloaded => 9,
-            Self::Leaving => 10,
-            Self::NotDecodable(_) => 11,
-            Self::NotEncodable(_) => 12,
-            Self::Unbound => 13,
-            Self::UnknownSpecies => 14,
-            Self::NoQuorum => 15,
-            Self::NoEligibleNest => 16,
-            Self::NotStored { .. } => 17,
-            Self::KeyReused => 18,
-            Self::Unfinished => 19,
-            Self::BadKey => 20,
-        }
-    }
-
-    /// The text that is sent along with the code.
-    pub(crate) fn text(&self) -> &str {
-        match self {
-            Self::WrongSpecies { actual } => actual.as_deref().unwrap_or_default(),
-            Self::Grounded { reason }
-            | Self::NotHatched { reason }
-            | Self::NotStored { reason } => reason,
-            Self::NotDecodable(text) | Self::NotEncodable(text) => text,
-            _ => "",
-        }
-    }
-
-    /// Creates an error from its code and text on the wire. Later versions may send codes that this
-    /// version doesn't know. These become `OutcomeUnknown`, because the bird may have handled the
-    /// call.
-    pub(crate) fn from_code(code: u8, text: &str) -> Self {
-        match code {
-            1 => Self::NoSuchBird,
-            2 => Self::WrongSpecies { actual: (!text.is_empty()).then(|| text.into()) },
-            3 => Self::NotHeard,
-            4 => Self::Crashed,
-            5 => Self::Grounded { reason: text.into() },
-            6 => Self::Interrupted,
-            7 if text.is_empty() => Self::TimedOut,
-            7 => Self::NotHatched { reason: text.into() },
-            9 => Self::Overloaded,
-            10 => Self::Leaving,
-            11 => Self::NotDecodable(text.into()),
-            12 => Self::NotEncodable(text.into()),
-            13 => Self::Unbound,
-            14 => Self::UnknownSpecies,
-            15 => Self::NoQuorum,
-            16 => Self::NoEligibleNest,
-            17 => Self::NotStored { reason: text.into() },
-            18 => Self::KeyReused,
-            19 => Self::Unfinished,
-            20 => Self::BadKey,
-            _ => Self::OutcomeUnknown,
         }
     }
 }
