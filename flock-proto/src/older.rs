@@ -23,7 +23,8 @@ use crate::SpeciesId;
 /// are at least 1.
 pub(crate) const STOPPING: (&str, u32) = ("the bird is being stopped", 0);
 
-/// Version 0.1.0 grounds a bird whose arguments it can't decode, with a reason that begins like this.
+/// Version 0.1.0 grounds a bird whose arguments it can't decode, with a reason that begins like
+/// this.
 pub(crate) const UNDECODABLE: &str = "its arguments are not decodable";
 
 /// A bird that a call has started is sent with this idempotency key.

@@ -13,8 +13,8 @@
 //!    bird's to `Needs`. Test it in `Profile::meets`.
 //! 2. Add the property to `Profile::hash_into`, because views with equal fingerprints must place
 //!    all birds alike.
-//! 3. In `eligibility.rs`, add it to `differ`. Otherwise the view counts as uniform, and the rule is
-//!    never asked. `runner` asks only for birds for which `Needs::has_labels` is true.
+//! 3. In `eligibility.rs`, add it to `differ`. Otherwise the view counts as uniform, and the rule
+//!    is never asked. `runner` asks only for birds for which `Needs::has_labels` is true.
 //!
 //! To add a way to spread names over nests, add a `Rule` in `ring.rs`, and choose it in
 //! `agreed_rule` in `eligibility.rs`. `nest/membership/plain_ring.rs` delays the switch.

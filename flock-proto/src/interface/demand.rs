@@ -13,7 +13,8 @@ pub fn reminder_backoff(failures: u32) -> Duration {
     Duration::from_secs((1 << failures.saturating_sub(1).min(10)).min(600))
 }
 
-/// How a bird's registry record came about. The driver compares this with the row of a durable bird.
+/// How a bird's registry record came about. The driver compares this with the row of a durable
+/// bird.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Origin {
     /// The idempotency key of the start request. `None` if a call has started or woken the bird.

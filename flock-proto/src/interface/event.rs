@@ -113,8 +113,8 @@ pub enum Event {
     /// A bird is assigned to this nest, but this build lacks its species. The bird doesn't run
     /// until it is assigned to another nest.
     UnknownSpecies(BirdName),
-    /// No nest has the species and the labels that this bird needs. The bird hatches when such a nest
-    /// joins.
+    /// No nest has the species and the labels that this bird needs. The bird hatches when such a
+    /// nest joins.
     NoEligibleNest(BirdName),
     /// Birds can't run, because no nest that could run them has this label. Reported when a start,
     /// a call or an existing bird needs the label, and at once if it seems to be misspelt.

@@ -294,8 +294,8 @@ pub enum Input {
     /// `false`, the nest doesn't emit these events. This avoids a million unused events when the
     /// nest joins a flock of a million birds.
     Audience(bool),
-    /// Sends a message to the driver of another nest, which receives [`Effect::Posted`]. The message
-    /// may be lost.
+    /// Sends a message to the driver of another nest, which receives [`Effect::Posted`]. The
+    /// message may be lost.
     Post {
         /// The receiving nest.
         to: NestId,
@@ -406,8 +406,8 @@ pub enum EndWhy {
     /// This nest leaves, and no other nest took over the bird in time. The instance must end at
     /// once, even in the middle of a call.
     LeftBehind,
-    /// The record of a durable bird is gone, but no stop is known. Another nest may have removed the
-    /// record because the bird was idle there. The bird stays in its store.
+    /// The record of a durable bird is gone, but no stop is known. Another nest may have removed
+    /// the record because the bird was idle there. The bird stays in its store.
     Unregistered,
 }
 

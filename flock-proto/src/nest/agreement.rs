@@ -143,7 +143,8 @@ impl Agreement {
         self.gained.add_all();
     }
 
-    /// Whether all members have reported if they run this bird. Assumes that this nest owns the name.
+    /// Whether all members have reported if they run this bird. Assumes that this nest owns the
+    /// name.
     pub(super) fn covers(&self, registry: &Registry, name: &BirdName, hash: u64) -> bool {
         self.newcomers.is_empty() && !self.gained.contains(registry, name, hash)
     }

@@ -8,6 +8,7 @@
 //! - `lifecycle.rs`: the next step for one name, and the hatch.
 //! - `execution.rs`, `starts.rs`, `stops.rs`, `first_call.rs`: executing requests and first calls.
 //! - `view_changes.rs`: new views, new links, and the quorum.
+//! - `pruning.rs`: moving the records of dead nests to this nest.
 //! - `conflicts.rs`: whether a running instance stays, moves or ends.
 //! - `hand_over.rs`: moving a bird to the nest that owns its name.
 //! - `reports.rs`: the driver's reports that an instance has hatched, failed or ended.
@@ -28,6 +29,7 @@ mod frames;
 mod hand_over;
 mod lifecycle;
 mod owners;
+mod pruning;
 mod recovery;
 mod redirects;
 mod registry_changes;

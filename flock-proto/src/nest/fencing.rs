@@ -151,8 +151,8 @@ impl Fences {
         }
     }
 
-    /// Raises the fencing tokens of local birds if new members make that necessary. `merged` is true
-    /// if some of them were already up, which means that a partition has healed.
+    /// Raises the fencing tokens of local birds if new members make that necessary. `merged` is
+    /// true if some of them were already up, which means that a partition has healed.
     pub(super) fn on_reunion(&mut self, io: &mut Io, instances: &mut Instances, merged: bool) {
         // Raise all local fencing tokens in two cases:
         //

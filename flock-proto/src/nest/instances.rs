@@ -24,8 +24,8 @@ use crate::{BirdName, Config, Effect, EndWhy, Fence, NestId, Time, View};
 
 #[derive(Debug, Default)]
 pub(crate) struct Instances {
-    // Boxed, because an `IndexMap` reserves memory for more entries than it holds, and a `Instance` is
-    // large.
+    // Boxed, because an `IndexMap` reserves memory for more entries than it holds, and a `Instance`
+    // is large.
     pub(crate) birds: NameMap<Box<Instance>>,
     pub(crate) suspended: Handovers,
     /// Birds that other nests want to hand over to this one.

@@ -88,7 +88,8 @@ impl Io {
         &self.peers
     }
 
-    /// Only for `connections`, `membership` and the procedures of `Nest`. The layout test checks that.
+    /// Only for `connections`, `membership` and the procedures of `Nest`. The layout test checks
+    /// that.
     pub(super) const fn peers_mut(&mut self) -> &mut Peers {
         &mut self.peers
     }

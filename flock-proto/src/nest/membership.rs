@@ -4,7 +4,8 @@
 //! - `card_gossip.rs`: gossip of cards, the metadata that each nest publishes.
 //! - `admission.rs`: keeping out nests that would run durable birds without their store.
 //! - `views.rs`: from the list of members to the view.
-//! - `rebalance.rs`, `plain_ring.rs`: when this nest takes its share, and when the ring's rule changes.
+//! - `rebalance.rs`, `plain_ring.rs`: when this nest takes its share, and when the ring's rule
+//!   changes.
 //!
 //! The results are written to `Peers`. The failure detector (SWIM) and the table of cards are in
 //! `crate::membership`.

@@ -1,11 +1,12 @@
-//! The *round*: the steps that run after every input. `birds/round.rs` has those that concern birds.
+//! The *round*: the steps that run after every input. `birds/round.rs` has those that concern
+//! birds.
 
 use crate::nest::Nest;
 use crate::nest::membership::card_gossip::Gossip;
 
 impl Nest {
-    /// Runs after every input. Each step checks the current state, not what the input changed, so no
-    /// input handler can forget to trigger a step.
+    /// Runs after every input. Each step checks the current state, not what the input changed, so
+    /// no input handler can forget to trigger a step.
     pub(super) fn round(&mut self) {
         // This nest's ID and state come first, because the view shows both.
         self.follow_horizon();
@@ -18,7 +19,8 @@ impl Nest {
         self.birds.round(&mut self.io);
         // This nest may have handed over its last bird just now.
         self.try_leave();
-        // The steps above may have changed this nest's card several times. Only the last version is sent.
+        // The steps above may have changed this nest's card several times. Only the last version is
+        // sent.
         if self.io.peers().roster.has_news() {
             Gossip::send_news(&mut self.io);
         }

@@ -9,8 +9,8 @@ use crate::nest::membership::card_gossip::Gossip;
 use crate::{NestState, Time};
 
 impl Nest {
-    /// The time at which the driver must send [`Input::Tick`](crate::Input::Tick), unless it sends another input
-    /// earlier.
+    /// The time at which the driver must send [`Input::Tick`](crate::Input::Tick), unless it sends
+    /// another input earlier.
     pub fn deadline(&self) -> Time {
         if self.io.peers().has_left {
             return Time::NEVER;

@@ -122,7 +122,8 @@ impl<'a> Needs<'a> {
     }
 }
 
-/// What a bird is started with: the user's encoded arguments, and what a nest needs to run the bird.
+/// What a bird is started with: the user's encoded arguments, and what a nest needs to run the
+/// bird.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct Arguments(Bytes);

@@ -267,9 +267,9 @@ impl Segment {
     }
 }
 
-/// The position of the point with this index: the xxh3 hash of the nest's name, a zero byte, and the
-/// index as four little-endian bytes. Names contain no zero byte, so no two points hash the same
-/// bytes.
+/// The position of the point with this index: the xxh3 hash of the nest's name, a zero byte, and
+/// the index as four little-endian bytes. Names contain no zero byte, so no two points hash the
+/// same bytes.
 fn position(name: &NestName, index: u32) -> u64 {
     xxh3_64(&[name.as_str().as_bytes(), &[0], &index.to_le_bytes()].concat())
 }

@@ -127,7 +127,8 @@ pub(super) struct Entry<'a> {
     pub(super) species: SpeciesId,
     pub(super) token: u64,
     pub(super) grounded: Option<(&'a str, u32)>,
-    /// Whether this record is a copy of a dead nest's record: see [`Record::anew`](crate::Record::anew).
+    /// Whether this record is a copy of a dead nest's record: see
+    /// [`Record::anew`](crate::Record::anew).
     pub(super) anew: bool,
     /// The bird's name. If the record comes from a peer's message, [`Entry::check`] must validate
     /// the name first.

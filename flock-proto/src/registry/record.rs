@@ -4,9 +4,10 @@
 //!
 //! 1. Add it to [`Record`]. The compiler then leads to both translations below, and to
 //!    `Instance::record` in `nest/instances/instance.rs`, which rebuilds a removed record.
-//! 2. Add it to `Entry` in `codec.rs`, and write and read it in `put_details` and `Reader::details`.
-//!    Messages and the records in memory (`packed.rs`) share those two.
-//! 3. Set it in `Registry::start_at`, which `nest/birds/starts.rs` and `nest/birds/first_call.rs` call.
+//! 2. Add it to `Entry` in `codec.rs`, and write and read it in `put_details` and
+//!    `Reader::details`. Messages and the records in memory (`packed.rs`) share those two.
+//! 3. Set it in `Registry::start_at`, which `nest/birds/starts.rs` and `nest/birds/first_call.rs`
+//!    call.
 //!
 //! Released nests reject a message with unknown flags, and drop what they don't know when they copy
 //! a record. So either write the field only while all members have a new bit of
@@ -41,9 +42,9 @@ pub struct Record {
     pub started_by: StartedBy,
     /// Set if the bird must not hatch.
     pub halt: Option<Halt>,
-    /// Whether this record is a copy of the bird's original record. Nests make such copies to settle
-    /// a conflict, and to drop a dead nest from the version vectors. A concurrent removal of the
-    /// original also removes the copy.
+    /// Whether this record is a copy of the bird's original record. Nests make such copies to
+    /// settle a conflict, and to drop a dead nest from the version vectors. A concurrent removal of
+    /// the original also removes the copy.
     pub anew: bool,
 }
 

@@ -84,8 +84,8 @@ impl Registry {
         self.issue(name.hash64(), vec![dot], Op::Add(entry))
     }
 
-    /// Drops a dead nest's record that a peer has seen and no longer holds. This needs no operation,
-    /// because the one that removed the record is already part of the version vector.
+    /// Drops a dead nest's record that a peer has seen and no longer holds. This needs no
+    /// operation, because the one that removed the record is already part of the version vector.
     pub(crate) fn drop_removed(&mut self, name: &BirdName, dot: Dot) -> Option<Change> {
         let mut touched = Touched::default();
         self.kill(name.hash64(), dot, RecordEvent::Missing, &mut touched);

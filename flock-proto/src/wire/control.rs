@@ -206,8 +206,8 @@ frames! {
 }
 
 impl Frame {
-    /// Whether a user's request waits for this frame, and a duplicate of the frame does no harm. The
-    /// first attempt of a request doesn't count, because a quiet link is usually just idle.
+    /// Whether a user's request waits for this frame, and a duplicate of the frame does no harm.
+    /// The first attempt of a request doesn't count, because a quiet link is usually just idle.
     pub(crate) fn holds_up_a_request(&self) -> bool {
         match self {
             Self::Requests(batch) => batch.requests.iter().any(|request| request.again),

@@ -101,7 +101,8 @@ pub struct Claimed {
     /// runs an earlier release.
     #[serde(default, deserialize_with = "sparing", skip_serializing_if = "Vec::is_empty")]
     pub made: Vec<Hlc>,
-    /// The requests in `granted` that no nest has executed, unless it has listed them as [`Executed`].
+    /// The requests in `granted` that no nest has executed, unless it has listed them as
+    /// [`Executed`].
     #[serde(default, deserialize_with = "sparing", skip_serializing_if = "Vec::is_empty")]
     pub traced: Vec<u64>,
     /// The number of the `Claims` message that this message answers.

@@ -74,7 +74,8 @@ pub(crate) enum Received {
     Ignored,
     /// The peer must send it again, with its version vector.
     LacksVector,
-    /// `is_first` is true for the first seal of this peer, and `confirmation` is set if the seal is for the current view.
+    /// `is_first` is true for the first seal of this peer, and `confirmation` is set if the seal is
+    /// for the current view.
     Stored { is_first: bool, confirmation: Option<Confirmation> },
 }
 
@@ -290,7 +291,8 @@ impl Agreement {
         }
         replication.note_known(peers, registry, from, seal.vector.as_ref().filter(|_| !same));
         let is_first = !self.seals.contains_key(&from);
-        // Until its profile arrives, the view takes the peer for version 0.1.0 and ignores all labels.
+        // Until its profile arrives, the view takes the peer for version 0.1.0 and ignores all
+        // labels.
         let is_mistaken = seal.rule != 0 && peers.profile_of(from).is_none();
         let Seal { view, seq, wanted, vector, .. } = seal;
         let vector = vector.filter(|v| !same && !registry.vector().covers_all(v));
@@ -350,8 +352,8 @@ impl Agreement {
         io.send(to, &Frame::Seal(seal));
     }
 
-    /// Starts the agreement on a new hash ring: records the hash ranges that this nest has gained, and
-    /// invalidates the received `Seal` and `Ready` messages.
+    /// Starts the agreement on a new hash ring: records the hash ranges that this nest has gained,
+    /// and invalidates the received `Seal` and `Ready` messages.
     pub(crate) fn begin_agreement(&mut self, peers: &Peers, before: &Arc<View>) -> Arrivals {
         self.gained.add(before, &peers.view);
         let is_new = |id: &NestId| {
@@ -400,7 +402,8 @@ impl Agreement {
         true
     }
 
-    /// Records that nest `from` can take over birds. Returns `false` if the message is for another view.
+    /// Records that nest `from` can take over birds. Returns `false` if the message is for another
+    /// view.
     pub(crate) fn accept_ready(&mut self, view: &View, from: NestId, ready: &Ready) -> bool {
         let is_current = ready.seal > self.entered && ready.view == view.fingerprint();
         if is_current {

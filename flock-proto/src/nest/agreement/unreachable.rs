@@ -90,8 +90,8 @@ impl Missing {
         }
     }
 
-    /// Stops waiting for missing nests that are back, or that have been gone for long enough. Returns
-    /// whether there were any.
+    /// Stops waiting for missing nests that are back, or that have been gone for long enough.
+    /// Returns whether there were any.
     pub(crate) fn expire(&mut self, now: Time, peers: &Peers) -> bool {
         let (roster, members) = (&peers.roster, peers.view.members());
         let before = self.0.len();

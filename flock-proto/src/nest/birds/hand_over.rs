@@ -1,8 +1,8 @@
 //! Hand-over: moves a bird from the nest that runs it to the nest that owns its name.
 //!
 //! The old nest runs the bird until the new owner is ready. Then the old nest ends the instance,
-//! and offers the new owner a `Handover` with the hand-over data: state, crash times and fencing token.
-//! The old nest keeps this data until it learns that the bird runs elsewhere or was stopped.
+//! and offers the new owner a `Handover` with the hand-over data: state, crash times and fencing
+//! token. The old nest keeps this data until it learns that the bird runs elsewhere or was stopped.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -37,8 +37,8 @@ impl Birds {
         }
     }
 
-    /// Keeps the state of an instance that has stopped for a hand-over. Returns `false` if there was no
-    /// such instance.
+    /// Keeps the state of an instance that has stopped for a hand-over. Returns `false` if there
+    /// was no such instance.
     pub(crate) fn on_departed(
         &mut self,
         io: &mut Io,

@@ -54,51 +54,14 @@ impl Birds {
             self.unplaced.remove(name);
             return self.move_on(io, name, hash);
         }
-        if self.quorum.is_stopped() {
-            if self.instances.suspended.contains_key(name) {
-                // The bird is suspended, and its inbox may still hold calls. Add the name to
-                // `callers`, so that these calls get an answer.
-                self.callers.insert(name.clone(), None);
-            }
-            return;
-        }
-        if !self.is_settled(name, hash) {
-            self.on_hold.insert(name.clone());
-            return;
-        }
-        if !self.offers_complete(name) {
+        if !self.knows_instances(name, hash) {
             return;
         }
         let winner = self.registry.winner_at(hash, name);
-        if winner.as_ref().is_some_and(|winner| self.may_run_elsewhere(io, winner)) {
-            self.on_hold.insert(name.clone());
+        if winner.as_ref().is_some_and(|winner| self.must_wait(io, winner))
+            || !self.reclaim(io, name)
+        {
             return;
-        }
-        if winner.as_ref().is_some_and(|winner| self.awaits_durable_record(io, winner)) {
-            return;
-        }
-        if matches!(&winner, Some(Record { halt: Some(Halt::Undecodable(_)), .. })) {
-            // A nest running version 0.1.0 couldn't decode the arguments, but this nest may be able
-            // to. Clear the halt, so that the bird hatches at the next check of its name.
-            self.rewrite(io, name, None);
-            self.dirty.insert(name.clone());
-            return;
-        }
-        if let Some(handover) = self.instances.suspended.get(name) {
-            let mut offers = self.instances.offers.get(name).into_iter().flatten();
-            if handover.sent_to.is_some() && !offers.any(|(_, offer)| offer.fence >= handover.fence)
-            {
-                // This nest has offered the bird to another nest, which may already run it. Wait
-                // for the answer.
-                return;
-            }
-        }
-        if let Some(handover) = self.instances.suspended.remove(name) {
-            self.moves.finish(name);
-            // The bird's inbox may still hold calls. Add the name to `callers`, so that these calls
-            // get an answer even if the bird doesn't hatch again.
-            self.callers.insert(name.clone(), None);
-            self.instances.offers.get_or_insert_with(name, NestMap::new).insert(io.id(), handover);
         }
         let (handover, givers) =
             self.take_offers(io, name, winner.as_ref().map(|winner| winner.birth));
@@ -125,33 +88,97 @@ impl Birds {
             }
             _ => return,
         };
-        let birth = winner.birth;
-        let starts = match &handover {
+        let Some(why) = self.reason_to_hatch(io, &winner, handover.as_ref()) else { return };
+        let handover =
+            handover.unwrap_or_else(|| Handover::new(winner.birth, Fence(0), Carried::default()));
+        let handover = self.copies.with_copy(&winner, why, handover);
+        let why = if handover.carried.copy { Why::NestLost } else { why };
+        self.hatch(io, winner, why, handover);
+        self.standby.note_givers(io, &self.instances, name, givers);
+    }
+
+    /// Whether this nest has a quorum, and knows of every instance of a name that it owns.
+    fn knows_instances(&mut self, name: &BirdName, hash: u64) -> bool {
+        if self.quorum.is_stopped() {
+            if self.instances.suspended.contains_key(name) {
+                // The bird is suspended, and its inbox may still hold calls. Add the name to
+                // `callers`, so that these calls get an answer.
+                self.callers.insert(name.clone(), None);
+            }
+            return false;
+        }
+        if !self.is_settled(name, hash) {
+            self.on_hold.insert(name.clone());
+            return false;
+        }
+        self.offers_complete(name)
+    }
+
+    /// Whether the bird of this record can't hatch yet. If so, its name is checked again later.
+    fn must_wait(&mut self, io: &mut Io, winner: &Record) -> bool {
+        if self.may_run_elsewhere(io, winner) {
+            self.on_hold.insert(winner.name.clone());
+            return true;
+        }
+        if matches!(winner.halt, Some(Halt::Undecodable(_))) {
+            // A nest running version 0.1.0 couldn't decode the arguments, but this nest may be able
+            // to. Clear the halt, so that the bird hatches at the next check of its name.
+            self.rewrite(io, &winner.name, None);
+            self.dirty.insert(winner.name.clone());
+            return true;
+        }
+        self.awaits_durable_record(io, winner)
+    }
+
+    /// Turns a bird that is suspended here into an offer to this nest. Returns `false` if that must
+    /// wait.
+    fn reclaim(&mut self, io: &Io, name: &BirdName) -> bool {
+        if let Some(handover) = self.instances.suspended.get(name) {
+            let mut offers = self.instances.offers.get(name).into_iter().flatten();
+            if handover.sent_to.is_some() && !offers.any(|(_, offer)| offer.fence >= handover.fence)
+            {
+                // This nest has offered the bird to another nest, which may already run it. Wait
+                // for the answer.
+                return false;
+            }
+        }
+        if let Some(handover) = self.instances.suspended.remove(name) {
+            self.moves.finish(name);
+            // The bird's inbox may still hold calls. Add the name to `callers`, so that these calls
+            // get an answer even if the bird doesn't hatch again.
+            self.callers.insert(name.clone(), None);
+            self.instances.offers.get_or_insert_with(name, NestMap::new).insert(io.id(), handover);
+        }
+        true
+    }
+
+    /// Why a bird hatches now. `None` if it may sleep.
+    fn reason_to_hatch(
+        &mut self,
+        io: &mut Io,
+        winner: &Record,
+        handover: Option<&Handover>,
+    ) -> Option<Why> {
+        let (name, birth) = (&winner.name, winner.birth);
+        let starts = match handover {
             // If the first hatch of a bird fails, the start request fails. If a later hatch fails,
             // it is retried.
             Some(handover) => handover.unhatched,
             None => {
                 self.requests.is_being_started(io.peers(), name, birth)
                     || self.requests.is_first_hatch(io.view(), name, birth)
-                    || self.demand.is_demanded(io, &self.reminders, &winner)
+                    || self.demand.is_demanded(io, &self.reminders, winner)
             }
         };
-        let why = if starts {
-            Why::Start
+        if starts {
+            Some(Why::Start)
         } else if handover.is_some() {
-            Why::Move
+            Some(Why::Move)
         } else if self.requests.is_being_revived(io.peers(), name) {
-            Why::Revive
+            Some(Why::Revive)
         } else {
-            let Some(why) = self.wake_or_sleep(io, &winner) else { return };
-            why
-        };
-        let handover =
-            handover.unwrap_or_else(|| Handover::new(birth, Fence(0), Carried::default()));
-        let handover = self.copies.with_copy(&winner, why, handover);
-        let why = if handover.carried.copy { Why::NestLost } else { why };
-        self.hatch(io, winner, why, handover);
-        self.standby.note_givers(io, &self.instances, name, givers);
+            self.wake_or_sleep(io, winner)
+        }
     }
 
     /// Whether hatching must wait because another nest may run the bird without having reported it.
@@ -251,7 +278,8 @@ impl Birds {
             // Include any checkpoint stored here, because it may be newer than the state that
             // another nest has offered.
             let mut handover = self.copies.with_copy(record, Why::Move, handover);
-            // The start of such a bird succeeds without a hatch, so a failed hatch must not undo it.
+            // The start of such a bird succeeds without a hatch, so a failed hatch must not undo
+            // it.
             handover.unhatched = false;
             // Issue a new fencing token. With the old token, the next owner could mistake the
             // hand-over for a duplicate.

@@ -1,5 +1,5 @@
-//! Whether this nest owns a name, may decide about it, and can run its bird. `nest/owners.rs` says who
-//! the owner is.
+//! Whether this nest owns a name, may decide about it, and can run its bird. `nest/owners.rs` says
+//! who the owner is.
 
 use crate::nest::birds::Birds;
 use crate::nest::io::Io;
@@ -12,7 +12,7 @@ impl Birds {
         owner_in(io.view(), &self.registry, name, hash)
     }
 
-    pub(crate) fn owns(&self, io: &Io, name: &BirdName, hash: u64) -> bool {
+    pub(super) fn owns(&self, io: &Io, name: &BirdName, hash: u64) -> bool {
         self.owner_at(io, name, hash) == Some(io.id())
     }
 
@@ -28,7 +28,7 @@ impl Birds {
     }
 
     /// Whether this nest may hatch and stop this bird. Assumes that this nest owns the name.
-    pub(crate) fn is_settled(&self, name: &BirdName, hash: u64) -> bool {
+    pub(super) fn is_settled(&self, name: &BirdName, hash: u64) -> bool {
         self.agreement.covers(&self.registry, name, hash)
             && !self.missing.may_run_on_missing_nest(&self.registry, name)
     }

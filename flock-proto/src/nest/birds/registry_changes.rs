@@ -8,7 +8,7 @@ use crate::{BirdName, Cause, Effect, Event, Fence, Route};
 
 impl Birds {
     /// Handles changes that were caused by other nests' operations.
-    pub(crate) fn on_changes(&mut self, io: &mut Io, changes: impl IntoIterator<Item = Change>) {
+    pub(super) fn on_changes(&mut self, io: &mut Io, changes: impl IntoIterator<Item = Change>) {
         for change in changes {
             if self.matters(io, &change) {
                 self.on_change(io, change, false);
@@ -181,7 +181,7 @@ impl Birds {
         true
     }
 
-    pub(crate) fn on_own_change(&mut self, io: &mut Io, change: impl IntoIterator<Item = Change>) {
+    pub(super) fn on_own_change(&mut self, io: &mut Io, change: impl IntoIterator<Item = Change>) {
         for change in change {
             self.on_change(io, change, true);
         }
@@ -190,7 +190,7 @@ impl Birds {
 
     /// Schedules a check of all names for which something is waiting here, for example calls,
     /// offered birds or requests. Running birds aren't checked.
-    pub(crate) fn check_waiting_names(&mut self) {
+    pub(super) fn check_waiting_names(&mut self) {
         self.dirty.extend(self.elsewhere.listed_names().cloned());
         self.dirty.extend(self.instances.offers.keys().cloned());
         self.dirty.extend(self.instances.suspended.keys().cloned());
@@ -223,7 +223,7 @@ impl Birds {
 
     /// Replaces all records of a name with a copy of the winning record. `halt` says whether
     /// the bird is halted from now on.
-    pub(crate) fn rewrite(&mut self, io: &mut Io, name: &BirdName, halt: Option<Halt>) {
+    pub(super) fn rewrite(&mut self, io: &mut Io, name: &BirdName, halt: Option<Halt>) {
         let stamp = io.stamp();
         let change = self.registry.overwrite(name, stamp, halt);
         self.on_own_change(io, change);

@@ -39,8 +39,8 @@ impl Birds {
         self.forget_failed(io, bird.key(&name));
     }
 
-    /// Removes the record of a bird whose name belongs to a sleeping bird in the store. To the start
-    /// requests, the name was taken all along.
+    /// Removes the record of a bird whose name belongs to a sleeping bird in the store. To the
+    /// start requests, the name was taken all along.
     pub(crate) fn on_displaced(
         &mut self,
         io: &mut Io,

@@ -24,7 +24,8 @@ impl Birds {
         self.send_results(io);
     }
 
-    /// Updates what this nest may decide, and marks the names that have waited for that or for a time.
+    /// Updates what this nest may decide, and marks the names that have waited for that or for a
+    /// time.
     fn find_due_names(&mut self, io: &mut Io) {
         self.check_reachable(io);
         if self.agreement.check_settled(io, &self.registry, &self.replication) {

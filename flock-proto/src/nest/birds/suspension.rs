@@ -1,5 +1,5 @@
-//! Why an instance was told to depart. In an ordinary move it may go on answering for a while, because
-//! the new owner waits for it. In all other cases it must stop taking calls at once.
+//! Why an instance was told to depart. In an ordinary move it may go on answering for a while,
+//! because the new owner waits for it. In all other cases it must stop taking calls at once.
 
 use crate::nest::birds::Birds;
 use crate::nest::instances::instance::Suspension;
@@ -25,8 +25,8 @@ impl Birds {
         }
     }
 
-    /// Lets the next bird of a leaving nest begin to move. If birds with long calls kept their slots,
-    /// they would wait for these calls in batches, and the last would be left behind.
+    /// Lets the next bird of a leaving nest begin to move. If birds with long calls kept their
+    /// slots, they would wait for these calls in batches, and the last would be left behind.
     pub(crate) fn on_lingers(&mut self, io: &Io, name: &BirdName) {
         if io.state() == NestState::Leaving {
             self.moves.free_slot(name);

@@ -9,6 +9,23 @@ use crate::nest::io::Io;
 use crate::{NestId, NestState, View};
 
 impl Birds {
+    /// Call this before the hash ring changes. A member stops counting as new once it has confirmed
+    /// a view, and the confirmations of the old one are about to be discarded.
+    pub(crate) fn leave_ring(&mut self) {
+        if self.agreement.drop_sealed_newcomers(&self.registry, &self.replication) {
+            self.check_waiting_names();
+        }
+    }
+
+    /// Records which members of the view `before` are gone. They may still run birds, or have
+    /// executed requests.
+    pub(crate) fn note_disappeared(&mut self, io: &Io, before: &Arc<View>) {
+        let is_settled = self.agreement.is_complete();
+        let owes = |id| !is_settled || !self.elsewhere.listed_by(id).is_empty();
+        self.missing.note_disappeared(io, before, owes);
+        self.requests.note_view(before, io.view());
+    }
+
     /// Handles a new hash ring: finds the birds that must move, and lists them in new seals.
     pub(crate) fn enter_ring(&mut self, io: &mut Io, before: &Arc<View>) {
         let arrivals = self.agreement.begin_agreement(io.peers(), before);
@@ -30,14 +47,14 @@ impl Birds {
         self.requests.resend_asks(io, &self.registry, &mut self.replication, &mut self.dirty, None);
     }
 
-    /// Suspends or resumes birds if the quorum has changed, and checks the names that no missing nest
-    /// can run any more.
+    /// Suspends or resumes birds if the quorum has changed, and checks the names that no missing
+    /// nest can run any more.
     pub(super) fn check_reachable(&mut self, io: &mut Io) {
         match self.quorum.check(io, &self.registry) {
             Some(QuorumChange::Lost) => self.check_local_names(),
             Some(QuorumChange::Regained) => {
-                // The nests that are still unreachable may have had a quorum until just now, so their
-                // birds may still be running. Wait before hatching those birds here.
+                // The nests that are still unreachable may have had a quorum until just now, so
+                // their birds may still be running. Wait before hatching those birds here.
                 self.missing.note_absent(io);
                 self.check_all_names();
             }

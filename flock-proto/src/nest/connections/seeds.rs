@@ -1,5 +1,5 @@
-//! Dials the seeds and missing nests, and decides whether this nest may found a flock because no seed
-//! leads to one.
+//! Dials the seeds and missing nests, and decides whether this nest may found a flock because no
+//! seed leads to one.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;

@@ -4,8 +4,8 @@
 //! The registry doesn't say which birds are asleep. If a species may sleep, the owner hatches its
 //! birds only when needed: for a call, a request, a reminder, or a snapshot to restore. A sleeping
 //! bird is removed from the registry if it has no reminders here, and a call can bring it back: it
-//! was started on demand, or a store keeps it. If this nest has taken such a bird over and never ran
-//! it, the bird is an *orphan*. It may have been busy, so it stays for its idle time first.
+//! was started on demand, or a store keeps it. If this nest has taken such a bird over and never
+//! ran it, the bird is an *orphan*. It may have been busy, so it stays for its idle time first.
 
 use std::time::Duration;
 

@@ -71,8 +71,8 @@ impl Instance {
         }
     }
 
-    /// Builds the snapshot of this instance. `number` is the checkpoint's sequence number, or `None` for
-    /// the final state of an ended instance.
+    /// Builds the snapshot of this instance. `number` is the checkpoint's sequence number, or
+    /// `None` for the final state of an ended instance.
     pub(crate) fn snapshot(&self, number: Option<u64>, state: Option<Bytes>) -> Option<Snapshot> {
         let (species, instance) = (self.species, self.lineage.own);
         let past = self.lineage.past().to_vec();

@@ -189,7 +189,8 @@ impl Clocks {
         }
     }
 
-    /// The system clock's time, if this nest's timestamps don't show it. All peers must then be told.
+    /// The system clock's time, if this nest's timestamps don't show it. All peers must then be
+    /// told.
     ///
     /// The timestamps show the old time while a jump of the system clock is unconfirmed. They also
     /// do so after a confirmed backward jump, because timestamps never decrease. Without this
@@ -236,8 +237,8 @@ impl Clocks {
         self.wall.is_system(now, clock) && !self.is_system_clock_wrong(now)
     }
 
-    /// Decides whether reminders follow a disputed jump of the system clock. A clock that peers have
-    /// shown to be wrong stays wrong when they fall silent.
+    /// Decides whether reminders follow a disputed jump of the system clock. A clock that peers
+    /// have shown to be wrong stays wrong when they fall silent.
     fn choose_calendar(&mut self, now: Time, out: &mut Vec<Effect>) {
         let Some(system) = self.wall.disputed() else { return };
         let Dispute { calendar, doubters, .. } = &self.dispute;

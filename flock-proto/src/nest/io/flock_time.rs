@@ -1,8 +1,8 @@
 //! The time from which a nest takes fencing tokens if its own clock is far behind the flock's.
 //!
-//! A nest ignores timestamps that are far ahead, so that one wrong clock can't spoil the others. But
-//! if most members are far ahead, the wrong clock is this nest's. Its tokens would be lower than
-//! those that its birds had on other nests, so it takes them from the majority's time instead.
+//! A nest ignores timestamps that are far ahead, so that one wrong clock can't spoil the others.
+//! But if most members are far ahead, the wrong clock is this nest's. Its tokens would be lower
+//! than those that its birds had on other nests, so it takes them from the majority's time instead.
 
 use crate::collections::nest_map::NestMap;
 use crate::{Hlc, NestId, Time, View};
@@ -23,8 +23,8 @@ impl FlockTime {
         };
     }
 
-    /// Returns a timestamp that is at least `own`, and greater than the previous result. It shows the
-    /// latest time that more than half of the members have reached.
+    /// Returns a timestamp that is at least `own`, and greater than the previous result. It shows
+    /// the latest time that more than half of the members have reached.
     pub(super) fn tick(&mut self, own: Hlc, view: &View, now: Time) -> Hlc {
         let members = self.ahead.iter().filter(|(id, _)| view.member(**id).is_some());
         let mut ahead: Vec<i64> = members.map(|(_, ahead)| *ahead).collect();

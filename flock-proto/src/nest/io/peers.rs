@@ -91,7 +91,8 @@ impl Peers {
         self.links.keys().copied()
     }
 
-    /// Whether a nest is linked or a member. What other nests send isn't kept, because nothing would drop it.
+    /// Whether a nest is linked or a member. What other nests send isn't kept, because nothing
+    /// would drop it.
     pub(crate) fn is_present(&self, id: NestId) -> bool {
         self.is_linked(id) || self.view.member(id).is_some()
     }

@@ -10,7 +10,8 @@
 //!
 //! [`Nest::deadline`](crate::Nest::deadline) covers every variant, so the driver and the simulator
 //! need no change. A timer can affect only what its arm of `fire` is given. The round follows every
-//! tick, so an extra tick may send a waiting frame sooner, which shifts the runs of simulator seeds.
+//! tick, so an extra tick may send a waiting frame sooner, which shifts the runs of simulator
+//! seeds.
 //!
 //! Work that is due about once a second needs no timer: see `Birds::maintain`. The timers of users'
 //! birds are `nest/reminders.rs`.

@@ -12,9 +12,9 @@ use crate::registry::Registry;
 use crate::wire::Card;
 use crate::{Exclusion, NestState};
 
-/// A peer counts as version 0.1.0 if no profile follows its card within this time. The card can come
-/// first: when two nests dial each other, the greeting may be lost with the link that is closed, and
-/// is repeated only after other frames have taken the new one.
+/// A peer counts as version 0.1.0 if no profile follows its card within this time. The card can
+/// come first: when two nests dial each other, the greeting may be lost with the link that is
+/// closed, and is repeated only after other frames have taken the new one.
 const PROFILE_WITHIN: Duration = Duration::from_secs(2);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

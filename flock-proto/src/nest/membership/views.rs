@@ -127,8 +127,8 @@ impl Views {
     /// Emits `NestLeft` or `NestDown` for each former member.
     ///
     /// Gossip may declare a leaving nest dead before its `Goodbye` message arrives. To avoid a
-    /// false `NestDown`, the event waits while the link to that nest is open. Without a link, it waits
-    /// a moment for the gossip to bring the nest's last card.
+    /// false `NestDown`, the event waits while the link to that nest is open. Without a link, it
+    /// waits a moment for the gossip to bring the nest's last card.
     pub(crate) fn report_gone(&mut self, io: &mut Io) {
         for (gone, since) in std::mem::take(&mut self.unreported) {
             let is_back = io.view().member(gone.id).is_some();

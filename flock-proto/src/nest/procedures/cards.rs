@@ -99,8 +99,8 @@ impl Nest {
         self.io.answer(req, Answer::Weighed);
     }
 
-    /// Judges the nest that published `card`, and excludes it if necessary. Returns whether the nest
-    /// is admitted.
+    /// Judges the nest that published `card`, and excludes it if necessary. Returns whether the
+    /// nest is admitted.
     pub(crate) fn admit(&mut self, card: &Card) -> bool {
         let peer = card.id;
         if self.io.peers().admitted.contains(&peer) {

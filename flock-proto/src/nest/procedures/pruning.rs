@@ -18,7 +18,7 @@ impl Nest {
             return;
         }
         if due.iter().any(|&id| self.birds.registry.live_of(id) > 0) {
-            self.rewrite_records_of(&due);
+            self.birds.rewrite_records_of(&mut self.io, &due);
         }
         let retired =
             self.birds.replication.ready_to_retire(self.io.peers(), &self.birds.registry, due);
@@ -26,20 +26,6 @@ impl Nest {
             let finals =
                 self.birds.replication.finals_of(self.io.peers(), &self.birds.registry, &retired);
             self.retire(last, &retired, &finals);
-        }
-    }
-
-    /// Rewrites a batch of the records that the `dead` nests wrote, with this nest as the author.
-    /// Covers only names that this nest owns. The batch is limited because this is background work.
-    fn rewrite_records_of(&mut self, dead: &[NestId]) {
-        for (name, dot) in
-            self.birds.replication.next_records_of(&self.io.config, &self.birds.registry, dead)
-        {
-            let hash = name.hash64();
-            if self.birds.owns(&self.io, &name, hash) && self.birds.is_settled(&name, hash) {
-                let change = self.birds.registry.rewrite(&name, dot);
-                self.birds.on_own_change(&mut self.io, change);
-            }
         }
     }
 
@@ -79,18 +65,7 @@ impl Nest {
             return false;
         }
         let theirs = theirs.clone();
-        let (orphans, _) =
-            self.birds.registry.written_by(|id| retired.contains(&id), 0, usize::MAX);
-        for (name, dot) in orphans {
-            if theirs.has_seen(dot) {
-                // The peer has no record of a pruned nest, so a copy would revive the bird.
-                let change = self.birds.registry.drop_removed(&name, dot);
-                self.birds.on_changes(&mut self.io, change);
-            } else {
-                let change = self.birds.registry.rewrite(&name, dot);
-                self.birds.on_own_change(&mut self.io, change);
-            }
-        }
+        self.birds.adopt_records(&mut self.io, &retired, &theirs);
         self.retire(theirs.horizon(), &retired, theirs.finals());
         self.birds.replication.note_caught_up();
         true
@@ -106,12 +81,6 @@ impl Nest {
         let kept = self.io.config.lost_nests;
         self.io.peers_mut().forget_lost_cards(self.birds.registry.vector(), kept);
         self.birds.replication.note_retired(gone);
-        // Retry pending hand-overs. A hand-over stalls while the receiver has pruned more dead
-        // nests than the sender, and this nest may now have caught up.
-        self.birds.dirty.extend(self.birds.instances.names().cloned());
-        for to in self.birds.instances.offered_to() {
-            self.birds.send_seal(&mut self.io, to);
-            self.birds.resend_departs(&mut self.io, to);
-        }
+        self.birds.retry_hand_overs(&mut self.io);
     }
 }

@@ -7,7 +7,8 @@ use crate::wire::Card;
 use crate::{Effect, NestId, NestState, View};
 
 impl Nest {
-    /// Takes this nest's share of the birds, or changes the placement rule, if the wait for that is over.
+    /// Takes this nest's share of the birds, or changes the placement rule, if the wait for that is
+    /// over.
     pub(crate) fn rebalance_if_due(&mut self) {
         let taken = self.balance.take_share(&mut self.io, &self.birds.registry);
         if taken.share {
@@ -32,22 +33,11 @@ impl Nest {
     pub(crate) fn enter(&mut self, next: View) {
         let new_ring = next.fingerprint() != self.io.view().fingerprint();
         if new_ring {
-            // A member stops counting as new once it has confirmed a view. Check for confirmations
-            // of the old view before replacing it.
-            if self
-                .birds
-                .agreement
-                .drop_sealed_newcomers(&self.birds.registry, &self.birds.replication)
-            {
-                self.birds.check_waiting_names();
-            }
+            self.birds.leave_ring();
         }
         let view = Arc::new(next);
         let before = std::mem::replace(&mut self.io.peers_mut().view, view.clone());
-        let is_settled = self.birds.agreement.is_complete();
-        let owes = |id| !is_settled || !self.birds.elsewhere.listed_by(id).is_empty();
-        self.birds.missing.note_disappeared(&self.io, &before, owes);
-        self.birds.requests.note_view(&before, &view);
+        self.birds.note_disappeared(&self.io, &before);
         self.views.report_members(&mut self.io, &before, &view);
         self.balance.note_shares(&mut self.io, &before, &view);
         self.io.emit(Effect::Publish(view.clone()));

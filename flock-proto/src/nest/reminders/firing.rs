@@ -196,7 +196,8 @@ impl Reminders {
             .extend(stored.map(|it| Effect::Answer { req: it.req, answer: Answer::Stored }));
     }
 
-    /// Schedules a check of the birds whose reminders have become due, or whose turn to wake has come.
+    /// Schedules a check of the birds whose reminders have become due, or whose turn to wake has
+    /// come.
     pub(crate) fn check(
         &mut self,
         io: &mut Io,

@@ -1,7 +1,7 @@
 //! Limits how many birds wake for their reminders at the same time.
 //!
-//! Many reminders are due at the same instant, such as midnight, and each `hatch` may query the same
-//! database. A call wakes its bird without this limit, so it waits behind few hatches.
+//! Many reminders are due at the same instant, such as midnight, and each `hatch` may query the
+//! same database. A call wakes its bird without this limit, so it waits behind few hatches.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
@@ -61,7 +61,8 @@ impl WakeUps {
     }
 
     /// Returns the queued birds whose turn has come. Such a turn passes on at the next call of this
-    /// function, unless the bird is [admitted](Self::admit) first. It may have been stopped meanwhile.
+    /// function, unless the bird is [admitted](Self::admit) first. It may have been stopped
+    /// meanwhile.
     pub(super) fn take_turns(
         &mut self,
         now: Time,

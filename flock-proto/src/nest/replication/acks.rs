@@ -1,6 +1,7 @@
 //! Finds out which members have this nest's registry operations.
 //!
-//! A user's request is answered once one other member has its operation. Some stops need all members.
+//! A user's request is answered once one other member has its operation. Some stops need all
+//! members.
 
 use crate::nest::io::Io;
 use crate::nest::io::peers::Peers;

@@ -104,8 +104,8 @@ impl Replication {
             || self.catch_up.requested_at.is_some_and(|at| now < at + config.ask_every)
     }
 
-    /// Runs anti-entropy with one member, and returns that member. Also retries or abandons a stalled
-    /// comparison of registries.
+    /// Runs anti-entropy with one member, and returns that member. Also retries or abandons a
+    /// stalled comparison of registries.
     pub(crate) fn anti_entropy(&mut self, io: &mut Io, registry: &mut Registry) -> Option<NestId> {
         if let Some(peer) = registry.comparing_with() {
             if io.now() >= self.catch_up.last_progress + io.config.compare_for {
@@ -335,8 +335,8 @@ impl Replication {
         io.report(Event::BadFrame { from, why: why.to_owned() });
     }
 
-    /// Compares a part of the registry with that of nest `from`. If that has an effect, the caller must
-    /// handle the changes and then call [`continue_comparison`](Self::continue_comparison).
+    /// Compares a part of the registry with that of nest `from`. If that has an effect, the caller
+    /// must handle the changes and then call [`continue_comparison`](Self::continue_comparison).
     pub(crate) fn compare(
         &mut self,
         io: &mut Io,
@@ -369,7 +369,8 @@ impl Replication {
         Some(Difference { changes, is_repair, next })
     }
 
-    /// Asks for the next part of a comparison. `vectors` are the version vectors that other nests have reported.
+    /// Asks for the next part of a comparison. `vectors` are the version vectors that other nests
+    /// have reported.
     pub(crate) fn continue_comparison<'a>(
         &mut self,
         io: &mut Io,

@@ -89,8 +89,8 @@ impl Requests {
         );
     }
 
-    /// Gives nest `to` the exclusive permission to execute a local user's request. Returns `None` if
-    /// the request isn't open any more, or if this nest has executed it and holds the answer.
+    /// Gives nest `to` the exclusive permission to execute a local user's request. Returns `None`
+    /// if the request isn't open any more, or if this nest has executed it and holds the answer.
     pub(crate) fn grant(&mut self, view: &View, id: u64, to: NestId) -> Option<Grant> {
         let ask = self.asks.get_mut(id).filter(|ask| !ask.is_held)?;
         ask.decider = Some(to);
@@ -112,8 +112,8 @@ impl Requests {
         }
     }
 
-    /// Ends the wait for a permission, and returns the bird's name. Returns `None` if the permission
-    /// answers the claim `number` of an earlier copy of the request.
+    /// Ends the wait for a permission, and returns the bird's name. Returns `None` if the
+    /// permission answers the claim `number` of an earlier copy of the request.
     pub(crate) fn take_claim(&mut self, key: Key, number: Option<u64>) -> Option<BirdName> {
         let served = self.claimed.get(&key).and_then(|name| self.served(name, key));
         if served.zip(number).is_some_and(|(served, number)| number < served.first_claim) {

@@ -1,9 +1,9 @@
 //! Keeps a start or a stop from being executed twice when its name changes owners.
 //!
 //! The registry can't tell the new owner what has happened: a stop leaves no trace, and removes the
-//! idempotency key of the start with the record. So a nest that loses a name lists before its `Seal`
-//! message the requests that it has executed, and whose requesters may lack the answer. The new
-//! owner executes no request before it has that message.
+//! idempotency key of the start with the record. So a nest that loses a name lists before its
+//! `Seal` message the requests that it has executed, and whose requesters may lack the answer. The
+//! new owner executes no request before it has that message.
 
 use crate::collections::name_map::NameMap;
 use crate::nest::owners::owner_of;
@@ -13,8 +13,8 @@ use crate::registry::Registry;
 use crate::wire::Executed;
 use crate::{BirdName, Dot, Features, NestId, NestState, Time, View};
 
-/// Requests that were executed, but that this nest isn't working on and hasn't answered. Each has its
-/// expiry time.
+/// Requests that were executed, but that this nest isn't working on and hasn't answered. Each has
+/// its expiry time.
 #[derive(Debug, Default)]
 pub(crate) struct ExecutedRequests {
     by_name: NameMap<Vec<(Executed, Time)>>,
@@ -114,8 +114,8 @@ impl Requests {
     }
 }
 
-/// Whether each new owner in this view learns which requests were executed. If nests differ in species
-/// or labels, names also change owners without a `Seal` message.
+/// Whether each new owner in this view learns which requests were executed. If nests differ in
+/// species or labels, names also change owners without a `Seal` message.
 pub(super) fn lists_all(view: &View) -> bool {
     view.is_uniform() && view.features().has(Features::EXECUTED_REQUESTS)
 }

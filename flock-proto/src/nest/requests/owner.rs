@@ -157,8 +157,8 @@ impl Requests {
         let Way { origin, hops, first } = way;
         let (name, key) = (request.name.clone(), (origin, request.id));
         if let Some(served) = self.served_mut(&name, key) {
-            // This is a retry, and another nest may have executed one. Ask the requesting nest again
-            // for permission, because the `Claims` message or its reply may have been lost.
+            // This is a retry, and another nest may have executed one. Ask the requesting nest
+            // again for permission, because the `Claims` message or its reply may have been lost.
             served.request.again |= request.again;
             self.claim_later(&name, key);
             return dirty.insert(name);
@@ -299,7 +299,8 @@ impl Requests {
         }
     }
 
-    /// Answers all start requests that wait for this bird, because a bird of `species` has the name.
+    /// Answers all start requests that wait for this bird, because a bird of `species` has the
+    /// name.
     pub(crate) fn refuse_starts(
         &mut self,
         io: &mut Io,
@@ -394,8 +395,9 @@ impl Requests {
         self.stages(name).any(|(_, stage)| matches!(stage, Stage::Stopped(_)))
     }
 
-    /// The keys of the requests about this name: the first, and the others. They are copied, because a
-    /// step may answer a request and remove it. Usually there is only one, which needs no allocation.
+    /// The keys of the requests about this name: the first, and the others. They are copied,
+    /// because a step may answer a request and remove it. Usually there is only one, which needs no
+    /// allocation.
     pub(crate) fn keys_for(&self, name: &BirdName) -> (Option<Key>, Vec<Key>) {
         let Some(all) = self.served.get(name) else { return (None, Vec::new()) };
         let mut keys = all.keys().copied();
@@ -416,8 +418,8 @@ impl Requests {
         }
     }
 
-    /// Makes sure that no copy of the start request `start` is executed any more. `key` is the request
-    /// that undoes it. Returns `false` if that request is gone.
+    /// Makes sure that no copy of the start request `start` is executed any more. `key` is the
+    /// request that undoes it. Returns `false` if that request is gone.
     pub(crate) fn cancel_start(&mut self, name: &BirdName, key: Key, start: u64) -> bool {
         let Some(served) = self.served(name, key) else { return false };
         let until = served.deadline + LATE_FOR;

@@ -168,7 +168,8 @@ impl Copies {
         }
     }
 
-    /// Moves a bird's stored checkpoints into `handover`, the data from which the bird will hatch next.
+    /// Moves a bird's stored checkpoints into `handover`, the data from which the bird will hatch
+    /// next.
     pub(crate) fn with_copy(
         &mut self,
         record: &Record,

@@ -198,7 +198,8 @@ impl Merges {
         carried.chain(left).collect()
     }
 
-    /// Keeps what the next instance of a bird must know about an instance that ended because it was idle.
+    /// Keeps what the next instance of a bird must know about an instance that ended because it was
+    /// idle.
     pub(crate) fn keep_after_idle(
         &mut self,
         now: Time,
