@@ -50,11 +50,11 @@ mod world;
 
 pub use crate::sim::check::Broken;
 pub use crate::sim::host::CallEnd;
-pub use crate::sim::perform::{Deeds, Told, perform};
+pub use crate::sim::perform::{RunResult, Tally, perform};
 pub use crate::sim::placement::Build;
 pub use crate::sim::plan::{Kind, Story, plan};
 pub(crate) use crate::sim::rings::shared_ring;
-pub use crate::sim::script::{Deed, Line, Script, ScriptError};
+pub use crate::sim::script::{Action, Line, Script, ScriptError};
 pub use crate::sim::shrink::shrink;
 pub use crate::sim::world::World;
 
@@ -65,3 +65,15 @@ pub use crate::collections::walks::entries_walked;
 pub fn reread_swim(packet: &[u8]) -> Option<Vec<u8>> {
     crate::membership::reread(packet)
 }
+
+/// The former name of [`Action`].
+#[deprecated(since = "0.1.2", note = "renamed to `Action`")]
+pub type Deed = Action;
+
+/// The former name of [`Tally`].
+#[deprecated(since = "0.1.2", note = "renamed to `Tally`")]
+pub type Deeds = Tally;
+
+/// The former name of [`RunResult`].
+#[deprecated(since = "0.1.2", note = "renamed to `RunResult`")]
+pub type Told = RunResult;

@@ -3,7 +3,7 @@
 use std::fmt::Write as _;
 use std::time::Duration;
 
-use flock_proto::sim::{Deeds, Kind, Script, Story, Told, perform, plan, shrink};
+use flock_proto::sim::{Kind, RunResult, Script, Story, Tally, perform, plan, shrink};
 
 fn env(name: &str) -> Option<u64> {
     std::env::var(name).ok().and_then(|text| text.parse().ok())
@@ -13,7 +13,7 @@ fn story(seed: u64, kind: Kind) -> Story {
     Story { seed, kind, nests: 2 + (seed % 4) as u32, names: 24, seconds: 60 }
 }
 
-fn tell(story: Story) -> (Script, Told) {
+fn tell(story: Story) -> (Script, RunResult) {
     let script = plan(story);
     let told = perform(&script, Some(Duration::from_secs(story.seconds.into())));
     (script, told)
@@ -23,10 +23,10 @@ fn tell_all(test: &str, kind: Kind, needless: &[&str]) {
     let first = env("FLOCK_SIM_SEED").unwrap_or(1);
     let alone = env("FLOCK_SIM_SEED").is_some();
     let seeds = if alone { 1 } else { env("FLOCK_SIM_SEEDS").unwrap_or(200) };
-    let mut deeds = Deeds::default();
+    let mut tally = Tally::default();
     for seed in first..first + seeds {
         let (script, told) = tell(story(seed, kind));
-        deeds.add(&told.deeds);
+        tally.add(&told.tally);
         if let Some(broken) = told.broken {
             let mut what = format!("seed {seed}: {broken:?}\n");
             let again = "FLOCK_SIM_SEED={seed} cargo test -p flock-proto --test protocol {test}";
@@ -41,10 +41,10 @@ fn tell_all(test: &str, kind: Kind, needless: &[&str]) {
     }
     if seeds >= 50 {
         let never = |(name, count): &(&str, u64)| *count == 0 && !needless.contains(name);
-        let missing: Vec<_> = deeds.all().into_iter().filter(never).collect();
-        assert!(missing.is_empty(), "the simulations contained no {missing:?}: {deeds:?}");
+        let missing: Vec<_> = tally.all().into_iter().filter(never).collect();
+        assert!(missing.is_empty(), "the simulations contained no {missing:?}: {tally:?}");
     }
-    println!("{deeds:?}");
+    println!("{tally:?}");
 }
 
 #[test]

@@ -92,11 +92,6 @@ impl<T> Pending<T> {
         })
     }
 
-    /// All calls that wait for a reply.
-    pub fn calls_mut(&mut self) -> impl Iterator<Item = &mut T> {
-        self.slots.iter_mut().filter_map(|slot| slot.call.as_mut().map(|(_, call)| call))
-    }
-
     /// Removes a call from the table and returns it, if it still waits for a reply.
     #[inline]
     pub fn take(&mut self, id: CallId) -> Option<T> {

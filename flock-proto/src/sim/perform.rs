@@ -5,14 +5,14 @@ use std::time::Duration;
 
 use crate::sim::check::Broken;
 use crate::sim::host::CallEnd;
-use crate::sim::script::{Deed, Script};
+use crate::sim::script::{Action, Script};
 use crate::sim::world::World;
 use crate::{Answer, BirdName, Config, Rebalancing, RegistryConfig};
 
 /// Counts what happened in a scenario.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
-pub struct Deeds {
+pub struct Tally {
     /// Successful starts of birds.
     pub starts: u64,
     /// Successful stops of birds.
@@ -58,7 +58,7 @@ pub struct Deeds {
     pub reminded: u64,
 }
 
-impl Deeds {
+impl Tally {
     /// Returns all counts with their names.
     pub const fn all(&self) -> [(&'static str, u64); 21] {
         [
@@ -114,9 +114,9 @@ impl Deeds {
 
 /// The result of running a script.
 #[derive(Clone, Debug)]
-pub struct Told {
+pub struct RunResult {
     /// Counts of what happened.
-    pub deeds: Deeds,
+    pub tally: Tally,
     /// The first broken invariant, if there is one.
     pub broken: Option<Broken>,
     /// The total running time of all nests, in simulated seconds.
@@ -133,15 +133,15 @@ const LEAVE_FOR: Duration = Duration::from_secs(31);
 const MORE_HOSTS: usize = 4;
 
 /// Runs a script to its end, or until an invariant breaks. With `at_least`, the run also ends at
-/// the first [`Deed::Rest`] after this much simulated time.
-pub fn perform(script: &Script, at_least: Option<Duration>) -> Told {
+/// the first [`Action::Rest`] after this much simulated time.
+pub fn perform(script: &Script, at_least: Option<Duration>) -> RunResult {
     let mut runner = ScriptRunner::new(script);
     let mut lines = 0;
     for line in &script.lines {
-        runner.perform(line.deed);
+        runner.perform(line.action);
         runner.wait(line.then);
         lines += 1;
-        let rests = line.deed == (Deed::Rest {});
+        let rests = line.action == (Action::Rest {});
         let over = at_least.is_some_and(|least| rests && runner.world.elapsed() >= least);
         if over || runner.world.broken().is_some() {
             break;
@@ -196,7 +196,7 @@ fn config(script: &Script) -> Config {
 struct ScriptRunner<'a> {
     script: &'a Script,
     world: World,
-    deeds: Deeds,
+    tally: Tally,
     leaving: BTreeSet<usize>,
     /// The hosts on which to restart a nest, with the time of the restart.
     restarts: BTreeSet<(Duration, usize)>,
@@ -213,17 +213,17 @@ impl<'a> ScriptRunner<'a> {
         world.set_standby(script.standby);
         world.variety.random = script.mixed;
         (world.variety.on_demand, world.variety.releases) = (script.demand, script.releases);
-        let at_first = |line: &crate::sim::script::Line| match line.deed {
-            Deed::Boot { .. } => 1,
-            Deed::BootMany { count } => count as usize,
+        let at_first = |line: &crate::sim::script::Line| match line.action {
+            Action::Boot { .. } => 1,
+            Action::BootMany { count } => count as usize,
             _ => 0,
         };
-        let gathering = script.lines.iter().take_while(|line| line.deed != (Deed::Rest {}));
+        let gathering = script.lines.iter().take_while(|line| line.action != (Action::Rest {}));
         let first: usize = gathering.map(at_first).sum();
         Self {
             script,
             world,
-            deeds: Deeds::default(),
+            tally: Tally::default(),
             leaving: BTreeSet::new(),
             restarts: BTreeSet::new(),
             split: false,
@@ -269,42 +269,42 @@ impl<'a> ScriptRunner<'a> {
         (a != b).then_some((a, b))
     }
 
-    fn perform(&mut self, deed: Deed) {
-        match deed {
-            Deed::Start { host, name } => self.request(host, name, World::start),
-            Deed::Stop { host, name } => self.request(host, name, World::stop),
-            Deed::Revive { host, name } => self.request(host, name, World::revive),
-            Deed::Call { host, name } => {
+    fn perform(&mut self, action: Action) {
+        match action {
+            Action::Start { host, name } => self.request(host, name, World::start),
+            Action::Stop { host, name } => self.request(host, name, World::stop),
+            Action::Revive { host, name } => self.request(host, name, World::revive),
+            Action::Call { host, name } => {
                 if let Some(host) = self.user(host) {
                     self.world.call(host, &Self::name(name));
                 }
             }
-            Deed::Cast { host, name } => {
+            Action::Cast { host, name } => {
                 if let Some(host) = self.user(host) {
                     self.world.cast(host, &Self::name(name));
                 }
             }
-            Deed::Burst { host, name } => self.burst(host, name),
-            Deed::Fall { host } => {
+            Action::Burst { host, name } => self.burst(host, name),
+            Action::Fall { host } => {
                 let fell = self.user(host).and_then(|host| self.world.crash_some_bird(host));
-                self.deeds.falls += u64::from(fell.is_some());
+                self.tally.falls += u64::from(fell.is_some());
             }
-            Deed::End { host } => {
+            Action::End { host } => {
                 if let Some(host) = self.user(host) {
                     self.world.end_some_bird(host);
                 }
             }
-            Deed::EndAny { host } => {
+            Action::EndAny { host } => {
                 let running = self.world.running();
                 if let Some(&host) = running.get(host as usize % running.len().max(1)) {
                     self.world.end_some_bird(host);
                 }
             }
-            Deed::Idle { name } => self.world.idle_anywhere(&Self::name(name)),
-            Deed::Remind { name, ms } => {
+            Action::Idle { name } => self.world.idle_anywhere(&Self::name(name)),
+            Action::Remind { name, ms } => {
                 self.world.remind_anywhere(&Self::name(name), Duration::from_millis(ms.into()));
             }
-            Deed::Rest {} => self.rest(),
+            Action::Rest {} => self.rest(),
             other => self.change(other),
         }
     }
@@ -336,62 +336,62 @@ impl<'a> ScriptRunner<'a> {
     }
 
     /// Executes a step that concerns nests, machines or the network.
-    fn change(&mut self, deed: Deed) {
-        match deed {
-            Deed::Boot { host } => self.boot(host as usize),
-            Deed::BootMany { count } => {
+    fn change(&mut self, action: Action) {
+        match action {
+            Action::Boot { host } => self.boot(host as usize),
+            Action::BootMany { count } => {
                 for _ in 0..count {
                     self.boot(self.world.len());
                 }
             }
-            Deed::BootSkewed { seconds, early } => self.boot_skewed(seconds, early > 0),
-            Deed::Leave { host } => self.leave(host),
-            Deed::Rebalance { host } => {
+            Action::BootSkewed { seconds, early } => self.boot_skewed(seconds, early > 0),
+            Action::Leave { host } => self.leave(host),
+            Action::Rebalance { host } => {
                 if let Some(host) = self.user(host) {
                     self.world.rebalance(host);
-                    self.deeds.rebalances += 1;
+                    self.tally.rebalances += 1;
                 }
             }
-            Deed::Weigh { host, weight } => {
+            Action::Weigh { host, weight } => {
                 if let Some(host) = self.user(host) {
                     self.world.weigh(host, weight);
-                    self.deeds.weighings += 1;
+                    self.tally.weighings += 1;
                 }
             }
-            Deed::LeaveAllBut { count } => self.leave_all_but(count as usize),
-            Deed::Freeze { host, ms } => {
+            Action::LeaveAllBut { count } => self.leave_all_but(count as usize),
+            Action::Freeze { host, ms } => {
                 if let Some(host) = self.user(host) {
                     self.world.freeze(host, Duration::from_millis(ms.into()));
-                    self.deeds.freezes += 1;
+                    self.tally.freezes += 1;
                 }
             }
-            Deed::Break { a, b } => self.on_pair(a, b, World::break_link),
-            Deed::BreakHalf { a, b } => self.on_pair(a, b, World::break_half),
-            Deed::Deafen { a, b } => self.on_pair(a, b, World::deafen),
-            Deed::Stall { a, b, ms } => self.on_pair(a, b, |world, a, b| {
+            Action::Break { a, b } => self.on_pair(a, b, World::break_link),
+            Action::BreakHalf { a, b } => self.on_pair(a, b, World::break_half),
+            Action::Deafen { a, b } => self.on_pair(a, b, World::deafen),
+            Action::Stall { a, b, ms } => self.on_pair(a, b, |world, a, b| {
                 world.stall(a, b, Duration::from_millis(ms.into()));
             }),
-            Deed::Slow { a, b, ms } => self.on_pair(a, b, |world, a, b| {
+            Action::Slow { a, b, ms } => self.on_pair(a, b, |world, a, b| {
                 world.slow(a, b, Duration::from_millis(ms.into()));
             }),
-            Deed::CutPair { a, b } => self.cut_pair(a, b),
-            Deed::Heal {} => self.heal(),
+            Action::CutPair { a, b } => self.cut_pair(a, b),
+            Action::Heal {} => self.heal(),
             rough if !self.script.smooth => self.ruin(rough),
             _ => {}
         }
     }
 
     /// Executes a step that occurs only in scenarios with crashes and partitions.
-    fn ruin(&mut self, deed: Deed) {
-        match deed {
-            Deed::Kill { host } => {
+    fn ruin(&mut self, action: Action) {
+        match action {
+            Action::Kill { host } => {
                 let running = self.world.running();
                 let host = running.get(host as usize % running.len().max(1)).copied();
                 if let Some(host) = host.filter(|_| running.len() > 2) {
                     self.kill(host);
                 }
             }
-            Deed::Restart { host, ms } => {
+            Action::Restart { host, ms } => {
                 let running = self.world.running();
                 if let Some(&host) = running.get(host as usize % running.len().max(1)) {
                     self.kill(host);
@@ -399,35 +399,35 @@ impl<'a> ScriptRunner<'a> {
                     self.restarts.insert((at, host));
                 }
             }
-            Deed::KillSeeds {} => {
+            Action::KillSeeds {} => {
                 for host in [0, 1] {
                     if self.world.running().iter().any(|other| *other > 1) {
                         self.kill(host);
                     }
                 }
             }
-            Deed::FreezeLong { host, ms } => {
+            Action::FreezeLong { host, ms } => {
                 if let Some(host) = self.user(host) {
                     self.world.freeze_long(host, Duration::from_millis(ms.into()));
-                    self.deeds.freezes += 1;
+                    self.tally.freezes += 1;
                 }
             }
-            Deed::Sleep { host, ms } => {
+            Action::Sleep { host, ms } => {
                 if let Some(host) = self.user(host) {
                     self.world.sleep(host, Duration::from_millis(ms.into()));
-                    self.deeds.sleeps += 1;
+                    self.tally.sleeps += 1;
                 }
             }
-            Deed::SetClock { host } => {
+            Action::SetClock { host } => {
                 if let Some(host) = self.user(host) {
                     self.world.set_clock(host);
                 }
             }
-            Deed::CutOneWay { from, to } => {
+            Action::CutOneWay { from, to } => {
                 self.on_pair(from, to, |world, from, to| world.cut_one_way(from, to));
             }
-            Deed::Flap { a, b, times, ms } => self.flap(a, b, times, ms),
-            Deed::Split { mask } => self.split(mask),
+            Action::Flap { a, b, times, ms } => self.flap(a, b, times, ms),
+            Action::Split { mask } => self.split(mask),
             _ => {}
         }
     }
@@ -435,7 +435,7 @@ impl<'a> ScriptRunner<'a> {
     fn on_pair(&mut self, a: u32, b: u32, act: impl FnOnce(&mut World, usize, usize)) {
         if let Some((a, b)) = self.pair(a, b) {
             act(&mut self.world, a, b);
-            self.deeds.breaks += 1;
+            self.tally.breaks += 1;
         }
     }
 
@@ -456,7 +456,7 @@ impl<'a> ScriptRunner<'a> {
         } else {
             return;
         }
-        self.deeds.joins += 1;
+        self.tally.joins += 1;
     }
 
     fn boot_skewed(&mut self, seconds: u32, early: bool) {
@@ -466,7 +466,7 @@ impl<'a> ScriptRunner<'a> {
         let skew = i64::from(seconds) * 1_000_000;
         self.world.checks.skewed = true;
         self.world.add_host_with_skew(if early { -skew } else { skew });
-        self.deeds.joins += 1;
+        self.tally.joins += 1;
     }
 
     fn leave(&mut self, host: u32) {
@@ -481,7 +481,7 @@ impl<'a> ScriptRunner<'a> {
         {
             self.leaving.insert(host);
             self.world.leave(host);
-            self.deeds.leaves += 1;
+            self.tally.leaves += 1;
         }
     }
 
@@ -493,7 +493,7 @@ impl<'a> ScriptRunner<'a> {
         for host in staying.into_iter().skip(count.max(1)) {
             self.leaving.insert(host);
             self.world.leave(host);
-            self.deeds.leaves += 1;
+            self.tally.leaves += 1;
         }
     }
 
@@ -501,7 +501,7 @@ impl<'a> ScriptRunner<'a> {
         if self.world.nest(host).is_some() {
             self.world.kill(host);
             self.leaving.remove(&host);
-            self.deeds.crashes += 1;
+            self.tally.crashes += 1;
         }
     }
 
@@ -523,7 +523,7 @@ impl<'a> ScriptRunner<'a> {
             } else {
                 self.world.cut(&[a], &[b]);
             }
-            self.deeds.breaks += 1;
+            self.tally.breaks += 1;
         }
     }
 
@@ -533,7 +533,7 @@ impl<'a> ScriptRunner<'a> {
 
     fn flap(&mut self, a: u32, b: u32, times: u32, ms: u32) {
         let Some((a, b)) = self.pair(a, b) else { return };
-        self.deeds.breaks += 1;
+        self.tally.breaks += 1;
         for _ in 0..times {
             self.world.cut(&[a], &[b]);
             self.wait(Duration::from_millis(ms.into()));
@@ -549,14 +549,14 @@ impl<'a> ScriptRunner<'a> {
         let (left, right): (Vec<_>, Vec<_>) = (0..self.max_hosts).partition(here);
         self.world.cut(&left, &right);
         self.split = true;
-        self.deeds.partitions += 1;
+        self.tally.partitions += 1;
     }
 
     fn heal(&mut self) {
         if !self.world.is_whole() {
             self.world.heal();
             if std::mem::replace(&mut self.split, false) {
-                self.deeds.heals += 1;
+                self.tally.heals += 1;
             }
         }
     }
@@ -594,25 +594,25 @@ impl<'a> ScriptRunner<'a> {
         self.nest_seconds += nests as f64 * (self.world.elapsed() - begun).as_secs_f64();
     }
 
-    fn finish(mut self, lines: usize) -> Told {
+    fn finish(mut self, lines: usize) -> RunResult {
         let count = |kind: &str| self.world.events.get(kind).copied().unwrap_or(0);
-        self.deeds.moves = count("moved");
-        self.deeds.conflicts = count("conflict");
-        self.deeds.renewals = count("renewed");
-        self.deeds.checkpoints = count("checkpointed");
-        self.deeds.restored = count("restored");
-        self.deeds.idled = count("idled");
-        self.deeds.reminded = self.world.reminded.len() as u64;
+        self.tally.moves = count("moved");
+        self.tally.conflicts = count("conflict");
+        self.tally.renewals = count("renewed");
+        self.tally.checkpoints = count("checkpointed");
+        self.tally.restored = count("restored");
+        self.tally.idled = count("idled");
+        self.tally.reminded = self.world.reminded.len() as u64;
         for answer in self.world.answers.values() {
             match answer {
-                Answer::Started { .. } => self.deeds.starts += 1,
-                Answer::Stopped => self.deeds.stops += 1,
+                Answer::Started { .. } => self.tally.starts += 1,
+                Answer::Stopped => self.tally.stops += 1,
                 _ => {}
             }
         }
         let answered = |end: &&CallEnd| matches!(end, CallEnd::Answered(_));
-        self.deeds.calls = self.world.ended.values().filter(answered).count() as u64;
-        let (deeds, nest_seconds) = (self.deeds, self.nest_seconds);
-        Told { deeds, broken: self.world.verdict(), nest_seconds, lines }
+        self.tally.calls = self.world.ended.values().filter(answered).count() as u64;
+        let (tally, nest_seconds) = (self.tally, self.nest_seconds);
+        RunResult { tally, broken: self.world.verdict(), nest_seconds, lines }
     }
 }

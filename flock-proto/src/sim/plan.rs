@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use crate::Rng;
-use crate::sim::script::{Deed, Line, Script};
+use crate::sim::script::{Action, Line, Script};
 
 /// The kind of a random scenario.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -140,9 +140,9 @@ impl Planner {
         self.rng.below(n.into()) as u32
     }
 
-    fn then(&mut self, deed: Deed, ms: u32) {
+    fn then(&mut self, action: Action, ms: u32) {
         let then = Duration::from_micros(u64::from(ms) * 1000 + self.rng.below(1000));
-        self.script.lines.push(Line { deed, then });
+        self.script.lines.push(Line { action, then });
     }
 
     /// Starts the first nests: one after the other, all at once, or as two flocks that merge later.
@@ -150,39 +150,39 @@ impl Planner {
         let nests = self.story.nests;
         let way = if self.story.kind == Kind::Rough { self.below(6) } else { self.below(2) };
         match way {
-            0 => self.then(Deed::BootMany { count: nests }, 3_000),
+            0 => self.then(Action::BootMany { count: nests }, 3_000),
             5 if nests > 2 => {
                 // Start the nests in two halves that can't reach each other, so each forms its own
                 // flock.
                 let half = nests / 2;
                 let mask = (1_u32 << half.min(20)) - 1;
-                self.then(Deed::BootMany { count: half }, 500);
-                self.then(Deed::Split { mask }, 10);
-                self.then(Deed::BootMany { count: nests - half }, 4_000);
+                self.then(Action::BootMany { count: half }, 500);
+                self.then(Action::Split { mask }, 10);
+                self.then(Action::BootMany { count: nests - half }, 4_000);
             }
             _ => {
                 for host in 0..nests {
                     let pause = self.below(20);
-                    self.then(Deed::Boot { host }, pause);
+                    self.then(Action::Boot { host }, pause);
                 }
             }
         }
         self.hosts = nests;
         let pause = self.below(4_000);
-        self.then(Deed::Rest {}, pause);
+        self.then(Action::Rest {}, pause);
     }
 
     fn thaw_scene(&mut self) {
         let (frozen, ms, lag) = (self.host(), 6_000 + self.below(3_000), 1 + self.below(20));
         let other = (frozen + 1) % self.hosts;
-        self.then(Deed::FreezeLong { host: frozen, ms }, ms);
+        self.then(Action::FreezeLong { host: frozen, ms }, ms);
         for name in 0..THAW_NAMES {
-            self.then(Deed::Start { host: other, name }, 0);
+            self.then(Action::Start { host: other, name }, 0);
             if let Some(name) = name.checked_sub(lag) {
-                self.then(Deed::Start { host: frozen, name }, 0);
+                self.then(Action::Start { host: frozen, name }, 0);
             }
         }
-        self.then(Deed::Rest {}, 100);
+        self.then(Action::Rest {}, 100);
     }
 
     fn host(&mut self) -> u32 {
@@ -206,12 +206,12 @@ impl Planner {
     }
 
     fn random_steps(&mut self) {
-        let deeds = self.story.nests * (2 + self.below(12));
-        for _ in 0..deeds {
+        let tally = self.story.nests * (2 + self.below(12));
+        for _ in 0..tally {
             self.random_step();
         }
         if self.story.kind != Kind::Steady || self.rng.one_in(4) {
-            self.then(Deed::Rest {}, 100);
+            self.then(Action::Rest {}, 100);
         }
     }
 
@@ -225,9 +225,10 @@ impl Planner {
         let host = self.whims.below(self.hosts.into()) as u32;
         let weight = 1 + self.whims.below(3) as u32;
         let weigh = self.whims.one_in(3);
-        let deed = if weigh { Deed::Weigh { host, weight } } else { Deed::Rebalance { host } };
+        let action =
+            if weigh { Action::Weigh { host, weight } } else { Action::Rebalance { host } };
         let then = Duration::from_micros(self.whims.below(2_000));
-        self.script.lines.push(Line { deed, then });
+        self.script.lines.push(Line { action, then });
     }
 
     /// Occasionally makes a link drop all frames silently. Only a fifth of the scenarios do this.
@@ -237,7 +238,7 @@ impl Planner {
         let forgets = self.story.seed % 5 == 3 && self.story.kind != Kind::Steady;
         if forgets && self.firewalls.one_in(20) {
             let [a, b] = [0; 2].map(|_| self.firewalls.below(self.hosts.into()) as u32);
-            self.script.lines.push(Line { deed: Deed::Deafen { a, b }, then: Duration::ZERO });
+            self.script.lines.push(Line { action: Action::Deafen { a, b }, then: Duration::ZERO });
         }
     }
 
@@ -246,7 +247,10 @@ impl Planner {
         while self.script.demand && self.rng.one_in(2) {
             let (name, ms, pause) = (self.name(), self.below(3_000), self.below(30));
             let is_idle = self.rng.below(3) > 0;
-            self.then(if is_idle { Deed::Idle { name } } else { Deed::Remind { name, ms } }, pause);
+            self.then(
+                if is_idle { Action::Idle { name } } else { Action::Remind { name, ms } },
+                pause,
+            );
         }
     }
 
@@ -257,18 +261,18 @@ impl Planner {
         let pause = self.pause();
         let host = self.host();
         let name = self.name();
-        let deed = match self.below(100) {
-            0..=25 => Deed::Start { host, name },
-            26..=37 => Deed::Stop { host, name },
-            38..=61 => Deed::Call { host, name },
-            62..=67 => Deed::Cast { host, name },
-            68..=69 => Deed::Revive { host, name },
-            70..=74 => Deed::Fall { host },
-            75..=77 => Deed::End { host },
-            78..=79 => Deed::Burst { host, name },
+        let action = match self.below(100) {
+            0..=25 => Action::Start { host, name },
+            26..=37 => Action::Stop { host, name },
+            38..=61 => Action::Call { host, name },
+            62..=67 => Action::Cast { host, name },
+            68..=69 => Action::Revive { host, name },
+            70..=74 => Action::Fall { host },
+            75..=77 => Action::End { host },
+            78..=79 => Action::Burst { host, name },
             _ => return self.fault(host, pause),
         };
-        self.then(deed, pause);
+        self.then(action, pause);
     }
 
     fn fault(&mut self, host: u32, pause: u32) {
@@ -277,38 +281,38 @@ impl Planner {
         match (self.story.kind, third) {
             (Kind::Steady, 0..=10) => {
                 let ms = self.below(800);
-                self.then(Deed::Stall { a, b, ms }, pause);
+                self.then(Action::Stall { a, b, ms }, pause);
             }
-            (Kind::Steady, 11) => self.then(Deed::Break { a, b }, pause),
+            (Kind::Steady, 11) => self.then(Action::Break { a, b }, pause),
             (Kind::Steady, _) => {
                 let name = self.name();
-                self.then(Deed::Call { host, name }, pause);
+                self.then(Action::Call { host, name }, pause);
             }
             (_, 0..=17) => self.boot_some(pause),
-            (_, 18..=29) => self.then(Deed::Leave { host }, pause),
+            (_, 18..=29) => self.then(Action::Leave { host }, pause),
             (_, 30..=36) => {
                 let ms = self.below(800);
-                self.then(Deed::Stall { a, b, ms }, pause);
+                self.then(Action::Stall { a, b, ms }, pause);
             }
-            (_, 37..=43) => self.then(Deed::Break { a, b }, pause),
-            (_, 44..=46) => self.then(Deed::BreakHalf { a, b }, pause),
+            (_, 37..=43) => self.then(Action::Break { a, b }, pause),
+            (_, 44..=46) => self.then(Action::BreakHalf { a, b }, pause),
             (_, 47..=50) => {
                 let ms = self.below(300);
-                self.then(Deed::Slow { a, b, ms }, pause);
+                self.then(Action::Slow { a, b, ms }, pause);
             }
             (_, 51..=57) => {
                 let ms = self.below(1_000);
-                self.then(Deed::Freeze { host, ms }, pause);
+                self.then(Action::Freeze { host, ms }, pause);
             }
             (_, 58..=65) => self.cut_pair(a, b),
             (_, 66..=67) => {
                 let count = 1 + self.below(3);
-                self.then(Deed::BootMany { count }, pause);
+                self.then(Action::BootMany { count }, pause);
             }
             (Kind::Rough, _) => self.severe_fault(host, other, pause),
             _ => {
                 let ms = self.below(1_000);
-                self.then(Deed::Freeze { host, ms }, pause);
+                self.then(Action::Freeze { host, ms }, pause);
             }
         }
     }
@@ -325,7 +329,7 @@ impl Planner {
                 _ => self.moving_scene(),
             }
         }
-        self.then(Deed::Rest {}, 100);
+        self.then(Action::Rest {}, 100);
     }
 
     /// Adds a scene in which nests start and leave over slow links, while users make many requests.
@@ -336,54 +340,54 @@ impl Planner {
         }
         if self.rng.one_in(3) {
             let (host, ms) = (self.host(), self.below(1_000));
-            self.then(Deed::Freeze { host, ms }, 1);
+            self.then(Action::Freeze { host, ms }, 1);
         }
-        let (deeds, haste) = (20 + self.below(40), 5 + self.below(60));
-        for _ in 0..deeds {
+        let (tally, haste) = (20 + self.below(40), 5 + self.below(60));
+        for _ in 0..tally {
             let pause = self.below(haste);
             match self.below(12) {
                 0 => self.boot_some(pause),
                 1 => {
                     let host = self.host();
-                    self.then(Deed::Leave { host }, pause);
+                    self.then(Action::Leave { host }, pause);
                 }
                 2..=3 => self.disturb_link(pause),
                 _ => self.request_or_end(pause),
             }
         }
         let pause = self.below(2_500);
-        self.then(Deed::Heal {}, pause);
+        self.then(Action::Heal {}, pause);
     }
 
     /// Adds a scene in which two nests lose their connection, and other nests relay their frames.
     fn relay_scene(&mut self) {
         let (a, b) = (self.host(), self.host());
-        self.then(Deed::CutPair { a, b }, 1);
+        self.then(Action::CutPair { a, b }, 1);
         for _ in 0..10 + self.below(30) {
             let (pause, name) = (self.below(400), self.name());
             match self.below(6) {
-                0..=1 => self.then(Deed::Call { host: a, name }, pause),
-                2..=3 => self.then(Deed::Call { host: b, name }, pause),
+                0..=1 => self.then(Action::Call { host: a, name }, pause),
+                2..=3 => self.then(Action::Call { host: b, name }, pause),
                 _ => self.request_or_end(pause),
             }
         }
-        self.then(Deed::Heal {}, 1_000);
+        self.then(Action::Heal {}, 1_000);
     }
 
     /// Adds a scene in which the birds of one nest crash until they are grounded. Nothing else
     /// happens at the same time.
     fn crash_scene(&mut self) {
-        self.then(Deed::Rest {}, 100);
+        self.then(Action::Rest {}, 100);
         let host = self.host();
         for _ in 0..25 {
             let pause = self.below(40);
-            self.then(Deed::Fall { host }, pause);
+            self.then(Action::Fall { host }, pause);
         }
         for name in 0..self.story.names.min(FEW_NAMES) {
             let host = self.host();
-            self.then(Deed::Revive { host, name }, 10);
+            self.then(Action::Revive { host, name }, 10);
         }
-        self.then(Deed::Rest {}, 100);
+        self.then(Action::Rest {}, 100);
     }
 
     /// Adds a scene in which calls wait for their birds to hatch. Meanwhile, the links needed for
@@ -393,13 +397,13 @@ impl Planner {
         for _ in 0..12 {
             let (other, name) = (self.host(), self.name());
             let (hatching, broken, after) = (self.below(6), self.below(6), 100 + self.below(100));
-            self.then(Deed::Burst { host, name }, hatching);
-            self.then(Deed::Break { a: host, b: other }, broken);
-            self.then(Deed::Burst { host, name: name + 6 }, after);
+            self.then(Action::Burst { host, name }, hatching);
+            self.then(Action::Break { a: host, b: other }, broken);
+            self.then(Action::Burst { host, name: name + 6 }, after);
             for name in name..name + 12 {
-                self.then(Deed::Stop { host, name: name % self.story.names.max(1) }, 1);
+                self.then(Action::Stop { host, name: name % self.story.names.max(1) }, 1);
             }
-            self.then(Deed::Heal {}, after);
+            self.then(Action::Heal {}, after);
         }
     }
 
@@ -408,26 +412,26 @@ impl Planner {
     fn early_calls_scene(&mut self) {
         for name in 0..self.story.names {
             let host = self.host();
-            self.then(Deed::Stop { host, name }, 4);
+            self.then(Action::Stop { host, name }, 4);
         }
         let host = self.hosts;
         self.hosts = (host + 1).min(self.story.nests + 4);
-        self.then(Deed::Boot { host }, 5);
+        self.then(Action::Boot { host }, 5);
         self.boot_some(25);
         // Slow the links down only after the new nests have connected.
         for _ in 0..4 * self.story.nests {
             let (a, b, ms) = (self.host(), self.host(), 100 + self.below(400));
-            self.then(Deed::Slow { a, b, ms }, 0);
+            self.then(Action::Slow { a, b, ms }, 0);
         }
         let pace = 20 + self.below(40);
         for name in 0..self.story.names + 12 {
             let (starter, caller) = (self.host(), self.host());
             if name < self.story.names {
-                self.then(Deed::Start { host: starter, name }, pace);
+                self.then(Action::Start { host: starter, name }, pace);
             }
             for back in [4, 8, 12] {
                 if let Some(name) = name.checked_sub(back).filter(|n| *n < self.story.names) {
-                    self.then(Deed::Call { host: caller, name }, pace / 4);
+                    self.then(Action::Call { host: caller, name }, pace / 4);
                 }
             }
         }
@@ -436,55 +440,55 @@ impl Planner {
     /// Adds a slow, broken, half-open or stalled link.
     fn disturb_link(&mut self, pause: u32) {
         let (a, b, ms) = (self.host(), self.host(), self.below(500));
-        let deed = match self.below(10) {
-            0..=4 => Deed::Slow { a, b, ms },
-            5..=7 => Deed::Break { a, b },
-            8 => Deed::BreakHalf { a, b },
-            _ => Deed::Stall { a, b, ms },
+        let action = match self.below(10) {
+            0..=4 => Action::Slow { a, b, ms },
+            5..=7 => Action::Break { a, b },
+            8 => Action::BreakHalf { a, b },
+            _ => Action::Stall { a, b, ms },
         };
-        self.then(deed, pause);
+        self.then(action, pause);
     }
 
     /// Adds a user request, or a bird that crashes or ends.
     fn request_or_end(&mut self, pause: u32) {
         self.balance();
         let (host, name) = (self.host(), self.name());
-        let deed = match self.below(20) {
-            0..=5 => Deed::Start { host, name },
-            6..=8 => Deed::Stop { host, name },
-            9..=13 => Deed::Call { host, name },
-            14 => Deed::Cast { host, name },
-            15..=16 => Deed::Fall { host },
-            17 => Deed::Revive { host, name },
-            _ => Deed::EndAny { host },
+        let action = match self.below(20) {
+            0..=5 => Action::Start { host, name },
+            6..=8 => Action::Stop { host, name },
+            9..=13 => Action::Call { host, name },
+            14 => Action::Cast { host, name },
+            15..=16 => Action::Fall { host },
+            17 => Action::Revive { host, name },
+            _ => Action::EndAny { host },
         };
-        self.then(deed, pause);
+        self.then(action, pause);
     }
 
     fn boot_some(&mut self, pause: u32) {
         let host = if self.rng.one_in(3) { self.hosts } else { self.host() };
         self.hosts = self.hosts.max(host + 1).min(self.story.nests + 4);
-        self.then(Deed::Boot { host }, pause);
+        self.then(Action::Boot { host }, pause);
     }
 
     /// Cuts the connection between two hosts, and makes requests on both. Other hosts can still
     /// reach them.
     fn cut_pair(&mut self, a: u32, b: u32) {
         let span = self.below(4_500);
-        self.then(Deed::CutPair { a, b }, span);
+        self.then(Action::CutPair { a, b }, span);
         let name = self.name();
-        self.then(Deed::Start { host: a, name }, 5);
-        self.then(Deed::Call { host: b, name }, span);
-        self.then(Deed::Heal {}, 2_000);
+        self.then(Action::Start { host: a, name }, 5);
+        self.then(Action::Call { host: b, name }, span);
+        self.then(Action::Heal {}, 2_000);
     }
 
     /// Either suspends a machine or corrects a wrong clock. A suspended machine sleeps so long that
     /// its clock falls behind by more than the allowed limit.
     fn sleep(&mut self, host: u32, pause: u32) {
         let ms = 11_000 + self.below(20_000);
-        let deed =
-            if self.rng.one_in(4) { Deed::SetClock { host } } else { Deed::Sleep { host, ms } };
-        self.then(deed, pause);
+        let action =
+            if self.rng.one_in(4) { Action::SetClock { host } } else { Action::Sleep { host, ms } };
+        self.then(action, pause);
     }
 
     fn severe_fault(&mut self, host: u32, other: u32, pause: u32) {
@@ -492,35 +496,35 @@ impl Planner {
             return self.sleep(host, pause);
         }
         match self.below(100) {
-            0..=29 => self.then(Deed::Kill { host }, pause),
+            0..=29 => self.then(Action::Kill { host }, pause),
             30..=41 => {
                 let ms = self.below(3_000);
-                self.then(Deed::Restart { host, ms }, pause);
+                self.then(Action::Restart { host, ms }, pause);
             }
             42..=61 => self.split(),
-            62..=69 => self.then(Deed::Heal {}, pause),
+            62..=69 => self.then(Action::Heal {}, pause),
             70..=75 => {
                 let ms = 2_000 + self.below(8_000);
-                self.then(Deed::FreezeLong { host, ms }, pause);
+                self.then(Action::FreezeLong { host, ms }, pause);
             }
             76..=83 => {
                 let span = self.below(6_000);
-                self.then(Deed::CutOneWay { from: host, to: other }, span);
+                self.then(Action::CutOneWay { from: host, to: other }, span);
             }
             84..=89 => {
                 let (times, ms) = (1 + self.below(8), 10 + self.below(1_500));
-                self.then(Deed::Flap { a: host, b: other, times, ms }, pause);
+                self.then(Action::Flap { a: host, b: other, times, ms }, pause);
             }
             90..=93 => {
                 let (seconds, early) = (1 + self.below(3_600), self.below(2));
                 self.hosts = (self.hosts + 1).min(self.story.nests + 4);
-                self.then(Deed::BootSkewed { seconds, early }, pause);
+                self.then(Action::BootSkewed { seconds, early }, pause);
             }
             94..=96 => {
                 let count = 1 + self.below(2);
-                self.then(Deed::LeaveAllBut { count }, pause);
+                self.then(Action::LeaveAllBut { count }, pause);
             }
-            _ => self.then(Deed::KillSeeds {}, pause),
+            _ => self.then(Action::KillSeeds {}, pause),
         }
     }
 
@@ -528,10 +532,10 @@ impl Planner {
     fn split(&mut self) {
         let mask = 1 + self.below((1 << self.hosts.min(20)) - 1);
         let span = self.below(12_000);
-        self.then(Deed::Split { mask }, span);
+        self.then(Action::Split { mask }, span);
         let name = self.name();
         let (a, b) = (mask.trailing_zeros(), mask.trailing_ones());
-        self.then(Deed::Start { host: a, name }, 5);
-        self.then(Deed::Start { host: b, name }, 5);
+        self.then(Action::Start { host: a, name }, 5);
+        self.then(Action::Start { host: b, name }, 5);
     }
 }

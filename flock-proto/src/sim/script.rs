@@ -13,14 +13,14 @@ pub struct ScriptError {
     why: String,
 }
 
-macro_rules! deeds {
+macro_rules! tally {
     ($($(#[$doc:meta])* $name:ident = $word:literal ($($arg:ident),*),)*) => {
         /// A step of a scenario: something that users, machines or networks do. Hosts and names are
         /// numbers. A step that isn't possible at the moment is skipped, so any part of a script is
         /// also a valid script.
         #[derive(Clone, Copy, Debug, PartialEq, Eq)]
         #[non_exhaustive]
-        pub enum Deed {
+        pub enum Action {
             $($(#[$doc])* $name {
                 $(
                     #[allow(missing_docs, reason = "documented at the variant")]
@@ -29,7 +29,7 @@ macro_rules! deeds {
             },)*
         }
 
-        impl fmt::Display for Deed {
+        impl fmt::Display for Action {
             fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
                 match self {
                     $(Self::$name { $($arg),* } => {
@@ -41,17 +41,17 @@ macro_rules! deeds {
             }
         }
 
-        impl FromStr for Deed {
+        impl FromStr for Action {
             type Err = String;
 
             fn from_str(text: &str) -> Result<Self, String> {
                 let mut words = text.split_whitespace();
-                let deed = match words.next().unwrap_or_default() {
+                let action = match words.next().unwrap_or_default() {
                     $($word => Self::$name { $($arg: number(&mut words, stringify!($arg))?,)* },)*
                     other => return Err(format!("unknown step {other:?}")),
                 };
                 match words.next() {
-                    None => Ok(deed),
+                    None => Ok(action),
                     Some(more) => Err(format!("unexpected argument {more:?}")),
                 }
             }
@@ -64,7 +64,7 @@ fn number<'a>(words: &mut impl Iterator<Item = &'a str>, what: &str) -> Result<u
     word.parse().map_err(|e| format!("{what} {word:?}: {e}"))
 }
 
-deeds! {
+tally! {
     /// Starts a nest on a host that has none. A number beyond the last host adds a new host.
     Boot = "boot" (host),
     /// Starts a nest on a new host with a wrong clock. The clock is `seconds` ahead if `early` is
@@ -152,7 +152,7 @@ deeds! {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Line {
     /// What happens in this step.
-    pub deed: Deed,
+    pub action: Action,
     /// How long to wait before the next step.
     pub then: Duration,
 }
@@ -208,8 +208,8 @@ impl fmt::Display for Script {
             }
         }
         writeln!(f)?;
-        for Line { deed, then } in lines {
-            writeln!(f, "{deed} | {}", then.as_micros())?;
+        for Line { action, then } in lines {
+            writeln!(f, "{action} | {}", then.as_micros())?;
         }
         Ok(())
     }
@@ -305,9 +305,9 @@ fn head(text: &str) -> Result<Script, String> {
 }
 
 fn read(text: &str) -> Result<Line, String> {
-    let (deed, then) = text.split_once('|').ok_or("the pause after `|` is missing")?;
+    let (action, then) = text.split_once('|').ok_or("the pause after `|` is missing")?;
     let then = then.trim().parse().map_err(|e| format!("pause: {e}"))?;
-    Ok(Line { deed: deed.parse()?, then: Duration::from_micros(then) })
+    Ok(Line { action: action.parse()?, then: Duration::from_micros(then) })
 }
 
 #[cfg(test)]
@@ -316,7 +316,7 @@ mod tests {
 
     #[test]
     fn a_script_round_trips_through_text() {
-        let line = |deed| Line { deed, then: Duration::from_micros(1500) };
+        let line = |action| Line { action, then: Duration::from_micros(1500) };
         let script = Script {
             mixed: false,
             demand: true,
@@ -333,9 +333,9 @@ mod tests {
             names: 24,
             smooth: false,
             lines: vec![
-                line(Deed::Boot { host: 0 }),
-                line(Deed::Flap { a: 0, b: 1, times: 3, ms: 20 }),
-                line(Deed::Rest {}),
+                line(Action::Boot { host: 0 }),
+                line(Action::Flap { a: 0, b: 1, times: 3, ms: 20 }),
+                line(Action::Rest {}),
             ],
         };
         let text = script.to_string();

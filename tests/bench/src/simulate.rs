@@ -5,7 +5,7 @@ use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
-use flock_proto::sim::{Broken, Deeds, Kind, Script, Story, Told, perform, plan, shrink};
+use flock_proto::sim::{Broken, Kind, RunResult, Script, Story, Tally, perform, plan, shrink};
 use serde::Serialize;
 
 use super::{Bench, Misuse, Options, Progress, Report, thousands};
@@ -83,24 +83,24 @@ impl Plot {
         plan(Story { seed, kind: self.kind_of(seed), nests, names, seconds })
     }
 
-    pub(super) fn tell(&self, seed: u64) -> Told {
+    pub(super) fn tell(&self, seed: u64) -> RunResult {
         perform(&self.script(seed), Some(Duration::from_secs(self.seconds.into())))
     }
 
-    /// Whether these scenarios are expected to produce events of the kind `deed`, such as
+    /// Whether these scenarios are expected to produce events of the kind `action`, such as
     /// "crashes". The bench fails if an expected kind never occurs.
-    fn tells_of(&self, deed: &str) -> bool {
-        let is_of_demand = ["idled", "reminded"].contains(&deed);
+    fn tells_of(&self, action: &str) -> bool {
+        let is_of_demand = ["idled", "reminded"].contains(&action);
         match self.kind {
             Some(Kind::Demand | Kind::Releases) => true,
             _ if is_of_demand => false,
             None | Some(Kind::Rough) => true,
             Some(Kind::Smooth | Kind::Restless) => {
                 !["crashes", "partitions", "heals", "conflicts", "renewals", "restored", "sleeps"]
-                    .contains(&deed)
+                    .contains(&action)
             }
-            Some(Kind::Thawing) => ["starts", "freezes"].contains(&deed),
-            Some(Kind::Steady) => ["starts", "stops", "calls"].contains(&deed),
+            Some(Kind::Thawing) => ["starts", "freezes"].contains(&action),
+            Some(Kind::Steady) => ["starts", "stops", "calls"].contains(&action),
         }
     }
 }
@@ -108,7 +108,7 @@ impl Plot {
 /// The results of all scenarios together.
 #[derive(Default)]
 struct Sum {
-    deeds: Deeds,
+    tally: Tally,
     nest_seconds: f64,
     violations: u64,
     /// The lowest failing seed, and its violation.
@@ -116,8 +116,8 @@ struct Sum {
 }
 
 impl Sum {
-    fn add(&mut self, seed: u64, told: Told) {
-        self.deeds.add(&told.deeds);
+    fn add(&mut self, seed: u64, told: RunResult) {
+        self.tally.add(&told.tally);
         self.nest_seconds += told.nest_seconds;
         if let Some(broken) = told.broken {
             self.violations += 1;
@@ -160,7 +160,7 @@ fn run(options: &Options, progress: &Progress) -> anyhow::Result<Report> {
 
 fn report(plot: &Plot, seeds: u64, sum: &Sum, took: Duration) -> Report {
     let speed = (sum.nest_seconds / took.as_secs_f64()) as u64;
-    let counts = sum.deeds.all();
+    let counts = sum.tally.all();
     let first = sum.first.as_ref().map(|(seed, broken)| Violation {
         seed: *seed,
         kind: name_of(plot.kind_of(*seed)),
