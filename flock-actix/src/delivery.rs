@@ -410,6 +410,7 @@ impl DataPlane {
     /// case all birds must end at once.
     pub(crate) async fn out_of_time(&self, deadline: tokio::time::Instant) {
         tokio::select! {
+            biased;
             () = self.cut_short() => {}
             () = tokio::time::sleep_until(deadline) => {}
         }

@@ -16,7 +16,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use flock_proto::NestName;
-use tokio::sync::{Notify, watch};
+use tokio::sync::Notify;
 use tokio::time::{sleep, timeout};
 
 pub(crate) use crate::directory::listing::Listing;
@@ -56,7 +56,9 @@ pub(crate) struct Directory {
     /// How many readings have begun. They don't overlap.
     readings: AtomicU64,
     /// The number of the last reading that has finished, and whether it succeeded.
-    last_reading: watch::Sender<(u64, bool)>,
+    last_reading: Mutex<(u64, bool)>,
+    /// Not a `watch` channel, which wakes its receivers in an order that a simulation can't repeat.
+    reading_finished: Notify,
     reading_wanted: Notify,
 }
 
@@ -78,7 +80,8 @@ impl Directory {
             is_withdrawn: tokio::sync::Mutex::new(false),
             listing: Mutex::default(),
             readings: AtomicU64::new(0),
-            last_reading: watch::Sender::new((0, true)),
+            last_reading: Mutex::new((0, true)),
+            reading_finished: Notify::new(),
             reading_wanted: Notify::new(),
         }
     }
@@ -146,13 +149,21 @@ impl Directory {
             return Proof::Found;
         }
         // Only a reading that begins now counts. The row may be younger than the one in progress.
-        let (begun, mut last) =
-            (self.readings.load(Ordering::SeqCst), self.last_reading.subscribe());
+        let begun = self.readings.load(Ordering::SeqCst);
         self.reading_wanted.notify_one();
-        let next = async { last.wait_for(|(number, _)| *number > begun).await.map(|it| it.1) };
+        let next = async {
+            loop {
+                let finished = self.reading_finished.notified();
+                let (number, has_succeeded) = *lock(&self.last_reading);
+                if number > begun {
+                    return has_succeeded;
+                }
+                finished.await;
+            }
+        };
         match timeout(PROVE_WITHIN, next).await {
-            Ok(Ok(true)) if self.listing().has(id) => Proof::Found,
-            Ok(Ok(true)) => Proof::Missing,
+            Ok(true) if self.listing().has(id) => Proof::Found,
+            Ok(true) => Proof::Missing,
             _ => Proof::Postponed,
         }
     }
@@ -184,7 +195,8 @@ impl Directory {
         if let Ok(listing) = &listing {
             *lock(&self.listing) = listing.clone();
         }
-        self.last_reading.send_replace((number, listing.is_ok()));
+        *lock(&self.last_reading) = (number, listing.is_ok());
+        self.reading_finished.notify_waiters();
         listing
     }
 }

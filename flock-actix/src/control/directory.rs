@@ -28,8 +28,9 @@ pub(crate) fn start(core: &Arc<Core>, links: &Arc<Links>, executors: &Executors,
             }
         });
         tokio::select! {
-            () = maintained => {}
+            biased;
             () = core.closed() => {}
+            () = maintained => {}
         }
     });
 }

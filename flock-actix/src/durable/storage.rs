@@ -1,7 +1,6 @@
 //! The store of one nest, with everything that the nest's durable birds share.
 
 use std::fmt;
-use std::hash::{BuildHasher, RandomState};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::task::Poll;
@@ -54,7 +53,6 @@ pub(crate) struct Storage {
     outage: Mutex<Outage>,
     clock: Clock,
     system_clock: SystemClock,
-    random: (RandomState, AtomicU64),
     report: Box<dyn Fn(Event) + Send + Sync>,
 }
 
@@ -94,7 +92,6 @@ impl Storage {
             outage: Mutex::default(),
             clock,
             system_clock,
-            random: Default::default(),
             report: Box::new(report),
         })
     }
@@ -128,8 +125,7 @@ impl Storage {
     }
 
     pub(crate) fn random(&self) -> u64 {
-        let (keys, count) = &self.random;
-        keys.hash_one(count.fetch_add(1, Ordering::Relaxed))
+        self.system_clock.host.seed(&self.flock)
     }
 
     pub(crate) fn report(&self, event: Event) {

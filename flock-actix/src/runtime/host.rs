@@ -47,7 +47,7 @@ impl Host {
         }
     }
 
-    /// The seed for a new nest's random numbers.
+    /// A new random number, such as the seed of a nest.
     pub(crate) fn seed(&self, address: &str) -> u64 {
         match self {
             Self::Machine(_) => RandomState::new().hash_one(address),

@@ -346,6 +346,7 @@ impl StoredBird {
             }
         };
         tokio::select! {
+            biased;
             () = mark => {}
             () = plane.cut_short() => {}
         }
