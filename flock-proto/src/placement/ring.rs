@@ -2,6 +2,7 @@
 
 use std::fmt;
 use std::hash::{BuildHasherDefault, Hash, Hasher};
+use std::sync::OnceLock;
 
 use hashring::HashRing;
 use xxhash_rust::xxh3::xxh3_64;
@@ -40,8 +41,9 @@ pub enum Rule {
 /// Source: Karger et al., "Consistent Hashing and Random Trees", 1997.
 #[derive(Clone)]
 pub struct Ring {
-    circle: HashRing<Point, BuildHasherDefault<PassThrough>>,
-    /// A sorted copy of the points in `circle`, because `hashring` doesn't expose its own list.
+    /// Built at its first use, because [`Rule::Balanced`] never needs it.
+    circle: OnceLock<Circle>,
+    /// In ascending order.
     points: Vec<Point>,
     /// Set if all points belong to one nest, which saves the search.
     only: Option<NestId>,
@@ -52,6 +54,8 @@ pub struct Ring {
     slots: Option<Slots>,
 }
 
+type Circle = HashRing<Point, BuildHasherDefault<PassThrough>>;
+
 impl Ring {
     /// Creates a ring over these nests, in any order. A nest with weight 0 gets no points.
     pub fn new<'a>(nests: impl IntoIterator<Item = (NestId, &'a NestName, u32)>) -> Self {
@@ -60,10 +64,11 @@ impl Ring {
         let points = nests.flat_map(|(nest, name, weight)| {
             weights.insert(nest, weight.min(MAX_WEIGHT));
             let count = weight.min(MAX_WEIGHT) * POINTS_PER_WEIGHT;
-            (0..count).map(move |index| Point { at: position(name, index), nest })
+            positions(name, count).map(move |at| Point { at, nest })
         });
         let mut points: Vec<Point> = points.collect();
-        points.sort_unstable();
+        // As one number, points compare without a branch.
+        points.sort_unstable_by_key(|it| u128::from(it.at) << 64 | u128::from(it.nest.0));
         // Two points practically never have the same position. If they do, every machine keeps the
         // same one.
         points.dedup_by_key(|point| point.at);
@@ -94,19 +99,25 @@ impl Ring {
     }
 
     fn with(points: Vec<Point>, weights: NestMap<u32>) -> Self {
-        let mut circle = HashRing::with_hasher(BuildHasherDefault::new());
-        // `add` would sort the whole ring again for each point.
-        circle.batch_add(points.clone());
         let first = points.first().map(|point| point.nest);
         let only = first.filter(|&nest| points.iter().all(|point| point.nest == nest));
-        Self { circle, points, only, weights, rule: Rule::Plain, slots: None }
+        Self { circle: OnceLock::new(), points, only, weights, rule: Rule::Plain, slots: None }
+    }
+
+    fn circle(&self) -> &Circle {
+        self.circle.get_or_init(|| {
+            let mut circle = HashRing::with_hasher(BuildHasherDefault::new());
+            // `add` would sort the whole ring again for each point.
+            circle.batch_add(self.points.clone());
+            circle
+        })
     }
 
     /// The nest that owns this hash. `None` if the ring is empty.
     pub fn owner(&self, hash: u64) -> Option<NestId> {
         match &self.slots {
             Some(slots) => self.weights.get_indexed(slots.owner(hash)?).map(|(nest, _)| *nest),
-            None => self.only.or_else(|| self.circle.get(&hash).map(|point| point.nest)),
+            None => self.only.or_else(|| self.circle().get(&hash).map(|point| point.nest)),
         }
     }
 
@@ -267,11 +278,17 @@ impl Segment {
     }
 }
 
-/// The position of the point with this index: the xxh3 hash of the nest's name, a zero byte, and
-/// the index as four little-endian bytes. Names contain no zero byte, so no two points hash the
+/// The positions of a nest's points. Each is the xxh3 hash of the nest's name, a zero byte, and the
+/// point's index as four little-endian bytes. Names contain no zero byte, so no two points hash the
 /// same bytes.
-fn position(name: &NestName, index: u32) -> u64 {
-    xxh3_64(&[name.as_str().as_bytes(), &[0], &index.to_le_bytes()].concat())
+fn positions(name: &NestName, count: u32) -> impl Iterator<Item = u64> + use<> {
+    let mut bytes = [name.as_str().as_bytes(), &[0]].concat();
+    let prefix = bytes.len();
+    (0..count).map(move |index| {
+        bytes.truncate(prefix);
+        bytes.extend_from_slice(&index.to_le_bytes());
+        xxh3_64(&bytes)
+    })
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -323,7 +340,7 @@ mod tests {
     #[test]
     fn positions_and_owners_never_change() {
         let names = names(3);
-        assert_eq!(position(&names[0], 0), 10_383_316_208_020_439_202);
+        assert_eq!(positions(&names[0], 1).next(), Some(10_383_316_208_020_439_202));
         let ring = ring(&names);
         let robin = BirdName::new("robin").map(|n| n.hash64()).unwrap_or_default();
         let owners: Vec<_> = [robin, 0, 1 << 63, u64::MAX].map(|h| ring.owner(h)).into();

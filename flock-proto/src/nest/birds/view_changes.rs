@@ -40,7 +40,7 @@ impl Birds {
         }
         self.report_lost(io, None);
         self.elsewhere.retain_owned(io.view(), &self.registry);
-        self.on_new_owners(io);
+        self.on_new_owners(io, before);
         for id in Agreement::sealing(io.peers()).collect::<Vec<_>>() {
             self.send_seal(io, id);
         }
@@ -78,10 +78,11 @@ impl Birds {
 
     /// Recomputes which local birds must move after a change of the hash ring, and refuses offers
     /// for names that this nest no longer owns.
-    fn on_new_owners(&mut self, io: &mut Io) {
+    fn on_new_owners(&mut self, io: &mut Io, before: &View) {
         // Check the local names again. A name may have a new owner, or its next step may have been
         // blocked by a nest that is now gone.
-        self.check_local_names();
+        self.check_unplaced_after(before, io.view());
+        self.check_names_in_use();
         // Refuse hand-over offers before computing `away`. If an offer's sender is gone, this nest
         // keeps the bird's state, so `away` must include that bird.
         self.refuse_foreign_offers(io);
@@ -89,6 +90,17 @@ impl Birds {
         self.instances.group_by_owner(io.view(), &self.registry);
         self.moves.note_away(self.instances.has_birds_to_move());
         self.moves.clear_queues();
+    }
+
+    /// Schedules a check of the unplaced birds that a new ring may concern. Among equal nests, one
+    /// that keeps its owner stays unplaced.
+    fn check_unplaced_after(&mut self, before: &View, view: &View) {
+        let are_equal = before.is_uniform()
+            && view.is_uniform()
+            && before.has_profiles() == view.has_profiles();
+        let me = Some(view.me());
+        let stays = |hash| are_equal && before.owner(hash) == me && view.owner(hash) == me;
+        self.dirty.extend(self.unplaced.iter().filter(|it| !stays(it.hash64())).cloned());
     }
 
     /// Drops a former member's `Seal` message, acknowledgements and list of running birds.
