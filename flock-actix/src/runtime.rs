@@ -1,9 +1,11 @@
 //! Threads, sockets and clocks, of this machine or of a simulated host, and the process's logger.
 
 pub(crate) mod activity;
+mod callers;
 pub(crate) mod clock;
 pub(crate) mod heap;
 pub(crate) mod host;
+pub(crate) mod loan;
 pub(crate) mod log_interest;
 pub(crate) mod panics;
 pub(crate) mod persistent_actor;

@@ -5,7 +5,7 @@
 //! for its own calls.
 //!
 //! - `links`: all links of this nest. `connection`: a single link, control or data. `link_choice`:
-//!   which link a call uses.
+//!   which link a call uses. `link_table`: the data links that this nest has dialled.
 //! - `dial`, `accept`: outgoing and incoming connections. `dial_failure`: why a dial failed.
 //!   `half_open`: limits for connections that haven't completed the handshake.
 //! - `handshake`: a new connection, and its encryption. `hello`: the frames with which two nests
@@ -30,6 +30,7 @@ pub(crate) mod hello;
 pub(crate) mod interface;
 mod keep_alive;
 mod link_choice;
+mod link_table;
 mod links;
 mod log_limiter;
 mod partition;

@@ -4,6 +4,7 @@ mod bad_input;
 mod becoming_durable;
 mod by_id;
 mod call_errors;
+mod callers;
 mod calls;
 mod clocks;
 mod common;

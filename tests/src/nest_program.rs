@@ -142,6 +142,9 @@ async fn serve(
     } else {
         builder.species::<diary_bird::DiaryBird>()
     };
+    if let Some(workers) = orders.workers {
+        builder = builder.workers(workers);
+    }
     if let Some(time) = orders.drain_timeout {
         builder = builder.drain_timeout(time);
     }

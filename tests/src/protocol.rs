@@ -23,6 +23,8 @@ pub struct Orders {
     pub seeds: Vec<String>,
     /// The nest's share of the birds, relative to other nests.
     pub weight: u32,
+    /// The number of threads that run birds; `None` for the default.
+    pub workers: Option<usize>,
     /// How long birds may take to finish their calls when the nest leaves; `None` for the default.
     pub drain_timeout: Option<Duration>,
     /// The maximum time for leaving the flock; `None` for the default.
@@ -60,6 +62,7 @@ impl Orders {
             advertise: None,
             seeds,
             weight: 1,
+            workers: None,
             drain_timeout: None,
             leave_timeout: None,
             is_later: false,

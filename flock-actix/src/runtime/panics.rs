@@ -8,6 +8,8 @@ use std::sync::Once;
 thread_local! {
     /// The text and the place of the last panic on this thread.
     static LAST: Cell<Option<(String, String)>> = const { Cell::new(None) };
+    /// Set while a panic on this thread is expected, and no hook should report it.
+    static IS_EXPECTED: Cell<bool> = const { Cell::new(false) };
 }
 
 /// Makes [`explained`] know the places of panics, which only a panic hook is told. The hook that the
@@ -20,6 +22,9 @@ pub(crate) fn note_places() {
     HOOK.call_once(|| {
         let previous = panic::take_hook();
         panic::set_hook(Box::new(move |info| {
+            if IS_EXPECTED.get() {
+                return;
+            }
             let text = describe(info.payload());
             let last = info.location().map(|place| (text, place.to_string()));
             let _ = LAST.try_with(|it| it.set(last));
@@ -45,6 +50,15 @@ pub(crate) fn explained(panic: String, message: Option<&str>) -> String {
 #[inline]
 pub(crate) fn caught<R>(run: impl FnOnce() -> R) -> Result<R, String> {
     catch_unwind(AssertUnwindSafe(run)).map_err(text_of)
+}
+
+/// Runs code whose panic is an answer and no fault. Returns `None` if it panics.
+#[cfg(all(unix, panic = "unwind"))]
+pub(super) fn quietly<R>(run: impl FnOnce() -> R) -> Option<R> {
+    IS_EXPECTED.set(true);
+    let result = caught(run);
+    IS_EXPECTED.set(false);
+    result.ok()
 }
 
 #[cold]

@@ -15,18 +15,16 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use bytes::BytesMut;
-use tokio::net::TcpStream;
-use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
 
 use crate::runtime::host::Host;
 
 /// A connection. It belongs to the tokio runtime on which it was created, until it is
-/// [detached](detach).
+/// [moved](tcp::Socket::move_here).
 pub(crate) type Stream = (ReadHalf, WriteHalf);
 
 #[derive(Debug)]
 pub(crate) enum ReadHalf {
-    Tcp(OwnedReadHalf),
+    Tcp(tcp::Socket),
     #[cfg(feature = "turmoil")]
     Turmoil(turmoil::ReadHalf),
 }
@@ -34,7 +32,7 @@ pub(crate) enum ReadHalf {
 /// Dropping this half tells the peer that no more data will come.
 #[derive(Debug)]
 pub(crate) enum WriteHalf {
-    Tcp(OwnedWriteHalf),
+    Tcp(tcp::Socket),
     #[cfg(feature = "turmoil")]
     Turmoil(turmoil::WriteHalf),
 }
@@ -136,22 +134,16 @@ pub(crate) async fn dial(host: &Host, at: SocketAddr, patience: Duration) -> io:
     connected.unwrap_or_else(|_| Err(io::Error::other("connecting timed out")))
 }
 
-/// Detaches a connection from the current runtime. Call the returned function on another thread to
-/// attach it to that thread's runtime.
-pub(crate) fn detach(stream: Stream) -> Box<dyn FnOnce() -> io::Result<Stream> + Send> {
-    match stream {
-        (ReadHalf::Tcp(read), WriteHalf::Tcp(write)) => {
-            let stream = read.reunite(write).map_err(io::Error::other);
-            let stream = stream.and_then(TcpStream::into_std);
-            Box::new(|| stream.and_then(TcpStream::from_std).map(tcp::split))
-        }
-        // A simulated nest has a single thread, so the connection stays as it is.
-        #[cfg(feature = "turmoil")]
-        stream => Box::new(|| Ok(stream)),
-    }
-}
-
 impl ReadHalf {
+    /// The socket of both halves. `None` in a simulation, where a nest has a single thread.
+    pub(crate) const fn socket(&self) -> Option<&tcp::Socket> {
+        match self {
+            Self::Tcp(socket) => Some(socket),
+            #[cfg(feature = "turmoil")]
+            Self::Turmoil(_) => None,
+        }
+    }
+
     pub(crate) async fn readable(&self) -> io::Result<()> {
         match self {
             Self::Tcp(stream) => stream.readable().await,
@@ -164,7 +156,7 @@ impl ReadHalf {
     /// `WouldBlock` means that nothing has arrived yet.
     pub(crate) fn try_read(&self, into: &mut BytesMut) -> io::Result<usize> {
         match self {
-            Self::Tcp(stream) => stream.try_read_buf(into),
+            Self::Tcp(stream) => stream.try_read(into),
             #[cfg(feature = "turmoil")]
             Self::Turmoil(stream) => stream.try_read(into),
         }
@@ -191,9 +183,19 @@ impl WriteHalf {
     /// Makes the connection fail if sent data stays unacknowledged for this long.
     pub(crate) fn expect_acks_within(&self, patience: Duration) {
         match self {
-            Self::Tcp(stream) => tcp::expect_acks_within(stream.as_ref(), patience),
+            Self::Tcp(stream) => stream.expect_acks_within(patience),
             #[cfg(feature = "turmoil")]
             Self::Turmoil(stream) => stream.expect_acks_within(patience),
+        }
+    }
+}
+
+impl Drop for WriteHalf {
+    fn drop(&mut self) {
+        match self {
+            Self::Tcp(stream) => stream.finish(),
+            #[cfg(feature = "turmoil")]
+            Self::Turmoil(_) => {}
         }
     }
 }

@@ -5,7 +5,7 @@
 //!
 //! Data links are the connections that carry calls. Each worker has its own data links for its
 //! birds' incoming and outgoing calls. The data thread handles the data links that belong to no
-//! worker. So a bird that blocks its worker delays neither membership traffic nor calls to birds on
+//! worker, and lends the busy ones to their callers (see `loan`). So a bird that blocks its worker delays neither membership traffic nor calls to birds on
 //! other workers.
 //!
 //! - `os`: starts and ends the threads of a nest on this machine.
@@ -28,7 +28,7 @@ use tokio::sync::{oneshot, watch};
 use tokio::task::{AbortHandle, JoinHandle};
 
 use crate::runtime::host::Host;
-use crate::runtime::persistent_actor;
+use crate::runtime::{callers, persistent_actor};
 
 /// Handles for spawning tasks on the threads of a nest. Cheap to clone.
 #[derive(Clone, Debug)]
@@ -48,10 +48,20 @@ pub(crate) struct Executors {
 /// runs no birds.
 pub(crate) type WorkerIndex = Option<u8>;
 
-/// Workers have their own data links only if the nest has at most this many workers. Otherwise the
-/// data thread handles all data links, because one link per pair of workers would be too many
-/// connections.
-const MAX_LINK_WORKERS: usize = 8;
+/// Whose data links a call takes.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) enum Lane {
+    /// Those of the data thread.
+    #[default]
+    Shared,
+    Worker(u8),
+    /// Those of the application's runtime with this number (see `callers`).
+    Runtime(u8),
+}
+
+/// Workers have their own data links only if the nest has at most this many workers, because a
+/// hello has one byte for their number. Otherwise the data thread handles their links.
+const MAX_LINK_WORKERS: usize = u8::MAX as usize;
 
 /// The capacity of an actor's mailbox, equal to actix's default.
 const MAILBOX: usize = 16;
@@ -134,11 +144,15 @@ impl Executors {
         self.workers.len() as u8
     }
 
-    /// Returns the current thread's worker index, or `None` if the thread isn't a worker with its
-    /// own data links. This determines who reads the replies to the thread's calls: the worker
-    /// itself, or the data thread for `None`.
-    pub(crate) fn current_worker(&self) -> WorkerIndex {
-        WORKER.get().filter(|(nest, _)| *nest == self.number).map(|(_, index)| index)
+    /// The lane for the calls that the current task or thread makes. It is always the same.
+    #[inline]
+    pub(crate) fn current_lane(&self) -> Lane {
+        match (WORKER.get(), &self.host) {
+            (Some((nest, index)), _) if nest == self.number => Lane::Worker(index),
+            (_, Host::Machine(_)) => callers::number().map_or(Lane::Shared, Lane::Runtime),
+            #[cfg(feature = "turmoil")]
+            (_, Host::Turmoil(_)) => Lane::Shared,
+        }
     }
 }
 
@@ -278,6 +292,11 @@ impl Drop for Threads {
     fn drop(&mut self) {
         self.stop();
     }
+}
+
+/// How many cores the process may use, or 1 if the system doesn't tell.
+pub(crate) fn cores() -> usize {
+    std::thread::available_parallelism().map_or(1, usize::from)
 }
 
 /// Returns a number for the current thread, which shared tables use to choose a shard. In a

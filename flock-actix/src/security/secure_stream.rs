@@ -9,7 +9,8 @@ use bytes::BytesMut;
 use flock_proto::NestName;
 
 use crate::runtime::lock;
-use crate::runtime::sockets::{self, ReadHalf, Stream, WriteHalf};
+use crate::runtime::sockets::tcp::Socket;
+use crate::runtime::sockets::{ReadHalf, Stream, WriteHalf};
 use crate::security::handshake_error::HandshakeError;
 
 /// The encryption of a link, in both directions.
@@ -147,21 +148,12 @@ pub(crate) fn plain((read, write): Stream) -> (Incoming, Outgoing) {
     (Incoming { stream: read, opener: None }, Outgoing { stream: write, sealer: None })
 }
 
-/// Detaches a connection from the current runtime. Call the returned function on another thread to
-/// attach it to that thread's runtime.
-pub(crate) fn detach(
-    incoming: Incoming,
-    outgoing: Outgoing,
-) -> impl FnOnce() -> io::Result<(Incoming, Outgoing)> + Send {
-    let attach = sockets::detach((incoming.stream, outgoing.stream));
-    let (opener, sealer) = (incoming.opener, outgoing.sealer);
-    move || {
-        let (read, write) = attach()?;
-        Ok((Incoming { stream: read, opener }, Outgoing { stream: write, sealer }))
-    }
-}
-
 impl Incoming {
+    /// See [`ReadHalf::socket`].
+    pub(crate) const fn socket(&self) -> Option<&Socket> {
+        self.stream.socket()
+    }
+
     /// Resolves when [`try_read`](Self::try_read) may have something to read. Call it only after
     /// `try_read` returned `WouldBlock`.
     pub(crate) async fn readable(&self) -> io::Result<()> {

@@ -11,7 +11,6 @@ use flock_proto::Event;
 use crate::runtime::sockets::{Listener, Stream};
 use crate::security::handshake_error::HandshakeError;
 use crate::security::noise_messages::SecurityFrame;
-use crate::security::secure_stream;
 use crate::transport::count;
 use crate::transport::frame::MAX_HELLO;
 use crate::transport::half_open::HalfOpen;
@@ -118,16 +117,9 @@ impl Links {
         // Move the connection off the control thread, where reading calls would delay membership
         // traffic. `hello.worker` selects the new thread: either the worker that runs the called
         // birds, or the data thread.
-        let NewConnection { incoming, outgoing, frames } = connection;
-        let attach = secure_stream::detach(incoming, outgoing);
         self.executors.clone().at(hello.worker).spawn(async move {
-            match attach() {
-                Ok((incoming, outgoing)) => {
-                    self.open_incoming(&link, NewConnection { incoming, outgoing, frames });
-                }
-                // The peer notices that the connection closed, and dials again.
-                Err(e) => tracing::debug!(error = %e, peer = %link.peer.name, "lost a data link"),
-            }
+            connection.move_here();
+            self.open_incoming(&link, connection);
         });
     }
 

@@ -6,18 +6,19 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use flock_proto::{DialFailure, Event, Input, NestId, NestName, Peer};
+use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
 
 use crate::runtime::lock;
 use crate::runtime::sockets::{self, Stream};
-use crate::runtime::threads::WorkerIndex;
+use crate::runtime::threads::{Lane, WorkerIndex};
 use crate::security::handshake_error::HandshakeError;
 use crate::transport::admission::ClockOffsets;
 use crate::transport::connection::Connection;
 use crate::transport::dial_failure::DialFailed;
 use crate::transport::handshake::NewConnection;
 use crate::transport::hello::{HandshakeFrame, Hello, LinkKind, Reason, Refusal};
-use crate::transport::link_choice::ThreadPair;
+use crate::transport::link_table::Ends;
 use crate::transport::links::Links;
 
 /// The pause before the seeds are first redialled to look for a separate flock. The pause doubles
@@ -133,16 +134,30 @@ impl Links {
     }
 
     /// Opens a data link in the background. Until the link is open, `link` buffers the frames.
-    pub(super) fn dial_data(&self, link: Arc<Connection>, ThreadPair { here, there }: ThreadPair) {
+    ///
+    /// The handshake waits for one of the peer's `turns`. It runs on the data thread, so that a
+    /// blocked caller can't hold a turn.
+    pub(super) fn dial_data(&self, link: Arc<Connection>, ends: Ends, turns: Arc<Semaphore>) {
         let Some(links) = self.this.upgrade() else { return };
         let dialled = link.clone();
-        let task = self.executors.at(here).spawn(async move {
-            match links.handshake_with_peer(&link.peer, there).await {
-                Ok(connection) => links.run(&link, connection),
-                Err(_) => {
-                    // Record the failure, so that this peer isn't redialled at once.
-                    lock(&links.open).failed.insert(link.peer.id, links.now());
-                    links.on_end(&link);
+        let task = self.executors.at(None).spawn(async move {
+            let Ok(_turn) = turns.acquire().await else { return links.on_end(&link) };
+            let Ok(connection) = links.handshake_with_peer(&link.peer, ends.there).await else {
+                // The dials that wait for a turn fail too, and the peer isn't redialled at once.
+                turns.close();
+                lock(&links.open).failed.insert(link.peer.id, links.now());
+                return links.on_end(&link);
+            };
+            match ends.here {
+                Lane::Shared => links.run(&link, connection),
+                Lane::Runtime(number) => links.run_for(number, &link, connection),
+                Lane::Worker(index) => {
+                    let (worker, open) = (links.executors.at(Some(index)).clone(), link.clone());
+                    let task = worker.spawn(async move {
+                        connection.move_here();
+                        links.run(&open, connection);
+                    });
+                    link.own(task.abort_handle());
                 }
             }
         });

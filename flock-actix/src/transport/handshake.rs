@@ -61,6 +61,11 @@ impl Links {
 }
 
 impl NewConnection {
+    /// Moves the connection to the current runtime.
+    pub(super) fn move_here(&self) {
+        self.incoming.socket().inspect(|socket| socket.move_here());
+    }
+
     pub(super) fn new(stream: Stream) -> Self {
         let (incoming, outgoing) = secure_stream::plain(stream);
         Self { incoming, outgoing, frames: FrameDecoder::new(MAX_HELLO) }

@@ -1,111 +1,62 @@
 //! Chooses the data link for a call.
 //!
-//! Each pair of worker threads has its own link, which is dialled at first use. It connects the
-//! caller's thread directly to the bird's thread, so neither the call nor its reply needs a handoff
-//! between threads. A bird that blocks its worker only delays calls to and from that worker.
+//! Each lane (a worker, or a runtime of the application) has its own link to each worker of a peer,
+//! which is dialled at first use. It connects the caller's thread directly to the bird's thread, so
+//! neither the call nor its reply needs a handoff between threads. A bird that blocks its worker
+//! only delays calls to and from that worker.
 //!
-//! Replies to calls from non-worker threads are read by the data thread. Messages that a nest only
-//! relays go from data thread to data thread.
+//! Beyond the limits on links, a lane shares the data thread's link to the bird's worker, or else
+//! the link between the data threads. No caller or bird can block these for the others. A choice
+//! holds as long as its link, so that messages keep their order.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
 use flock_proto::{NestId, Peer};
 
 use crate::runtime::lock;
-use crate::runtime::threads::WorkerIndex;
+use crate::runtime::threads::Lane;
 use crate::transport::connection::Connection;
 use crate::transport::hello::LinkKind;
 use crate::transport::interface::{self, DataLink};
+use crate::transport::link_table::{Ends, LinkTable};
 use crate::transport::links::Links;
 
 /// How long to wait before redialling a peer after a data link fails to connect.
 const REDIAL_DELAY: Duration = Duration::from_millis(50);
 
-/// Once this nest has dialled this many data links, threads share the existing links, and each new
-/// peer gets only one. Otherwise a flock with many nests and workers would exceed the process's
-/// limit on open files.
+/// Once this nest has dialled this many data links, it dials only one more to each peer. Otherwise
+/// a flock with many nests and workers would exceed the process's limit on open files.
 const MAX_LINKS: usize = 256;
 
-/// The threads at the two ends of a data link. `None` stands for the data thread.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(super) struct ThreadPair {
-    pub(super) here: WorkerIndex,
-    pub(super) there: WorkerIndex,
-}
+/// The most data links to one peer. Nests of versions 0.1.0 and 0.1.1 close links beyond 96, which
+/// include those that are closing or only check an address.
+const MAX_PER_PEER: usize = 90;
 
-/// The data links that this nest dialled for its own calls, by peer. Each link is listed with the
-/// threads that use it. Several pairs of threads may share one link.
-#[derive(Clone, Debug, Default)]
-pub(super) struct LinkTable(BTreeMap<NestId, Vec<(ThreadPair, Arc<Connection>)>>);
+/// How many data links all nests together should dial to one. Each takes an equal share. Links that
+/// were dialled while the flock was smaller stay, so this is well below `LinkConfig::most_links`.
+const MAX_INCOMING: usize = 1024;
 
-impl LinkTable {
-    /// Finds the link for a call from the thread `here`. `bird` is the hash of the called bird's
-    /// name, or `None` for a message that the peer is to relay.
-    pub(super) fn pick(
-        &self,
-        to: NestId,
-        here: WorkerIndex,
-        bird: Option<u64>,
-    ) -> Option<&Arc<Connection>> {
-        let links = self.0.get(&to)?;
-        // Take the peer's worker count from the newest link, because older links may lack it. A
-        // link has `workers == 0` if it was dialled before the control link opened.
-        let wanted = threads(links.last()?.1.workers, here, bird);
-        links.iter().find(|(at, _)| *at == wanted).map(|(_, link)| link)
+/// The ends of the link that the calls between `wanted` get. The peer has `workers` workers, and is
+/// one of `peers`.
+fn allowed(table: &LinkTable, to: NestId, wanted: Ends, workers: u8, peers: usize) -> Ends {
+    let share = (MAX_INCOMING / peers.max(1)).min(MAX_PER_PEER);
+    let has_room = table.all().count() < MAX_LINKS;
+    let leaves = |spare: usize| has_room && table.to(to).len() + spare < share;
+    let shared = Ends { here: Lane::Shared, ..wanted };
+    // Each kind of link leaves room for the kinds that follow.
+    if leaves(usize::from(workers) + 1) {
+        wanted
+    } else if leaves(1) || table.get(to, shared).is_some() {
+        shared
+    } else {
+        Ends::default()
     }
-
-    /// Returns the latest data link to this peer.
-    pub(super) fn latest(&self, to: NestId) -> Option<&Arc<Connection>> {
-        self.0.get(&to)?.last().map(|(_, link)| link)
-    }
-
-    /// Once `MAX_LINKS` is reached, returns an existing link to the peer, to be shared instead of
-    /// dialling another.
-    pub(super) fn shared(&self, to: NestId) -> Option<&Arc<Connection>> {
-        let all: usize = self.0.values().map(Vec::len).sum();
-        self.latest(to).filter(|_| all >= MAX_LINKS)
-    }
-
-    pub(super) fn add(&mut self, threads: ThreadPair, link: Arc<Connection>) {
-        self.0.entry(link.peer.id).or_default().push((threads, link));
-    }
-
-    /// Removes the matching links and returns each of them once, even if several pairs of threads
-    /// shared it.
-    pub(super) fn remove(
-        &mut self,
-        which: impl Fn(&Arc<Connection>) -> bool,
-    ) -> Vec<Arc<Connection>> {
-        let mut removed = BTreeMap::new();
-        self.0.retain(|_, links| {
-            let gone = links.extract_if(.., |(_, link)| which(link));
-            removed.extend(gone.map(|(_, link)| (link.id(), link)));
-            !links.is_empty()
-        });
-        removed.into_values().collect()
-    }
-
-    pub(super) fn all(&self) -> impl Iterator<Item = &Arc<Connection>> {
-        self.0.values().flatten().map(|(_, link)| link)
-    }
-}
-
-/// Returns the two threads that the link for a call must connect. `workers` is the peer's number of
-/// workers. `bird` is the hash of the called bird's name, or `None` for a message that the peer is
-/// to relay.
-pub(super) fn threads(workers: u8, here: WorkerIndex, bird: Option<u64>) -> ThreadPair {
-    let there = bird.and_then(|hash| hash.checked_rem(u64::from(workers))).map(|index| index as u8);
-    // Relayed messages use the data thread (`None`) at both ends, because birds can't block that
-    // thread.
-    ThreadPair { here: here.filter(|_| bird.is_some()), there }
 }
 
 impl interface::Links for Links {
     fn dialled_to(&self, to: NestId) -> Option<Arc<dyn DataLink>> {
-        let outgoing = self.outgoing.load();
-        let link = outgoing.latest(to)?.clone();
+        let link = self.outgoing.load().to(to).last()?.clone();
         Some(link)
     }
 
@@ -115,10 +66,16 @@ impl interface::Links for Links {
     }
 
     fn data(&self, to: NestId, bird: Option<u64>) -> Option<Arc<dyn DataLink>> {
-        let here = self.executors.current_worker();
-        if let Some(link) = self.outgoing.load().pick(to, here, bird) {
-            return Some(link.clone());
-        }
+        let here = self.executors.current_lane();
+        let known = self.outgoing.load().pick(to, here, bird).cloned();
+        Some(known.or_else(|| self.choose(to, here, bird))?)
+    }
+}
+
+impl Links {
+    /// Chooses the link for calls that have none yet, and dials it if it is new.
+    #[cold]
+    fn choose(&self, to: NestId, here: Lane, bird: Option<u64>) -> Option<Arc<Connection>> {
         let (mut open, now) = (lock(&self.open), self.now());
         // Loaded under the lock, so that the view is consistent with `open.departed`.
         let view = self.view.load();
@@ -132,21 +89,26 @@ impl interface::Links for Links {
         if open.closed || open.failed.contains_key(&to) {
             return None;
         }
-        let shared = outgoing.shared(to).cloned();
-        let is_new = shared.is_none();
-        let link = shared.unwrap_or_else(|| {
-            let announced =
-                open.control.get(&to).map_or((0, false), |link| (link.workers, link.reads_traces));
-            let (name, address) = (member.name.clone(), member.address.to_string());
-            self.connection_to(Peer { id: to, name, address }, LinkKind::Data, true, announced)
-        });
-        let threads = threads(link.workers, here, bird);
+        let known = open.control.get(&to).or(outgoing.to(to).last());
+        let announced = known.map_or((0, false), |link| (link.workers, link.reads_traces));
+        let wanted = Ends::of_call(announced.0, here, bird);
+        let ends = allowed(&outgoing, to, wanted, announced.0, view.members().len() - 1);
         let mut more = LinkTable::clone(&outgoing);
-        more.add(threads, link.clone());
+        let (link, dial) = match outgoing.get(to, ends) {
+            Some(link) => (link.clone(), None),
+            None => {
+                let (name, address) = (member.name.clone(), member.address.to_string());
+                let peer = Peer { id: to, name, address };
+                let link = self.connection_to(peer, LinkKind::Data, true, announced);
+                let turns = more.add(ends, &link);
+                (link, Some(turns))
+            }
+        };
+        more.share(wanted, &link);
         self.outgoing.store(Arc::new(more));
         drop(open);
-        if is_new {
-            self.dial_data(link.clone(), threads);
+        if let Some(turns) = dial {
+            self.dial_data(link.clone(), ends, turns);
         }
         Some(link)
     }
@@ -154,63 +116,90 @@ impl interface::Links for Links {
 
 #[cfg(test)]
 mod tests {
-    use std::sync::Arc;
-
-    use flock_proto::{NestName, Peer};
+    use flock_proto::NestName;
 
     use crate::runtime::clock::Clock;
-    use crate::transport::hello::LinkKind;
+    use crate::transport::LinkConfig;
     use crate::transport::interface::LinkId;
     use crate::transport::link_choice::*;
     use crate::transport::send_buffer::SendBuffer;
 
-    fn link(number: u64, to: NestId) -> Arc<Connection> {
-        let name = NestName::new("robin").expect("a valid name");
-        let peer = Peer { id: to, name, address: "127.0.0.1:1".into() };
-        let buffer = SendBuffer::new(100, Arc::default());
-        let kind = (LinkKind::Data, 2, false);
-        Connection::new(LinkId(number), peer, kind, true, buffer, Arc::default(), Clock::new())
+    const WORKERS: u8 = 16;
+
+    /// Makes a call as `Links::choose` does. Returns the ends of its link.
+    fn call(table: &mut LinkTable, to: u64, here: Lane, bird: u8, peers: usize) -> Ends {
+        let (to, wanted) = (NestId(to), Ends::of_call(WORKERS, here, Some(bird.into())));
+        let ends = allowed(table, to, wanted, WORKERS, peers);
+        if table.get(to, ends).is_none() {
+            let name = NestName::new("robin").expect("a valid name");
+            let peer = Peer { id: to, name, address: "127.0.0.1:1".into() };
+            let (buffer, kind) =
+                (SendBuffer::new(100, Arc::default()), (LinkKind::Data, WORKERS, false));
+            let link =
+                Connection::new(LinkId(0), peer, kind, true, buffer, Arc::default(), Clock::new());
+            table.add(ends, &link);
+        }
+        let link = table.get(to, ends).cloned().expect("the link is in the table");
+        table.share(wanted, &link);
+        ends
+    }
+
+    /// Calls each worker of a peer from 16 workers and 32 runtimes.
+    fn call_from_everywhere(table: &mut LinkTable, to: u64, peers: usize) -> Vec<Ends> {
+        let lanes = (0..WORKERS).map(Lane::Worker).chain((0..32).map(Lane::Runtime));
+        let calls = lanes.flat_map(|here| (0..WORKERS).map(move |bird| (here, bird)));
+        calls.map(|(here, bird)| call(table, to, here, bird, peers)).collect()
     }
 
     #[test]
     fn a_call_connects_the_threads_of_bird_and_caller() {
-        let at = |here, there| ThreadPair { here, there };
-        assert_eq!(threads(2, Some(1), Some(6)), at(Some(1), Some(0)));
-        assert_eq!(threads(2, Some(0), Some(7)), at(Some(0), Some(1)));
-        assert_eq!(threads(2, None, Some(7)), at(None, Some(1)));
-        assert_eq!(threads(0, Some(1), Some(7)), at(Some(1), None));
+        let (here, at) = (Lane::Worker(1), |here, there| Ends { here, there });
+        assert_eq!(Ends::of_call(2, here, Some(6)), at(here, Some(0)));
+        assert_eq!(Ends::of_call(2, Lane::Shared, Some(7)), at(Lane::Shared, Some(1)));
+        assert_eq!(Ends::of_call(0, here, Some(7)), at(here, None));
         // A message that the peer relays uses the data threads of both nests.
-        assert_eq!(threads(2, Some(1), None), at(None, None));
+        assert_eq!(Ends::of_call(2, here, None), at(Lane::Shared, None));
     }
 
     #[test]
     fn each_pair_of_threads_has_its_link() {
-        let to = NestId(7);
-        let mut dialled = LinkTable::default();
-        assert!(dialled.pick(to, None, Some(5)).is_none());
-        dialled.add(threads(2, None, Some(5)), link(1, to));
-        assert!(dialled.pick(to, None, Some(5)).is_some_and(|link| link.id() == LinkId(1)));
-        assert!(dialled.pick(to, Some(0), Some(5)).is_none());
-        assert!(dialled.pick(to, None, Some(4)).is_none());
-        assert!(dialled.pick(NestId(8), None, Some(5)).is_none());
-        assert!(dialled.shared(to).is_none());
+        let (mut table, here) = (LinkTable::default(), Lane::Runtime(0));
+        call(&mut table, 7, here, 5, 2);
+        assert!(table.pick(NestId(7), here, Some(5 + u64::from(WORKERS))).is_some());
+        assert!(table.pick(NestId(7), Lane::Worker(0), Some(5)).is_none());
+        assert!(table.pick(NestId(7), here, Some(4)).is_none());
+        assert!(table.pick(NestId(8), here, Some(5)).is_none());
     }
 
     #[test]
-    fn beyond_the_maximum_each_nest_has_a_single_link() {
-        let mut dialled = LinkTable::default();
-        for n in 0..MAX_LINKS as u64 {
-            assert!(dialled.shared(NestId(n)).is_none());
-            dialled.add(threads(1, None, Some(0)), link(n, NestId(n)));
-        }
-        assert!(dialled.shared(NestId(1000)).is_none());
-        let shared =
-            dialled.shared(NestId(3)).cloned().expect("the maximum number of links is reached");
-        // Two pairs of threads share the link, and `remove` returns it once.
-        dialled.add(threads(1, Some(0), Some(0)), shared.clone());
-        assert!(dialled.pick(NestId(3), Some(0), Some(0)).is_some());
-        let taken = dialled.remove(|link| Arc::ptr_eq(link, &shared));
-        assert_eq!(taken.len(), 1);
-        assert!(dialled.latest(NestId(3)).is_none());
+    fn beyond_the_limit_lanes_share_the_links_of_the_data_thread() {
+        let mut table = LinkTable::default();
+        let ends = call_from_everywhere(&mut table, 7, 2);
+        assert!(ends.iter().all(|it| it.there.is_some()), "each call goes to its bird's thread");
+        assert_eq!(ends.last().map(|it| it.here), Some(Lane::Shared));
+        assert_eq!(table.all().count(), MAX_PER_PEER - 1, "one is left for relayed messages");
+
+        let pick = |table: &LinkTable, here| table.pick(NestId(7), here, Some(3)).cloned();
+        let shared = pick(&table, Lane::Runtime(31)).expect("a link");
+        assert_eq!(table.remove(|link| Arc::ptr_eq(link, &shared)).len(), 1);
+        assert!(pick(&table, Lane::Runtime(30)).is_none());
+        assert!(pick(&table, Lane::Worker(0)).is_some());
+    }
+
+    #[test]
+    fn a_hundred_nests_stay_within_the_limits_on_links() {
+        const PEERS: usize = 99;
+        let mut table = LinkTable::default();
+        (0..PEERS).for_each(|to| _ = call_from_everywhere(&mut table, to as u64, PEERS));
+        assert!(table.all().count() <= MAX_LINKS + PEERS, "{}", table.all().count());
+
+        // The worst case for one nest: each peer dials all that it may as soon as it has joined.
+        let dialled = |peers| {
+            let mut table = LinkTable::default();
+            call_from_everywhere(&mut table, 0, peers);
+            table.all().count() + 1
+        };
+        let incoming = (1..=PEERS).map(dialled).sum::<usize>() + PEERS;
+        assert!(incoming <= LinkConfig::default().most_links, "{incoming}");
     }
 }

@@ -18,7 +18,7 @@ use crate::transport::connection::Connection;
 use crate::transport::handshake::NewConnection;
 use crate::transport::hello::{Hello, Identity, LinkKind};
 use crate::transport::interface::{ControlSink, DataLink, DataSink, LinkError, LinkId};
-use crate::transport::link_choice::LinkTable;
+use crate::transport::link_table::LinkTable;
 use crate::transport::log_limiter::LogLimiter;
 use crate::transport::partition::Partition;
 use crate::transport::send_buffer::{SendBuffer, WriteCounts};
@@ -209,10 +209,8 @@ impl Links {
     pub(crate) fn load(&self, kind: LinkKind) -> (usize, usize) {
         let (open, outgoing) = (lock(&self.open), self.outgoing.load());
         let all = open.control.values().chain(&open.others).chain(outgoing.all());
-        // A shared link appears several times, so the links are deduplicated by id.
-        let levels: BTreeMap<_, _> =
-            all.filter(|it| it.kind == kind).map(|it| (it.id, it.buffer.level())).collect();
-        (levels.len(), levels.values().sum())
+        let of_kind = all.filter(|link| link.kind == kind);
+        of_kind.fold((0, 0), |(links, bytes), link| (links + 1, bytes + link.buffer.level()))
     }
 
     /// This nest's id. It identifies one incarnation of the nest.

@@ -9,6 +9,7 @@ use bytes::Bytes;
 use flock_proto::wire::TraceContext;
 use flock_proto::{Event, Input};
 
+use crate::runtime::loan;
 use crate::runtime::threads::TaskQueue;
 use crate::security::secure_stream::Incoming;
 use crate::transport::connection::Connection;
@@ -28,12 +29,41 @@ const LAST_REPLIES: Duration = Duration::from_millis(500);
 impl Links {
     /// Starts the reader and the writer of an open link on the calling thread.
     pub(super) fn run(self: Arc<Self>, link: &Arc<Connection>, connection: NewConnection) {
-        let NewConnection { incoming, outgoing, frames } = connection;
+        let link = link.clone();
+        TaskQueue::begin(move |queue| {
+            let (writer, reader) = self.writer_and_reader(&link, connection, queue);
+            link.own(queue.spawn(writer));
+            link.own(queue.spawn(reader));
+        });
+    }
+
+    /// Like [`run`](Self::run), for a link that may be lent to the runtime with this number.
+    pub(super) fn run_for(
+        self: Arc<Self>,
+        runtime: u8,
+        link: &Arc<Connection>,
+        connection: NewConnection,
+    ) {
+        let Some(socket) = connection.incoming.socket().cloned() else {
+            return self.run(link, connection);
+        };
+        let (writer, reader) = self.writer_and_reader(link, connection, TaskQueue::Others);
+        let both = async move { _ = tokio::join!(writer, reader) };
+        link.own(TaskQueue::Others.spawn(loan::run(both, socket, runtime)));
+    }
+
+    /// For a data link that this nest has dialled, the two futures use no timer.
+    fn writer_and_reader(
+        self: Arc<Self>,
+        link: &Arc<Connection>,
+        NewConnection { incoming, outgoing, frames }: NewConnection,
+        queue: TaskQueue,
+    ) -> (impl Future<Output = ()> + use<>, impl Future<Output = ()> + use<>) {
         if link.kind == LinkKind::Data {
             outgoing.expect_acks_within(self.config.acks_within);
         }
         let (links, written) = (self.clone(), link.clone());
-        let writer = async move |queue| {
+        let writer = async move {
             let healed = || written.partition.healed(written.peer.name.as_str());
             let end = written.buffer.write_all(Arc::new(outgoing), queue, healed).await;
             if let Err(e) = end {
@@ -46,7 +76,7 @@ impl Links {
             if let Err(why) = self.read(&read, incoming, frames).await {
                 count(&self.counts.bad);
                 self.control.on_event(Event::BadFrame { from: Some(read.peer.name.clone()), why });
-            } else if read.kind == LinkKind::Data {
+            } else if read.serves_calls() {
                 // The peer sends no more calls, but replies to its earlier calls may still be
                 // buffered.
                 let written = async {
@@ -58,11 +88,7 @@ impl Links {
             }
             self.on_end(&read);
         };
-        let link = link.clone();
-        TaskQueue::begin(move |queue| {
-            link.own(queue.spawn(writer(queue)));
-            link.own(queue.spawn(reader));
-        });
+        (writer, reader)
     }
 
     /// Reads a link until the peer closes it or the network fails. Returns an error only if the

@@ -11,6 +11,7 @@ mod killed;
 mod many;
 mod mixed_feeds;
 mod mixed_flock;
+mod mixed_links;
 mod moving;
 mod networks;
 mod rolling_deploy;

@@ -3,10 +3,14 @@
 use std::future::poll_fn;
 use std::io;
 use std::net::SocketAddr;
+use std::pin::Pin;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::task::{Context, Poll};
+use std::sync::{Arc, PoisonError, RwLock};
+use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
+use bytes::BytesMut;
+use tokio::io::{AsyncWrite as _, Interest};
 use tokio::net::{TcpListener, TcpStream};
 
 use crate::runtime::sockets::{ReadHalf, Stream, WriteHalf};
@@ -85,22 +89,83 @@ pub(super) async fn connect(at: SocketAddr) -> io::Result<Stream> {
 }
 
 pub(crate) fn split(stream: TcpStream) -> Stream {
-    let (read, write) = stream.into_split();
-    (ReadHalf::Tcp(read), WriteHalf::Tcp(write))
+    let socket = Socket(Arc::new(RwLock::new(Some(stream))));
+    (ReadHalf::Tcp(socket.clone()), WriteHalf::Tcp(socket))
 }
 
-/// Makes the connection fail if sent data stays unacknowledged for this long. The default is about
-/// 15 minutes. Only Linux and Android have this option; elsewhere this does nothing.
-#[cfg_attr(
-    not(any(target_os = "linux", target_os = "android")),
-    expect(unused_variables, reason = "other systems lack this option")
-)]
-pub(super) fn expect_acks_within(stream: &TcpStream, patience: Duration) {
-    #[cfg(any(target_os = "linux", target_os = "android"))]
-    {
-        let millis = u32::try_from(patience.as_millis()).unwrap_or(u32::MAX);
-        if let Err(e) = rustix::net::sockopt::set_tcp_user_timeout(stream, millis) {
-            tracing::debug!("can't set TCP_USER_TIMEOUT: {e}");
+/// A connection that can move between runtimes while it is in use. It holds `None` after a move has
+/// failed. One task at a time may wait for each direction.
+#[derive(Clone, Debug)]
+pub(crate) struct Socket(Arc<RwLock<Option<TcpStream>>>);
+
+impl Socket {
+    /// Makes the current runtime watch the socket. Tasks that wait for it must be polled again. If
+    /// the move fails, the connection is closed.
+    pub(crate) fn move_here(&self) {
+        let mut stream = self.0.write().unwrap_or_else(PoisonError::into_inner);
+        let moved = stream.take().map(|it| it.into_std().and_then(TcpStream::from_std));
+        *stream = moved.and_then(|moved| {
+            moved.inspect_err(|e| tracing::debug!("can't move a connection: {e}")).ok()
+        });
+    }
+
+    fn with<R>(&self, operation: impl FnOnce(&TcpStream) -> R) -> io::Result<R> {
+        let stream = self.0.read().unwrap_or_else(PoisonError::into_inner);
+        stream.as_ref().map(operation).ok_or_else(|| io::ErrorKind::NotConnected.into())
+    }
+
+    pub(super) async fn readable(&self) -> io::Result<()> {
+        poll_fn(|cx| self.with(|stream| stream.poll_read_ready(cx))?).await
+    }
+
+    pub(super) async fn writable(&self) -> io::Result<()> {
+        poll_fn(|cx| self.with(|stream| stream.poll_write_ready(cx))?).await
+    }
+
+    pub(super) fn try_read(&self, into: &mut BytesMut) -> io::Result<usize> {
+        // With epoll and kqueue, a read that leaves room in the buffer has emptied the socket.
+        // `WouldBlock` tells tokio so, which saves the system call that would find it empty.
+        const IS_EDGE_TRIGGERED: bool = cfg!(any(target_os = "linux", target_os = "macos"));
+        let (room, mut short) = (into.capacity() - into.len(), None);
+        let read = self.with(|stream| {
+            stream.try_io(Interest::READABLE, || match stream.try_read_buf(into)? {
+                read if IS_EDGE_TRIGGERED && (1..room).contains(&read) => {
+                    short = Some(read);
+                    Err(io::ErrorKind::WouldBlock.into())
+                }
+                read => Ok(read),
+            })
+        });
+        short.map_or(read?, Ok)
+    }
+
+    pub(super) fn try_write(&self, bytes: &[u8]) -> io::Result<usize> {
+        self.with(|stream| stream.try_write(bytes))?
+    }
+
+    /// Tells the peer that no more data will come.
+    pub(super) fn finish(&self) {
+        if let Some(stream) = &mut *self.0.write().unwrap_or_else(PoisonError::into_inner) {
+            // This never waits, and fails only if the connection is broken already.
+            let _ = Pin::new(stream).poll_shutdown(&mut Context::from_waker(Waker::noop()));
+        }
+    }
+
+    /// Makes the connection fail if sent data stays unacknowledged for this long. The default is
+    /// about 15 minutes. Only Linux and Android have this option; elsewhere this does nothing.
+    #[cfg_attr(
+        not(any(target_os = "linux", target_os = "android")),
+        expect(unused_variables, reason = "other systems lack this option")
+    )]
+    pub(super) fn expect_acks_within(&self, patience: Duration) {
+        #[cfg(any(target_os = "linux", target_os = "android"))]
+        {
+            use rustix::net::sockopt::set_tcp_user_timeout;
+
+            let millis = u32::try_from(patience.as_millis()).unwrap_or(u32::MAX);
+            if let Ok(Err(e)) = self.with(|stream| set_tcp_user_timeout(stream, millis)) {
+                tracing::debug!("can't set TCP_USER_TIMEOUT: {e}");
+            }
         }
     }
 }

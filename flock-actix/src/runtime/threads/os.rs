@@ -15,6 +15,7 @@ use actix_rt::ArbiterHandle;
 use tokio::runtime::Handle;
 use tokio::sync::{oneshot, watch};
 
+use crate::runtime::callers;
 use crate::runtime::host::Host;
 use crate::runtime::threads::{Control, Executor, Executors, Threads, WORKER, Worker};
 
@@ -47,6 +48,7 @@ fn run_control(
 ) {
     let runner = System::new();
     let control = Executor::of(runner.runtime().tokio_runtime().handle().clone());
+    runner.block_on(async { callers::leave_out() });
     let Some(birds) = BirdThreads::start(name, workers) else { return };
     if let Some(threads) = birds.threads(host, control, ended)
         && ready.send(threads).is_ok()
@@ -92,6 +94,7 @@ impl BirdThreads {
         ended: watch::Receiver<bool>,
     ) -> Option<Threads> {
         let data = self.data.handle();
+        data.spawn_fn(callers::leave_out);
         let others = self.other_workers.iter().map(Arbiter::handle);
         let workers: Vec<_> =
             std::iter::once(self.system.arbiter().clone()).chain(others).collect();
