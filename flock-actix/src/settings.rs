@@ -133,8 +133,9 @@ settings! {
         stable_after: Duration as kinds::Span,
         /// See [`Builder::clock_skew`](crate::Builder::clock_skew).
         clock_skew: Duration as kinds::Span,
-        /// See [`Builder::workers`](crate::Builder::workers).
-        workers: usize as kinds::Count<1, 1024>,
+        /// See [`Builder::workers`](crate::Builder::workers). As text, `cores` means
+        /// [one for each core](crate::Builder::worker_per_core).
+        workers: usize as kinds::Workers,
         /// How often a bird may be restarted: see [`Builder::restarts`](crate::Builder::restarts).
         restarts: u32 as kinds::Count<0, 1_000_000>,
         /// The time in which the restarts count.

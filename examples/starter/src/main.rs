@@ -42,6 +42,7 @@ async fn main() -> anyhow::Result<()> {
     let flock = Flock::builder("starter")
         .species::<Room>()
         .app_version(env!("CARGO_PKG_VERSION"))
+        .worker_per_core()
         // Nests that share a store find each other through it.
         .store("sqlite:starter.db")
         .bind("127.0.0.1:7101")

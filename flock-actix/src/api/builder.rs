@@ -239,10 +239,17 @@ impl Builder {
         self
     }
 
-    /// Sets the number of threads that run birds, at least 1. Default: 1.
+    /// Sets the number of threads that run birds, at least 1. Default: 1. See also
+    /// [`worker_per_core`](Self::worker_per_core).
     pub const fn workers(mut self, workers: usize) -> Self {
         self.chosen.workers = Some(workers);
         self
+    }
+
+    /// Runs birds on one thread for each core that the process may use. That number respects the
+    /// process's CPU affinity, and the CPU limit of its container.
+    pub fn worker_per_core(self) -> Self {
+        self.workers(crate::runtime::threads::cores())
     }
 
     /// Sets how long [`join`](Self::join) looks for an existing flock before it founds a new one.

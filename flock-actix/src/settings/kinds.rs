@@ -7,6 +7,7 @@ use bytesize::ByteSize;
 use flock_proto::{NestName, Policy, Rebalancing, Shown};
 
 use crate::runtime::sockets::address;
+use crate::runtime::threads;
 use crate::settings::field::{Kind, Output};
 use crate::settings::text;
 
@@ -135,6 +136,24 @@ where
 
     fn show(value: &T) -> Output {
         Output::Number((*value).try_into().unwrap_or(u64::MAX))
+    }
+}
+
+/// A number of threads, or `cores`.
+pub(super) struct Workers;
+
+type WorkerCount = Count<1, 1024>;
+
+impl Kind<usize> for Workers {
+    fn parse(text: &str) -> Result<usize, String> {
+        if text.eq_ignore_ascii_case("cores") {
+            return Ok(threads::cores());
+        }
+        WorkerCount::parse(text).map_err(|why| format!("{why}, or `cores`"))
+    }
+
+    fn show(value: &usize) -> Output {
+        WorkerCount::show(value)
     }
 }
 

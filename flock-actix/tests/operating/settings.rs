@@ -31,6 +31,7 @@ fn key() -> String {
 
 #[test]
 fn values_are_read_as_people_write_them() {
+    let cores = std::thread::available_parallelism().unwrap();
     for (setting, spellings, meant) in [
         ("cool_down", &["90s", "1m 30s", "1.5m", "90 Seconds", "1M30S"][..], json!("1m 30s")),
         ("cool_down", &["0", "0s"], json!("0s")),
@@ -46,6 +47,7 @@ fn values_are_read_as_people_write_them() {
         ("insecure", &["False", "no", "off", "0"], json!(false)),
         ("policy", &["quorum:2", "Quorum(2)", "quorum 2"], json!("quorum:2")),
         ("bind", &["[::]:0"], json!("[::]:0")),
+        ("workers", &["cores", "Cores"], json!(cores)),
         ("weight", &["", "  ", "\"\""], Value::Null),
     ] {
         for spelling in spellings {
@@ -76,7 +78,7 @@ fn a_wrong_value_is_refused_with_its_variable_and_the_cause() {
         ("FLOCK_SNAPSHOT_BYTES", "5 MiB", "the most is 4 MiB"),
         ("FLOCK_INBOX_BYTES", "1,5 MiB", "isn't a size"),
         ("FLOCK_WEIGHT", "65", "from 0 to 64"),
-        ("FLOCK_WORKERS", "0", "from 1 to 1024"),
+        ("FLOCK_WORKERS", "0", "from 1 to 1024, or `cores`"),
         ("FLOCK_MOVES_AT_ONCE", "1.000", "whole number"),
         ("FLOCK_INSECURE", "maybe", "neither"),
         ("FLOCK_POLICY", "quorum:0", "`quorum:N`"),
