@@ -12,7 +12,7 @@
 //! - `receive`: handles the frames that arrive over links.
 //! - `bird_table`: the bird names that this nest knows.
 //! - `bird_entry`: the state for one name. `inbox`: the messages that wait for its bird.
-//! - `envelope`: a message on its way, for example in an inbox.
+//! - `envelope`: a message on its way, for example in an inbox. `boxed_call`: reuses its memory.
 //! - `decode`: decodes messages and answers, and binds the `BirdRef`s in them to this nest.
 //! - `unanswered_calls`: the calls that one instance of a bird is still handling.
 //! - `open_calls`: counts those calls, for an instance that ends.
@@ -55,6 +55,7 @@
 mod ageing;
 pub(crate) mod bird_entry;
 pub(crate) mod bird_table;
+pub(crate) mod boxed_call;
 pub(crate) mod checkpoint_requests;
 pub(crate) mod claims;
 pub(crate) mod commands;

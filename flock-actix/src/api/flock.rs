@@ -125,12 +125,14 @@ impl Flock {
             {
                 return Err(taken);
             }
-            let bird = BirdRef::new(name.clone(), Some(flock.plane().clone()));
-            let species = SpeciesId::of(B::SPECIES);
+            let (species, started) = (SpeciesId::of(B::SPECIES), name.clone());
             let start =
                 move |req, deadline| Input::Start { req, name, species, args, or_get, deadline };
             match flock.ask(within, start).await? {
-                Answer::Started { fresh } => Ok((bird, fresh)),
+                // Made only now, so that a reference to a local bird leads straight to its inbox.
+                Answer::Started { fresh } => {
+                    Ok((BirdRef::new(started, Some(flock.plane().clone())), fresh))
+                }
                 other => {
                     let error = flock.refusal(other);
                     flock.check_labels::<B>(&labels, [&error]);

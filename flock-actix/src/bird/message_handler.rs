@@ -15,6 +15,7 @@ use tokio::sync::oneshot;
 use crate::bird::traced_response;
 use crate::bird::{Bird, Hears, Migration, Wire};
 use crate::codec::{self, Format};
+use crate::delivery::boxed_call::BoxedCall;
 use crate::delivery::due::Retry;
 use crate::delivery::envelope::{Append, CallInfo, EncodedCall, Envelope, TypedMessage};
 use crate::delivery::feeds::wire::FOLLOW;
@@ -65,7 +66,7 @@ pub struct MessageHandler<B: Actor<Context = Context<B>>> {
     name: &'static str,
     message_type: TypeId,
     id: MessageId,
-    run: fn(&mut B, &mut Context<B>, &LazyInFlight, Box<EncodedCall>),
+    run: fn(&mut B, &mut Context<B>, &LazyInFlight, BoxedCall),
     /// Set if the species is durable, whose reminders don't pass through the inbox.
     fire: Option<Fire<B>>,
 }
@@ -134,12 +135,14 @@ pub(crate) fn run<B: Bird>(
                 && !(B::DURABLE && is_withdrawal(&call))
             {
                 let actual = Some(B::SPECIES.into());
-                return call.reply.fail(CallError::WrongSpecies { actual });
+                return call.into_reply().fail(CallError::WrongSpecies { actual });
             }
             match call.info.message {
                 TERMS if B::DURABLE => run_on_terms(call, bird, ctx, in_flight),
                 // The row that is due belongs to an earlier bird, and the waker looks after it.
-                WAKE if B::DURABLE && !has_row(in_flight) => call.reply.fail(CallError::NoSuchBird),
+                WAKE if B::DURABLE && !has_row(in_flight) => {
+                    call.into_reply().fail(CallError::NoSuchBird)
+                }
                 WAKE | CHECK if B::DURABLE => {
                     run_encoded(const { MessageId::of("flock.chirp") }, call, bird, ctx, in_flight);
                 }
@@ -162,27 +165,22 @@ fn is_withdrawal(call: &EncodedCall) -> bool {
 #[inline(always)]
 fn run_encoded<B: Bird>(
     message: MessageId,
-    call: Box<EncodedCall>,
+    call: BoxedCall,
     bird: &mut B,
     ctx: &mut Context<B>,
     in_flight: &LazyInFlight,
 ) {
     match B::HANDLERS.iter().find(|handler| handler.id == message) {
         Some(handler) => (handler.run)(bird, ctx, in_flight, call),
-        None if message == FOLLOW => follow(bird, ctx, in_flight, *call),
-        None => call.reply.fail(CallError::NotHeard),
+        None if message == FOLLOW => follow(bird, ctx, in_flight, call.into_inner()),
+        None => call.into_reply().fail(CallError::NotHeard),
     }
 }
 
 #[inline(never)]
-fn run_on_terms<B: Bird>(
-    call: Box<EncodedCall>,
-    bird: &mut B,
-    ctx: &mut Context<B>,
-    lazy: &LazyInFlight,
-) {
+fn run_on_terms<B: Bird>(call: BoxedCall, bird: &mut B, ctx: &mut Context<B>, lazy: &LazyInFlight) {
     let in_flight = lazy.get_or_init(Rc::default);
-    let Some(turns) = &in_flight.turns else { return call.reply.fail(CallError::NotHeard) };
+    let Some(turns) = &in_flight.turns else { return call.into_reply().fail(CallError::NotHeard) };
     if let Some(claims::Unwrapped { call, is_excused }) = claims::unwrap(call, turns) {
         let _excuse = is_excused.then(|| in_flight.reminders.begin());
         run_encoded(call.info.message, call, bird, ctx, lazy);
@@ -208,10 +206,10 @@ fn handle_encoded<B: Hears<M>, M: Wire>(
     bird: &mut B,
     ctx: &mut Context<B>,
     in_flight: &LazyInFlight,
-    call: Box<EncodedCall>,
+    call: BoxedCall,
 ) {
     let decoded = call.reply.plane.decode::<M>(&call.body);
-    let EncodedCall { reply, .. } = *call;
+    let reply = call.into_reply();
     match decoded {
         Ok(message) => handle(bird, ctx, message, in_flight, AnswerTo::Nest(reply, B::SPECIES)),
         Err(error) => reply.fail(error),

@@ -23,7 +23,7 @@ use crate::delivery::envelope::Envelope;
 use crate::delivery::first_calls::NEVER_STARTS;
 use crate::delivery::missing_labels::Need;
 use crate::delivery::pending_calls::Completion;
-use crate::delivery::send::{Full, NoRoom, Target};
+use crate::delivery::send::{Full, NoRoom, Target, Way};
 use crate::delivery::stats::{CallKind, CallRoute};
 use crate::error::CallError;
 use crate::spans::{self, Parent};
@@ -118,16 +118,14 @@ impl<B> BirdRef<B> {
         let to = &self.to;
         let (mut info, within) = (info::<B, M>(plane, made), plane.settings.call_deadline);
         let parent = spans::are_on().then(|| spans::cast(to.name(), B::SPECIES, B::NAME)).flatten();
-        let sent = match parent {
-            None => to.cast(plane, &info, within, (B::SPECIES, &message)),
-            Some(_) => Ok(false),
-        };
+        let way = if parent.is_none() { to.way(plane, info.species) } else { Way::Unknown };
+        let sent = plane.send_to(&way, to.name(), &info, within, (B::SPECIES, &message));
         if let Ok(true) = sent {
             return;
         }
         info.deadline = plane.now() + within;
         let envelope = sent.and_then(|_| envelope::<B, M>(plane, info, message, None, parent));
-        match envelope.map(|envelope| to.dispatch(plane, envelope)) {
+        match envelope.map(|envelope| to.dispatch(plane, &way, envelope)) {
             Ok(Ok(())) => {}
             Ok(Err(no_room)) => plane.lose(no_room.envelope),
             Err(error) => plane.lose_cast(to.name(), &error),
@@ -258,13 +256,10 @@ impl<B: Hears<M>, M: Wire> Unsent<B, M> {
         let within = deadline.unwrap_or(plane.settings.call_deadline);
         let callee = &const { Callee::of::<B, M>() };
         let mut info = info::<B, M>(plane, plane.hlc());
-        let call = if TRACED {
-            // Skip the fast path (`to.call`): only an `Envelope` can carry the call's span.
-            plane.pending_calls().add(&mut info, within, waker, None).map(|it| (it, Ok(false)))
-        } else {
-            to.call(plane, &mut info, within, waker, (B::SPECIES, &message))
-        };
-        let Some((completion, sent)) = call else {
+        // Only an `Envelope` can carry the call's span.
+        let way = if TRACED { Way::Unknown } else { to.way(plane, info.species) };
+        let Some(completion) = plane.pending_calls().add(&mut info, within, waker, way.link())
+        else {
             measurement::rejected(&to, &callee.kind);
             return Reply::failed(CallError::Overloaded);
         };
@@ -277,12 +272,14 @@ impl<B: Hears<M>, M: Wire> Unsent<B, M> {
             .filter(|_| TRACED)
             .and_then(|it| it.span.clone())
             .map(Parent::Local);
-        let delivered = match sent {
+        let delivered = match plane.send_to(&way, to.name(), &info, within, (B::SPECIES, &message))
+        {
             Ok(true) => Ok(Ok(())),
             Ok(false) => envelope::<B, M>(plane, info, message, Some(completion.clone()), parent)
-                .map(|envelope| to.dispatch(plane, envelope)),
+                .map(|envelope| to.dispatch(plane, &way, envelope)),
             Err(error) => Err(error),
         };
+        drop(way);
         let room = match delivered {
             Ok(Ok(())) => None,
             Ok(Err(no_room)) => wait_or_lose(plane, &to, no_room, wait),
@@ -334,6 +331,7 @@ fn envelope<B: Hears<M>, M: Wire>(
 /// Round-trips a local message or answer through the codec. `TestFlock` enables this so that even
 /// single-nest tests catch values that can't be sent to another nest.
 #[cfg(feature = "testing")]
+#[inline]
 fn as_sent<B: crate::Bird, T: serde::Serialize + serde::de::DeserializeOwned>(
     plane: &Arc<DataPlane>,
     value: T,
@@ -436,7 +434,7 @@ impl<R: serde::de::DeserializeOwned + Send + 'static> Reply<R> {
         let envelope = plane.own_envelope(to.name().as_str(), &info, body, within);
         let envelope =
             envelope.map(|it| span.map(Parent::Local).into_iter().fold(it, Envelope::traced));
-        let no_room = envelope.and_then(|it| to.dispatch(plane, it).err());
+        let no_room = envelope.and_then(|it| to.dispatch(plane, &Way::Unknown, it).err());
         let room = no_room.and_then(|it| wait_or_lose(plane, to, it, wait));
         Self {
             to: Some(to.clone()),
@@ -479,24 +477,7 @@ impl<R> Future for Reply<R> {
             (outcome = outcome.and_then(|answer| (self.as_sent)(plane, answer)));
         }
         if let Err(error) = &mut outcome {
-            if self.callee.on_demand && *error == CallError::NoSuchBird {
-                *error = why_not_started(plane, to.hash(), self.callee.id);
-            }
-            if matches!(error, CallError::NoEligibleNest) {
-                plane.check_labels(Need::new(self.callee.kind.species, self.callee.labels, &[]));
-            }
-            if matches!(error, CallError::TimedOut)
-                && let Some(reason) = plane.why_retrying(to.name())
-            {
-                *error = CallError::NotHatched { reason };
-            }
-            measurement::failed(
-                &to,
-                &self.callee.kind,
-                self.id,
-                error.label(),
-                self.measurement.take(),
-            );
+            self.on_failure(&to, plane, error);
         } else {
             let stats = plane.stats.calls.of(&self.callee.kind, self.id);
             stats.answered[route as usize].fetch_add(1, Ordering::Relaxed);
@@ -508,8 +489,26 @@ impl<R> Future for Reply<R> {
     }
 }
 
-impl<R> Drop for Reply<R> {
-    fn drop(&mut self) {
+impl<R> Reply<R> {
+    /// Makes the error as precise as this nest can, and records it.
+    #[cold]
+    fn on_failure(&mut self, to: &Target, plane: &Arc<DataPlane>, error: &mut CallError) {
+        if self.callee.on_demand && *error == CallError::NoSuchBird {
+            *error = why_not_started(plane, to.hash(), self.callee.id);
+        }
+        if matches!(error, CallError::NoEligibleNest) {
+            plane.check_labels(Need::new(self.callee.kind.species, self.callee.labels, &[]));
+        }
+        if matches!(error, CallError::TimedOut)
+            && let Some(reason) = plane.why_retrying(to.name())
+        {
+            *error = CallError::NotHatched { reason };
+        }
+        measurement::failed(to, &self.callee.kind, self.id, error.label(), self.measurement.take());
+    }
+
+    #[cold]
+    fn cancel(&mut self) {
         let Some(to) = self.to.take() else { return };
         self.completion.abandon();
         measurement::failed(&to, &self.callee.kind, self.id, "cancelled", self.measurement.take());
@@ -517,6 +516,15 @@ impl<R> Drop for Reply<R> {
             && let Some(plane) = to.home()
         {
             plane.give_up(self.id, to.name(), to.hash(), self.callee.id);
+        }
+    }
+}
+
+impl<R> Drop for Reply<R> {
+    #[inline]
+    fn drop(&mut self) {
+        if self.to.is_some() {
+            self.cancel();
         }
     }
 }

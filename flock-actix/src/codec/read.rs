@@ -23,17 +23,24 @@ use crate::error::CallError;
 use crate::runtime::panics::caught;
 
 /// Decodes a value. The error names the type of the value.
+#[inline]
 pub(crate) fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, CallError> {
-    let why = match caught(|| read(bytes)) {
+    match caught(|| read(bytes)) {
         // Return the value right here to avoid an extra move, which is slow for large values.
-        Ok(Ok(value)) => return Ok(value),
-        Ok(Err(error)) => error.to_string(),
-        Err(panic) => panic,
-    };
-    Err(CallError::NotDecodable(of_type::<T>(&why)))
+        Ok(Ok(value)) => Ok(value),
+        Ok(Err(error)) => Err(not_decodable::<T>(Ok(error))),
+        Err(panic) => Err(not_decodable::<T>(Err(panic))),
+    }
+}
+
+/// `why` is the decoder's error, or the text of a panic.
+#[cold]
+fn not_decodable<T>(why: Result<Error, String>) -> CallError {
+    CallError::NotDecodable(of_type::<T>(&why.map_or_else(|panic| panic, |it| it.to_string())))
 }
 
 /// Decodes a value. Fails if there are extra bytes after it.
+#[inline]
 pub(super) fn read<'de, T: Deserialize<'de>>(bytes: &'de [u8]) -> Result<T, Error> {
     let (format, rest) = match bytes {
         [ESCAPE, EXTENDED, rest @ ..] => (Format::Extended, rest),

@@ -41,23 +41,24 @@ impl Encoded {
     pub(super) fn empty() -> Self {
         // Take the thread's buffer instead of borrowing it. A user's `Serialize` may send a message
         // itself, and that nested encoding needs its own buffer.
-        let mut bytes = SCRATCH.take();
+        let mut bytes = SCRATCH.try_with(Cell::take).unwrap_or_default();
         bytes.clear();
         Self(bytes)
     }
 }
 
 impl Drop for Encoded {
-    #[inline]
+    #[inline(always)]
     fn drop(&mut self) {
         if self.0.capacity() <= 1 << 16 {
-            SCRATCH.set(std::mem::take(&mut self.0));
+            let _ = SCRATCH.try_with(|scratch| scratch.set(std::mem::take(&mut self.0)));
         }
     }
 }
 
 /// Encodes a message to a bird, or the bird's answer. `species` is used only in the error. This
 /// runs the user's `Serialize`, which may fail, panic, or send messages itself.
+#[inline(always)]
 pub(crate) fn encode_for<T: Serialize + DeserializeOwned>(
     species: &str,
     format: Format,
@@ -72,8 +73,13 @@ pub(crate) fn encode_for<T: Serialize + DeserializeOwned>(
     });
     match written {
         Ok(()) => Ok(encoded),
-        Err(why) => Err(CallError::NotEncodable(format!("{species}: {why}"))),
+        Err(why) => Err(not_encodable(species, why)),
     }
+}
+
+#[cold]
+fn not_encodable(species: &str, why: String) -> CallError {
+    CallError::NotEncodable(format!("{species}: {why}"))
 }
 
 /// Encodes a value without checking that it can be decoded.
@@ -85,21 +91,27 @@ pub(crate) fn encode<T: Serialize>(format: Format, value: &T) -> Result<Vec<u8>,
 }
 
 /// Appends an encoded value to `out`. The error names the type of the value.
+#[inline]
 pub(super) fn write_value<T: Serialize>(
     out: &mut Vec<u8>,
     format: Format,
     value: &T,
 ) -> Result<Notes, String> {
-    let written = caught(|| write(out, format, value));
-    let why = match written {
-        Ok(Ok(notes)) if out.len() <= MAX_PAYLOAD => return Ok(notes),
+    match caught(|| write(out, format, value)) {
+        Ok(Ok(notes)) if out.len() <= MAX_PAYLOAD => Ok(notes),
+        failed => Err(why_not_written::<T>(failed, out.len())),
+    }
+}
+
+#[cold]
+fn why_not_written<T>(written: Result<Result<Notes, Error>, String>, length: usize) -> String {
+    of_type::<T>(&match written {
         Ok(Ok(_)) => {
-            format!("it has {} bytes when encoded, more than the limit of {MAX_PAYLOAD}", out.len())
+            format!("it has {length} bytes when encoded, more than the limit of {MAX_PAYLOAD}")
         }
         Ok(Err(error)) => error.to_string(),
         Err(panic) => panic,
-    };
-    Err(of_type::<T>(&why))
+    })
 }
 
 /// Checks that nests of version 0.1.0 can decode this value, which was written in the plain format.
@@ -116,6 +128,7 @@ pub(super) fn carried_by_plain(notes: &Notes, bytes: &[u8]) -> Result<(), String
 }
 
 /// Decodes a value that was just encoded, to check that the receiver will be able to decode it.
+#[cold]
 pub(super) fn read_back<T: DeserializeOwned>(bytes: &[u8], written: &Notes) -> Result<T, String> {
     decode(bytes).map_err(|error| {
         let remedy = if written.wide_number {
@@ -142,6 +155,7 @@ pub(super) struct Notes {
 }
 
 /// Appends an encoded value to `out`.
+#[inline]
 pub(super) fn write<T: Serialize>(
     out: &mut Vec<u8>,
     format: Format,
@@ -349,6 +363,7 @@ impl<'w> Serializer for Writer<'w> {
         Ok(())
     }
 
+    #[inline]
     fn serialize_unit_struct(self, _: &'static str) -> Result<(), Error> {
         match self.output.format {
             Format::Plain => write_head(&mut self.output.bytes, Kind::List, 0),

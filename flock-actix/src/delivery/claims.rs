@@ -10,7 +10,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use crate::codec::{self, Format};
-use crate::delivery::envelope::EncodedCall;
+use crate::delivery::boxed_call::BoxedCall;
 use crate::delivery::reply::{Claim, ReplyTo};
 use crate::delivery::terms::{Terms, Wrapped};
 use crate::durable::receipts::{CallReceipt, Known, Mark};
@@ -22,7 +22,7 @@ const FATES: [&[u8]; 2] = [&[0xc2], &[0xc3]];
 
 /// A message whose handler may run.
 pub(crate) struct Unwrapped {
-    pub(crate) call: Box<EncodedCall>,
+    pub(crate) call: BoxedCall,
     /// Whether a panic of the handler doesn't count towards the restart limit. Otherwise Flock's own
     /// repeats would ground the bird.
     pub(crate) is_excused: bool,
@@ -36,7 +36,7 @@ enum Verdict {
 }
 
 /// Takes the terms off a message, or answers it without its handler. The bird must know the receipt.
-pub(crate) fn unwrap(mut call: Box<EncodedCall>, turns: &Turns) -> Option<Unwrapped> {
+pub(crate) fn unwrap(mut call: BoxedCall, turns: &Turns) -> Option<Unwrapped> {
     let (since, wrapped) = (turns.version(), Wrapped::read(&call.body));
     let verdict = wrapped.ok_or(CallError::NotHeard).and_then(|it| judge(&it, &call.reply, turns));
     match (verdict, wrapped) {
@@ -48,8 +48,8 @@ pub(crate) fn unwrap(mut call: Box<EncodedCall>, turns: &Turns) -> Option<Unwrap
             (call.info.message, call.reply.claim) = (message, claim.map(Box::new));
             return Some(Unwrapped { call, is_excused });
         }
-        (Ok(Verdict::Answer(outcome)), _) => answer(turns, since, call.reply, outcome),
-        (verdict, _) => call.reply.fail(verdict.err().unwrap_or(CallError::NotHeard)),
+        (Ok(Verdict::Answer(outcome)), _) => answer(turns, since, call.into_reply(), outcome),
+        (verdict, _) => call.into_reply().fail(verdict.err().unwrap_or(CallError::NotHeard)),
     }
     None
 }

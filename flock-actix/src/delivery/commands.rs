@@ -61,12 +61,18 @@ impl Commands {
         Arc::ptr_eq(&instance.fence, &self.fence)
     }
 
+    /// Whether [`poll`](Self::poll) has anything to do.
+    #[inline]
+    pub(crate) fn has_news(&self) -> bool {
+        self.entry.news.load(Ordering::Acquire)
+    }
+
     /// Polls for the next command. Returns `None` once the queue is closed. If the queue is empty,
     /// the task is woken when a command arrives.
     // If there are no commands, this may return `Pending` without registering the waker. That is
     // safe: only the bird's own task polls, so the waker from an earlier poll is still valid.
     pub(crate) fn poll(&mut self, cx: &Context<'_>) -> Poll<Option<Command>> {
-        if !self.entry.news.load(Ordering::Acquire) {
+        if !self.has_news() {
             return Poll::Pending;
         }
         let mut state = lock(&self.entry.state);

@@ -31,27 +31,35 @@ impl DataPlane {
         self: &Arc<Self>,
         bytes: &[u8],
     ) -> Result<T, CallError> {
-        let (other, was_on) = BINDING.with_borrow_mut(|binding| {
+        let outer = with_binding(|binding| {
             let is_same = std::ptr::eq(binding.to.as_ptr(), Arc::as_ptr(self));
             let other =
                 (!is_same).then(|| std::mem::replace(&mut binding.to, Arc::downgrade(self)));
             (other, std::mem::replace(&mut binding.on, true))
         });
         let value = codec::decode(bytes);
-        BINDING.with_borrow_mut(|binding| {
-            // Restores the binding of the outer `decode`: a user's `Deserialize` may call `decode`
-            // recursively.
-            if let Some(other) = other.filter(|_| was_on) {
-                binding.to = other;
-            }
-            binding.on = was_on;
-        });
+        if let Some((other, was_on)) = outer {
+            with_binding(|binding| {
+                // Restores the binding of the outer `decode`: a user's `Deserialize` may call
+                // `decode` recursively.
+                if let Some(other) = other.filter(|_| was_on) {
+                    binding.to = other;
+                }
+                binding.on = was_on;
+            });
+        }
         value
     }
+}
+
+/// `None` while the thread ends. Unlike `with_borrow_mut`, `try_with` is inlined.
+#[inline(always)]
+fn with_binding<R>(change: impl FnOnce(&mut Binding) -> R) -> Option<R> {
+    BINDING.try_with(|binding| change(&mut binding.borrow_mut())).ok()
 }
 
 /// The nest to which decoded bird references are bound. `None` if this thread isn't decoding a
 /// value for a nest.
 pub(crate) fn binding() -> Option<Arc<DataPlane>> {
-    BINDING.with_borrow(|binding| if binding.on { binding.to.upgrade() } else { None })
+    with_binding(|binding| if binding.on { binding.to.upgrade() } else { None })?
 }

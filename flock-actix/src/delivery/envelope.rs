@@ -12,6 +12,7 @@ use flock_proto::{CallId, MessageId, NestId, SpeciesId, Time};
 use smallvec::SmallVec;
 
 use crate::codec::{self, Format};
+use crate::delivery::boxed_call::BoxedCall;
 use crate::delivery::first_calls::NEVER_STARTS;
 use crate::delivery::reply::ReplyTo;
 use crate::delivery::unanswered_calls::LazyInFlight;
@@ -25,7 +26,7 @@ pub(crate) enum Envelope {
     Typed(Box<dyn TypedMessage>),
     /// A message as bytes. Either it arrived over a link, or this nest sent it and got it back
     /// undelivered.
-    Encoded(Box<EncodedCall>),
+    Encoded(BoxedCall),
 }
 
 /// The metadata of a call or cast.
@@ -212,7 +213,7 @@ impl Envelope {
     pub(crate) fn fail(self, error: CallError) {
         let _ = caught(|| match self {
             Self::Typed(message) => message.fail(error),
-            Self::Encoded(call) => call.reply.fail(error),
+            Self::Encoded(call) => call.into_reply().fail(error),
         });
     }
 
@@ -247,7 +248,7 @@ impl Envelope {
     pub(crate) fn disarm(self) {
         let _ = caught(|| match self {
             Self::Typed(message) => message.disarm(),
-            Self::Encoded(call) => call.reply.disarm(),
+            Self::Encoded(call) => call.into_reply().disarm(),
         });
     }
 }

@@ -44,6 +44,7 @@ struct Rest {
 }
 
 impl Rest {
+    #[inline]
     fn pop(&mut self) -> Option<Envelope> {
         let envelope = self.envelopes.pop_front();
         // `self.bytes` is usually 0, because short messages aren't counted. In that case, don't

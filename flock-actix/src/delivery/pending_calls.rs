@@ -143,6 +143,7 @@ impl PendingCalls {
     }
 
     /// Removes a completed or abandoned call. Returns whether the call had been sent over a link.
+    #[inline]
     pub(crate) fn remove(&self, id: CallId) -> bool {
         self.take(id).is_some_and(|call| call.link.is_some())
     }
@@ -275,6 +276,7 @@ struct State<R> {
 impl<R> Completion<R> {
     /// Creates a completion with no outcome yet. `waker` belongs to the task awaiting the outcome,
     /// if there is one.
+    #[inline]
     pub(crate) fn new(waker: Option<&Waker>) -> Arc<Self> {
         let state = Mutex::new(State { waker: waker.cloned(), outcome: None });
         let (is_over, was_removed) = (AtomicBool::new(false), AtomicBool::new(false));
@@ -294,7 +296,7 @@ impl<R> Completion<R> {
         self.put(outcome, false);
     }
 
-    #[inline]
+    #[inline(always)]
     fn put(&self, outcome: Result<R, CallError>, was_removed: bool) {
         let mut state = lock(&self.state);
         if self.is_waiting() {

@@ -10,6 +10,7 @@ use flock_proto::{
 
 use crate::delivery::DataPlane;
 use crate::delivery::bird_entry::Phase;
+use crate::delivery::boxed_call::BoxedCall;
 use crate::delivery::envelope::{CallInfo, EncodedCall, Envelope, Payload};
 use crate::delivery::feeds::wire::FEEDS;
 use crate::delivery::inbox::Inbox;
@@ -51,9 +52,14 @@ impl DataSink for FrameReceiver {
 
 impl DataSink for Arc<DataPlane> {
     fn on_frame(&self, link: &Arc<dyn DataLink>, frame: &[u8]) {
-        match DataFrame::read(frame) {
-            Ok(frame) => self.handle(Some(link), &frame),
-            Err(_) => self.count_bad_frame(),
+        if let Some((head, body)) = ReplyHead::read(frame) {
+            self.on_reply(&head, body);
+        } else if let Some((head, body)) = CallHead::read(frame) {
+            self.on_call(Some(link), &head, body, None);
+        } else if let Ok(frame) = DataFrame::read(frame) {
+            self.handle(Some(link), &frame);
+        } else {
+            self.count_bad_frame();
         }
     }
 
@@ -61,7 +67,6 @@ impl DataSink for Arc<DataPlane> {
         let Ok(DataFrame::Call(head, body)) = DataFrame::read(frame) else {
             return self.on_frame(link, frame);
         };
-        self.hear(head.hlc);
         self.on_call(Some(link), &head, body, Some(context));
     }
 
@@ -108,16 +113,11 @@ impl DataSink for Arc<DataPlane> {
 impl DataPlane {
     /// Handles a frame that arrived over `link`. `link` is `None` for an outgoing frame that a
     /// closed link returned unsent.
+    #[inline(never)]
     fn handle(self: &Arc<Self>, link: Option<&Arc<dyn DataLink>>, frame: &DataFrame<'_>) {
         match frame {
-            DataFrame::Call(head, body) => {
-                self.hear(head.hlc);
-                self.on_call(link, head, body, None);
-            }
-            DataFrame::Reply(head, body) => {
-                self.hear(head.hlc);
-                self.on_reply(head, body);
-            }
+            DataFrame::Call(head, body) => self.on_call(link, head, body, None),
+            DataFrame::Reply(head, body) => self.on_reply(head, body),
             DataFrame::Passed(head, to) => self.on_passed(head, *to),
             DataFrame::Cancelled(head) => self.on_cancelled(head),
         }
@@ -131,6 +131,7 @@ impl DataPlane {
         body: &[u8],
         context: Option<&TraceContext>,
     ) {
+        self.hear(head.hlc);
         if !self.is_me(head.dest) {
             self.relay_call(link, head, body, context);
         } else if let CallKind::Retry { .. } = head.kind {
@@ -171,7 +172,9 @@ impl DataPlane {
         }
     }
 
+    #[inline(always)]
     fn on_reply(self: &Arc<Self>, head: &ReplyHead, body: &[u8]) {
+        self.hear(head.hlc);
         if !self.is_me(head.dest) {
             let onward = ReplyHead { hop: head.hop.saturating_add(1), ..*head };
             return self.send_reply(None, 0, onward, body);
@@ -226,7 +229,7 @@ impl DataPlane {
         let now = link.and_then(|link| link.heard_at()).unwrap_or_else(|| self.now());
         let limit = self.settings.inbox.bytes.saturating_mul(FULL_INBOXES);
         let has_room = self.waiting_bytes.has_room(body.len(), limit);
-        let mut call = Box::new(EncodedCall {
+        let mut call = BoxedCall::new(|| EncodedCall {
             info: CallInfo {
                 id: head.id,
                 deadline: now + head.remaining,
@@ -258,7 +261,7 @@ impl DataPlane {
             return None;
         }
         // Box the call first and then copy the body in, to avoid moving the payload a second time.
-        call.body.extend_from_slice(body);
+        call.body.insert_from_slice(0, body);
         call.held = self.waiting_bytes.hold(body.len());
         Some(Envelope::Encoded(call))
     }

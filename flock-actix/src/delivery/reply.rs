@@ -57,6 +57,7 @@ impl<R: Serialize + DeserializeOwned> AnswerTo<R> {
         matches!(self, Self::Nest(ReplyTo { claim: Some(_), .. }, _))
     }
 
+    #[inline]
     pub(crate) fn finish(self, outcome: Result<R, CallError>) {
         match self {
             Self::Caller(mut caller) => caller.finish(outcome),
@@ -192,6 +193,7 @@ impl DataPlane {
 
     /// Sends a reply to another nest. If that fails, counts the answer as lost, and sends the
     /// caller an error. An error that can't be sent is retried later.
+    #[inline(always)]
     pub(super) fn send_reply(
         &self,
         back: Option<&Arc<dyn DataLink>>,
@@ -199,9 +201,13 @@ impl DataPlane {
         head: ReplyHead,
         body: &[u8],
     ) {
-        let Err(why) = self.append_toward(back, among, &DataFrame::Reply(head, body)) else {
-            return;
-        };
+        if let Err(why) = self.append_toward(back, among, &DataFrame::Reply(head, body)) {
+            self.lose_answer(back, head, why);
+        }
+    }
+
+    #[cold]
+    fn lose_answer(&self, back: Option<&Arc<dyn DataLink>>, head: ReplyHead, why: LinkError) {
         self.lost_answers.fetch_add(1, Ordering::Relaxed);
         let error = match why {
             LinkError::Full => CallError::Overloaded,
@@ -249,13 +255,14 @@ impl DataPlane {
 
     /// Sends a frame towards its destination. Prefers `back`, the link that the call arrived on, if
     /// it is open and leads there.
+    #[inline(always)]
     pub(super) fn append_toward(
         &self,
         back: Option<&Arc<dyn DataLink>>,
         among: u32,
         frame: &DataFrame<'_>,
     ) -> Result<(), LinkError> {
-        let (dest, hop) = destination(frame);
+        let (dest, _) = destination(frame);
         if let Some(link) = back
             && (link.peer() == dest || self.view.load().via(dest) == Via::Relay(link.peer()))
         {
@@ -264,6 +271,12 @@ impl DataPlane {
                 return sent;
             }
         }
+        self.append_routed(among, frame)
+    }
+
+    #[inline(never)]
+    fn append_routed(&self, among: u32, frame: &DataFrame<'_>) -> Result<(), LinkError> {
+        let (dest, hop) = destination(frame);
         // `pass_on` expects the number of completed hops, but `hop` also includes the hop that is
         // about to be made, so subtract 1. Saturate, because a frame created on this nest has `hop`
         // 0.

@@ -1,9 +1,9 @@
 //! Routes a call or cast: into a bird's inbox on this nest, or over a link to the nest that runs
 //! the bird.
 
+use std::borrow::Cow;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::task::Waker;
 use std::time::Duration;
 
 use flock_proto::Callee;
@@ -18,12 +18,11 @@ use crate::codec::{self, Format};
 use crate::delivery::bird_entry::{Entry, Phase};
 use crate::delivery::effects::fail_all;
 use crate::delivery::envelope::{CallInfo, Envelope};
-use crate::delivery::pending_calls::Completion;
 use crate::delivery::{DataPlane, MAX_WAITING};
 use crate::error::CallError;
 use crate::runtime::lock;
 use crate::spans::Parent;
-use crate::transport::interface::{DataLink, LinkError};
+use crate::transport::interface::{DataLink, LinkError, LinkId};
 
 /// The delay before an undeliverable message is routed again.
 const PARK_FOR: Duration = Duration::from_millis(20);
@@ -54,7 +53,7 @@ pub(crate) enum Full {
     Queues,
 }
 
-struct RemoteRoute {
+pub(crate) struct RemoteRoute {
     dest: NestId,
     link: Arc<dyn DataLink>,
     /// Fingerprint of the membership view that this route was derived from.
@@ -78,9 +77,21 @@ pub(crate) struct NamedBird {
     home: Option<Arc<DataPlane>>,
 }
 
-/// The result of adding a pending call: the `Completion` that receives its outcome, and whether its
-/// message was sent.
-type AddedCall<R> = (Arc<Completion<R>>, Result<bool, CallError>);
+/// How a message that is made on this nest reaches its bird.
+pub(crate) enum Way<'a> {
+    Inbox(Cow<'a, Arc<Entry>>),
+    /// The bird is on another nest, and the link to that nest has room.
+    Link(RemoteRoute),
+    /// [`DataPlane::dispatch`] must find out.
+    Unknown,
+}
+
+impl Way<'_> {
+    #[inline]
+    pub(crate) fn link(&self) -> Option<LinkId> {
+        if let Self::Link(route) = self { Some(route.link.id()) } else { None }
+    }
+}
 
 impl Target {
     pub(crate) fn new(name: BirdName, home: Option<Arc<DataPlane>>) -> Self {
@@ -91,6 +102,7 @@ impl Target {
         }
     }
 
+    #[inline]
     pub(crate) fn name(&self) -> &BirdName {
         match self {
             Self::Here(entry) => &entry.name,
@@ -98,6 +110,7 @@ impl Target {
         }
     }
 
+    #[inline]
     pub(crate) fn hash(&self) -> u64 {
         match self {
             Self::Here(entry) => entry.hash,
@@ -105,6 +118,7 @@ impl Target {
         }
     }
 
+    #[inline]
     pub(crate) fn home(&self) -> Option<&Arc<DataPlane>> {
         match self {
             Self::Here(entry) => Some(&entry.home),
@@ -112,53 +126,23 @@ impl Target {
         }
     }
 
-    /// Registers a pending call, and tries to send its message as [`cast`](Self::cast) does.
-    /// Returns `None` if too many calls are pending.
-    pub(crate) fn call<M: Serialize + DeserializeOwned, R: DeserializeOwned + Send + 'static>(
-        &self,
-        plane: &DataPlane,
-        info: &mut CallInfo,
-        within: Duration,
-        waker: Option<&Waker>,
-        message: (&str, &M),
-    ) -> Option<AddedCall<R>> {
-        let route = self.remote_route(plane, info.species);
-        let link = route.as_ref().map(|route| route.link.id());
-        let completion = plane.pending.add(info, within, waker, link)?;
-        Some((completion, plane.send_to(route, self.name(), info, within, message)))
+    #[inline(always)]
+    pub(crate) fn way(&self, plane: &DataPlane, species: SpeciesId) -> Way<'_> {
+        match self {
+            Self::Here(entry) if !entry.is_gone() => Way::Inbox(Cow::Borrowed(entry)),
+            _ => plane.find_way(self.name(), self.hash(), species),
+        }
     }
 
-    /// Sends a message if the bird is on another nest and the link to that nest has room. Returns
-    /// `false` if the message wasn't sent, and the caller must then use
-    /// [`dispatch`](Self::dispatch). Returns an error if the message can't be encoded.
-    pub(crate) fn cast<M: Serialize + DeserializeOwned>(
-        &self,
-        plane: &DataPlane,
-        info: &CallInfo,
-        within: Duration,
-        message: (&str, &M),
-    ) -> Result<bool, CallError> {
-        plane.send_to(self.remote_route(plane, info.species), self.name(), info, within, message)
-    }
-
-    /// Returns the route to the bird if it is on another nest. `None` if this process has an entry
-    /// for the bird, or if there is no route at the moment.
-    fn remote_route(&self, plane: &DataPlane, species: SpeciesId) -> Option<RemoteRoute> {
-        let has_entry = match self {
-            Self::Here(entry) if !entry.is_gone() => true,
-            _ => plane.table.find(self.name().as_str(), self.hash()).is_some(),
-        };
-        if has_entry { None } else { plane.remote_route(self.hash(), species) }
-    }
-
-    /// Pushes the message into the bird's inbox if the bird has an entry in this process, otherwise
-    /// routes it.
+    /// Pushes the message into the inbox if `way` leads to one, and otherwise routes it.
+    #[inline(always)]
     pub(crate) fn dispatch(
         &self,
         plane: &Arc<DataPlane>,
+        way: &Way<'_>,
         mut envelope: Envelope,
     ) -> Result<(), NoRoom> {
-        if let Self::Here(entry) = self {
+        if let Way::Inbox(entry) = way {
             match entry.push(envelope) {
                 Ok(()) => return Ok(()),
                 Err((back, _)) => envelope = back,
@@ -169,8 +153,16 @@ impl Target {
 }
 
 impl DataPlane {
+    fn find_way(&self, name: &BirdName, hash: u64, species: SpeciesId) -> Way<'static> {
+        match self.table.find(name.as_str(), hash) {
+            Some(entry) => Way::Inbox(Cow::Owned(entry)),
+            None => self.remote_route(hash, species).map_or(Way::Unknown, Way::Link),
+        }
+    }
+
     /// The fast path for a bird without a local entry. Returns a route if another nest owns the
     /// name and the link to that nest has room.
+    #[inline]
     fn remote_route(&self, hash: u64, species: SpeciesId) -> Option<RemoteRoute> {
         if self.is_closed() {
             return None;
@@ -185,25 +177,38 @@ impl DataPlane {
         (!link.is_over_high_water()).then_some(RemoteRoute { dest, link, fingerprint })
     }
 
-    /// Encodes a message that originates on this nest, and appends it to the route's link. Returns
-    /// `false` if there is no route, or if the link rejects the message.
-    fn send_to<M: Serialize + DeserializeOwned>(
+    /// Encodes a message that originates on this nest, and appends it to the link of `way`. Returns
+    /// `false` if that has no link, or if the link rejects the message. The caller must then use
+    /// [`Target::dispatch`].
+    #[inline(always)]
+    pub(crate) fn send_to<M: Serialize + DeserializeOwned>(
         &self,
-        route: Option<RemoteRoute>,
+        way: &Way<'_>,
         name: &BirdName,
         info: &CallInfo,
         remaining: Duration,
         (species, message): (&str, &M),
     ) -> Result<bool, CallError> {
-        let Some(RemoteRoute { dest, link, fingerprint }) = route else { return Ok(false) };
-        let head = self.head(info, name.as_str(), dest, fingerprint, remaining);
+        let Way::Link(route) = way else { return Ok(false) };
         let body = codec::encode_for(species, self.format(), message)?;
-        let append = |head: &[u8], body: &[u8]| link.append_one_of(info.among, head, body);
-        let sent = DataFrame::Call(head, &body.0).write(append).is_ok();
+        Ok(self.append_call(route, name, info, remaining, &body.0))
+    }
+
+    fn append_call(
+        &self,
+        route: &RemoteRoute,
+        name: &BirdName,
+        info: &CallInfo,
+        remaining: Duration,
+        body: &[u8],
+    ) -> bool {
+        let head = self.head(info, name.as_str(), route.dest, route.fingerprint, remaining);
+        let append = |head: &[u8], body: &[u8]| route.link.append_one_of(info.among, head, body);
+        let sent = DataFrame::Call(head, body).write(append).is_ok();
         if !sent {
             self.pending.sent_over(info.id, None);
         }
-        Ok(sent)
+        sent
     }
 
     pub(super) fn head<'a>(
@@ -231,6 +236,7 @@ impl DataPlane {
     }
 
     /// Routes a message, or fails it if the target queue is full.
+    #[inline(always)]
     pub(crate) fn dispatch_or_fail(self: &Arc<Self>, name: &str, envelope: Envelope) {
         if let Err(no_room) = self.dispatch(name, hash64(name), envelope) {
             self.lose(no_room.envelope);

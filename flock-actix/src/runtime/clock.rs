@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::{SystemTime, UNIX_EPOCH};
 
 use flock_proto::Time;
 
@@ -20,7 +20,8 @@ pub(crate) struct Clock {
 /// When the nest started, on a monotonic clock.
 #[derive(Clone, Copy, Debug)]
 enum Start {
-    Machine(Duration),
+    /// In microseconds.
+    Machine(u64),
     #[cfg(feature = "turmoil")]
     Turmoil(tokio::time::Instant),
 }
@@ -40,13 +41,15 @@ impl Clock {
         Self { epoch: system.read(), start }
     }
 
+    #[inline]
     pub(crate) fn now(&self) -> Time {
-        let elapsed = match self.start {
-            Start::Machine(start) => uptime().saturating_sub(start),
+        match self.start {
+            Start::Machine(start) => Time::from_micros(
+                self.epoch.as_micros().saturating_add(uptime().saturating_sub(start)),
+            ),
             #[cfg(feature = "turmoil")]
-            Start::Turmoil(start) => start.elapsed(),
-        };
-        self.epoch + elapsed
+            Start::Turmoil(start) => self.epoch + start.elapsed(),
+        }
     }
 }
 
@@ -69,10 +72,11 @@ impl SystemClock {
     }
 }
 
-/// How long the machine has been running, including sleep. `std::time::Instant` isn't used, because
+/// How many microseconds the machine has been running, including sleep. `std::time::Instant` isn't used, because
 /// on Linux it stops while the machine sleeps.
 #[cfg(unix)]
-fn uptime() -> Duration {
+#[inline]
+fn uptime() -> u64 {
     use rustix::time::{ClockId, clock_gettime};
 
     #[cfg(any(target_os = "linux", target_os = "android", target_os = "openbsd"))]
@@ -82,18 +86,17 @@ fn uptime() -> Duration {
     const CLOCK: ClockId = ClockId::Monotonic;
 
     let now = clock_gettime(CLOCK);
-    let secs = u64::try_from(now.tv_sec).unwrap_or_default();
-    Duration::new(secs, u32::try_from(now.tv_nsec).unwrap_or_default())
+    now.tv_sec as u64 * 1_000_000 + now.tv_nsec as u64 / 1000
 }
 
-/// The time since the first call of this function. Only the difference between two calls matters.
+/// The microseconds since the first call of this function. Only the difference between two calls matters.
 #[cfg(not(unix))]
-fn uptime() -> Duration {
+fn uptime() -> u64 {
     use std::sync::LazyLock;
     use std::time::Instant;
 
     static START: LazyLock<Instant> = LazyLock::new(Instant::now);
-    START.elapsed()
+    START.elapsed().as_micros() as u64
 }
 
 #[cfg(all(test, target_os = "linux"))]
@@ -105,6 +108,6 @@ mod tests {
         // The first number in `/proc/uptime` is the uptime, including sleep.
         let text = std::fs::read_to_string("/proc/uptime").unwrap();
         let expected: f64 = text.split(' ').next().unwrap().parse().unwrap();
-        assert!((uptime().as_secs_f64() - expected).abs() < 5.0);
+        assert!((uptime() as f64 / 1e6 - expected).abs() < 5.0);
     }
 }

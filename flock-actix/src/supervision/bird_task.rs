@@ -403,10 +403,12 @@ impl Restarter {
         instance: &mut Instance<B>,
         cx: &mut Context<'_>,
     ) -> Poll<InstanceEnd> {
-        let end = self.poll_commands(cx);
-        self.merge_into(instance);
-        if end.is_ready() {
-            return end;
+        if self.commands.has_news() || self.rare.as_ref().is_some_and(|it| !it.merges.is_empty()) {
+            let end = self.poll_commands(cx);
+            self.merge_into(instance);
+            if end.is_ready() {
+                return end;
+            }
         }
         if B::REHATCHES && instance.in_flight().was_frozen(self.entry()) {
             return Poll::Ready(InstanceEnd::Outdated);

@@ -52,17 +52,38 @@ impl FrameDecoder {
 
     /// Passes the next complete frame to `take`. `Ok(None)`: more bytes are needed.
     pub(crate) fn next<T>(&mut self, take: impl FnOnce(&[u8]) -> T) -> Result<Option<T>, TooLong> {
-        let Some(length) = length(&self.bytes) else { return Ok(None) };
-        if length > self.limit {
-            return Err(TooLong(length));
+        let Some(frame) = first(&self.bytes, self.limit)? else { return Ok(None) };
+        let (length, taken) = (PREFIX + frame.len(), take(frame));
+        self.discard(length);
+        Ok(Some(taken))
+    }
+
+    /// Passes each complete frame to `take`, and returns their number.
+    #[inline]
+    pub(crate) fn all(&mut self, mut take: impl FnMut(&[u8])) -> Result<usize, TooLong> {
+        let (mut rest, mut frames) = (&self.bytes[..], 0);
+        while let Some(frame) = first(rest, self.limit)? {
+            take(frame);
+            (rest, frames) = (&rest[PREFIX + frame.len()..], frames + 1);
         }
-        let Some(frame) = self.bytes.get(PREFIX..PREFIX + length) else { return Ok(None) };
-        let taken = take(frame);
-        self.bytes.advance(PREFIX + length);
-        if length > CHUNK {
+        self.discard(self.bytes.len() - rest.len());
+        Ok(frames)
+    }
+
+    fn discard(&mut self, length: usize) {
+        self.bytes.advance(length);
+        if length > 2 * CHUNK {
             self.bytes = BytesMut::from(&self.bytes[..]);
         }
-        Ok(Some(taken))
+    }
+}
+
+/// The frame at the start of these bytes, if it is complete.
+#[inline]
+fn first(bytes: &[u8], limit: usize) -> Result<Option<&[u8]>, TooLong> {
+    match length(bytes) {
+        Some(length) if length > limit => Err(TooLong(length)),
+        length => Ok(length.and_then(|length| bytes.get(PREFIX..PREFIX + length))),
     }
 }
 
@@ -103,9 +124,7 @@ mod tests {
             let (mut cut, mut got) = (FrameDecoder::new(MAX_FRAME), Vec::new());
             for bytes in wire.chunks(piece) {
                 cut.room().extend_from_slice(bytes);
-                while let Some(frame) = cut.next(<[u8]>::to_vec).unwrap() {
-                    got.push(frame);
-                }
+                cut.all(|frame| got.push(frame.to_vec())).unwrap();
             }
             assert!(got == frames, "in pieces of {piece}");
         }

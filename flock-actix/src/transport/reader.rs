@@ -149,7 +149,7 @@ impl Links {
         // A strong reference to the data plane. It is dropped after this batch of frames, so that
         // links don't keep the data plane alive.
         let mut data: Option<(Arc<dyn DataSink>, Arc<dyn DataLink>)> = None;
-        let mut on_frame = |frame: &[u8]| match link.kind {
+        let on_frame = |frame: &[u8]| match link.kind {
             kind if LinkKind::of(frame) != Some(kind) => count(&self.counts.skipped),
             // Copy the frame. A reference would keep the whole read buffer alive for as long as the
             // protocol core holds the frame.
@@ -171,10 +171,6 @@ impl Links {
                 *context = None;
             }
         };
-        let mut handled = 0;
-        while frames.next(&mut on_frame).map_err(|e| e.to_string())?.is_some() {
-            handled += 1;
-        }
-        Ok(handled)
+        frames.all(on_frame).map_err(|e| e.to_string())
     }
 }

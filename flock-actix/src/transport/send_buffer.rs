@@ -47,7 +47,7 @@ impl DataLink for Connection {
             return Err(LinkError::Full);
         }
         let size_of = |frames: usize| frames.saturating_mul(PREFIX + length);
-        let flush_at = match among {
+        let flush_at = || match among {
             _ if self.partition.is_cut(self.peer.name.as_str()) => usize::MAX,
             // This link carries replies. Flush once two thirds of a typical batch of calls are
             // answered: if reads average 30 calls, flush after 20 replies. The peer can then send
@@ -62,7 +62,8 @@ impl DataLink for Connection {
             // that the peer can start on these while the sender makes the rest.
             _ => (size_of(among as usize) / 5 * 2).clamp(MIN_BATCH, MAX_BATCH),
         };
-        self.buffer.append(head, body, flush_at)
+        let is_due = |buffered| (among == 1 || buffered >= MIN_BATCH) && buffered >= flush_at();
+        self.buffer.append(head, body, is_due)
     }
 
     fn append_traced(
@@ -74,7 +75,7 @@ impl DataLink for Connection {
     ) -> Result<(), LinkError> {
         match context.filter(|_| self.reads_traces && head.len() + body.len() <= MAX_FRAME) {
             Some(context) => {
-                self.buffer.append_after(Some(&context.encode()), head, body, usize::MAX)
+                self.buffer.append_after(Some(&context.encode()), head, body, |_| false)
             }
             None => self.append_one_of(among, head, body),
         }
@@ -155,10 +156,16 @@ impl SendBuffer {
         }
     }
 
-    /// Appends one frame, given in two pieces. If the buffer reaches `flush_at` bytes, the calling
-    /// thread also writes it to the socket.
-    fn append(&self, head: &[u8], body: &[u8], flush_at: usize) -> Result<(), LinkError> {
-        self.append_after(None, head, body, flush_at)
+    /// Appends one frame, given in two pieces. If the number of buffered bytes `is_due`, the calling
+    /// thread also writes them to the socket.
+    #[inline(always)]
+    fn append(
+        &self,
+        head: &[u8],
+        body: &[u8],
+        is_due: impl FnOnce(usize) -> bool,
+    ) -> Result<(), LinkError> {
+        self.append_after(None, head, body, is_due)
     }
 
     /// Like `append`, but puts the short frame `first` directly before the other frame.
@@ -168,7 +175,7 @@ impl SendBuffer {
         first: Option<&[u8]>,
         head: &[u8],
         body: &[u8],
-        flush_at: usize,
+        is_due: impl FnOnce(usize) -> bool,
     ) -> Result<(), LinkError> {
         let mut state = lock(&self.state);
         if state.phase != Phase::Open {
@@ -184,10 +191,11 @@ impl SendBuffer {
             state.buffer.put_u32_le(first.len() as u32);
             state.buffer.put_slice(first);
         }
-        state.buffer.put_u32_le(u32::try_from(len).map_err(|_| LinkError::Full)?);
-        state.buffer.put_slice(head);
-        state.buffer.put_slice(body);
-        if state.buffer.len() >= flush_at {
+        let prefix = u32::try_from(len).map_err(|_| LinkError::Full)?.to_le_bytes();
+        state.buffer.extend_from_slice(&prefix);
+        state.buffer.extend_from_slice(head);
+        state.buffer.extend_from_slice(body);
+        if is_due(state.buffer.len()) {
             // Errors can be ignored here, because the writer task will hit them too.
             let _ = state.write(&self.written);
         }
@@ -356,11 +364,11 @@ mod tests {
     #[test]
     fn a_full_buffer_rejects_frames_and_keeps_its_content() {
         let out = SendBuffer::new(100, Arc::default());
-        assert_eq!(out.append(b"head", &[0; 60], usize::MAX), Ok(()));
-        assert_eq!(out.append(b"head", &[0; 60], usize::MAX), Err(LinkError::Full));
+        assert_eq!(out.append(b"head", &[0; 60], |_| false), Ok(()));
+        assert_eq!(out.append(b"head", &[0; 60], |_| false), Err(LinkError::Full));
         assert!(out.is_high());
         assert_eq!(out.close().map(|b| b.len()), Some(68));
-        assert_eq!(out.append(b"", b"", usize::MAX), Err(LinkError::Closed));
+        assert_eq!(out.append(b"", b"", |_| false), Err(LinkError::Closed));
         assert_eq!(out.close(), None);
     }
 
@@ -372,7 +380,7 @@ mod tests {
         let stream = tokio::net::TcpStream::connect(door.local_addr().unwrap()).await.unwrap();
         let (_, outgoing) = crate::security::secure_stream::plain(tcp::split(stream));
         let (out, outgoing) = (SendBuffer::new(100, Arc::default()), Arc::new(outgoing));
-        out.append(b"head", b"body", usize::MAX).unwrap();
+        out.append(b"head", b"body", |_| false).unwrap();
         out.finish();
         let pass = || std::future::ready(());
         out.write_all(outgoing.clone(), TaskQueue::Others, pass).await.unwrap();
@@ -383,7 +391,7 @@ mod tests {
     #[test]
     fn an_empty_buffer_accepts_a_frame_of_any_size() {
         let out = SendBuffer::new(100, Arc::default());
-        assert_eq!(out.append(&[], &[0; 5000], usize::MAX), Ok(()));
+        assert_eq!(out.append(&[], &[0; 5000], |_| false), Ok(()));
     }
 
     #[test]

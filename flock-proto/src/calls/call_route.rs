@@ -56,6 +56,7 @@ pub struct Callee {
 /// Decides what to do next with a call that was made here or received from another nest.
 ///
 /// `hop` is the number of times that the call was forwarded; 0 if it was made here.
+#[inline]
 pub fn route(view: &View, local: Local, callee: Callee, hop: u8) -> Step {
     let owner = view.owner_for(callee.hash, Needs::new(callee.species, &[]));
     let dest = match (local, owner) {
@@ -77,6 +78,7 @@ pub fn route(view: &View, local: Local, callee: Callee, hop: u8) -> Step {
 }
 
 /// Decides how to send a call to another nest.
+#[inline]
 pub fn pass_on(view: &View, dest: NestId, hop: u8) -> Step {
     if hop >= MAX_CALL_HOPS && !planted(Bug::NoHopLimit) {
         return Step::Retry;

@@ -52,7 +52,7 @@ impl<T> Default for Pending<T> {
 impl<T> Pending<T> {
     /// Adds a call with this timeout. The timeout starts when [`expired`](Self::expired) runs next,
     /// so that callers needn't read a clock.
-    #[inline]
+    #[inline(always)]
     pub fn insert(&mut self, within: Duration, call: T) -> CallId {
         let call = Some((Due::After(within), call));
         if let Some(slot) = self.free.pop()

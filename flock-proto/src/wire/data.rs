@@ -42,6 +42,7 @@ const REDIRECTED: u8 = 1;
 
 /// The size of a call's header without the bird's name.
 const CALL_HEAD: usize = 65;
+const REPLY_HEAD: usize = 29;
 
 /// Headers with names up to this length are written into a small buffer.
 const SHORT_NAME: usize = 63;
@@ -218,7 +219,15 @@ impl<'a> DataFrame<'a> {
     }
 }
 
-impl CallHead<'_> {
+impl<'a> CallHead<'a> {
+    /// Decodes a valid call or cast, and returns `None` for any other frame. This is faster than
+    /// [`DataFrame::read`], whose result takes as long to pack as the header takes to decode.
+    #[inline(always)]
+    pub fn read(frame: &'a [u8]) -> Option<(Self, &'a [u8])> {
+        let [WIRE_VERSION, kind @ (CALL | CAST), rest @ ..] = frame else { return None };
+        Reader(rest).call(if *kind == CALL { CallKind::Call } else { CallKind::Cast }).ok()
+    }
+
     /// Appends the header. The caller must append the payload next. A name of more than 255 bytes
     /// is truncated, but validated names are never that long.
     #[inline(always)]
@@ -261,6 +270,13 @@ impl CallHead<'_> {
 }
 
 impl ReplyHead {
+    /// Like [`CallHead::read`], for a reply.
+    #[inline(always)]
+    pub fn read(frame: &[u8]) -> Option<(Self, &[u8])> {
+        let [WIRE_VERSION, REPLY, rest @ ..] = frame else { return None };
+        Reader(rest).reply().ok()
+    }
+
     /// Appends the header. The caller must append the payload next.
     #[inline(always)]
     pub fn write(&self, out: &mut impl BufMut) {
@@ -290,7 +306,9 @@ impl ReplyHead {
 struct Reader<'a>(&'a [u8]);
 
 impl<'a> Reader<'a> {
+    #[inline(always)]
     fn call(mut self, kind: CallKind) -> Result<(CallHead<'a>, &'a [u8]), HeadError> {
+        self.expect(CALL_HEAD)?;
         let head = CallHead {
             kind,
             redirected: self.u8()? & REDIRECTED != 0,
@@ -308,7 +326,9 @@ impl<'a> Reader<'a> {
         Ok((head, self.0))
     }
 
+    #[inline(always)]
     fn reply(mut self) -> Result<(ReplyHead, &'a [u8]), HeadError> {
+        self.expect(REPLY_HEAD)?;
         let head = ReplyHead {
             redirected: self.u8()? & REDIRECTED != 0,
             hop: self.u8()?,
@@ -320,10 +340,19 @@ impl<'a> Reader<'a> {
         Ok((head, self.0))
     }
 
+    /// Checks the size of a header whose version and kind were read. This lets the compiler drop the
+    /// check for each field.
+    #[inline(always)]
+    const fn expect(&self, head: usize) -> Result<(), HeadError> {
+        if self.0.len() < head - 2 { Err(HeadError::Short) } else { Ok(()) }
+    }
+
+    #[inline(always)]
     fn id(&mut self) -> Result<CallId, HeadError> {
         Ok(CallId { slot: self.u32()?, generation: self.u32()? })
     }
 
+    #[inline(always)]
     fn name(&mut self) -> Result<&'a str, HeadError> {
         let length = self.u8()?.into();
         let (name, rest) = self.0.split_at_checked(length).ok_or(HeadError::Short)?;
@@ -331,18 +360,22 @@ impl<'a> Reader<'a> {
         std::str::from_utf8(name).map_err(|_| HeadError::Name)
     }
 
+    #[inline(always)]
     fn u8(&mut self) -> Result<u8, HeadError> {
         self.array().map(u8::from_le_bytes)
     }
 
+    #[inline(always)]
     fn u32(&mut self) -> Result<u32, HeadError> {
         self.array().map(u32::from_le_bytes)
     }
 
+    #[inline(always)]
     fn u64(&mut self) -> Result<u64, HeadError> {
         self.array().map(u64::from_le_bytes)
     }
 
+    #[inline(always)]
     fn array<const N: usize>(&mut self) -> Result<[u8; N], HeadError> {
         let (bytes, rest) = self.0.split_first_chunk().ok_or(HeadError::Short)?;
         self.0 = rest;

@@ -9,6 +9,7 @@ use tokio::sync::oneshot;
 
 use crate::codec;
 use crate::delivery::DataPlane;
+use crate::delivery::boxed_call::BoxedCall;
 use crate::delivery::envelope::{CallInfo, EncodedCall, Envelope};
 use crate::delivery::feeds::source::{Join, Source, Step};
 use crate::delivery::feeds::wire::{
@@ -25,7 +26,7 @@ impl DataPlane {
     pub(crate) fn on_follow(
         call: EncodedCall,
         hears: fn(MessageId) -> bool,
-        handle: &mut dyn FnMut(Box<EncodedCall>),
+        handle: &mut dyn FnMut(BoxedCall),
     ) {
         let EncodedCall { info, body, reply, .. } = call;
         let plane = reply.plane.clone();
@@ -94,7 +95,7 @@ impl DataPlane {
         self: &Arc<Self>,
         outer: &CallInfo,
         follow: &FollowCall,
-    ) -> Option<(Box<EncodedCall>, Snapshot)> {
+    ) -> Option<(BoxedCall, Snapshot)> {
         let within = outer.deadline.since(self.now());
         let mut info = CallInfo::new(self.me(), outer.species, MessageId(follow.message));
         let snapshot = self.pending.add_encoded(&mut info, within)?;

@@ -245,7 +245,7 @@ impl DataPlane {
     ) {
         let Some(Envelope::Encoded(call)) = self.envelope(link, head, &[]) else { return };
         // No other answer is to be waited for.
-        let mut reply = call.reply;
+        let mut reply = call.into_reply();
         reply.alone = true;
         let outlet = |session| self.feeds.outlets.find(head.origin, session);
         match head.message {
