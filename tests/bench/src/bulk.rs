@@ -15,8 +15,8 @@ pub(super) const BENCH: Bench = Bench {
     run,
 };
 
-/// After a bulk start of 10,000 birds, every nest must know about all of them within this time.
-const PROMISE: Duration = Duration::from_millis(500);
+/// Every nest must know 10,000 new names within this many yardsticks.
+const PROMISE: f64 = 0.5;
 
 /// The timings of one bulk call that starts many birds, measured from the beginning of the call.
 #[derive(Clone, Copy, Debug)]
@@ -56,8 +56,9 @@ fn run(options: &Options, progress: &Progress) -> anyhow::Result<Report> {
     report.row("birds started by one call", thousands(names as u64));
     report.row("until the call returns", shown(acknowledged));
     if names == 10_000 {
-        let must = format!("≤ {}", shown(PROMISE));
-        report.promise("until every nest knows all names", shown(known), must, known <= PROMISE);
+        let (found, must, kept) =
+            crate::yardstick::judge(known, crate::yardstick::measure(), PROMISE);
+        report.promise("until every nest knows all names", found, must, kept);
     } else {
         report.row("until every nest knows all names", shown(known));
     }

@@ -17,7 +17,7 @@ pub(super) mod birds;
 pub(super) mod echo;
 pub(super) mod keyed;
 pub(super) mod meter;
-mod raw;
+pub(super) mod raw;
 mod report;
 
 use std::collections::BTreeMap;
@@ -48,7 +48,7 @@ pub(super) const BENCH: Bench = Bench {
 pub(super) const AS_CALLEE: &str = "callee-under-test";
 
 /// The first argument that makes this program echo frames.
-const AS_ECHO: &str = "echo-under-test";
+pub(super) const AS_ECHO: &str = "echo-under-test";
 
 /// Duration of the warm-up before each measurement. It lets both processes adapt their batch sizes.
 pub(super) const WARM: Duration = Duration::from_millis(100);
@@ -64,10 +64,9 @@ struct Scene {
     in_flight: usize,
     bytes: usize,
     birds: usize,
-    face: Face,
 }
 
-const ONE: Scene = Scene { key: "1", in_flight: 1, bytes: 64, birds: BIRDS, face: Face::Ref };
+const ONE: Scene = Scene { key: "1", in_flight: 1, bytes: 64, birds: BIRDS };
 const MAIN: Scene = Scene { key: "256", in_flight: 256, ..ONE };
 
 /// The measurements that every run includes.
@@ -80,8 +79,6 @@ const FULL: &[Scene] = &[
     Scene { key: "1024", in_flight: 1024, ..ONE },
     Scene { key: "64 of 1 KiB", in_flight: 64, bytes: 1024, ..ONE },
     Scene { key: "64 of 64 KiB", in_flight: 64, bytes: 64 << 10, ..ONE },
-    Scene { key: "256 from outside", face: Face::Outside, ..MAIN },
-    Scene { key: "256 by the router", face: Face::Router, ..MAIN },
     Scene { key: "256 to one bird", birds: 1, ..MAIN },
     Scene { key: "256 to 65536 birds", birds: 65_536, ..MAIN },
 ];
@@ -240,7 +237,7 @@ async fn measure(options: &Options, progress: &Progress) -> anyhow::Result<All> 
                 Measured::default()
             };
             let flock = if wanted.flock {
-                caller.calls(&called, in_flight, bytes, scene.birds, scene.face).await?
+                caller.calls(&called, in_flight, bytes, scene.birds, Face::Ref).await?
             } else {
                 Measured::default()
             };

@@ -8,7 +8,7 @@ use flock_actix::{Bird, Flock, Hatching};
 use serde::Serialize;
 
 use super::calls::meter::{Machine, cpu_of, round, status_kb};
-use super::{Bench, Options, Progress, Report, thousands};
+use super::{Bench, Options, Progress, Report, thousands, yardstick};
 
 pub(super) const BENCH: Bench = Bench {
     name: "idle",
@@ -17,10 +17,10 @@ pub(super) const BENCH: Bench = Bench {
     run,
 };
 
-/// Promised limits: at most this many bytes per bird, and at least this many bird starts per
-/// second.
+/// Promised limits: at most this many bytes per bird, and at most this many yardsticks for a million
+/// starts.
 const BYTES: f64 = 2000.0;
-const STARTS: f64 = 300_000.0;
+const STARTS: f64 = 3.3;
 
 /// Time-out of one call that starts many birds.
 const PATIENCE: Duration = Duration::from_secs(120);
@@ -50,6 +50,7 @@ struct Figures {
     starts_per_s: f64,
     cpu_us_per_start: f64,
     others: f64,
+    yardstick_s: f64,
 }
 
 fn run(options: &Options, progress: &Progress) -> anyhow::Result<Report> {
@@ -87,6 +88,7 @@ async fn measure(birds: usize, at_once: usize, progress: &Progress) -> anyhow::R
         starts_per_s: (birds as f64 / took.as_secs_f64()).round(),
         cpu_us_per_start: round(cpu.as_secs_f64() * 1e6 / birds as f64),
         others: round(others),
+        yardstick_s: yardstick::measure().as_secs_f64(),
     })
 }
 
@@ -110,7 +112,10 @@ fn report(it: &Figures) -> Report {
     let bytes = format!("{} B", thousands(it.bytes_per_bird as u64));
     report.promise("memory per idle bird", bytes, "≤ 2,000 B", it.bytes_per_bird <= BYTES);
     let starts = format!("{}/s", thousands(it.starts_per_s as u64));
-    report.promise("starts on one nest", starts, "≥ 300,000/s", it.starts_per_s >= STARTS);
+    report.row("starts on one nest", starts);
+    let [million, unit] = [1e6 / it.starts_per_s, it.yardstick_s].map(Duration::from_secs_f64);
+    let (found, must, kept) = yardstick::judge(million, unit, STARTS);
+    report.promise("a million starts on one nest", found, must, kept);
     report.row("CPU per start", format!("{:.2} µs", it.cpu_us_per_start));
     report.row("CPU used by other processes", format!("{:.0} %", it.others * 100.0));
     report.note("Memory is the growth of the process's RSS, including its registry.");
@@ -126,11 +131,12 @@ mod tests {
         let good = Figures {
             birds: 1_000_000,
             bytes_per_bird: 2000.0,
-            starts_per_s: 300_000.0,
+            starts_per_s: 310_000.0,
+            yardstick_s: 1.0,
             ..Figures::default()
         };
         assert!(report(&good).is_as_promised());
         assert!(!report(&Figures { bytes_per_bird: 2001.0, ..good }).is_as_promised());
-        assert!(!report(&Figures { starts_per_s: 299_999.0, ..good }).is_as_promised());
+        assert!(!report(&Figures { starts_per_s: 300_000.0, ..good }).is_as_promised());
     }
 }

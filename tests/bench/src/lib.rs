@@ -7,6 +7,8 @@
 //! - `report`: prints the table or the JSON, and checks whether the figures are as promised.
 //! - `figures`: makes a report from named numbers.
 //! - `progress`: shows what the bench is doing.
+//! - `yardstick`: a unit of time that depends on the host.
+//! - `table`: runs many benches, and writes their figures into the documentation.
 //! - `talk`: exchanges lines of text with child processes.
 //!
 //! The benches:
@@ -25,6 +27,7 @@
 //! - `split`: how real processes recover from a network partition.
 //! - `attack`: unauthenticated connections and malformed frames, sent to real nests.
 //! - `calls`: calls and casts between two processes, compared with plain TCP connections.
+//! - `users`: calls from the threads of a web server, and HTTP requests that cause calls.
 //! - `peers`: the same calls, compared with other libraries.
 //! - `soak`: calls for several minutes, to find memory leaks and errors.
 //! - `calls::keyed`: calls with and without encryption.
@@ -65,10 +68,13 @@ mod rolling;
 mod simulate;
 mod soak;
 mod split;
+mod table;
 mod talk;
 mod turmoil;
+mod users;
 #[cfg(feature = "http")]
 mod watch;
+mod yardstick;
 
 use std::process::ExitCode;
 use std::time::Duration;
@@ -93,6 +99,7 @@ struct Bench {
 
 /// All benches, in the order in which the help text lists them.
 const BENCHES: &[Bench] = &[
+    table::BENCH,
     registry::BENCH,
     membership::BENCH,
     simulate::BENCH,
@@ -106,6 +113,7 @@ const BENCHES: &[Bench] = &[
     split::BENCH,
     attack::BENCH,
     calls::BENCH,
+    users::BENCH,
     peers::BENCH,
     soak::BENCH,
     calls::keyed::BENCH,
@@ -160,6 +168,7 @@ pub fn main() -> ExitCode {
 fn play(word: &str) -> Option<anyhow::Result<()>> {
     let roles = [
         calls::play,
+        users::server::play,
         soak::play,
         demand::nest::play,
         durable::nest::play,
@@ -210,7 +219,8 @@ fn median(times: impl Iterator<Item = Duration>) -> Duration {
 /// Runs the bench named on the command line. Exits with 0 if all figures meet their targets, 1 on a
 /// missed target or an error, and 2 on wrong usage.
 fn run(words: Vec<String>) -> ExitCode {
-    let mut words = words.into_iter();
+    let mut words = words.into_iter().peekable();
+    let as_rows = words.next_if_eq(table::AS_ROWS).is_some();
     let name = match words.next().as_deref() {
         None | Some("--help" | "-h" | "help") => {
             print!("{}", help());
@@ -245,7 +255,11 @@ fn run(words: Vec<String>) -> ExitCode {
     if cfg!(debug_assertions) {
         report.note("This is a debug build. For times and rates, use `cargo measure`.");
     }
-    report.print(bench.name, options.json());
+    if as_rows {
+        report.print_rows();
+    } else {
+        report.print(bench.name, options.json());
+    }
     if report.is_as_promised() { ExitCode::SUCCESS } else { ExitCode::FAILURE }
 }
 

@@ -45,7 +45,7 @@ const ONE: &str = "1";
 const BYTES: usize = 64;
 
 /// The minimum ratio of Flock's call rate to that of the fastest competing library.
-const TIMES: f64 = 6.0;
+const TIMES: f64 = 10.0;
 
 const FLOCK: &str = "flock";
 
@@ -203,7 +203,7 @@ async fn measure(options: &Options, progress: &Progress) -> anyhow::Result<All> 
             progress.now(format_args!("round {} of {rounds}, {FLOCK}", number + 1));
             let mut round = [Measured::default(); SCENES.len()];
             for ((_, in_flight), measured) in SCENES.iter().zip(&mut round) {
-                *measured = caller.calls(&meter, *in_flight, BYTES, BIRDS, Face::Ref).await?;
+                *measured = caller.calls(&meter, *in_flight, BYTES, BIRDS, Face::Outside).await?;
             }
             flock.push(round);
         }

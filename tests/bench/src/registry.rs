@@ -20,7 +20,7 @@ use nests::Repair;
 use serde::Serialize;
 
 use super::bulk::bulk_known;
-use super::{Bench, Misuse, Options, Progress, Report, thousands};
+use super::{Bench, Misuse, Options, Progress, Report, thousands, yardstick};
 
 pub(super) const BENCH: Bench = Bench {
     name: "registry",
@@ -83,6 +83,7 @@ fn run(options: &Options, progress: &Progress) -> anyhow::Result<Report> {
         fresh,
         bulk,
         changes,
+        yardstick: yardstick::measure(),
     };
     Ok(found.report(names))
 }
@@ -96,6 +97,7 @@ struct Found {
     by_digest: Repair,
     changes: Vec<Decision>,
     bulk: Duration,
+    yardstick: Duration,
 }
 
 impl Found {
@@ -126,29 +128,24 @@ impl Found {
         let (heap, wire) = (self.heap_per_name, self.wire_per_start);
         row("memory per name", format!("{heap:.1} B"), "≤ 130 B", heap <= 130.0);
         row("bytes on the wire per start", format!("{wire:.1} B"), "≤ 80 B", wire <= 80.0);
-        let joins = thousands(self.join_per_s as u64);
-        row("starts merged per second, one core", joins, "≥ 1,000,000", self.join_per_s >= 1e6);
-        let fresh = self.fresh.known;
-        let found = format!("{:.2} s", fresh.as_secs_f64());
-        row("until a new nest has all names", found, "≤ 3 s", fresh <= Duration::from_secs(3));
         let [by_log, by_digest] = [&self.by_log, &self.by_digest].map(|repair| repair.bytes);
         let found = |bytes| format!("{} B", thousands(bytes));
         row("repair of 10 names from the log", found(by_log), "≤ 1,024 B", by_log <= 1024);
         row("repair of 10 names by digests", found(by_digest), "≤ 32,768 B", by_digest <= 32_768);
-        let found = format!("{:.2} ms", millis(change));
-        row(
-            "CPU of one nest for a ring change",
-            found,
-            "≤ 5 ms",
-            change <= Duration::from_millis(5),
-        );
-        let found = format!("{:.3} s", self.bulk.as_secs_f64());
-        row(
-            "until 10,000 birds of one call are known",
-            found,
-            "≤ 0.5 s",
-            self.bulk <= Duration::from_millis(500),
-        );
+        for (what, time, most) in [
+            (
+                "merging all starts, on one core",
+                Duration::from_secs_f64(names as f64 / self.join_per_s),
+                1.0,
+            ),
+            ("until a new nest has all names", self.fresh.known, 3.0),
+            ("CPU of one of 100 nests for a ring change", change, 0.005),
+            ("until 10,000 birds of one call are known", self.bulk, 0.5),
+        ] {
+            let (found, must, kept) = yardstick::judge(time, self.yardstick, most);
+            row(what, found, &must, kept);
+        }
+        report.row("the yardstick", format!("{:.2?}", self.yardstick));
         report.row("names", thousands(names));
         report.row("until the new nest was up", format!("{:.2} s", self.fresh.up.as_secs_f64()));
         for (whose, spent) in
@@ -168,7 +165,7 @@ impl Found {
         }
         report.row("slowest ring change", format!("{:.2} ms", millis(worst)));
         report.note(
-            "Starts merged per second: median of three runs, by CPU time. Ring change: median of five nests that die.",
+            "Merging: median of three runs, by CPU time. Ring change: median of five nests that die.",
         );
         report
     }

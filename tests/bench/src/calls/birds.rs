@@ -2,9 +2,11 @@
 
 use std::future::Future;
 use std::rc::Rc;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
-use actix::Addr;
+use actix::{Actor as _, Addr};
 use anyhow::{Context as _, ensure};
 use flock_actix::{BirdRef, Builder, Call, CallError, Flock, Router};
 use tokio::sync::oneshot;
@@ -18,15 +20,20 @@ pub(crate) enum Face {
     /// The caller uses `bird.send(…)` on one of the nest's own threads, as a bird does when it
     /// calls another bird.
     Ref,
-    /// The caller uses `bird.send(…)` on a thread that doesn't belong to the nest.
+    /// The caller uses `bird.send(…)` in a `LocalSet` on a thread that doesn't belong to the nest,
+    /// as the handlers of actix-web do.
     Outside,
-    /// The caller sends a message to the [`Router`].
+    /// The caller uses `bird.send(…)` on tokio's multi-threaded runtime, as the handlers of axum do.
+    Tokio,
+    /// Like `Outside`, but the caller sends a message to the nest's [`Router`].
     Router,
+    /// Like `Router`, with a router that runs on the caller's thread.
+    OwnRouter,
 }
 
 /// After bird `n`, a caller calls bird `n + STRIDE`. `STRIDE` is coprime with the number of birds,
 /// so each caller reaches all of them.
-const STRIDE: usize = 97;
+pub(crate) const STRIDE: usize = 97;
 
 /// How many casts the caller sends before checking how many arrived. A burst this small never fills
 /// the link's buffer or the inbox.
@@ -58,9 +65,7 @@ impl Caller {
             .species::<Echo>()
             .join()
             .await?;
-        let names = (0..birds).map(|n| (format!("bird/account/{n:08}"), ()));
-        let start = flock.start_many::<Echo>(names).deadline(Duration::from_secs(60));
-        let birds = start.await.into_result()?;
+        let birds = start_birds(&flock, birds).await?;
         Ok(Self { flock, birds: birds.into() })
     }
 
@@ -80,10 +85,14 @@ impl Caller {
     ) -> anyhow::Result<Measured> {
         let way = match face {
             Face::Router => Way::Router(self.flock.router()),
+            Face::OwnRouter => Way::Router(Router::default().start()),
             _ if bytes > LARGE => Way::Patient,
-            Face::Ref | Face::Outside => Way::Ref,
+            Face::Ref | Face::Outside | Face::Tokio => Way::Ref,
         };
         let birds = self.birds.get(..birds).context("fewer birds were started")?.to_vec();
+        if face == Face::Tokio {
+            return on_many_threads(meter, in_flight, bytes, birds.into(), way).await;
+        }
         let meter = meter.clone();
         let run = move || async move {
             let counts = Rc::<CallCounts>::default();
@@ -101,7 +110,7 @@ impl Caller {
             }
             Ok(measured)
         };
-        if face == Face::Outside { run().await } else { self.on_a_worker(run).await }
+        if face == Face::Ref { self.on_a_worker(run).await } else { run().await }
     }
 
     /// Runs `in_flight` concurrent senders, which send bursts of casts to one bird after another. A
@@ -152,6 +161,48 @@ impl Caller {
         });
         told.await.context("the worker has ended")?
     }
+}
+
+pub(crate) async fn start_birds(flock: &Flock, birds: usize) -> anyhow::Result<Vec<BirdRef<Echo>>> {
+    let names = (0..birds).map(|n| (format!("bird/account/{n:08}"), ()));
+    Ok(flock.start_many::<Echo>(names).deadline(Duration::from_secs(60)).await.into_result()?)
+}
+
+/// Like [`Caller::calls`], on a multi-threaded runtime. Measures only the rate, including that of
+/// the warm-up: counters that the threads share would slow them down.
+async fn on_many_threads(
+    meter: &Meter,
+    in_flight: usize,
+    bytes: usize,
+    birds: Arc<[BirdRef<Echo>]>,
+    way: Way,
+) -> anyhow::Result<Measured> {
+    let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build()?;
+    let (is_over, begun) = (Arc::new(AtomicBool::new(false)), Instant::now());
+    let caller = |first: usize| {
+        let (birds, is_over, way) = (birds.clone(), is_over.clone(), way.clone());
+        runtime.spawn(async move {
+            let (data, mut calls, mut failed) = (vec![7; bytes], 0, 0);
+            while !is_over.load(Ordering::Relaxed) {
+                let bird = &birds[(first + calls as usize * STRIDE) % birds.len()];
+                calls += 1;
+                let pong = way.call(bird, Ping { n: calls, data: data.clone() }).await;
+                failed += u64::from(!pong.is_ok_and(|pong| pong.n == calls));
+            }
+            (calls, failed)
+        })
+    };
+    let callers: Vec<_> = (0..in_flight).map(caller).collect();
+    tokio::time::sleep(meter.total()).await;
+    is_over.store(true, Ordering::Relaxed);
+    let (mut calls, mut failed) = (0, 0);
+    for caller in callers {
+        let made = caller.await?;
+        (calls, failed) = (calls + made.0, failed + made.1);
+    }
+    let rate = calls as f64 / begun.elapsed().as_secs_f64();
+    runtime.shutdown_background();
+    Ok(Measured { rate, failed, ..Measured::default() })
 }
 
 #[derive(Clone, Debug)]

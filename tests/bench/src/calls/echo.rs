@@ -38,6 +38,18 @@ pub(crate) struct Note {
 #[rtype(result = "u64")]
 pub(crate) struct Heard;
 
+/// A call that takes CPU time in proportion to its number of steps.
+#[derive(Clone, Copy, Debug, Message, Serialize, Deserialize)]
+#[rtype(result = "u64")]
+pub(crate) struct Work(pub(crate) u32);
+
+impl Work {
+    pub(crate) fn run(self) -> u64 {
+        let step = |state: u64, _| (state ^ state >> 29).wrapping_mul(0x9e37_79b9_7f4a_7c15);
+        (0..self.0).fold(std::hint::black_box(1), step)
+    }
+}
+
 /// Answers each [`Ping`] with the same data, and counts casts.
 #[derive(Debug, Default)]
 pub(crate) struct Echo {
@@ -81,12 +93,23 @@ impl Handler<Heard> for Echo {
     }
 }
 
-flock_actix::bird!(Echo as "echo" { Ping, Note, Heard });
+impl Handler<Work> for Echo {
+    type Result = u64;
+
+    fn handle(&mut self, work: Work, _: &mut Context<Self>) -> u64 {
+        work.run()
+    }
+}
+
+flock_actix::bird!(Echo as "echo" { Ping, Note, Heard, Work });
 
 pub(crate) const FLOCK: &str = "flock-bench";
 
 /// The environment variable that sets the callee's number of worker threads. The default is 1.
 pub(super) const WORKERS: &str = "FLOCK_BENCH_WORKERS";
+
+/// The environment variable with the address at which other nests dial the callee.
+pub(crate) const ADVERTISE: &str = "FLOCK_BENCH_ADVERTISE";
 
 /// Runs a nest that can hatch [`Echo`] birds, until the process ends.
 pub(crate) fn serve() -> anyhow::Result<()> {
@@ -94,7 +117,10 @@ pub(crate) fn serve() -> anyhow::Result<()> {
     runtime.block_on(async {
         let workers = std::env::var(WORKERS).ok().and_then(|workers| workers.parse().ok());
         let nest = flock_tests::builder(FLOCK)?.workers(workers.unwrap_or(1));
-        let nest = nest.name("callee").species::<Echo>();
+        let mut nest = nest.name("callee").species::<Echo>();
+        if let Ok(address) = std::env::var(ADVERTISE) {
+            nest = nest.advertise(address);
+        }
         let flock = nest.join().await?;
         println!("{}", flock.address().context("the nest has no address")?);
         std::io::stdout().flush()?;
@@ -116,7 +142,7 @@ impl Child {
         Self::start_by(role, |_| {})
     }
 
-    pub(super) fn start_with(role: &str, vars: &[(&str, &str)]) -> anyhow::Result<Self> {
+    pub(crate) fn start_with(role: &str, vars: &[(&str, &str)]) -> anyhow::Result<Self> {
         Self::start_by(role, |process| {
             process.envs(vars.iter().copied());
         })
@@ -135,7 +161,13 @@ impl Child {
     fn start_by(role: &str, change: impl FnOnce(&mut Command)) -> anyhow::Result<Self> {
         let program = std::env::current_exe().context("cannot find this program's file")?;
         let mut process = Command::new(program);
-        change(process.arg(role).stdin(Stdio::piped()).stdout(Stdio::piped()));
+        change(&mut process);
+        Self::spawn(process, role)
+    }
+
+    /// Starts a command that runs this program.
+    pub(crate) fn spawn(mut process: Command, role: &str) -> anyhow::Result<Self> {
+        process.arg(role).stdin(Stdio::piped()).stdout(Stdio::piped());
         let mut process = process.spawn().with_context(|| format!("cannot start {role}"))?;
         let stdout = process.stdout.take().context("no standard output")?;
         // From here on, an error drops `child`, which kills the process.

@@ -57,6 +57,11 @@ impl Meter {
         Self { warm, span, other }
     }
 
+    /// The time of a measurement, including its warm-up.
+    pub(crate) fn total(&self) -> Duration {
+        self.warm + self.span
+    }
+
     /// Measures the calls that already running tasks record in `counts`. Then tells those tasks to
     /// stop.
     pub(crate) async fn measure(&self, counts: &Rc<CallCounts>) -> anyhow::Result<Measured> {

@@ -58,7 +58,7 @@ async fn echo(mut stream: TcpStream) -> anyhow::Result<()> {
 
 /// The `loop` baseline: bounces `in_flight` frames between two processes over plain TCP, without
 /// matching replies to callers. With a single frame, this is a ping-pong.
-pub(super) async fn bare(
+pub(crate) async fn bare(
     meter: &Meter,
     at: &str,
     in_flight: usize,
@@ -106,7 +106,7 @@ async fn go_round(
 
 /// The `chan` baseline: many callers share one plain TCP connection. One task writes all frames,
 /// and another dispatches each reply to its caller.
-pub(super) async fn chan(
+pub(crate) async fn chan(
     meter: &Meter,
     at: &str,
     in_flight: usize,

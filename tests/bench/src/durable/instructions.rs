@@ -13,27 +13,30 @@ use super::{Figures, Run, median};
 /// The calls that the program has in flight between two nests. It makes only whole batches.
 const BATCH: u64 = 256;
 
-pub(super) fn measure(run: &Run<'_>, figures: &mut Figures) -> Result<()> {
+/// With `against_released`, also counts the calls of version 0.1.1.
+pub(super) fn measure(run: &Run<'_>, against_released: bool, figures: &mut Figures) -> Result<()> {
     let is_whole = run.calls > 0 && run.calls.is_multiple_of(BATCH);
     ensure!(is_whole, "--calls must be a multiple of {BATCH}");
     figures.heading = "instructions: ".into();
-    run.progress.now("building the program, with this version and with 0.1.1");
+    run.progress.now("building the program");
     let profile = ["--profile", if cfg!(debug_assertions) { "dev" } else { "release" }];
-    let (current, released) = (build(&profile)?, Release::V0_1_1.counted_calls(&profile)?);
-    let mut count = |what: &str, program: &Path, scene: &str| {
-        let rounds = run.repeat(&format!("{what}, "), || per_call(program, scene, run.calls))?;
-        let instructions = median(&rounds, |it| *it);
-        figures.show(what, instructions);
-        anyhow::Ok(instructions)
+    let count = |program: &Path, scene: &str| {
+        let rounds = run.repeat(&format!("{scene}, "), || per_call(program, scene, run.calls))?;
+        anyhow::Ok(median(&rounds, |it| *it))
     };
-    let read = count("a local read of a durable bird", &current, "durable")?;
-    let local = count("a local call to another species", &current, "local")?;
-    let old_local = count("a local call in 0.1.1", &released, "local")?;
-    let remote = count("a remote call to another species", &current, "remote")?;
-    let old_remote = count("a remote call in 0.1.1", &released, "remote")?;
-    figures.at_most("a durable read ÷ a call to another species", read / local, 1.1);
-    figures.at_most("a local call to another species ÷ 0.1.1", local / old_local, 1.02);
-    figures.at_most("a remote call to another species ÷ 0.1.1", remote / old_remote, 1.02);
+    let current = build(&profile)?;
+    let (remote, local) = (count(&current, "remote")?, count(&current, "local")?);
+    let read = count(&current, "durable")?;
+    figures.at_most("a remote call", remote, 4000.0);
+    figures.at_most("a local call", local, 2000.0);
+    figures.show("a local read of a durable bird", read);
+    figures.at_most("a durable read ÷ a local call", read / local, 1.1);
+    if against_released {
+        run.progress.now("building the program with version 0.1.1");
+        let released = Release::V0_1_1.counted_calls(&profile)?;
+        figures.at_most("a local call ÷ 0.1.1", local / count(&released, "local")?, 1.02);
+        figures.at_most("a remote call ÷ 0.1.1", remote / count(&released, "remote")?, 1.02);
+    }
     Ok(())
 }
 
