@@ -51,7 +51,11 @@ fn run(options: &Options, progress: &Progress) -> Result<Report> {
     for (command, shown) in COMMANDS {
         progress.now(command);
         let begun = Instant::now();
-        let mut rows = rows_of(command).with_context(|| format!("`{command}` has failed"))?;
+        let mut rows = rows_of(command).unwrap_or_else(|error| {
+            progress.note(format_args!("`{command}` has failed: {error:#}"));
+            let promise = Some(("measured".into(), false));
+            vec![Row { what: "all figures".into(), found: "not measured".into(), promise }]
+        });
         rows.retain(|row| row.promise.is_some() || shown.iter().any(|it| row.what.contains(it)));
         let section = section(command, &rows);
         progress.note(format_args!("{section}({:.0?})", begun.elapsed()));

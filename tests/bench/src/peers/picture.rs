@@ -6,7 +6,7 @@ use std::fmt::Write as _;
 use super::super::thousands;
 use super::{All, CROWDED, Contender, FLOCK, Figures, MANY, ONE};
 
-const COMMAND: &str = "cargo measure peers --svg docs/peers.svg";
+const COMMAND: &str = "cargo measure peers --svg peers.svg";
 
 /// All sizes are in the picture's own units, about one pixel each.
 const WIDTH: f64 = 820.0;
