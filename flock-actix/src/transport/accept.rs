@@ -96,7 +96,7 @@ impl Links {
             refused => refused,
         };
         if let Err(refusal) = admitted {
-            if refusal.code == Reason::CLOCK && has_hung_up(&mut connection) {
+            if refusal.code == Reason::CLOCK && has_hung_up(&mut connection).await {
                 // Don't report clock skew if the peer has already hung up. This process was
                 // probably suspended while the hello waited in the socket's buffer. That makes the
                 // hello's timestamp look old even if the peer's clock is correct.
@@ -180,7 +180,9 @@ impl Links {
 }
 
 /// Whether the peer has closed the connection instead of waiting for the answer to its hello.
-fn has_hung_up(connection: &mut NewConnection) -> bool {
+async fn has_hung_up(connection: &mut NewConnection) -> bool {
+    // The runtime may not have looked at the socket since the hello was read.
+    let _ = tokio::time::timeout(Duration::from_millis(1), connection.incoming.readable()).await;
     match connection.incoming.try_read(connection.frames.room()) {
         Ok(n) => n == 0,
         Err(e) => e.kind() != io::ErrorKind::WouldBlock,

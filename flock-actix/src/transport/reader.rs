@@ -23,7 +23,7 @@ use crate::transport::links::Links;
 /// After this many reads without waiting, the reader yields to the other tasks of its thread.
 const READS_IN_A_ROW: u32 = 16;
 
-/// How long to keep sending replies after a peer half-closes the connection.
+/// How long to keep sending after a peer half-closes the connection.
 const LAST_REPLIES: Duration = Duration::from_millis(500);
 
 impl Links {
@@ -76,9 +76,11 @@ impl Links {
             if let Err(why) = self.read(&read, incoming, frames).await {
                 count(&self.counts.bad);
                 self.control.on_event(Event::BadFrame { from: Some(read.peer.name.clone()), why });
-            } else if read.serves_calls() {
-                // The peer sends no more calls, but replies to its earlier calls may still be
-                // buffered.
+            } else if read.serves_calls()
+                || (read.kind == LinkKind::Control && read.buffer.is_finishing())
+            {
+                // The peer sends no more, but still reads the replies to its calls, or the last
+                // frames of a link that was replaced.
                 let written = async {
                     while !read.buffer.is_idle() {
                         tokio::time::sleep(Duration::from_millis(1)).await;

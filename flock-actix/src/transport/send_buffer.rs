@@ -225,6 +225,11 @@ impl SendBuffer {
         state.phase == Phase::Closed || state.buffer.is_empty()
     }
 
+    /// Whether [`finish`](Self::finish) was called, and the link isn't closed yet.
+    pub(crate) fn is_finishing(&self) -> bool {
+        lock(&self.state).phase == Phase::Finishing
+    }
+
     /// Resolves when the buffer is below its high-water mark, or the link is closed.
     pub(crate) async fn drained(&self) {
         loop {
