@@ -68,7 +68,7 @@ impl Handler<Lodge> for Lodger {
         let (noted, bird) = (self.instance.handle(call), self.name.clone());
         self.calls.push(call);
         ledger::lodger_changes(&bird, call);
-        let set = remind_at.map(|at| self.reminders.remind(&call.to_string(), system_time(at)));
+        let set = remind_at.map(|at| self.reminders.remind(call.to_string(), system_time(at)));
         Box::pin(async move {
             if let Some(set) = set
                 && set.await.is_ok()
