@@ -200,7 +200,18 @@ impl Diaries {
 
 /// Describes a letter or a reminder whose handler has never run, if there is one.
 pub(in crate::turmoil) fn unhandled_line() -> Option<String> {
-    with(|ledger| ledger.diaries.unfinished(|_, line| ledger.diaries.written.contains(&line)))
+    with(|ledger| {
+        let diaries = &ledger.diaries;
+        // A stopped bird keeps its returns until a call starts it again. Only answers can show these.
+        let may_wait = |diary, line| match line {
+            Line::Returned(number) => diaries.asked.iter().any(|(asked, at)| {
+                matches!(asked, Line::Sent(sent, _) if *sent == number)
+                    && diaries.stops.get(&diary) >= Some(at)
+            }),
+            _ => false,
+        };
+        diaries.unfinished(|diary, line| diaries.written.contains(&line) || may_wait(diary, line))
+    })
 }
 
 /// Describes a letter or a reminder whose effect no answer has shown, if there is one.
