@@ -29,7 +29,8 @@ pub enum Standing {
 ///
 /// Every nest sends one each second, so the encoding is compact: a flags byte, the two digests, and
 /// the version vector if there is one (horizon, count, and for each nest its ID and sequence
-/// number). Decoding ignores trailing bytes, so that later versions can add fields.
+/// number). The vector's `finals` follow in the same form, if it has any. Decoding ignores trailing
+/// bytes, so that later versions can add fields.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(into = "Bytes", try_from = "Bytes")]
 pub struct Status {
@@ -49,6 +50,7 @@ pub struct Status {
 const ANSWER: u8 = 1;
 const WANTS: u8 = 2;
 const VECTOR: u8 = 4;
+const FINALS: u8 = 8;
 
 impl Registry {
     /// Compares a peer's registry with this nest's. Returns `None` if that needs the peer's version
@@ -80,16 +82,17 @@ impl Status {
     fn encode(&self) -> Vec<u8> {
         let flag = |set, flag| if set { flag } else { 0 };
         let flags = flag(self.answer, ANSWER) | flag(self.wants, WANTS);
-        let mut bytes = vec![flags | flag(self.vector.is_some(), VECTOR)];
+        let finals = self.vector.as_ref().map(Vector::finals).filter(|it| !it.is_empty());
+        let parts = flag(self.vector.is_some(), VECTOR) | flag(finals.is_some(), FINALS);
+        let mut bytes = vec![flags | parts];
         bytes.extend_from_slice(&self.known.to_le_bytes());
         bytes.extend_from_slice(&self.digest.to_le_bytes());
         if let Some(vector) = &self.vector {
             bytes.extend_from_slice(&vector.horizon().0.to_le_bytes());
-            put(&mut bytes, vector.len() as u64);
-            for dot in vector.iter() {
-                bytes.extend_from_slice(&dot.origin.0.to_le_bytes());
-                put(&mut bytes, dot.seq);
-            }
+            put_dots(&mut bytes, vector.len(), vector.iter());
+        }
+        if let Some(finals) = finals {
+            put_dots(&mut bytes, finals.len(), finals.iter().copied());
         }
         bytes
     }
@@ -102,18 +105,29 @@ impl Status {
             None
         } else {
             let horizon = NestId(rest.u64()?);
-            let count = rest.varint()?;
-            let dot = |rest: &mut Reader<'_>| {
-                Ok(Dot { origin: NestId(rest.u64()?), seq: rest.varint()? })
-            };
-            let dots = (0..count).map(|_| dot(&mut rest));
-            let mut vector = dots.collect::<Result<Vector, DecodeError>>()?;
+            let mut vector: Vector = read_dots(&mut rest)?;
             vector.retire(horizon, &[]);
+            if flags & FINALS != 0 {
+                vector.note_finals(&read_dots::<Vec<Dot>>(&mut rest)?);
+            }
             Some(vector)
         };
         let (answer, wants) = (flags & ANSWER != 0, flags & WANTS != 0);
         Ok(Self { known, digest, vector, answer, wants })
     }
+}
+
+fn put_dots(bytes: &mut Vec<u8>, count: usize, dots: impl Iterator<Item = Dot>) {
+    put(bytes, count as u64);
+    for dot in dots {
+        bytes.extend_from_slice(&dot.origin.0.to_le_bytes());
+        put(bytes, dot.seq);
+    }
+}
+
+fn read_dots<T: FromIterator<Dot>>(rest: &mut Reader<'_>) -> Result<T, DecodeError> {
+    let count = rest.varint()?;
+    (0..count).map(|_| Ok(Dot { origin: NestId(rest.u64()?), seq: rest.varint()? })).collect()
 }
 
 impl From<Status> for Bytes {
@@ -149,5 +163,16 @@ mod tests {
         }
         let later = [&bytes[..], &[9, 9]].concat();
         assert_eq!(Status::decode(&later), Ok(status));
+    }
+
+    #[test]
+    fn a_status_carries_the_last_operations_of_retired_nests() {
+        let last = Dot { origin: NestId(3), seq: 9 };
+        let mut vector = Vector::new();
+        vector.note_finals(&[last]);
+        let status =
+            Status { known: 1, digest: 2, vector: Some(vector), answer: true, wants: true };
+        let vector = Status::decode(&status.encode()).ok().and_then(|status| status.vector);
+        assert_eq!(vector.as_ref().map(Vector::finals), Some(&[last][..]));
     }
 }
