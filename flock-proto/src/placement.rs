@@ -10,7 +10,8 @@
 //! To add a rule about which nests may run a bird:
 //!
 //! 1. Add the nest's property to `Profile` (filled by `own_profile` in `nest/io/peers.rs`), and the
-//!    bird's to `Needs`. Test it in `Profile::meets`.
+//!    bird's to `Needs`. Test it in `Profile::meets`. The property travels in `WireProfile`, and
+//!    the need in the bird's `Arguments`, from which `Needs` is read.
 //! 2. Add the property to `Profile::hash_into`, because views with equal fingerprints must place
 //!    all birds alike.
 //! 3. In `eligibility.rs`, add it to `differ`. Otherwise the view counts as uniform, and the rule
@@ -23,7 +24,9 @@
 //! forecasts follow a new rule without a change. A rule decides where birds run; it can't make a
 //! bird run twice, provided that it reads only what the fingerprint covers. Released nests must
 //! compute the same owners, so apply it only while all members support it, or spell it as a label,
-//! as `older.rs` does for durable species.
+//! as `older.rs` does for durable species. Placement can't see `Features`, so announce that support
+//! in `Profile`. A view that isn't uniform also changes how requests, seals and hand-overs work: see
+//! the callers of `View::is_uniform`.
 
 pub(crate) mod eligibility;
 pub(crate) mod plain_hosts;

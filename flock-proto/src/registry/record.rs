@@ -3,11 +3,13 @@
 //! To add a field:
 //!
 //! 1. Add it to [`Record`]. The compiler then leads to both translations below, and to
-//!    `Instance::record` in `nest/instances/instance.rs`, which rebuilds a removed record.
+//!    `Instance::record` in `nest/instances/instance.rs`, which rebuilds a removed record. Copy
+//!    the field into `Instance` in `nest/birds/lifecycle.rs`, or a restored record loses it.
 //! 2. Add it to `Entry` in `codec.rs`, and write and read it in `put_details` and
-//!    `Reader::details`. Messages and the records in memory (`packed.rs`) share those two.
+//!    `Reader::details`. Messages and the records in memory (`packed.rs`) share those two. A
+//!    record's byte of flags is full, so an optional field needs a flag of the whole message.
 //! 3. Set it in `Registry::start_at`, which `nest/birds/starts.rs` and `nest/birds/first_call.rs`
-//!    call.
+//!    call. A value from the user also travels in `Input::Start` and `wire/requests.rs`.
 //!
 //! Released nests reject a message with unknown flags, and drop what they don't know when they copy
 //! a record. So either write the field only while all members have a new bit of

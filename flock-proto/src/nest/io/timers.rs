@@ -6,11 +6,13 @@
 //! 2. In `nest/tick.rs`, the compiler then asks when the timer is due (`due_at`) and what it does
 //!    (`fire`).
 //! 3. Set it with `io.timers.set` or `advance`. If it is periodic, start it in [`Timers::new`]. Its
-//!    task must set or stop it, or it fires again at once.
+//!    task must set or stop it, or it fires again at once. Instead, `due_at` may compute the time
+//!    from a topic's state.
 //!
 //! [`Nest::deadline`](crate::Nest::deadline) covers every variant, so the driver and the simulator
-//! need no change. A timer can affect only what its arm of `fire` is given. The round follows every
-//! tick, so an extra tick may send a waiting frame sooner, which shifts the runs of simulator
+//! need no change. A timer affects what its arm of `fire` is given. That arm is empty if a step of
+//! the round compares the time itself; the timer then affects what that step does. The round follows
+//! every tick, so an extra tick may send a waiting frame sooner, which shifts the runs of simulator
 //! seeds.
 //!
 //! Work that is due about once a second needs no timer: see `Birds::maintain`. The timers of users'
