@@ -38,9 +38,9 @@ fn violation(seed: u64, kind: Kind, bug: Option<Bug>) -> Option<Broken> {
     let seconds = if kind == Kind::Restless { 30 } else { 60 };
     let script = plan(Story { seed, kind, nests: 5, names: 24, seconds });
     plant(bug);
-    let told = perform(&script, Some(Duration::from_secs(seconds.into())));
+    let result = perform(&script, Some(Duration::from_secs(seconds.into())));
     plant(None);
-    told.broken
+    result.broken
 }
 
 #[test]

@@ -15,8 +15,8 @@ fn story(seed: u64, kind: Kind) -> Story {
 
 fn tell(story: Story) -> (Script, RunResult) {
     let script = plan(story);
-    let told = perform(&script, Some(Duration::from_secs(story.seconds.into())));
-    (script, told)
+    let result = perform(&script, Some(Duration::from_secs(story.seconds.into())));
+    (script, result)
 }
 
 fn tell_all(test: &str, kind: Kind, needless: &[&str]) {
@@ -25,9 +25,9 @@ fn tell_all(test: &str, kind: Kind, needless: &[&str]) {
     let seeds = if alone { 1 } else { env("FLOCK_SIM_SEEDS").unwrap_or(200) };
     let mut tally = Tally::default();
     for seed in first..first + seeds {
-        let (script, told) = tell(story(seed, kind));
-        tally.add(&told.tally);
-        if let Some(broken) = told.broken {
+        let (script, result) = tell(story(seed, kind));
+        tally.add(&result.tally);
+        if let Some(broken) = result.broken {
             let mut what = format!("seed {seed}: {broken:?}\n");
             let again = "FLOCK_SIM_SEED={seed} cargo test -p flock-proto --test protocol {test}";
             let again = again.replace("{seed}", &seed.to_string()).replace("{test}", test);

@@ -18,8 +18,8 @@ fn stories() -> Vec<PathBuf> {
 fn tell(path: &Path) {
     let text = std::fs::read_to_string(path).unwrap_or_else(|e| panic!("{}: {e}", path.display()));
     let script: Script = text.parse().unwrap_or_else(|e| panic!("{}: {e}", path.display()));
-    let told = perform(&script, None);
-    assert_eq!(told.broken, None, "{}", path.display());
+    let result = perform(&script, None);
+    assert_eq!(result.broken, None, "{}", path.display());
 }
 
 #[test]

@@ -92,7 +92,7 @@ pub fn control_frames() -> Vec<Frame> {
         again: true,
         remaining: Duration::from_millis(7003),
     };
-    let wishes = [start, Action::Stop, Action::Revive, Action::Undo { start: 5, token: 6 }];
+    let actions = [start, Action::Stop, Action::Revive, Action::Undo { start: 5, token: 6 }];
     let outcomes = [
         Outcome::Started { fresh: true },
         Outcome::AlreadyExists { species: TALLY },
@@ -181,7 +181,7 @@ pub fn control_frames() -> Vec<Frame> {
             hops: 0,
             known: 1,
             oldest: 4,
-            requests: wishes.map(request).into(),
+            requests: actions.map(request).into(),
         }),
         Frame::Responses(Responses {
             responses: outcomes.map(response).into(),

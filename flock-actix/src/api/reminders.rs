@@ -13,7 +13,7 @@ use crate::api::request::{DEADLINE, Pending};
 use crate::delivery::due::encode_value;
 use crate::delivery::species::Species;
 use crate::durable::gate::Gate;
-use crate::durable::reminders::{MIN_PERIOD, StoredReminder, Wish};
+use crate::durable::reminders::{MIN_PERIOD, PendingChange, StoredReminder};
 use crate::{FenceHandle, Flock, Hatching, Reminder, RequestError};
 
 /// A handle that lets a bird set, cancel and list its reminders. Get it from
@@ -127,14 +127,14 @@ impl Reminders {
     ) -> Result<Vec<Reminder>, RequestError> {
         let change = match action {
             ReminderAction::Set { key, due, every, value } => {
-                Some((key.clone(), Some(StoredReminder::of_wish(key, due, every, value))))
+                Some((key.clone(), Some(StoredReminder::of_request(key, due, every, value))))
             }
             ReminderAction::Cancel { key } => Some((key, None)),
             ReminderAction::List => None,
         };
         let (changed, (answer, answered)) =
             (change.as_ref().map(|it| it.0.clone()), oneshot::channel());
-        gate.add_wish(Wish { change, answer });
+        gate.add_change(PendingChange { change, answer });
         let stored = answered.await.unwrap_or(Err(RequestError::NoSuchBird))?;
         // The reminders from before the species became durable are still in memory.
         let mut all = self.ask_core(ReminderAction::List).await.unwrap_or_default();

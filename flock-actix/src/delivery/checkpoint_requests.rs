@@ -9,7 +9,7 @@ use tokio::sync::oneshot;
 use crate::error::CheckpointError;
 use crate::runtime::lock;
 
-type Held = Result<NestName, CheckpointError>;
+type CheckpointResult = Result<NestName, CheckpointError>;
 
 /// The pending checkpoint requests of one bird. They survive crashes of the bird.
 #[derive(Debug, Default)]
@@ -23,11 +23,11 @@ struct Asked {
     taken: u64,
     pump: Option<Waker>,
     /// The waiting tasks. Each waits for the checkpoint with the stored number, or a later one.
-    waiting: Vec<(u64, oneshot::Sender<Held>)>,
+    waiting: Vec<(u64, oneshot::Sender<CheckpointResult>)>,
 }
 
 impl CheckpointRequests {
-    pub(crate) fn ask(&self) -> oneshot::Receiver<Held> {
+    pub(crate) fn ask(&self) -> oneshot::Receiver<CheckpointResult> {
         let (tell, told) = oneshot::channel();
         let mut asked = lock(&self.0);
         if !asked.over {
@@ -71,7 +71,7 @@ impl CheckpointRequests {
 
     /// Sends the result of checkpoint `upto` to the tasks that wait for this or an earlier
     /// checkpoint.
-    pub(crate) fn settle(&self, upto: u64, held: &Held) {
+    pub(crate) fn settle(&self, upto: u64, held: &CheckpointResult) {
         let mut asked = lock(&self.0);
         let due: Vec<_> = asked.waiting.extract_if(.., |(number, _)| *number <= upto).collect();
         drop(asked);

@@ -14,7 +14,7 @@ use std::time::Duration;
 use flock_proto::{BirdName, Time};
 use tokio::sync::oneshot;
 
-use crate::durable::reminders::Wish;
+use crate::durable::reminders::PendingChange;
 use crate::durable::storage::Storage;
 use crate::durable::version::Version;
 use crate::error::CallError;
@@ -39,7 +39,7 @@ pub(crate) struct Gate {
     /// The stamp of version 0. `None` if the bird had no row.
     loaded: Option<i64>,
     committed: AtomicU64,
-    /// Whether the gate was closed or has got a wish. Saves the bird's thread a lock.
+    /// Whether the gate was closed or has got a change of reminders. Saves the bird's thread a lock.
     has_news: AtomicBool,
     state: Mutex<State>,
 }
@@ -51,12 +51,12 @@ struct State {
     next: Option<(Version, Time)>,
     flight: Option<Flight>,
     /// Ordered by `needs`.
-    held: VecDeque<Held>,
+    held: VecDeque<HeldAnswer>,
     /// Whether the committer has this gate, in its queue or in a batch.
     is_queued: bool,
     /// Why nothing more will be committed.
     closed: Option<String>,
-    wishes: Vec<Wish>,
+    pending: Vec<PendingChange>,
     /// The task of the bird.
     task: Option<Waker>,
     /// Whether the bird waits for a commit before it takes the next message.
@@ -78,7 +78,7 @@ struct Flight {
 }
 
 /// An answer that waits for a commit.
-pub(crate) struct Held {
+pub(crate) struct HeldAnswer {
     /// The newest version before the call began.
     pub(crate) since: u64,
     /// The newest version that the answer could have seen.
@@ -143,7 +143,7 @@ impl Gate {
     pub(crate) fn publish(
         self: &Arc<Self>,
         version: Option<Version>,
-        answers: impl IntoIterator<Item = Held>,
+        answers: impl IntoIterator<Item = HeldAnswer>,
     ) {
         let mut state = lock(&self.state);
         state.held.extend(answers);
@@ -161,7 +161,7 @@ impl Gate {
         self: &Arc<Self>,
         version: u64,
     ) -> impl Future<Output = Result<(), CallError>> + Send + use<> {
-        let (held, committed) = Held::waiter(self.last_committed().min(version), version);
+        let (held, committed) = HeldAnswer::waiter(self.last_committed().min(version), version);
         self.publish(None, [held]);
         committed
     }
@@ -193,30 +193,30 @@ impl Gate {
         lock(&self.state).task.iter().for_each(Waker::wake_by_ref);
     }
 
-    /// Passes a wish from any thread to the bird's. It is dropped if the instance has ended.
-    pub(crate) fn add_wish(&self, wish: Wish) {
+    /// Passes a change of reminders from any thread to the bird's. It is dropped if the instance has ended.
+    pub(crate) fn add_change(&self, pending: PendingChange) {
         let mut state = lock(&self.state);
         if let Some(task) = state.task.clone() {
-            state.wishes.push(wish);
+            state.pending.push(pending);
             self.has_news.store(true, Ordering::Release);
             task.wake();
         }
     }
 
-    /// Returns the wishes that have arrived, and whether the gate is closed.
+    /// Returns the changes of reminders that have arrived, and whether the gate is closed.
     #[inline]
-    pub(super) fn take_news(&self) -> Option<(Vec<Wish>, bool)> {
+    pub(super) fn take_news(&self) -> Option<(Vec<PendingChange>, bool)> {
         self.has_news.load(Ordering::Acquire).then(|| {
             let mut state = lock(&self.state);
             self.has_news.store(state.closed.is_some(), Ordering::Release);
-            (std::mem::take(&mut state.wishes), state.closed.is_some())
+            (std::mem::take(&mut state.pending), state.closed.is_some())
         })
     }
 
-    /// Accepts no further wish, because the instance has ended.
+    /// Accepts no further change, because the instance has ended.
     pub(super) fn forget_task(&self) {
         let mut state = lock(&self.state);
-        (state.task, state.wishes) = (None, Vec::new());
+        (state.task, state.pending) = (None, Vec::new());
     }
 
     /// Returns the write that the committer must make next, and counts it as under way.
@@ -323,7 +323,7 @@ impl Gate {
 
 impl State {
     /// What the caller gets if the gate releases this answer now.
-    fn verdict(&self, held: &Held, committed: u64) -> Result<(), CallError> {
+    fn verdict(&self, held: &HeldAnswer, committed: u64) -> Result<(), CallError> {
         let has_written = held.needs > held.since;
         let landed = self.flight.as_ref().filter(|it| it.may_have_landed).map(|it| it.number);
         match &self.closed {
@@ -337,7 +337,7 @@ impl State {
     }
 }
 
-impl Held {
+impl HeldAnswer {
     /// Makes an answer that completes a future.
     pub(super) fn waiter(
         since: u64,

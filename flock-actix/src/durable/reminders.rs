@@ -92,7 +92,7 @@ pub(crate) struct Backoff {
 
 /// A request from a `Reminders` handle, which may be on any thread. The answer is the bird's
 /// reminders, once the change is committed.
-pub(crate) struct Wish {
+pub(crate) struct PendingChange {
     /// The name of the reminder to change, and what replaces it.
     pub(crate) change: Option<(BirdName, Option<StoredReminder>)>,
     pub(crate) answer: oneshot::Sender<Result<ReminderList, RequestError>>,
@@ -120,7 +120,7 @@ impl StoredReminder {
     }
 
     /// Makes a reminder from the fields of `ReminderAction::Set`.
-    pub(crate) fn of_wish(
+    pub(crate) fn of_request(
         name: BirdName,
         due: u64,
         every: u64,

@@ -24,7 +24,7 @@ use std::task::Waker;
 use bytes::Bytes;
 
 use crate::durable::firing::Firing;
-use crate::durable::gate::{Gate, Held};
+use crate::durable::gate::{Gate, HeldAnswer};
 use crate::durable::receipts::Receipts;
 use crate::durable::record::{Record, State};
 use crate::durable::reminders::{ReminderList, StoredReminder};
@@ -86,7 +86,7 @@ struct Books {
     firing: Option<Firing>,
     /// The reminder that was firing when the instance ended.
     interrupted: Option<StoredReminder>,
-    held: Vec<Held>,
+    held: Vec<HeldAnswer>,
     published: u64,
     halt: Option<Halt>,
     is_hatching: bool,
@@ -106,7 +106,7 @@ struct OpenTurn {
     post: OpenPost,
     changes: Changes,
     /// These wait for the commit of this turn.
-    waiters: Vec<Held>,
+    waiters: Vec<HeldAnswer>,
 }
 
 impl OpenTurn {
@@ -265,7 +265,7 @@ impl Turns {
 
     /// Resolves when the open turn and all earlier ones are committed.
     pub(crate) fn committed(&self) -> impl Future<Output = Result<(), CallError>> + Send + use<> {
-        let (held, committed) = Held::waiter(self.gate.last_committed(), 0);
+        let (held, committed) = HeldAnswer::waiter(self.gate.last_committed(), 0);
         if self.books.borrow().is_hatching {
             let reason = "nothing is committed until `hatch` has returned".into();
             (held.release)(Err(CallError::NotStored { reason }));
@@ -420,7 +420,7 @@ impl Turns {
             self.set_halt(books, Halt::Deleted);
         }
         let needs = self.version.get();
-        books.held.extend(open.waiters.into_iter().map(|held| Held { needs, ..held }));
+        books.held.extend(open.waiters.into_iter().map(|held| HeldAnswer { needs, ..held }));
         self.has_unpublished.set(true);
         // While a reminder fires, the end of each turn must look whether its handler has finished.
         self.is_dirty.set(books.firing.is_some());
@@ -460,7 +460,7 @@ impl Turns {
         since: u64,
         release: impl FnOnce(Result<(), CallError>) + Send + 'static,
     ) {
-        let held = Held { since, needs: self.version.get(), release: Box::new(release) };
+        let held = HeldAnswer { since, needs: self.version.get(), release: Box::new(release) };
         self.books.borrow_mut().held.push(held);
         self.has_unpublished.set(true);
     }
@@ -478,16 +478,16 @@ impl Turns {
 
     #[inline]
     fn read_news(&self) {
-        let Some((wishes, is_closed)) = self.gate.take_news() else { return };
+        let Some((pending, is_closed)) = self.gate.take_news() else { return };
         if is_closed {
             return self.set_halt(&mut self.books.borrow_mut(), Halt::Superseded);
         }
-        wishes.into_iter().for_each(|wish| self.grant(wish));
+        pending.into_iter().for_each(|change| self.grant(change));
     }
 }
 
 impl Books {
-    fn take_unpublished(&mut self, number: u64) -> (Option<Version>, Vec<Held>) {
+    fn take_unpublished(&mut self, number: u64) -> (Option<Version>, Vec<HeldAnswer>) {
         let is_new = std::mem::replace(&mut self.published, number) < number;
         let version = is_new.then(|| {
             Version::new(number, self.status, self.record.clone())

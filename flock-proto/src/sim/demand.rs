@@ -100,8 +100,11 @@ impl World {
         self.checks.on_idle_end(&name);
         *self.events.entry("idled").or_default() += 1;
         if called {
-            let kept =
-                super::host::Entry { queue, state: State::Kept, ..super::host::Entry::waiting() };
+            let kept = super::host::HostedBird {
+                queue,
+                state: State::Kept,
+                ..super::host::HostedBird::waiting()
+            };
             self.hosts[host].body.table.insert(name.clone(), kept);
         }
         self.feed(host, Input::Idled { name, fence, called });

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 
-use crate::sim::host::{CallEnd, Entry, Envelope, Later, State};
+use crate::sim::host::{CallEnd, Envelope, HostedBird, Later, State};
 use crate::sim::world::World;
 use crate::wire::Frame;
 use crate::{
@@ -326,7 +326,8 @@ impl World {
         self.check_majority((&name, birth), host, why);
         self.checks.on_life(&name, birth, fence, host, whole);
         let now = self.now;
-        let entry = self.hosts[host].body.table.entry(name.clone()).or_insert_with(Entry::waiting);
+        let entry =
+            self.hosts[host].body.table.entry(name.clone()).or_insert_with(HostedBird::waiting);
         entry.state = State::Hatching;
         entry.birth = Some(birth);
         entry.fence = fence;

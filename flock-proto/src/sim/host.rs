@@ -200,7 +200,7 @@ impl State {
 
 /// An entry in a host's bird table.
 #[derive(Debug)]
-pub(super) struct Entry {
+pub(super) struct HostedBird {
     pub(super) state: State,
     pub(super) birth: Option<Dot>,
     pub(super) fence: Fence,
@@ -220,7 +220,7 @@ pub(super) struct Entry {
     pub(super) taken: BTreeMap<u64, BTreeSet<u64>>,
 }
 
-impl Entry {
+impl HostedBird {
     pub(super) fn waiting() -> Self {
         Self {
             state: State::Waiting,
@@ -247,7 +247,7 @@ pub(super) const CRASH_WINDOW: Duration = Duration::from_secs(30);
 /// view.
 #[derive(Debug, Default)]
 pub(super) struct Body {
-    pub(super) table: BTreeMap<BirdName, Entry>,
+    pub(super) table: BTreeMap<BirdName, HostedBird>,
     pub(super) pending: Pending<Waiting>,
     pub(super) view: Option<Arc<View>>,
     /// The data links that this host dialled, by peer.

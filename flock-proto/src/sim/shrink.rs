@@ -18,8 +18,8 @@ pub fn shrink(script: &Script, mut look: impl FnMut(usize) -> bool) -> Script {
         let tried = Script { lines: lines.to_vec(), ..script.clone() };
         perform(&tried, None).broken.is_some_and(|other| other.invariant == broken.invariant)
     };
-    let told = perform(script, None).lines;
-    let mut lines: Vec<Line> = script.lines.iter().take(told).copied().collect();
+    let executed = perform(script, None).lines;
+    let mut lines: Vec<Line> = script.lines.iter().take(executed).copied().collect();
     let mut part = lines.len().div_ceil(2);
     while part > 0 {
         let mut at = 0;

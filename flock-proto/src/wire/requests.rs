@@ -317,7 +317,7 @@ mod tests {
     #[test]
     fn no_request_or_answer_is_larger_than_its_size_says() -> Result<(), NameError> {
         let most = u64::MAX;
-        let wishes = [
+        let actions = [
             Action::Start {
                 species: SpeciesId(most),
                 args: bytes::Bytes::from(vec![7; 70_000]).into(),
@@ -330,7 +330,7 @@ mod tests {
         let name = BirdName::new(&"x".repeat(255))?;
         let remaining = Duration::new(most, 999_999_999);
         let empty = encode(&batch(Vec::new())).len();
-        for action in wishes {
+        for action in actions {
             let name = name.clone();
             let one = Request { id: most, name, action, token: most, again: true, remaining };
             let size = one.size();

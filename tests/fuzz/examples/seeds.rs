@@ -125,8 +125,8 @@ fn frames() -> Vec<Frame> {
     let start =
         Action::Start { species: SpeciesId(5), args: Bytes::from_static(b"abc").into(), or_get: true };
     let undo = Action::Undo { start: 5, token: 6 };
-    let wishes = [start, Action::Stop, Action::Revive, undo].into_iter().zip(1..);
-    let requests = wishes.map(|(action, id)| request(id, action)).collect();
+    let actions = [start, Action::Stop, Action::Revive, undo].into_iter().zip(1..);
+    let requests = actions.map(|(action, id)| request(id, action)).collect();
     let outcomes = [
         Outcome::Started { fresh: true },
         Outcome::AlreadyExists { species: SpeciesId(5) },

@@ -3,7 +3,7 @@
 
 use crate::register::Deed;
 use crate::rules::Rule;
-use crate::state::{Bird, Ended, Frame, Id, Life, Lost, Name, Phase, Snapshot};
+use crate::state::{Bird, Ended, Frame, Id, Instance, Lost, Name, Phase, Snapshot};
 use crate::states::Before;
 use crate::step::Step;
 
@@ -119,7 +119,7 @@ impl Step<'_> {
         let here = self.here(me, name);
         let winner = self.winner_birth(me, name);
         let offered = |from: Id| here.offers.iter().any(|offer| usize::from(offer.from) == from);
-        let waits = |(from, listed): (Id, &Option<Life>)| {
+        let waits = |(from, listed): (Id, &Option<Instance>)| {
             let every = self.follows(Rule::AwaitEveryBirth);
             let counts = listed.filter(|life| every || Some(life.birth) == winner);
             counts.is_some() && !offered(from)
@@ -130,7 +130,7 @@ impl Step<'_> {
 
     fn hatch(&mut self, me: Id, name: Name, birth: u8, before: Before) {
         let fence = self.fresh_fence(me);
-        let life = Life { birth, fence };
+        let life = Instance { birth, fence };
         let (past, memory) = self.inherit(me, name, before);
         let bird = Bird { life, phase: Phase::Running, past, memory, ends_here: false };
         self.here_mut(me, name).bird = Some(bird);
@@ -192,7 +192,13 @@ impl Step<'_> {
 
     /// Rule 3: reports to the name's current owner that an instance has ended. The owner may need
     /// this report before it can hatch the bird.
-    pub(crate) fn report_ended(&mut self, me: Id, name: Name, life: Life, left: Option<Snapshot>) {
+    pub(crate) fn report_ended(
+        &mut self,
+        me: Id,
+        name: Name,
+        life: Instance,
+        left: Option<Snapshot>,
+    ) {
         let owner = self.owner(me, name).filter(|&owner| owner != me);
         let former = self.here_mut(me, name).listed_to.take_if(|id| Some(Id::from(*id)) != owner);
         let after = self.world.register.of(self.nest(me).known, me);
@@ -233,7 +239,8 @@ impl Step<'_> {
 
     fn account_for_end(&mut self, me: Id, from: Id, ended: Ended) {
         let name = usize::from(ended.name);
-        let is_that = |life: Option<Life>| life.is_some_and(|life| life.birth == ended.life.birth);
+        let is_that =
+            |life: Option<Instance>| life.is_some_and(|life| life.birth == ended.life.birth);
         if is_that(self.here(me, name).listed[from]) {
             self.unlist(me, name, from);
         }

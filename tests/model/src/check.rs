@@ -2,7 +2,7 @@
 //! flock is quiescent.
 
 use crate::actions::letter;
-use crate::config::{Policy, Wish};
+use crate::config::{Policy, RequestKind};
 use crate::register::Deed;
 use crate::state::{Card, Cut, Id, Name, Outcome};
 use crate::step::Step;
@@ -372,7 +372,7 @@ impl Step<'_> {
             return;
         }
         match (it.wish, outcome) {
-            (Wish::Start, Outcome::Started) => {
+            (RequestKind::Start, Outcome::Started) => {
                 let birth = self.world.register.op(op).birth;
                 let over = self.world.register.is_over(birth);
                 // If each side of a partition started a bird with this name, one of the two birds
@@ -390,7 +390,7 @@ impl Step<'_> {
                     );
                 }
             }
-            (Wish::Stop, Outcome::Stopped) => {
+            (RequestKind::Stop, Outcome::Stopped) => {
                 let covers = self.world.register.op(op).covers;
                 let stopped = self.world.register.each(covers);
                 let is_back = stopped

@@ -14,7 +14,7 @@ pub enum Policy {
 
 /// What a user requests.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Wish {
+pub enum RequestKind {
     /// The user wants to start a bird.
     Start,
     /// The user wants to stop a bird.
@@ -35,7 +35,7 @@ pub enum When {
 #[derive(Clone, Copy, Debug)]
 pub struct Request {
     /// Whether to start or to stop the bird.
-    pub wish: Wish,
+    pub wish: RequestKind,
     /// The bird's name.
     pub name: Name,
     /// The nest whose user sends the request.
@@ -166,7 +166,7 @@ impl Config {
         self
     }
 
-    fn with(mut self, wish: Wish, name: Name, at: Id, when: When) -> Self {
+    fn with(mut self, wish: RequestKind, name: Name, at: Id, when: When) -> Self {
         self.names = self.names.max(name + 1);
         self.requests.push(Request { wish, name, at, when, ineligible: 0 });
         self
@@ -174,22 +174,22 @@ impl Config {
 
     /// Lets a user of this nest start a bird.
     pub fn start(self, name: Name, at: Id) -> Self {
-        self.with(Wish::Start, name, at, When::Ever)
+        self.with(RequestKind::Start, name, at, When::Ever)
     }
 
     /// Lets a user of this nest stop a bird.
     pub fn stop(self, name: Name, at: Id) -> Self {
-        self.with(Wish::Stop, name, at, When::Ever)
+        self.with(RequestKind::Stop, name, at, When::Ever)
     }
 
     /// Lets a user of this nest start a bird during the partition.
     pub fn start_in_cut(self, name: Name, at: Id) -> Self {
-        self.with(Wish::Start, name, at, When::Cut)
+        self.with(RequestKind::Start, name, at, When::Cut)
     }
 
     /// Lets a user of this nest stop a bird during the partition.
     pub fn stop_in_cut(self, name: Name, at: Id) -> Self {
-        self.with(Wish::Stop, name, at, When::Cut)
+        self.with(RequestKind::Stop, name, at, When::Cut)
     }
 
     /// Makes nests announce which birds they can run.

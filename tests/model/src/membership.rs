@@ -6,7 +6,7 @@
 use std::rc::Rc;
 
 use crate::rules::Rule;
-use crate::state::{Card, Cut, Held, Id, NESTS, Nest, Set, Snap};
+use crate::state::{Card, Cut, Handover, Held, Id, NESTS, Nest, Set};
 use crate::step::Step;
 
 impl Step<'_> {
@@ -162,7 +162,7 @@ impl Step<'_> {
         // If another nest was handing a bird over to the crashed nest, ignore the sender's copy of
         // the state. The hand-over may have completed just before the crash, so the state may be
         // lost.
-        let safe = |snap: &Snap| snap.sent_to != Some(me as u8);
+        let safe = |snap: &Handover| snap.sent_to != Some(me as u8);
         let others = self.running().filter(|&id| id != me);
         let elsewhere = others.fold(0, |all, id| all | self.memory_of(id, safe));
         self.world.excused |= self.memory_at(me) & !elsewhere;

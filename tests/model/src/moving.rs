@@ -1,11 +1,11 @@
 //! Both sides of a bird's move from its old owner to its new owner (rules 3 and 4 in `rules.rs`).
 //!
-//! The old owner ends the instance and keeps its identity and state as a `Snap`. It sends the
-//! identity and state in a `Depart` message, and drops the `Snap` once the new owner has
+//! The old owner ends the instance and keeps its identity and state as a `Handover`. It sends the
+//! identity and state in a `Depart` message, and drops the `Handover` once the new owner has
 //! acknowledged the message.
 
 use crate::rules::Rule;
-use crate::state::{Carried, Frame, Id, Life, Name, Offer, Phase, Snap, View};
+use crate::state::{Carried, Frame, Handover, Id, Instance, Name, Offer, Phase, View};
 use crate::states::Before;
 use crate::step::Step;
 
@@ -31,7 +31,8 @@ impl Step<'_> {
     pub(crate) fn on_departed(&mut self, me: Id, name: Name) {
         if let Some(bird) = self.here_mut(me, name).bird.take() {
             let carried = self.carried_by(me, name, bird);
-            self.here_mut(me, name).snap = Some(Snap { life: bird.life, carried, sent_to: None });
+            self.here_mut(me, name).snap =
+                Some(Handover { life: bird.life, carried, sent_to: None });
         }
         self.round(me);
     }
@@ -76,7 +77,7 @@ impl Step<'_> {
     }
 
     fn send_depart(&mut self, me: Id, to: Id, name: Name) {
-        if let Some(Snap { life, carried, .. }) = self.here(me, name).snap.clone() {
+        if let Some(Handover { life, carried, .. }) = self.here(me, name).snap.clone() {
             self.send(me, to, Frame::Depart { name: name as u8, life, carried });
         }
     }
@@ -101,13 +102,13 @@ impl Step<'_> {
         }
     }
 
-    fn is_my_snap(&self, me: Id, name: Name, life: Life) -> bool {
+    fn is_my_snap(&self, me: Id, name: Name, life: Instance) -> bool {
         self.here(me, name).snap.as_ref().is_some_and(|snap| snap.life == life)
     }
 
     /// Drops a moving bird's state, after the receiver has answered that it took the bird over or
     /// that the bird no longer exists.
-    pub(crate) fn on_taken(&mut self, me: Id, name: Name, life: Life) {
+    pub(crate) fn on_taken(&mut self, me: Id, name: Name, life: Instance) {
         if self.is_my_snap(me, name, life) {
             self.drop_snap(me, name);
         }
@@ -115,7 +116,7 @@ impl Step<'_> {
 
     /// Handles a `Refused` message: the peer doesn't regard itself as the owner of the bird's name.
     /// Marks the bird as unsent, so that it is handed over again.
-    pub(crate) fn on_refused(&mut self, me: Id, from: Id, name: Name, life: Life, view: View) {
+    pub(crate) fn on_refused(&mut self, me: Id, from: Id, name: Name, life: Instance, view: View) {
         if !self.is_my_snap(me, name, life) {
             return;
         }
@@ -149,7 +150,14 @@ impl Step<'_> {
 
     /// Handles a `Depart` message: queues the bird for take-over. Answers at once instead if the
     /// message is a duplicate, the bird no longer exists, or this nest doesn't own its name.
-    pub(crate) fn on_depart(&mut self, me: Id, from: Id, name: Name, life: Life, carried: Carried) {
+    pub(crate) fn on_depart(
+        &mut self,
+        me: Id,
+        from: Id,
+        name: Name,
+        life: Instance,
+        carried: Carried,
+    ) {
         let id = name as u8;
         if self.was_accepted(me, name, from, life.fence) {
             return self.send(me, from, Frame::Hatched { name: id, life });
@@ -223,7 +231,7 @@ impl Step<'_> {
         }
         let own = self.here(me, name).snap.as_ref();
         let outdone = best.as_ref().is_some_and(|best| {
-            let same = |own: &&Snap| own.life.birth == best.life.birth && own.sent_to.is_some();
+            let same = |own: &&Handover| own.life.birth == best.life.birth && own.sent_to.is_some();
             own.filter(same).is_some_and(|own| own.life.fence > best.life.fence)
         });
         let Some(best) = best.filter(|_| !outdone) else {
@@ -258,7 +266,7 @@ impl Step<'_> {
                 self.send(me, from, Frame::Refused { name: name as u8, life, view });
             }
             if kept && self.follows(Rule::KeepOrphans) {
-                self.here_mut(me, name).snap = Some(Snap { life, carried, sent_to: None });
+                self.here_mut(me, name).snap = Some(Handover { life, carried, sent_to: None });
             }
         }
         true

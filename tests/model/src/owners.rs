@@ -7,7 +7,7 @@
 
 use crate::register::Ops;
 use crate::rules::Rule;
-use crate::state::{Birth, Id, Life, Lost, Name, Set, Snap, View};
+use crate::state::{Birth, Handover, Id, Instance, Lost, Name, Set, View};
 use crate::states::Before;
 use crate::step::Step;
 
@@ -104,7 +104,7 @@ impl Step<'_> {
             return;
         }
         let fence = fence.filter(|_| !is_new || !self.follows(Rule::RefenceUnplaced));
-        let life = Life { birth, fence: fence.unwrap_or_else(|| self.fresh_fence(me)) };
-        self.here_mut(me, name).snap = Some(Snap { life, carried, sent_to: None });
+        let life = Instance { birth, fence: fence.unwrap_or_else(|| self.fresh_fence(me)) };
+        self.here_mut(me, name).snap = Some(Handover { life, carried, sent_to: None });
     }
 }

@@ -1,7 +1,7 @@
 //! Users' requests to start or stop a bird. The owner of the name executes a request. The
 //! requesting nest retries until an answer arrives.
 
-use crate::config::Wish;
+use crate::config::RequestKind;
 use crate::register::{Deed, Ops};
 use crate::rules::Rule;
 use crate::state::{
@@ -297,7 +297,7 @@ impl Step<'_> {
         let known = self.nest(me).known;
         self.check_decision(me, request);
         match self.config.requests[request].wish {
-            Wish::Start => {
+            RequestKind::Start => {
                 if let Some(winner) = self.world.register.winner(known, name) {
                     let record = *self.world.register.op(winner);
                     let born = self.world.register.op(record.birth).request;
@@ -326,7 +326,7 @@ impl Step<'_> {
                 while self.consider(me, name) {}
                 true
             }
-            Wish::Stop => {
+            RequestKind::Stop => {
                 if let Some(birth) = self.winner_birth(me, name) {
                     self.begin_stop(me, request, birth)
                 } else if served.again {

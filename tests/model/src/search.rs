@@ -10,7 +10,7 @@ use crate::config::Config;
 use crate::mix::Mix;
 use crate::register::{Deed, Op, Register};
 use crate::rules::Rules;
-use crate::state::{Bird, Card, Cut, Kept, Life, NESTS, Nest, Phase, Seal, Set, View, World};
+use crate::state::{Bird, Card, Cut, Instance, Kept, NESTS, Nest, Phase, Seal, Set, View, World};
 use crate::step::{Step, Violation};
 
 /// The protocol in one configuration, with all rules or with some switched off.
@@ -111,7 +111,7 @@ impl Model {
                 let name = usize::from(op.name);
                 if view.first(name, config.eligible(name, None)) == Some(id) {
                     fence += 1;
-                    let life = Life { birth, fence };
+                    let life = Instance { birth, fence };
                     let bird =
                         Bird { life, phase: Phase::Running, past: 0, memory: 0, ends_here: false };
                     nest.names[name].bird = Some(bird);

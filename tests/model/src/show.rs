@@ -4,7 +4,7 @@ use std::fmt::Write as _;
 
 use crate::actions::{Action, letter};
 use crate::search::{Broken, Model};
-use crate::state::{Bird, Card, Cut, Frame, Here, Id, Life, NESTS, Phase, View, World};
+use crate::state::{Bird, Card, Cut, Frame, Here, Id, Instance, NESTS, Phase, View, World};
 
 impl Model {
     /// Describes each step, the nests that it changed and the frames that it sent, and finally the
@@ -139,7 +139,7 @@ fn view(view: View) -> String {
     format!("{{{}}}{rule}", members.join(" "))
 }
 
-fn life(life: Life) -> String {
+fn life(life: Instance) -> String {
     format!("#{} f{}", life.birth, life.fence)
 }
 

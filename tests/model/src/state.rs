@@ -147,7 +147,7 @@ impl View {
 
 /// Identifies an instance of a bird.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub(crate) struct Life {
+pub(crate) struct Instance {
     pub(crate) birth: Birth,
     /// The instance's fencing token, which is greater for later instances. Two nests that don't
     /// know of each other may use the same token.
@@ -197,7 +197,7 @@ pub(crate) enum Phase {
 /// An instance of a bird on a nest.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct Bird {
-    pub(crate) life: Life,
+    pub(crate) life: Instance,
     pub(crate) phase: Phase,
     /// The instances whose states were merged into this instance.
     pub(crate) past: Lives,
@@ -210,8 +210,8 @@ pub(crate) struct Bird {
 
 /// What is left of an instance that ended here because its bird moves to another nest.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub(crate) struct Snap {
-    pub(crate) life: Life,
+pub(crate) struct Handover {
+    pub(crate) life: Instance,
     /// The state that the instance left behind.
     pub(crate) carried: Carried,
     /// The receiver of the pending hand-over, until it answers.
@@ -224,7 +224,7 @@ pub(crate) struct Offer {
     /// The nest that hands the bird over.
     pub(crate) from: u8,
     /// The instance that the other nest hands over.
-    pub(crate) life: Life,
+    pub(crate) life: Instance,
     /// The state that the instance left behind.
     pub(crate) carried: Carried,
 }
@@ -232,7 +232,7 @@ pub(crate) struct Offer {
 /// An instance that ended here because another instance won a conflict.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct Lost {
-    pub(crate) life: Life,
+    pub(crate) life: Instance,
     /// The owner that was last told that this instance has ended. Used only with
     /// `Config::profiles`.
     pub(crate) reported_to: Option<u8>,
@@ -246,12 +246,12 @@ pub(crate) struct Here {
     /// The instance that runs here.
     pub(crate) bird: Option<Bird>,
     /// A stopped instance that is to continue on another nest.
-    pub(crate) snap: Option<Snap>,
+    pub(crate) snap: Option<Handover>,
     /// Birds that other nests want to hand over.
     pub(crate) offers: Vec<Offer>,
     /// For each peer: the instance that the peer listed in its `Seal` message. Cleared when the
     /// peer hands the bird over or reports that it has ended.
-    pub(crate) listed: [Option<Life>; NESTS],
+    pub(crate) listed: [Option<Instance>; NESTS],
     /// The final states of other instances, which haven't been merged into an instance yet.
     pub(crate) leftovers: Vec<Snapshot>,
     /// The instances that this nest has taken over from other nests.
@@ -286,7 +286,7 @@ pub(crate) struct Seal {
     /// The nests that the sender can't reach, and that may not have stopped their birds yet.
     pub(crate) missing: Set,
     /// For each name that the receiver owns: the instance that the sender still has.
-    pub(crate) listing: [Option<Life>; NAMES],
+    pub(crate) listing: [Option<Instance>; NAMES],
 }
 
 /// The last `Seal` message received from another nest.
@@ -303,7 +303,7 @@ pub(crate) struct Kept {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct Ended {
     pub(crate) name: u8,
-    pub(crate) life: Life,
+    pub(crate) life: Instance,
     /// The registry operations that the receiver must have before it applies this report.
     pub(crate) after: Ops,
     /// The instance's final state, for the bird that won the conflict to merge.
@@ -504,10 +504,10 @@ impl Hash for Shared {
 pub(crate) enum Frame {
     Seal(Seal),
     Ready { view: View, entered: u8 },
-    Depart { name: u8, life: Life, carried: Carried },
-    Hatched { name: u8, life: Life },
-    Refused { name: u8, life: Life, view: View },
-    Gone { name: u8, life: Life },
+    Depart { name: u8, life: Instance, carried: Carried },
+    Hatched { name: u8, life: Instance },
+    Refused { name: u8, life: Instance, view: View },
+    Gone { name: u8, life: Instance },
     Ended(Ended),
     Request { request: u8, hops: u8, again: bool, ops: Ops },
     Delegated { request: u8, birth: Birth, claimed: bool },

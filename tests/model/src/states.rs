@@ -3,7 +3,7 @@
 //! instance. Each state is merged only once.
 
 use crate::rules::Rule;
-use crate::state::{Bird, Carried, Id, Lives, Name, Phase, Snap, Snapshot};
+use crate::state::{Bird, Carried, Handover, Id, Lives, Name, Phase, Snapshot};
 use crate::step::Step;
 
 /// The states from which a new instance starts.
@@ -19,7 +19,7 @@ impl Before {
     /// identifies the bird that is about to hatch. If `snap` comes from the same bird, the new
     /// instance continues from the saved state. Otherwise, the new instance starts empty, and the
     /// saved state is merged into it.
-    pub(crate) fn kept(snap: Snap, birth: u8) -> Self {
+    pub(crate) fn kept(snap: Handover, birth: u8) -> Self {
         let carried = if snap.life.birth == birth {
             snap.carried
         } else {
@@ -142,7 +142,7 @@ impl Step<'_> {
     }
 
     /// Like [`Self::memory_at`], but filters the stopped instances with the predicate `which`.
-    pub(crate) fn memory_of(&self, me: Id, which: impl Fn(&Snap) -> bool) -> u8 {
+    pub(crate) fn memory_of(&self, me: Id, which: impl Fn(&Handover) -> bool) -> u8 {
         let carried = |carried: &Carried| {
             carried.clone().into_all().fold(0, |memory, state| memory | state.memory)
         };

@@ -10,7 +10,9 @@ use std::rc::Rc;
 use crate::config::Config;
 use crate::register::{Deed, Op, Ops};
 use crate::rules::{Rule, Rules};
-use crate::state::{Card, Cut, Frame, Here, Id, Life, Lives, NAMES, NESTS, Name, Nest, Set, World};
+use crate::state::{
+    Card, Cut, Frame, Here, Id, Instance, Lives, NAMES, NESTS, Name, Nest, Set, World,
+};
 
 /// A violated invariant.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -202,7 +204,7 @@ impl<'m> Step<'m> {
 
     /// Lists the instances that this nest must hand over to the nest `to`, indexed by name. A local
     /// instance, running or stopped, is listed if `to` owns its name.
-    pub(crate) fn listing_for(&self, me: Id, to: Id) -> [Option<Life>; NAMES] {
+    pub(crate) fn listing_for(&self, me: Id, to: Id) -> [Option<Instance>; NAMES] {
         let mut listing = [None; NAMES];
         for (name, listed) in listing.iter_mut().enumerate().take(self.config.names) {
             let here = self.here(me, name);

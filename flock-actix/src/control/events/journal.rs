@@ -31,14 +31,14 @@ pub(crate) struct Journal {
 /// event such as a nest's death.
 #[derive(Debug, Default)]
 struct Queues {
-    routine: VecDeque<Entry>,
-    bird_problems: VecDeque<Entry>,
-    notable: VecDeque<Entry>,
+    routine: VecDeque<JournalEntry>,
+    bird_problems: VecDeque<JournalEntry>,
+    notable: VecDeque<JournalEntry>,
     last: u64,
 }
 
 #[derive(Clone, Debug)]
-struct Entry {
+struct JournalEntry {
     number: u64,
     time: Time,
     content: Content,
@@ -86,7 +86,7 @@ impl Journal {
     fn add(&self, time: Time, content: Content, is_routine: bool) {
         let queues = &mut *lock(&self.queues);
         queues.last += 1;
-        let entry = Entry { number: queues.last, time, content };
+        let entry = JournalEntry { number: queues.last, time, content };
         let queue = match entry.bird() {
             Some(_) if is_routine => &mut queues.routine,
             Some(_) => &mut queues.bird_problems,
@@ -113,16 +113,21 @@ impl Journal {
         let (entries, last) = self.latest(PER_READ, |entry| entry.number > after);
         let dropped = last.saturating_sub(after).saturating_sub(entries.len() as u64);
         let shown = entries.iter().filter(|entry| !(only_local && entry.is_flock_wide()));
-        Excerpt { lines: shown.map(Entry::line).collect(), dropped, last }
+        Excerpt { lines: shown.map(JournalEntry::line).collect(), dropped, last }
     }
 
     /// Returns the last events of one bird. `only_local` has the same meaning as for `read`.
     pub(crate) fn about(&self, bird: &BirdName, only_local: bool) -> Vec<Line> {
-        let wanted = |it: &Entry| it.bird() == Some(bird) && !(only_local && it.is_flock_wide());
-        self.latest(20, wanted).0.iter().map(Entry::line).collect()
+        let wanted =
+            |it: &JournalEntry| it.bird() == Some(bird) && !(only_local && it.is_flock_wide());
+        self.latest(20, wanted).0.iter().map(JournalEntry::line).collect()
     }
 
-    fn latest(&self, limit: usize, wanted: impl Fn(&Entry) -> bool) -> (Vec<Entry>, u64) {
+    fn latest(
+        &self,
+        limit: usize,
+        wanted: impl Fn(&JournalEntry) -> bool,
+    ) -> (Vec<JournalEntry>, u64) {
         let (queues, mut entries) = (lock(&self.queues), Vec::new());
         for queue in [&queues.routine, &queues.bird_problems, &queues.notable] {
             entries.extend(queue.iter().rev().filter(|entry| wanted(entry)).take(limit).cloned());
@@ -132,7 +137,7 @@ impl Journal {
     }
 }
 
-impl Entry {
+impl JournalEntry {
     fn line(&self) -> Line {
         let (kind, level, text) = match &self.content {
             Content::Action(text) => ("Action".to_owned(), Level::INFO, text.clone()),

@@ -6,8 +6,8 @@ use std::task::{Poll, Waker};
 use flock_proto::{BirdName, Event};
 
 use crate::durable::firing::{Failure, Firing, Outcome};
-use crate::durable::gate::Held;
-use crate::durable::reminders::{ReminderList, StoredReminder, Wish};
+use crate::durable::gate::HeldAnswer;
+use crate::durable::reminders::{PendingChange, ReminderList, StoredReminder};
 use crate::durable::turns::{Books, Turns};
 use crate::error::{CallError, RequestError};
 
@@ -37,7 +37,7 @@ impl Turns {
         Ok(())
     }
 
-    pub(super) fn grant(&self, Wish { change, answer }: Wish) {
+    pub(super) fn grant(&self, PendingChange { change, answer }: PendingChange) {
         let changed = change.map_or(Ok(()), |(name, reminder)| self.put_reminder(&name, reminder));
         let list = changed.map(|()| self.reminders(Clone::clone));
         // The sends fail if nobody waits any more.
@@ -47,7 +47,7 @@ impl Turns {
         let release = Box::new(move |verdict: Result<(), CallError>| {
             drop(answer.send(verdict.map_err(|_| RequestError::NoSuchBird).and(list)));
         });
-        self.change(|books| books.open.waiters.push(Held { since: 0, needs: 0, release }));
+        self.change(|books| books.open.waiters.push(HeldAnswer { since: 0, needs: 0, release }));
     }
 
     /// The reminder that was firing when the instance ended.

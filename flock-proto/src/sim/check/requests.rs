@@ -18,7 +18,7 @@ impl World {
     /// that a bird was started or stopped, at least two nests must have stored that change.
     pub(in crate::sim) fn check_answer(&mut self, verdict: &Verdict, answer: &Answer) {
         let name = &verdict.asked.name;
-        let told = match (answer, verdict.before) {
+        let wrong = match (answer, verdict.before) {
             (Answer::AlreadyExists { .. }, Some(false)) => {
                 Some("\"already exists\", but no bird had this name")
             }
@@ -28,9 +28,11 @@ impl World {
             (Answer::NoSuchBird, Some(true)) => Some("\"no such bird\", but the bird was running"),
             _ => None,
         };
-        if let Some(told) = told {
-            let what =
-                format!("host {} received a wrong answer about {name}: {told}", verdict.asked.host);
+        if let Some(wrong) = wrong {
+            let what = format!(
+                "host {} received a wrong answer about {name}: {wrong}",
+                verdict.asked.host
+            );
             return self.checks.fail("I6", what);
         }
         // Invariant L4: no request times out or is late, even if its frames need a relay.

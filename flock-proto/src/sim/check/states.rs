@@ -17,7 +17,7 @@ pub(in crate::sim) struct Remembered {
     numbers: BTreeMap<Dot, BTreeSet<u64>>,
     given_up: BTreeSet<Dot>,
     /// For each bird, the last checkpoint that another nest has acknowledged.
-    held: BTreeMap<Dot, Held>,
+    held: BTreeMap<Dot, Confirmed>,
     /// For each instance, the operation that started its bird.
     births: BTreeMap<(BirdName, LifeKey), Dot>,
     /// Instances that may have forked. An instance forks if it keeps running on one side of a
@@ -26,7 +26,7 @@ pub(in crate::sim) struct Remembered {
 }
 
 #[derive(Debug)]
-struct Held {
+struct Confirmed {
     runner: usize,
     holder: usize,
     numbers: BTreeSet<u64>,
@@ -64,7 +64,7 @@ impl Remembered {
         holder: usize,
         numbers: BTreeSet<u64>,
     ) {
-        self.held.insert(birth, Held { runner, holder, numbers });
+        self.held.insert(birth, Confirmed { runner, holder, numbers });
     }
 
     /// Records that an instance ended while its nest kept running. Its checkpoint may now be
