@@ -128,6 +128,7 @@ impl Departures {
     }
 
     /// Takes a queued bird that the limits now let move, round-robin by destination.
+    #[inline]
     pub(super) fn next_queued(&mut self, io: &Io) -> Option<BirdName> {
         let owners = self.queue.keys().copied().filter(|&owner| self.may_depart(io, owner));
         self.turn = owners.min_by_key(|&owner| (owner <= self.turn, owner))?;
@@ -175,6 +176,7 @@ impl Departures {
 
     /// When the rate limit lets the next queued bird move. The other limits need no timer: only an
     /// input can change them.
+    #[inline]
     pub(super) fn next_queued_move(&self, io: &Io) -> Time {
         let waits = self.queue.keys().any(|&owner| self.has_room(io.peers(), &io.config, owner));
         if waits { self.next_departure(io.now(), io.peers()).max(io.now()) } else { Time::NEVER }
@@ -235,6 +237,7 @@ impl Departures {
         self.held_back.entry(owner).or_default().insert(name.clone());
     }
 
+    #[inline]
     pub(super) fn held_back_owners(&self) -> Vec<NestId> {
         self.held_back.keys().copied().collect()
     }

@@ -94,6 +94,7 @@ impl Requests {
     }
 
     /// When the next request of a local user is repeated or times out.
+    #[inline]
     pub(super) fn deadline(&self) -> Time {
         self.ask_times.first().unwrap_or(Time::NEVER)
     }

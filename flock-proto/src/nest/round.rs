@@ -1,5 +1,8 @@
 //! The *round*: the steps that run after every input. `birds/round.rs` has those that concern
 //! birds.
+//!
+//! Most steps have nothing to do in most rounds. They are `#[inline]`, because calling them would
+//! cost more than their checks.
 
 use crate::nest::Nest;
 use crate::nest::membership::card_gossip::Gossip;

@@ -19,7 +19,10 @@ impl Nest {
             // The last round has left work, so that inputs get a turn between its batches.
             return self.io.now();
         }
-        Timer::ALL.into_iter().fold(Time::NEVER, |first, timer| first.min(self.due_at(timer)))
+        Timer::earliest(
+            #[inline(always)]
+            |timer| self.due_at(timer),
+        )
     }
 
     pub(super) fn on_tick(&mut self) {

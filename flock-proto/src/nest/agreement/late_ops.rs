@@ -24,6 +24,7 @@ pub(crate) struct LateOps {
 }
 
 impl Agreement {
+    #[inline]
     pub(super) fn check_late_ops(&mut self, view: &View, config: &Config, registry: &Registry) {
         if config.policy == Policy::Available || view.is_uniform() {
             self.late_ops = LateOps::default();

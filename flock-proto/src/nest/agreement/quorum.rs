@@ -116,6 +116,7 @@ impl Quorum {
     }
 
     /// Counts the nests that are up, and reports changes to the user.
+    #[inline]
     pub(crate) fn check(&mut self, io: &mut Io, registry: &Registry) -> Option<QuorumChange> {
         if io.config.policy == Policy::Available || io.state() == NestState::Joining {
             return None;

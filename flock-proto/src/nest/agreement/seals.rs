@@ -160,6 +160,7 @@ impl Agreement {
     /// birds, which starts the hand-over.
     ///
     /// Returns `true` if names that had to wait must be checked again.
+    #[inline]
     pub(crate) fn check_settled(
         &mut self,
         io: &mut Io,
@@ -206,6 +207,7 @@ impl Agreement {
 
     /// Removes the members that have confirmed this view from the list of new members. Returns
     /// `true` if that has emptied the list.
+    #[inline]
     pub(crate) fn drop_sealed_newcomers(
         &mut self,
         registry: &Registry,
@@ -224,6 +226,7 @@ impl Agreement {
     /// Returns the next batch of newly owned names, whose birds may have to hatch
     /// here. A joining nest may gain hundreds of thousands of names, and must answer heartbeats
     /// between the batches.
+    #[inline]
     pub(crate) fn next_gained_names(
         &mut self,
         view: &View,
@@ -250,6 +253,7 @@ impl Agreement {
     }
 
     /// Sends `Ready` to the peers that are waiting to hand birds over to this nest.
+    #[inline]
     fn send_ready(&mut self, io: &mut Io, registry: &Registry) {
         // Send `Ready` only after catching up with the version vector in the peer's `Seal` message.
         // Otherwise this nest might lack a bird's record, conclude that the bird was stopped, and

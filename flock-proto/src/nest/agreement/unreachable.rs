@@ -92,6 +92,7 @@ impl Missing {
 
     /// Stops waiting for missing nests that are back, or that have been gone for long enough.
     /// Returns whether there were any.
+    #[inline]
     pub(crate) fn expire(&mut self, now: Time, peers: &Peers) -> bool {
         let (roster, members) = (&peers.roster, peers.view.members());
         let before = self.0.len();
@@ -137,6 +138,7 @@ impl Missing {
         self.0.iter().any(|it| it.only_fenced == only_fenced && owned(it))
     }
 
+    #[inline]
     pub(crate) fn deadline(&self) -> Time {
         self.0.iter().map(|it| it.until).min().unwrap_or(Time::NEVER)
     }

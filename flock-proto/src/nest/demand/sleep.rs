@@ -72,6 +72,7 @@ impl Demand {
 
     /// Updates the entry of a sleeping bird. Called when the bird's record or owner may have
     /// changed.
+    #[inline]
     pub(crate) fn check_sleeper(
         &mut self,
         io: &Io,

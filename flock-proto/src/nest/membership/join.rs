@@ -203,6 +203,7 @@ impl Joining {
     }
 
     /// Whether to check now if this nest may come up.
+    #[inline]
     pub(crate) fn is_check_due(&mut self, io: &mut Io) -> bool {
         io.timers.stop(Timer::Join);
         if io.state() != NestState::Joining {

@@ -67,6 +67,7 @@ impl Balance {
     /// - Allowing the switch to `Rule::Balanced`.
     ///
     /// Returns what has changed.
+    #[inline]
     pub(crate) fn take_share(&mut self, io: &mut Io, registry: &Registry) -> Taken {
         let kept = io.peers().keeps_plain_ring();
         if kept && (registry.is_empty() || self.has_cooled_down(io.now(), &io.config)) {
@@ -118,6 +119,7 @@ impl Balance {
     }
 
     /// When the cool-down ends and this nest may enter the hash ring, if it is waiting for that.
+    #[inline]
     pub(crate) fn share_at(&self, peers: &Peers, config: &Config) -> Time {
         let by_time = config.rebalancing == Rebalancing::Active;
         if self.waits && peers.state == NestState::Up && by_time {

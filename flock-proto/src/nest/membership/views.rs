@@ -32,6 +32,7 @@ impl Views {
     /// by up to `coalesce_joins`, so that one ring change can add many nests. A nest is normally
     /// added when it becomes `Up`. A nest that waits for a rebalancing is added when that wait
     /// ends.
+    #[inline]
     pub(crate) fn next_view(&mut self, io: &mut Io) -> Option<View> {
         if !io.peers().changed && io.now() < io.timers.get(Timer::RingChange) {
             return None;
@@ -129,6 +130,7 @@ impl Views {
     /// Gossip may declare a leaving nest dead before its `Goodbye` message arrives. To avoid a
     /// false `NestDown`, the event waits while the link to that nest is open. Without a link, it
     /// waits a moment for the gossip to bring the nest's last card.
+    #[inline]
     pub(crate) fn report_gone(&mut self, io: &mut Io) {
         for (gone, since) in std::mem::take(&mut self.unreported) {
             let is_back = io.view().member(gone.id).is_some();

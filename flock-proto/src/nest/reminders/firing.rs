@@ -75,6 +75,7 @@ impl Reminders {
         self.serve_reminder_requests(io, registry, instances, dirty);
     }
 
+    #[inline]
     fn serve_reminder_requests(
         &mut self,
         io: &mut Io,
@@ -153,6 +154,7 @@ impl Reminders {
     }
 
     /// Sends each batch of new reminder changes to a random member, and requests an ack.
+    #[inline]
     fn request_confirmations(&mut self, io: &mut Io) {
         while !self.requests.unsent.is_empty() {
             let unsent = &mut self.requests.unsent;
@@ -198,6 +200,7 @@ impl Reminders {
 
     /// Schedules a check of the birds whose reminders have become due, or whose turn to wake has
     /// come.
+    #[inline]
     pub(crate) fn check(
         &mut self,
         io: &mut Io,
@@ -213,6 +216,7 @@ impl Reminders {
     }
 
     /// Pushes changed reminders, retries unacknowledged changes, and pulls missing reminders.
+    #[inline]
     pub(crate) fn replicate(
         &mut self,
         io: &mut Io,
@@ -232,6 +236,7 @@ impl Reminders {
         self.pull(io);
     }
 
+    #[inline]
     pub(crate) fn deadline(&self, io: &Io) -> Time {
         let retry = self.requests.sent.first().map_or(Time::NEVER, |it| it.1);
         // Cap the wait, so that `now + wait` can't overflow for a reminder in the far future.
@@ -240,6 +245,7 @@ impl Reminders {
     }
 
     /// Fires the due reminders of a bird that runs here.
+    #[inline]
     pub(crate) fn fire(&mut self, io: &mut Io, instances: &Instances, name: &BirdName) {
         if self.map.count() == 0 || !self.has_due_reminder(io, name) {
             return;

@@ -81,6 +81,7 @@ impl Reminders {
         self.sync.outbox.push(entry);
     }
 
+    #[inline]
     pub(crate) fn push(&mut self, io: &mut Io, registry: &Registry, replication: &mut Replication) {
         if self.sync.outbox.is_empty() {
             return;
@@ -217,6 +218,7 @@ impl Reminders {
 
     /// Pulls the next page of reminders from a peer, round-robin. Does nothing while a pull request
     /// is in flight.
+    #[inline]
     pub(super) fn pull(&mut self, io: &mut Io) {
         let sync = &mut self.sync;
         let (last, until) = sync.asked;

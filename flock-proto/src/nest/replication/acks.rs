@@ -40,6 +40,7 @@ impl Replication {
 
     /// The sequence number up to which another member has this nest's operations. Without other
     /// members, all operations count.
+    #[inline]
     pub(crate) fn acked_by_any(&self, peers: &Peers) -> u64 {
         Self::holders(peers).map(|id| self.acked_by(id)).max().unwrap_or(u64::MAX)
     }
@@ -60,6 +61,7 @@ impl Replication {
 
     /// Removes the barriers that all members have acknowledged or that have timed out, and returns
     /// their names.
+    #[inline]
     pub(crate) fn passed_barriers(&mut self, now: Time, view: &View) -> Vec<BirdName> {
         if self.barriers.is_empty() {
             return Vec::new();

@@ -9,6 +9,7 @@ use crate::wire::{Frame, Ops};
 
 impl Replication {
     /// If this nest has issued new operations, schedules a push of them.
+    #[inline]
     pub(crate) fn schedule_flush(&self, io: &mut Io, registry: &Registry) {
         if registry.last_dot().seq > self.pushed {
             io.timers.advance(Timer::Flush, io.now() + io.config.batch_ops);
@@ -17,6 +18,7 @@ impl Replication {
 
     /// Pushes this nest's new operations at once if there are many. Otherwise the log could drop
     /// the first ones before they are pushed.
+    #[inline]
     pub(crate) fn flush_many(&mut self, io: &mut Io, registry: &Registry) {
         if registry.last_dot().seq >= self.pushed + io.config.push_ops {
             self.flush(io, registry);
@@ -26,6 +28,7 @@ impl Replication {
     /// Pushes new registry operations at once if nests have different species or labels. In such a
     /// flock, a start or stop can change a name's owner, and peers need the operation to find the
     /// new owner.
+    #[inline]
     pub(crate) fn flush_owner_changes(&mut self, io: &mut Io, registry: &Registry) {
         if !io.view().is_uniform() {
             self.flush(io, registry);

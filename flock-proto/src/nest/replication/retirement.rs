@@ -77,6 +77,7 @@ impl Replication {
     /// Returns `None` if that peer is gone, because this nest could wait forever for the peer's
     /// operations. Nothing is lost: if another nest has those operations, it will report the same
     /// pruned IDs.
+    #[inline]
     pub(crate) fn vector_ahead(&self, peers: &Peers) -> Option<&Vector> {
         let id = self.retirement.ahead?;
         let is_here = peers.is_present(id);

@@ -56,6 +56,7 @@ impl Ask {
 
 impl Requests {
     /// Sends the requests and answers that were gathered for other nests.
+    #[inline]
     pub(crate) fn flush_batches(
         &mut self,
         io: &mut Io,

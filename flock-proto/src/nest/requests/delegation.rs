@@ -50,6 +50,7 @@ impl Requests {
 
     /// Retries the buffered answers to start requests. These answers arrived before the new bird's
     /// registry record, which comes from a different nest.
+    #[inline]
     pub(crate) fn retry_early_responses(
         &mut self,
         io: &mut Io,

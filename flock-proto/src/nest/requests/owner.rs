@@ -398,6 +398,7 @@ impl Requests {
     /// The keys of the requests about this name: the first, and the others. They are copied,
     /// because a step may answer a request and remove it. Usually there is only one, which needs no
     /// allocation.
+    #[inline]
     pub(crate) fn keys_for(&self, name: &BirdName) -> (Option<Key>, Vec<Key>) {
         let Some(all) = self.served.get(name) else { return (None, Vec::new()) };
         let mut keys = all.keys().copied();

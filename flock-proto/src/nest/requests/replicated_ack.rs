@@ -58,6 +58,7 @@ impl Requests {
     }
 
     /// Answers the waiting requests whose operations have reached another nest.
+    #[inline]
     pub(crate) fn release_held(
         &mut self,
         io: &mut Io,

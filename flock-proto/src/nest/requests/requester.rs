@@ -67,6 +67,7 @@ impl Ask {
 
 impl Requests {
     /// Handles a request that a user of this nest has made.
+    #[inline]
     pub(crate) fn submit(
         &mut self,
         io: &mut Io,
