@@ -445,7 +445,7 @@ impl DataPlane {
 
     /// Records the timestamp of a received frame. The greatest timestamp is reported to the nest's
     /// core periodically.
-    fn hear(&self, stamp: Hlc) {
+    fn observe(&self, stamp: Hlc) {
         // Check before writing: few frames carry a newer timestamp, and writing every time would
         // cause contention between threads.
         if stamp.0 > self.heard.load(Ordering::Relaxed) {

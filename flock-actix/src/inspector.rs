@@ -154,7 +154,7 @@ impl Inspector {
 
     fn post(&self, to: NestId, post: &Post) {
         if let Ok(body) = serde_json::to_vec(post) {
-            self.flock.plane().nest.tell(Input::Post { to, body: body.into() });
+            self.flock.plane().nest.submit(Input::Post { to, body: body.into() });
         }
     }
 

@@ -351,11 +351,11 @@ impl interface::NestHandle for Core {
         self
     }
 
-    fn tell(&self, input: Input) {
+    fn submit(&self, input: Input) {
         self.send([CoreMessage::Input(input)]);
     }
 
-    fn tell_all(&self, inputs: Vec<Input>) {
+    fn submit_all(&self, inputs: Vec<Input>) {
         self.send(inputs.into_iter().map(CoreMessage::Input));
     }
 

@@ -291,7 +291,7 @@ impl NestActor {
             // The instance is ending, so the call might follow the bird to a nest that fires the
             // reminder itself. Only a reminder that was replaced has no other chance.
             None if self.nest.reminders_of(&fired.bird).contains(&fired) => {
-                self.plane.nest.tell(Input::Reminded { fired, outcome: Firing::Undelivered });
+                self.plane.nest.submit(Input::Reminded { fired, outcome: Firing::Undelivered });
             }
             firing => self.plane.remind(fired, firing),
         }

@@ -50,7 +50,7 @@ impl DataPlane {
         let now = self.now();
         let heard = Hlc(self.heard.swap(0, Ordering::Relaxed));
         if heard > self.hlc() {
-            self.nest.tell(Input::Observed { stamp: heard });
+            self.nest.submit(Input::Observed { stamp: heard });
         }
         self.pending.fail_expired(now);
         let over: Vec<_> = lock(&self.parted).extract_if(.., |(_, by)| *by <= now).collect();

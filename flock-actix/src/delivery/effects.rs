@@ -168,7 +168,7 @@ impl DataPlane {
         let entry = self.table.find(name.as_str(), name.hash64());
         match entry.filter(|entry| entry.phase() == Phase::Departed) {
             Some(entry) => self.end_departed(&entry, fence, why),
-            None => self.nest.tell(Input::Ended { name: name.clone(), fence, snapshot: None }),
+            None => self.nest.submit(Input::Ended { name: name.clone(), fence, snapshot: None }),
         }
     }
 
@@ -195,7 +195,7 @@ impl DataPlane {
             Some(Some(checkpoints)) => checkpoints.want(),
             Some(None) => {
                 let (name, snapshot) = (name.clone(), None);
-                self.nest.tell(Input::Checkpoint { name, fence, number: 0, snapshot });
+                self.nest.submit(Input::Checkpoint { name, fence, number: 0, snapshot });
             }
             None => {}
         }
@@ -398,7 +398,7 @@ impl DataPlane {
         let idled = |called| Input::Idled { name: entry.name.clone(), fence, called };
         self.table.enter(entry, Phase::Gone, |state| {
             if state.inbox.is_empty() {
-                self.nest.tell(idled(false));
+                self.nest.submit(idled(false));
             }
             state.inbox.is_empty()
         });
@@ -422,7 +422,7 @@ impl DataPlane {
         let waiting = self.table.enter(entry, phase, |state| {
             // Inform the core while holding the locks, so that the report and the phase change are
             // one atomic step. No thread can then see one without the other.
-            self.nest.tell(input);
+            self.nest.submit(input);
             pending_end = state.let_go();
             state.next().is_none()
         });

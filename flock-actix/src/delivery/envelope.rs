@@ -149,7 +149,7 @@ pub(crate) struct EncodedCall {
     pub(crate) info: CallInfo,
     pub(crate) body: Payload,
     /// For a large body, a guard that counts its size in `WaitingBytes`.
-    pub(crate) held: Option<Held>,
+    pub(crate) held: Option<Reservation>,
     pub(crate) reply: ReplyTo,
     pub(crate) parent: Option<Box<Parent>>,
 }
@@ -279,21 +279,21 @@ impl WaitingBytes {
 
     /// Counts a message of this length until the returned value is dropped.
     #[inline]
-    pub(crate) fn hold(&self, length: usize) -> Option<Held> {
+    pub(crate) fn hold(&self, length: usize) -> Option<Reservation> {
         (length >= COUNTED).then(|| {
             self.0.fetch_add(length, Ordering::Relaxed);
-            Held { length, sum: self.0.clone() }
+            Reservation { length, sum: self.0.clone() }
         })
     }
 }
 
 /// A guard that subtracts one message's size from [`WaitingBytes`] when dropped.
-pub(crate) struct Held {
+pub(crate) struct Reservation {
     length: usize,
     sum: Arc<AtomicUsize>,
 }
 
-impl Drop for Held {
+impl Drop for Reservation {
     fn drop(&mut self) {
         self.sum.fetch_sub(self.length, Ordering::Relaxed);
     }

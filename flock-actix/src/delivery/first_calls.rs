@@ -49,7 +49,7 @@ impl DataPlane {
     /// Like [`Self::want`], for a bird that isn't in the store.
     pub(super) fn want_unstored(&self, name: BirdName, info: &CallInfo) {
         self.nest
-            .tell(self.first_call(&name, info).map_or(Input::Wanted { name }, Input::FirstCall));
+            .submit(self.first_call(&name, info).map_or(Input::Wanted { name }, Input::FirstCall));
     }
 
     /// Forwards messages to `owner`, the name's owner on the hash ring. Messages that can start the

@@ -131,7 +131,7 @@ impl DataPlane {
         body: &[u8],
         context: Option<&TraceContext>,
     ) {
-        self.hear(head.hlc);
+        self.observe(head.hlc);
         if !self.is_me(head.dest) {
             self.relay_call(link, head, body, context);
         } else if let CallKind::Retry { .. } = head.kind {
@@ -174,7 +174,7 @@ impl DataPlane {
 
     #[inline(always)]
     fn on_reply(self: &Arc<Self>, head: &ReplyHead, body: &[u8]) {
-        self.hear(head.hlc);
+        self.observe(head.hlc);
         if !self.is_me(head.dest) {
             let onward = ReplyHead { hop: head.hop.saturating_add(1), ..*head };
             return self.send_reply(None, 0, onward, body);

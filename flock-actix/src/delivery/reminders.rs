@@ -78,7 +78,7 @@ impl DataPlane {
                 // A crash or a failed hatch has its own event.
                 Err(_) => Firing::Undelivered,
             };
-            plane.nest.tell(Input::Reminded { fired, outcome });
+            plane.nest.submit(Input::Reminded { fired, outcome });
             drop(firing);
         });
     }

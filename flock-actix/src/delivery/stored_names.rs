@@ -50,7 +50,7 @@ impl DataPlane {
             match call {
                 Ok(Some(call)) => {
                     plane.check_stored_labels(&call);
-                    plane.nest.tell(Input::FirstCall(call));
+                    plane.nest.submit(Input::FirstCall(call));
                 }
                 Ok(None) => plane.want_unstored(name.clone(), &info),
                 Err(error) => {

@@ -427,7 +427,7 @@ impl Restarter {
                 Some(Command::Merge(state)) => {
                     self.rare().merges.push(state);
                     let (name, fence) = (self.name().clone(), self.commands.fence());
-                    self.plane().nest.tell(Input::MergeReceived { name, fence });
+                    self.plane().nest.submit(Input::MergeReceived { name, fence });
                     continue;
                 }
                 Some(Command::End(why)) => InstanceEnd::Stopped(why, None),

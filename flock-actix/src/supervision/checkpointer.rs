@@ -73,7 +73,7 @@ impl Checkpointer {
             }
         };
         let (name, fence) = (entry.name.clone(), Fence(self.fence.load(Ordering::Acquire)));
-        plane.nest.tell(Input::Checkpoint { name, fence, number, snapshot });
+        plane.nest.submit(Input::Checkpoint { name, fence, number, snapshot });
     }
 
     /// Whether a periodic checkpoint is due.

@@ -148,7 +148,7 @@ impl<'a, B: Bird> Drain<'a, B> {
         if admits == Admits::Everything && self.in_flight.calls() > 0 {
             let calls = self.describe_calls();
             entry.home.nest.event(Event::MoveWaits { bird: entry.name.clone(), calls });
-            entry.home.nest.tell(Input::Lingers { name: entry.name.clone() });
+            entry.home.nest.submit(Input::Lingers { name: entry.name.clone() });
         }
         self.in_flight.admits.set(admits);
         self.wait(self.deadline).await

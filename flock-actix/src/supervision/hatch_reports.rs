@@ -46,6 +46,6 @@ pub(super) fn flush() {
     // Don't keep the thread-local borrowed while sending, because the code that receives the
     // reports may borrow it too. `take` releases the borrow first.
     if let (Some(plane), inputs) = HATCHED.take() {
-        plane.nest.tell_all(inputs);
+        plane.nest.submit_all(inputs);
     }
 }

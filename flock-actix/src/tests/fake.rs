@@ -60,7 +60,7 @@ impl NestHandle for FakeCore {
         unreachable!("these tests have no `Flock`")
     }
 
-    fn tell(&self, input: Input) {
+    fn submit(&self, input: Input) {
         if let Input::Wanted { name } = &input {
             let answer = (lock(&self.answers))(name);
             if let (Some(route), Some(plane)) = (answer, self.plane.get().and_then(Weak::upgrade)) {
@@ -71,9 +71,9 @@ impl NestHandle for FakeCore {
         self.changed.notify_waiters();
     }
 
-    fn tell_all(&self, inputs: Vec<Input>) {
+    fn submit_all(&self, inputs: Vec<Input>) {
         lock(&self.batch_sizes).push(inputs.len());
-        inputs.into_iter().for_each(|input| self.tell(input));
+        inputs.into_iter().for_each(|input| self.submit(input));
     }
 
     fn event(&self, event: Event) {

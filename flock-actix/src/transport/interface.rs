@@ -156,10 +156,10 @@ pub(crate) trait NestHandle: Send + Sync {
     fn into_core(self: Arc<Self>) -> Arc<Core>;
 
     /// Queues an input for the protocol core, without waiting. Inputs are handled in order.
-    fn tell(&self, input: Input);
+    fn submit(&self, input: Input);
 
     /// Queues several inputs for the protocol core. No other input comes between them.
-    fn tell_all(&self, inputs: Vec<Input>);
+    fn submit_all(&self, inputs: Vec<Input>);
 
     /// Reports an event to users and the log, bypassing the protocol core. Used for events such as
     /// a bird's crash.
