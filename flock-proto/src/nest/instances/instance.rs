@@ -93,7 +93,7 @@ pub(crate) enum InstancePhase {
     Departing(Suspension),
 }
 
-/// The reason for an [`Effect::Depart`].
+/// The reason for an [`Effect::Depart`](crate::Effect::Depart).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 #[non_exhaustive]
 pub enum Suspension {
