@@ -122,8 +122,11 @@ fn frames() -> Vec<Frame> {
         let remaining = Duration::from_secs(5);
         Request { id, name: bird(), action, token: 9, again: false, remaining }
     };
-    let start =
-        Action::Start { species: SpeciesId(5), args: Bytes::from_static(b"abc").into(), or_get: true };
+    let start = Action::Start {
+        species: SpeciesId(5),
+        args: Bytes::from_static(b"abc").into(),
+        or_get: true,
+    };
     let undo = Action::Undo { start: 5, token: 6 };
     let actions = [start, Action::Stop, Action::Revive, undo].into_iter().zip(1..);
     let requests = actions.map(|(action, id)| request(id, action)).collect();
@@ -193,7 +196,13 @@ fn frames() -> Vec<Frame> {
         Frame::Requests(Requests { origin: AT.origin, hops: 0, known: 1, oldest: 1, requests }),
         Frame::Responses(Responses { responses, delta: Some(delta) }),
         Frame::Claims(Claims { ids: vec![8] }),
-        Frame::Claimed(Claimed { granted: vec![8], closed: vec![9], made: vec![Hlc(7)], traced: vec![8], number: None }),
+        Frame::Claimed(Claimed {
+            granted: vec![8],
+            closed: vec![9],
+            made: vec![Hlc(7)],
+            traced: vec![8],
+            number: None,
+        }),
         Frame::SystemClock(SystemClock { micros: 1_800_000_000_000_000 }),
     ]
 }
