@@ -105,3 +105,83 @@ impl Demand {
         record.started_by == StartedBy::Call || rules.on_demand || rules.durable
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use crate::nest::demand::first_call::*;
+    use crate::nest::io::testing::bird;
+    use crate::{Arguments, SpeciesId};
+
+    fn call(name: &str, made: u64) -> FirstCall {
+        let args = Arguments::default();
+        FirstCall { name: bird(name), species: SpeciesId(1), args, made: Hlc(made) }
+    }
+
+    /// A nest that is alone in its flock.
+    fn alone(config: Config) -> (Io, Demand) {
+        let mut io = Io::with_peers(0, config);
+        io.see_alive([]);
+        (io, Demand::default())
+    }
+
+    /// Lets time pass, and returns whether `Demand` then asks for a check of any name.
+    fn expire_after(span: Duration, demand: &mut Demand, io: &mut Io) -> bool {
+        let mut dirty = NameList::default();
+        io.pass(span);
+        demand.expire(io.now(), &mut dirty);
+        !dirty.is_empty()
+    }
+
+    #[test]
+    fn a_first_call_is_pending_until_it_has_not_been_repeated_for_a_while() {
+        let (mut io, mut demand) = alone(Config::default());
+        for _ in 0..2 {
+            demand.note_first_call(&io, &mut NameList::default(), call("a", 1));
+            assert!(!expire_after(KEPT_FOR / 2, &mut demand, &mut io));
+            assert!(demand.awaits_first_hatch(&io.registry(), &bird("a")));
+        }
+        assert!(expire_after(KEPT_FOR / 2, &mut demand, &mut io), "the callers need an answer");
+        assert!(!demand.awaits_first_hatch(&io.registry(), &bird("a")));
+    }
+
+    #[test]
+    fn a_delayed_call_does_not_hide_a_later_one_to_the_same_name() {
+        let (io, mut demand) = alone(Config::default());
+        for (made, latest) in [(5, 5), (3, 5), (7, 7)] {
+            demand.note_first_call(&io, &mut NameList::default(), call("a", made));
+            let pending = demand.first_calls.get(&bird("a"));
+            assert_eq!(pending.map(|(call, _)| call.made), Some(Hlc(latest)));
+        }
+    }
+
+    #[test]
+    fn the_number_of_pending_names_is_limited_and_a_hatch_makes_room() {
+        let (io, mut demand) = alone(Config { wanted_cap: 1, ..Config::default() });
+        let is_taken = |demand: &mut Demand, name| {
+            demand.note_first_call(&io, &mut NameList::default(), call(name, 1));
+            demand.concerns(&bird(name))
+        };
+        assert!(is_taken(&mut demand, "a"));
+        assert!(!is_taken(&mut demand, "b"));
+        demand.note_awake(&bird("a"));
+        assert!(is_taken(&mut demand, "b"));
+    }
+
+    #[test]
+    fn only_a_call_made_after_a_recent_stop_may_restart_the_bird() {
+        let (mut io, mut demand) = alone(Config::default());
+        let (view, at) = (io.view().clone(), Hlc(5));
+        let is_stopped = |demand: &Demand, name, made| {
+            let (quorum, requests) = (Quorum::default(), Requests::new(1));
+            demand.refusal_of(&view, &quorum, &requests, &call(name, made))
+                == Some(Route::Stopped { at })
+        };
+        demand.note_stopped(io.now(), &io.config, &bird("a"), at);
+        assert_eq!([4, 5, 6].map(|made| is_stopped(&demand, "a", made)), [true, true, false]);
+        assert!(!is_stopped(&demand, "b", 4));
+        for is_recent in [true, false] {
+            expire_after(io.config.aftermath / 2, &mut demand, &mut io);
+            assert_eq!(is_stopped(&demand, "a", 4), is_recent);
+        }
+    }
+}

@@ -34,3 +34,40 @@ impl FlockTime {
         self.last
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use crate::Config;
+    use crate::nest::io::Io;
+    use crate::nest::io::flock_time::*;
+
+    const HOUR: Duration = Duration::from_secs(3600);
+
+    #[test]
+    fn tokens_show_the_latest_time_that_more_than_half_of_the_members_have_reached() {
+        let (io, mut time) = (Io::with_peers(3, Config::default()), FlockTime::default());
+        let (now, later) = (io.now(), io.now() + Duration::from_secs(1));
+        // Nest 9 isn't a member, and two of four members aren't more than half.
+        for (peer, hours, expected) in [(9, 9, 0), (1, 3, 0), (2, 1, 0), (3, 2, 1)] {
+            time.note(NestId(peer), Some(Hlc::at(now + HOUR * hours)), now);
+            let token = time.tick(Hlc::at(later), io.view(), later);
+            assert_eq!(token.time(), later + HOUR * expected, "peer {peer}");
+        }
+    }
+
+    #[test]
+    fn tokens_grow_but_stop_following_a_peer_whose_timestamps_are_accepted_again() {
+        let (io, mut time) = (Io::with_peers(2, Config::default()), FlockTime::default());
+        let (now, later) = (io.now(), io.now() + Duration::from_secs(1));
+        for peer in [1, 2] {
+            time.note(NestId(peer), Some(Hlc::at(now + HOUR)), now);
+        }
+        let before = time.tick(Hlc::at(now), io.view(), now);
+        time.note(NestId(2), None, later);
+        let after = time.tick(Hlc::at(later), io.view(), later);
+        assert!(after > before);
+        assert_eq!(after.time(), now + HOUR);
+    }
+}

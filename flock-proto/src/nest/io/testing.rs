@@ -4,25 +4,30 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
+use crate::membership::Swim;
 use crate::nest::io::Io;
 use crate::nest::io::links::Link;
 use crate::registry::Registry;
 use crate::wire::{Card, Frame};
 use crate::{
-    BirdName, Config, Effect, Hosting, Me, Member, NestId, NestName, NestState, Peer, Time, Via,
-    View,
+    BirdName, Config, Effect, Event, Hosting, Me, Member, NestId, NestName, NestState, Peer, Time,
+    Via, View,
 };
 
 pub(crate) fn bird(name: &str) -> BirdName {
     BirdName::new(name).expect("a name")
 }
 
+/// The name of the peer with this ID.
+pub(crate) fn nest(id: u64) -> NestName {
+    NestName::new(&format!("nest-{id}")).expect("a name")
+}
+
 impl Io {
     /// A nest that is up, with links to `peers` further members. These have the IDs from 1 upwards.
     pub(crate) fn with_peers(peers: u64, config: Config) -> Self {
-        let name = |id: NestId| NestName::new(&format!("nest-{}", id.0)).expect("a name");
         let me = Me {
-            name: name(NestId(0)),
+            name: nest(0),
             address: "here:1".into(),
             weight: 1,
             species: BTreeSet::new(),
@@ -33,7 +38,7 @@ impl Io {
         let mut io = Self::new(me, config, 1, Time::from_micros(1_800_000_000_000_000));
         io.peers.state = NestState::Up;
         for id in (1..=peers).map(NestId).chain([io.id()]) {
-            let (name, address) = (name(id), format!("host-{}:1", id.0));
+            let (name, address) = (nest(id.0), format!("host-{}:1", id.0));
             let card = Card {
                 id,
                 name: name.clone(),
@@ -72,6 +77,37 @@ impl Io {
         self.peers.view = Arc::new(View::new(self.id(), members.collect()));
     }
 
+    /// Makes the failure detector count these peers as alive, and enters a view of all live nests.
+    pub(crate) fn see_alive(&mut self, peers: impl IntoIterator<Item = u64>) {
+        peers.into_iter().for_each(|peer| self.hear(peer));
+        self.peers.view = Arc::new(View::new(self.id(), self.peers.members_now()));
+    }
+
+    /// Makes the failure detector count a peer as alive. The view stays as it is.
+    pub(crate) fn hear(&mut self, peer: u64) {
+        let mut theirs = Swim::new(NestId(peer), nest(peer), self.config.swim, peer);
+        theirs.announce(self.now, self.id(), self.me.name.clone());
+        for (_, packet) in theirs.take_out().packets {
+            assert!(self.peers.swim.on_packet(self.now, &packet));
+        }
+        self.peers.note_change();
+    }
+
+    /// Makes the failure detector declare a peer dead. The view and the link stay as they are.
+    pub(crate) fn lose(&mut self, peer: u64) {
+        self.peers.swim.declare_down(self.now, NestId(peer));
+        self.peers.note_change();
+    }
+
+    /// Receives a new version of a peer's card. The view stays as it is.
+    pub(crate) fn change_card(&mut self, peer: u64, change: impl FnOnce(&mut Card)) {
+        let mut card = self.peers.roster.card(NestId(peer)).expect("a peer").clone();
+        change(&mut card);
+        card.version += 1;
+        self.peers.roster.put(card);
+        self.peers.note_change();
+    }
+
     pub(crate) fn pass(&mut self, span: Duration) {
         self.advance_to(self.now + span);
     }
@@ -88,5 +124,14 @@ impl Io {
             _ => None,
         });
         frames.collect()
+    }
+
+    /// Takes the effects, and returns the events among them.
+    pub(crate) fn reported(&mut self) -> Vec<Event> {
+        let events = self.effects.drain(..).filter_map(|effect| match effect {
+            Effect::Tell(event) => Some(event),
+            _ => None,
+        });
+        events.collect()
     }
 }

@@ -226,3 +226,99 @@ impl Joining {
         !std::mem::replace(&mut self.may_form_before, may_form) && may_form
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use crate::nest::io::testing::nest;
+    use crate::nest::membership::join::*;
+
+    /// A joining nest, with all that [`Joining`] is given.
+    struct Joiner {
+        io: Io,
+        registry: Registry,
+        seeds: Seeds,
+        joining: Joining,
+    }
+
+    impl Joiner {
+        /// A nest that has just met this many peers, all in the given state.
+        fn among(peers: u64, state: NestState) -> Self {
+            let mut io = Io::with_peers(peers, Config::default());
+            io.peers_mut().state = NestState::Joining;
+            for peer in 1..=peers {
+                io.hear(peer);
+                io.change_card(peer, |card| card.state = state);
+            }
+            let mut seeds = Seeds::new(io.now());
+            seeds.note_contact(&mut io);
+            Self { registry: io.registry(), io, seeds, joining: Joining::default() }
+        }
+
+        /// Receives `Held` from a peer that has this registry, and lists these nests as up.
+        fn on_held(&mut self, from: u64, theirs: &Registry, up: &[u64]) {
+            let up = up.iter().copied().map(NestId).collect();
+            let held = Held { vector: theirs.vector().clone(), up };
+            let replication = &mut Replication::default();
+            self.joining.on_held(&mut self.io, &self.registry, replication, NestId(from), held);
+        }
+
+        fn may_be_up(&mut self) -> bool {
+            self.joining.may_be_up(&mut self.io, &self.registry, &mut self.seeds)
+        }
+    }
+
+    #[test]
+    fn a_nest_comes_up_once_every_up_nest_holds_it_and_it_has_their_operations() {
+        let mut it = Joiner::among(2, NestState::Up);
+        let (empty, mut ahead) = (it.io.registry(), it.io.registry());
+        ahead.arrive();
+        it.on_held(1, &empty, &[1, 2]);
+        assert!(!it.may_be_up(), "peer 2 hasn't answered");
+        it.on_held(2, &empty, &[1]);
+        assert!(!it.may_be_up(), "peer 2 answered while it was joining");
+        it.on_held(2, &empty, &[1, 2, 3]);
+        assert!(!it.may_be_up(), "peer 2 knows of a further nest");
+        it.on_held(3, &ahead, &[1, 2, 3]);
+        assert!(!it.may_be_up(), "that nest has an operation which this one lacks");
+        it.registry = ahead;
+        assert!(it.may_be_up());
+    }
+
+    #[test]
+    fn of_nests_that_start_together_the_first_by_name_forms_the_flock_after_a_moment() {
+        for (name, forms) in [(nest(0), true), (nest(2), false)] {
+            let mut it = Joiner::among(1, NestState::Joining);
+            it.io.me.name = name;
+            it.on_held(1, &it.io.registry(), &[]);
+            assert!(!it.may_be_up());
+            it.io.pass(it.io.config.gather_for);
+            assert_eq!(it.io.timers.get(Timer::Join) == it.io.now(), forms);
+            assert_eq!(it.may_be_up(), forms);
+        }
+    }
+
+    #[test]
+    fn a_nest_that_a_member_has_excluded_forms_no_flock_of_its_own() {
+        let mut it = Joiner::among(0, NestState::Up);
+        assert!(it.may_be_up());
+        it.joining.on_excluded(&mut it.io, &mut it.seeds, "there:1", "no store");
+        assert!(!it.may_be_up());
+        assert!(matches!(
+            it.io.effects().as_slice(),
+            [Effect::NotJoined { seeds }] if seeds["there:1"] == "no store"
+        ));
+    }
+
+    #[test]
+    fn a_flock_without_a_quorum_is_reported_once_and_fails_the_join_after_a_while() {
+        let Joiner { mut io, mut joining, .. } = Joiner::among(1, NestState::Up);
+        let mut keep_out = || {
+            joining.on_kept_out(&mut io, KeptOut { up: 1, missing: vec![nest(2)] });
+            io.pass(io.config.wait_for_quorum / 2);
+            std::mem::take(io.effects())
+        };
+        assert!(matches!(keep_out()[..], [Effect::Tell(Event::Outnumbered { up: 1, .. })]));
+        assert!(keep_out().is_empty());
+        assert!(matches!(keep_out()[..], [Effect::KeptOut { up: 1, .. }]));
+    }
+}

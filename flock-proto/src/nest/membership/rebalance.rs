@@ -189,3 +189,90 @@ impl Balance {
         self.waits &= weight > 0;
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use crate::SpeciesId;
+    use crate::nest::io::testing::bird;
+    use crate::nest::membership::rebalance::*;
+
+    const WEIGHT: u32 = 3;
+
+    fn passive() -> Config {
+        Config { rebalancing: Rebalancing::Passive, ..Config::default() }
+    }
+
+    /// A nest that has just come up in a flock with a bird. Peers 1 and 2 are members, and peer 3
+    /// isn't yet.
+    fn newcomer(config: Config) -> (Io, Registry, Balance) {
+        let mut io = Io::with_peers(3, config);
+        io.see_alive([1, 2]);
+        let (mut registry, mut balance) = (io.registry(), Balance::new(WEIGHT, &io.config));
+        registry.start(&bird("a"), SpeciesId(1), &[], 1, io.stamp());
+        balance.begin_to_wait(&mut io, &registry);
+        (io, registry, balance)
+    }
+
+    fn change_view(balance: &mut Balance, io: &mut Io, change: impl FnOnce(&mut Io)) {
+        let before = io.view().clone();
+        change(io);
+        io.see_alive([]);
+        let view = io.view().clone();
+        balance.note_shares(io, &before, &view);
+    }
+
+    #[test]
+    fn a_passive_nest_publishes_its_weight_only_after_a_request_that_follows_its_join() {
+        let (mut io, registry, mut balance) = newcomer(passive());
+        balance.on_called(&mut io);
+        balance.begin_to_wait(&mut io, &registry);
+        change_view(&mut balance, &mut io, |io| io.hear(3));
+        io.pass(Duration::from_secs(3600));
+        assert!(!balance.take_share(&mut io, &registry).share);
+        assert_eq!(balance.on_card(), (0, WEIGHT, 0));
+        balance.call_for_rebalance(&mut io);
+        assert!(balance.take_share(&mut io, &registry).share);
+        assert_eq!(balance.on_card(), (WEIGHT, 0, 1));
+    }
+
+    #[test]
+    fn a_nest_does_not_wait_if_there_is_no_bird_or_no_other_nest_to_run_it() {
+        let (mut io, _, mut balance) = newcomer(passive());
+        let empty = io.registry();
+        assert!(balance.take_share(&mut io, &empty).share);
+
+        let (mut io, registry, mut balance) = newcomer(passive());
+        for (peer, takes) in [(1, false), (2, true)] {
+            io.change_card(peer, |card| card.weight = 0);
+            assert_eq!(balance.take_share(&mut io, &registry).share, takes, "peer {peer}");
+        }
+    }
+
+    #[test]
+    fn each_change_of_the_ring_restarts_the_cool_down() {
+        let cool_down = Duration::from_secs(10);
+        let (mut io, registry, mut balance) = newcomer(Config { cool_down, ..Config::default() });
+        change_view(&mut balance, &mut io, |io| io.hear(3));
+        io.pass(cool_down / 2);
+        change_view(&mut balance, &mut io, |io| io.change_card(3, |card| card.weight = 2));
+        assert_eq!(balance.share_at(io.peers(), &io.config), io.now() + cool_down);
+        for takes in [false, true] {
+            io.pass(cool_down / 2);
+            change_view(&mut balance, &mut io, |_| {});
+            assert_eq!(balance.take_share(&mut io, &registry).share, takes);
+        }
+        assert_eq!(balance.share_at(io.peers(), &io.config), Time::NEVER);
+    }
+
+    #[test]
+    fn the_wait_ends_when_a_nest_with_a_share_goes_because_birds_move_anyway() {
+        for (weight, takes) in [(0, false), (1, true)] {
+            let (mut io, registry, mut balance) = newcomer(passive());
+            change_view(&mut balance, &mut io, |io| io.change_card(2, |card| card.weight = weight));
+            change_view(&mut balance, &mut io, |io| io.lose(2));
+            assert_eq!(balance.take_share(&mut io, &registry).share, takes, "weight {weight}");
+        }
+    }
+}

@@ -147,3 +147,89 @@ impl Views {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use crate::Event::{NestDown, NestLeaving, NestLeft, NestSeen, NestUp};
+    use crate::nest::io::testing::nest;
+    use crate::nest::membership::views::*;
+    use crate::{Config, NestId};
+
+    /// A nest whose view has peer 1. Peers 2 and 3 are up, but it hasn't heard from them yet.
+    fn pair(config: Config) -> (Io, Views) {
+        let mut io = Io::with_peers(3, config);
+        io.see_alive([1]);
+        (io, Views::default())
+    }
+
+    /// Enters the next view if there is one, and returns the events.
+    fn refresh(views: &mut Views, io: &mut Io) -> Vec<Event> {
+        if let Some(next) = views.next_view(io).map(Arc::new) {
+            let before = std::mem::replace(&mut io.peers_mut().view, next.clone());
+            views.report_members(io, &before, &next);
+        }
+        views.report_gone(io);
+        io.reported()
+    }
+
+    fn weights_in_ring(io: &Io) -> [u32; 3] {
+        [1, 2, 3].map(|peer| io.view().ring().weight(NestId(peer)))
+    }
+
+    #[test]
+    fn nests_that_come_up_close_together_are_members_at_once_and_enter_the_ring_together() {
+        let (mut io, mut views) = pair(Config::default());
+        for peer in [2, 3] {
+            io.hear(peer);
+            assert_eq!(refresh(&mut views, &mut io), [NestSeen(nest(peer))]);
+            assert_eq!(weights_in_ring(&io), [1, 0, 0]);
+            io.pass(io.config.coalesce_joins / 2);
+        }
+        assert_eq!(io.timers.get(Timer::RingChange), io.now(), "the first join sets the time");
+        assert_eq!(refresh(&mut views, &mut io), [NestUp(nest(2)), NestUp(nest(3))]);
+        assert_eq!(weights_in_ring(&io), [1, 1, 1]);
+    }
+
+    #[test]
+    fn a_death_changes_the_ring_at_once_and_takes_waiting_joins_along() {
+        let (mut io, mut views) = pair(Config::default());
+        io.hear(2);
+        refresh(&mut views, &mut io);
+        io.lose(1);
+        assert_eq!(refresh(&mut views, &mut io), [NestUp(nest(2)), NestDown(nest(1))]);
+        assert_eq!(weights_in_ring(&io), [0, 1, 0]);
+    }
+
+    #[test]
+    fn a_leaving_nest_is_not_reported_as_down_while_its_last_card_may_still_come() {
+        for (is_linked, says_goodbye, expected) in [
+            (true, true, vec![NestLeft(nest(1))]),
+            (false, true, vec![NestLeft(nest(1))]),
+            (true, false, vec![]),
+            (false, false, vec![NestDown(nest(1))]),
+        ] {
+            let (mut io, mut views) = pair(Config::default());
+            io.change_card(1, |card| card.state = NestState::Leaving);
+            assert_eq!(refresh(&mut views, &mut io), [NestLeaving(nest(1))]);
+            io.peers_mut().links.retain(|_, _| is_linked);
+            io.lose(1);
+            assert_eq!(refresh(&mut views, &mut io), [], "linked: {is_linked}");
+            io.change_card(1, |card| card.left = says_goodbye);
+            io.pass(LAST_CARD_WITHIN);
+            assert_eq!(refresh(&mut views, &mut io), expected, "linked: {is_linked}");
+        }
+    }
+
+    #[test]
+    fn a_large_flock_changes_its_view_at_most_once_per_interval() {
+        let (mut io, mut views) = pair(Config { few_members: 1, ..Config::default() });
+        refresh(&mut views, &mut io);
+        io.lose(1);
+        assert_eq!(refresh(&mut views, &mut io), []);
+        io.pass(io.config.refresh_every);
+        assert_eq!(io.timers.get(Timer::Refresh), io.now());
+        assert_eq!(refresh(&mut views, &mut io), [NestDown(nest(1))]);
+    }
+}

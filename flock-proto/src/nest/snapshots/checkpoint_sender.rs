@@ -427,3 +427,142 @@ impl Standby {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use crate::nest::instances::instance::Instance;
+    use crate::nest::instances::lineage::Lineage;
+    use crate::nest::io::testing::{bird, nest};
+    use crate::nest::snapshots::checkpoint_sender::*;
+    use crate::registry::StartedBy;
+    use crate::wire::InstanceId;
+    use crate::{Arguments, Dot, NestName, SpeciesId};
+
+    const FENCE: Fence = Fence(1);
+
+    /// The size of every state, in bytes.
+    const SIZE: usize = 6;
+
+    /// The effects of [`Standby`], without the details.
+    #[derive(Debug, PartialEq)]
+    enum Did {
+        Ask,
+        Send { to: u64, number: u64 },
+        Forget { to: u64, number: u64 },
+        Answer(Result<NestName, CheckpointFailure>),
+        Warn,
+    }
+
+    /// A nest that runs the birds `a` and `b`.
+    struct Runner {
+        io: Io,
+        instances: Instances,
+        standby: Standby,
+    }
+
+    impl Runner {
+        /// Peer 1 is the only other member, so it is the standby nest. Peer 2 has a link.
+        fn new(config: Config) -> Self {
+            let (mut io, mut instances) = (Io::with_peers(2, config), Instances::default());
+            io.see(1);
+            for (seq, name) in [(1, "a"), (2, "b")] {
+                let instance = Instance {
+                    birth: Dot { origin: io.id(), seq },
+                    species: SpeciesId(1),
+                    started_by: StartedBy::Call,
+                    args: Arguments::default(),
+                    fence: FENCE,
+                    lineage: Lineage::new(InstanceId(io.id(), FENCE)),
+                    phase: InstancePhase::Running,
+                    born: true,
+                    first: true,
+                    ends_here: false,
+                };
+                instances.birds.insert(bird(name), Box::new(instance));
+            }
+            Self { io, instances, standby: Standby::default() }
+        }
+
+        fn on_taken(&mut self, name: &str, number: u64) -> Vec<Did> {
+            let state = Some(vec![7; SIZE].into());
+            self.act(|it, io, all| {
+                it.on_checkpoint_taken(io, all, bird(name), FENCE, number, state)
+            })
+        }
+
+        fn on_answer(&mut self, name: &str, number: u64, refused: bool) -> Vec<Did> {
+            let answer = Checkpointed { name: bird(name), number, refused };
+            self.act(|it, io, all| it.on_checkpointed(io, all, NestId(1), answer))
+        }
+
+        fn retry_after(&mut self, span: Duration) -> Vec<Did> {
+            self.io.pass(span);
+            self.act(Standby::retry_checkpoints)
+        }
+
+        fn act(&mut self, act: impl FnOnce(&mut Standby, &mut Io, &Instances)) -> Vec<Did> {
+            act(&mut self.standby, &mut self.io, &self.instances);
+            let did = self.io.effects().drain(..).map(|effect| match effect {
+                Effect::Checkpoint { .. } => Did::Ask,
+                Effect::Checkpointed { by, .. } => Did::Answer(by),
+                Effect::Tell(Event::NotCheckpointed { .. }) => Did::Warn,
+                Effect::Send { to: NestId(to), frame } => match Frame::decode(&frame) {
+                    Ok(Frame::Checkpoint(it)) => Did::Send { to, number: it.number },
+                    Ok(Frame::Forget(it)) => Did::Forget { to, number: it.number },
+                    other => panic!("{other:?}"),
+                },
+                other => panic!("{other:?}"),
+            });
+            did.collect()
+        }
+    }
+
+    fn stored() -> Did {
+        Did::Answer(Ok(nest(1)))
+    }
+
+    #[test]
+    fn a_checkpoint_is_sent_until_the_standby_nest_acknowledges_its_number() {
+        let mut it = Runner::new(Config::default());
+        assert_eq!(it.on_taken("a", 2), [Did::Send { to: 1, number: 2 }]);
+        assert_eq!(it.on_answer("a", 1, false), []);
+        assert_eq!(it.retry_after(ANSWER_WITHIN / 2), []);
+        assert_eq!(it.retry_after(ANSWER_WITHIN / 2), [Did::Send { to: 1, number: 2 }]);
+        assert_eq!(it.on_answer("a", 2, false), [stored()]);
+        assert_eq!(it.retry_after(ANSWER_WITHIN), []);
+    }
+
+    #[test]
+    fn the_previous_nest_keeps_its_backup_until_the_standby_nest_has_a_checkpoint() {
+        let mut it = Runner::new(Config::default());
+        let givers = BTreeSet::from([NestId(2)]);
+        assert_eq!(it.act(|it, io, all| it.note_givers(io, all, &bird("a"), givers)), [Did::Ask]);
+        assert_eq!(it.on_taken("a", 1), [Did::Send { to: 1, number: 1 }]);
+        assert_eq!(it.on_answer("a", 1, false), [stored(), Did::Forget { to: 2, number: 1 }]);
+        assert_eq!(
+            it.act(|it, io, all| it.stop_keeping(io, all, &bird("a"))),
+            [Did::Forget { to: 1, number: u64::MAX }]
+        );
+    }
+
+    #[test]
+    fn checkpoints_wait_while_too_many_bytes_are_in_transit_and_only_the_latest_is_sent() {
+        let mut it = Runner::new(Config { depart_bytes: SIZE - 1, ..Config::default() });
+        assert_eq!(it.on_taken("a", 1), [Did::Send { to: 1, number: 1 }], "one always fits");
+        assert_eq!(it.on_taken("b", 2), []);
+        assert_eq!(it.on_taken("b", 3), []);
+        assert_eq!(it.on_answer("a", 1, false), [stored(), Did::Send { to: 1, number: 3 }]);
+    }
+
+    #[test]
+    fn a_checkpoint_fails_if_no_nest_can_hold_it_and_a_full_nest_is_reported_once() {
+        let mut it = Runner::new(Config::default());
+        let full = || Did::Answer(Err(CheckpointFailure::Full));
+        for (number, expected) in [(1, vec![Did::Warn, full()]), (2, vec![full()])] {
+            it.on_taken("a", number);
+            assert_eq!(it.on_answer("a", number, true), expected);
+        }
+        it.io.see(0);
+        assert_eq!(it.on_taken("a", 3), [Did::Answer(Err(CheckpointFailure::Alone))]);
+    }
+}
