@@ -313,23 +313,11 @@ impl World {
         host: usize,
         link: LinkId,
         head: &CallHead<'_>,
-        mut body: &[u8],
+        body: &[u8],
         frame: &Bytes,
     ) {
-        let number = bytes::Buf::try_get_u64_le(&mut body).unwrap_or_default();
-        let Ok(name) = BirdName::new(head.name) else { return };
-        let mut envelope = Envelope {
-            number,
-            kind: head.kind,
-            redirected: head.redirected,
-            hop: head.hop,
-            id: head.id,
-            origin: head.origin,
-            made: head.hlc,
-            name,
-            deadline: self.now + head.remaining,
-            back: Some(link),
-        };
+        let Some(mut envelope) = Envelope::read(head, body, self.now) else { return };
+        envelope.back = Some(link);
         if !self.is_me(host, head.dest) {
             return self.on_transit(host, head, envelope, frame);
         }
@@ -392,11 +380,9 @@ impl World {
     pub(super) fn on_no_data(&mut self, host: usize, link: LinkId, frames: Vec<Bytes>) {
         self.hosts[host].body.data.retain(|_, of| *of != link);
         for frame in frames {
-            let Ok(DataFrame::Call(head, mut body)) = DataFrame::read(&frame) else { continue };
-            let number = bytes::Buf::try_get_u64_le(&mut body).unwrap_or_default();
-            let Ok(name) = BirdName::new(head.name) else { continue };
-            let retry = matches!(head.kind, CallKind::Retry { .. });
-            if retry {
+            let Ok(DataFrame::Call(head, body)) = DataFrame::read(&frame) else { continue };
+            let Some(envelope) = Envelope::read(&head, body, self.now) else { continue };
+            if matches!(head.kind, CallKind::Retry { .. }) {
                 continue;
             }
             if let Some(waiting) = self.hosts[host].body.pending.call_mut(head.id)
@@ -404,19 +390,8 @@ impl World {
             {
                 waiting.link = None;
             }
-            let envelope = Envelope {
-                number,
-                kind: head.kind,
-                redirected: true,
-                hop: if self.is_me(host, head.origin) { 0 } else { head.hop },
-                id: head.id,
-                origin: head.origin,
-                made: head.hlc,
-                name,
-                deadline: self.now + head.remaining,
-                back: None,
-            };
-            self.park(host, envelope);
+            let hop = if self.is_me(host, head.origin) { 0 } else { head.hop };
+            self.park(host, Envelope { redirected: true, hop, ..envelope });
         }
     }
 }

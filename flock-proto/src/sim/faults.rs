@@ -53,10 +53,15 @@ impl World {
                 self.net.cut(b, a);
             }
         }
+        self.note_torn();
+        self.checks.forget_crashes();
+    }
+
+    /// Tells the checks that live nests may be declared dead from now on.
+    fn note_torn(&mut self) {
         self.facts.on_torn(self.now);
         self.checks.torn = true;
         self.checks.on_fault();
-        self.checks.forget_crashes();
     }
 
     /// Cuts the connection between two hosts. Other hosts can still reach both, so the flock isn't
@@ -77,9 +82,7 @@ impl World {
     /// Drops everything that `from` sends to `to`. The other direction still works.
     pub fn cut_one_way(&mut self, from: usize, to: usize) {
         self.net.cut(from, to);
-        self.facts.on_torn(self.now);
-        self.checks.torn = true;
-        self.checks.on_fault();
+        self.note_torn();
     }
 
     /// Restores the connection between two hosts.
@@ -138,7 +141,7 @@ impl World {
                 if link.greeting {
                     continue;
                 }
-                link.lanes.iter_mut().for_each(|lane| lane.frames.clear());
+                link.lose_frames();
                 self.break_end(id, 0);
                 self.break_end(id, 1);
             }
@@ -151,7 +154,7 @@ impl World {
         for id in self.net.between(LinkKind::Control, a, b) {
             let Some(link) = self.net.link_mut(id) else { continue };
             let Some(side) = link.side_of(a).filter(|side| link.open[*side]) else { continue };
-            link.lanes.iter_mut().for_each(|lane| lane.frames.clear());
+            link.lose_frames();
             link.open[side] = false;
             let peer = link.ends[1 - side].1;
             if self.hosts[a].control.get(&peer) == Some(&id) {
@@ -170,7 +173,7 @@ impl World {
                 continue;
             };
             link.deaf = true;
-            link.lanes.iter_mut().for_each(|lane| lane.frames.clear());
+            link.lose_frames();
         }
         self.checks.on_mute(self.now);
     }
@@ -213,9 +216,7 @@ impl World {
 
     /// Freezes a process for so long that the other nests may declare it dead.
     pub fn freeze_long(&mut self, host: usize, span: Duration) {
-        self.facts.on_torn(self.now);
-        self.checks.torn = true;
-        self.checks.on_fault();
+        self.note_torn();
         self.checks.forget_crashes();
         self.freeze_hard(host, span);
     }

@@ -8,8 +8,8 @@ use crate::collections::nest_map::NestMap;
 use crate::sim::memory::Memory;
 use crate::sim::net::LinkId;
 use crate::{
-    BirdName, CallId, CallKind, Dot, EndWhy, Fence, Nest, NestId, NestName, Pending, Time, View,
-    Why,
+    BirdName, CallHead, CallId, CallKind, Dot, EndWhy, Fence, Nest, NestId, NestName, Pending,
+    Time, View, Why,
 };
 
 /// A host, with or without a running nest.
@@ -114,6 +114,24 @@ pub(super) struct Envelope {
     pub(super) deadline: Time,
     /// The data link on which the message arrived, if another nest sent it.
     pub(super) back: Option<LinkId>,
+}
+
+impl Envelope {
+    /// Reads a call or cast from its frame. Returns `None` if the bird's name is invalid.
+    pub(super) fn read(head: &CallHead<'_>, mut body: &[u8], now: Time) -> Option<Self> {
+        Some(Self {
+            number: bytes::Buf::try_get_u64_le(&mut body).unwrap_or_default(),
+            kind: head.kind,
+            redirected: head.redirected,
+            hop: head.hop,
+            id: head.id,
+            origin: head.origin,
+            made: head.hlc,
+            name: BirdName::new(head.name).ok()?,
+            deadline: now + head.remaining,
+            back: None,
+        })
+    }
 }
 
 /// A call from this host that hasn't been answered yet.

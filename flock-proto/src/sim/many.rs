@@ -7,7 +7,7 @@ use bytes::Bytes;
 use crate::sim::world::{SPECIES, World};
 use crate::{BirdName, Input, ReqId};
 
-/// The timeout of each request, the same as for single requests.
+/// The timeout of each request in a batch.
 const PATIENCE: Duration = Duration::from_secs(5);
 
 impl World {

@@ -52,6 +52,11 @@ impl Link {
         self.ends.iter().position(|end| end.0 == host)
     }
 
+    /// Drops the frames in transit, in both directions.
+    pub(super) fn lose_frames(&mut self) {
+        self.lanes.iter_mut().for_each(|lane| lane.frames.clear());
+    }
+
     pub(super) const fn is_dead(&self) -> bool {
         !self.open[0] && !self.open[1] && !self.greeting
     }

@@ -9,107 +9,72 @@ use crate::sim::script::{Action, Script};
 use crate::sim::world::World;
 use crate::{Answer, BirdName, Config, Rebalancing, RegistryConfig};
 
-/// Counts what happened in a scenario.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
-pub struct Tally {
-    /// Successful starts of birds.
-    pub starts: u64,
-    /// Successful stops of birds.
-    pub stops: u64,
-    /// Calls that a bird answered.
-    pub calls: u64,
-    /// Birds that moved between running nests.
-    pub moves: u64,
-    /// Conflicts between birds that were started under one name on both sides of a partition.
-    pub conflicts: u64,
-    /// Nests whose process was killed.
-    pub crashes: u64,
-    /// Partitions of the network.
-    pub partitions: u64,
-    /// Partitions that were healed.
-    pub heals: u64,
-    /// Nests that left the flock.
-    pub leaves: u64,
-    /// Nests that were started.
-    pub joins: u64,
-    /// Crashes of birds.
-    pub falls: u64,
-    /// Processes that were frozen.
-    pub freezes: u64,
-    /// Machines that were suspended.
-    pub sleeps: u64,
-    /// Links that broke, stalled, flapped or lost one direction.
-    pub breaks: u64,
-    /// Nests that rejoined under a new incarnation, because the other nests had garbage-collected
-    /// the old one.
-    pub renewals: u64,
-    /// Requests to rebalance the flock, so that all nests take over their shares of the birds.
-    pub rebalances: u64,
-    /// Changes of a nest's weight.
-    pub weighings: u64,
-    /// Checkpoints that were stored on another nest.
-    pub checkpoints: u64,
-    /// Birds that were restored from a checkpoint.
-    pub restored: u64,
-    /// Birds that shut down as idle.
-    pub idled: u64,
-    /// Reminders that were handled.
-    pub reminded: u64,
+/// Defines [`Tally`] and its methods from one list of counts.
+macro_rules! tally {
+    ($($(#[$doc:meta])* $count:ident,)+) => {
+        /// Counts what happened in a scenario.
+        #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+        #[non_exhaustive]
+        pub struct Tally { $($(#[$doc])* pub $count: u64,)+ }
+
+        impl Tally {
+            /// Returns all counts with their names.
+            pub const fn all(&self) -> [(&'static str, u64); [$(stringify!($count)),+].len()] {
+                [$((stringify!($count), self.$count)),+]
+            }
+
+            /// Adds the counts of another scenario.
+            pub const fn add(&mut self, other: &Self) {
+                $(self.$count += other.$count;)+
+            }
+        }
+    };
 }
 
-impl Tally {
-    /// Returns all counts with their names.
-    pub const fn all(&self) -> [(&'static str, u64); 21] {
-        [
-            ("starts", self.starts),
-            ("stops", self.stops),
-            ("calls", self.calls),
-            ("moves", self.moves),
-            ("conflicts", self.conflicts),
-            ("crashes", self.crashes),
-            ("partitions", self.partitions),
-            ("heals", self.heals),
-            ("leaves", self.leaves),
-            ("joins", self.joins),
-            ("falls", self.falls),
-            ("freezes", self.freezes),
-            ("sleeps", self.sleeps),
-            ("breaks", self.breaks),
-            ("renewals", self.renewals),
-            ("rebalances", self.rebalances),
-            ("weighings", self.weighings),
-            ("checkpoints", self.checkpoints),
-            ("restored", self.restored),
-            ("idled", self.idled),
-            ("reminded", self.reminded),
-        ]
-    }
-
-    /// Adds the counts of another scenario.
-    pub const fn add(&mut self, other: &Self) {
-        self.starts += other.starts;
-        self.stops += other.stops;
-        self.calls += other.calls;
-        self.moves += other.moves;
-        self.conflicts += other.conflicts;
-        self.crashes += other.crashes;
-        self.partitions += other.partitions;
-        self.heals += other.heals;
-        self.leaves += other.leaves;
-        self.joins += other.joins;
-        self.falls += other.falls;
-        self.freezes += other.freezes;
-        self.sleeps += other.sleeps;
-        self.breaks += other.breaks;
-        self.renewals += other.renewals;
-        self.rebalances += other.rebalances;
-        self.weighings += other.weighings;
-        self.checkpoints += other.checkpoints;
-        self.restored += other.restored;
-        self.idled += other.idled;
-        self.reminded += other.reminded;
-    }
+tally! {
+    /// Successful starts of birds.
+    starts,
+    /// Successful stops of birds.
+    stops,
+    /// Calls that a bird answered.
+    calls,
+    /// Birds that moved between running nests.
+    moves,
+    /// Conflicts between birds that were started under one name on both sides of a partition.
+    conflicts,
+    /// Nests whose process was killed.
+    crashes,
+    /// Partitions of the network.
+    partitions,
+    /// Partitions that were healed.
+    heals,
+    /// Nests that left the flock.
+    leaves,
+    /// Nests that were started.
+    joins,
+    /// Crashes of birds.
+    falls,
+    /// Processes that were frozen.
+    freezes,
+    /// Machines that were suspended.
+    sleeps,
+    /// Links that broke, stalled, flapped or lost one direction.
+    breaks,
+    /// Nests that rejoined under a new incarnation, because the other nests had garbage-collected
+    /// the old one.
+    renewals,
+    /// Requests to rebalance the flock, so that all nests take over their shares of the birds.
+    rebalances,
+    /// Changes of a nest's weight.
+    weighings,
+    /// Checkpoints that were stored on another nest.
+    checkpoints,
+    /// Birds that were restored from a checkpoint.
+    restored,
+    /// Birds that shut down as idle.
+    idled,
+    /// Reminders that were handled.
+    reminded,
 }
 
 /// The result of running a script.
@@ -154,6 +119,11 @@ pub fn perform(script: &Script, at_least: Option<Duration>) -> RunResult {
 /// so partition-free scenarios always keep one seed running.
 const fn is_seed(host: usize) -> bool {
     host < 2
+}
+
+/// Chooses one of these hosts by a number from a script.
+fn pick(hosts: &[usize], number: u32) -> Option<usize> {
+    hosts.get(number as usize % hosts.len().max(1)).copied()
 }
 
 /// Returns the nests' configuration for a script.
@@ -252,20 +222,23 @@ impl<'a> ScriptRunner<'a> {
         BirdName::new(&format!("bird-{number}")).unwrap_or_else(|e| unreachable!("{e}"))
     }
 
+    /// Returns the hosts whose nests are up and aren't leaving.
+    fn staying(&self) -> Vec<usize> {
+        self.world.up().into_iter().filter(|host| !self.leaving.contains(host)).collect()
+    }
+
     /// Returns a host whose nest is up and isn't leaving, so that its users can make requests.
     /// Prefers `host`.
     fn user(&self, host: u32) -> Option<usize> {
-        let up = self.world.up();
-        let may: Vec<usize> = up.into_iter().filter(|h| !self.leaving.contains(h)).collect();
+        let may = self.staying();
         let exact = may.contains(&(host as usize)).then_some(host as usize);
-        exact.or_else(|| may.get(host as usize % may.len().max(1)).copied())
+        exact.or_else(|| pick(&may, host))
     }
 
     /// Returns two different hosts with running nests, chosen by these numbers.
     fn pair(&self, a: u32, b: u32) -> Option<(usize, usize)> {
         let running = self.world.running();
-        let a = *running.get(a as usize % running.len().max(1))?;
-        let b = *running.get(b as usize % running.len().max(1))?;
+        let (a, b) = (pick(&running, a)?, pick(&running, b)?);
         (a != b).then_some((a, b))
     }
 
@@ -295,8 +268,7 @@ impl<'a> ScriptRunner<'a> {
                 }
             }
             Action::EndAny { host } => {
-                let running = self.world.running();
-                if let Some(&host) = running.get(host as usize % running.len().max(1)) {
+                if let Some(host) = pick(&self.world.running(), host) {
                     self.world.end_some_bird(host);
                 }
             }
@@ -386,14 +358,12 @@ impl<'a> ScriptRunner<'a> {
         match action {
             Action::Kill { host } => {
                 let running = self.world.running();
-                let host = running.get(host as usize % running.len().max(1)).copied();
-                if let Some(host) = host.filter(|_| running.len() > 2) {
+                if let Some(host) = pick(&running, host).filter(|_| running.len() > 2) {
                     self.kill(host);
                 }
             }
             Action::Restart { host, ms } => {
-                let running = self.world.running();
-                if let Some(&host) = running.get(host as usize % running.len().max(1)) {
+                if let Some(host) = pick(&self.world.running(), host) {
                     self.kill(host);
                     let at = self.world.elapsed() + Duration::from_millis(ms.into());
                     self.restarts.insert((at, host));
@@ -423,9 +393,7 @@ impl<'a> ScriptRunner<'a> {
                     self.world.set_clock(host);
                 }
             }
-            Action::CutOneWay { from, to } => {
-                self.on_pair(from, to, |world, from, to| world.cut_one_way(from, to));
-            }
+            Action::CutOneWay { from, to } => self.on_pair(from, to, World::cut_one_way),
             Action::Flap { a, b, times, ms } => self.flap(a, b, times, ms),
             Action::Split { mask } => self.split(mask),
             _ => {}
@@ -470,12 +438,11 @@ impl<'a> ScriptRunner<'a> {
     }
 
     fn leave(&mut self, host: u32) {
-        let up = self.world.up();
-        let staying: Vec<usize> = up.into_iter().filter(|h| !self.leaving.contains(h)).collect();
+        let staying = self.staying();
         let cut = self.script.smooth && !self.world.is_whole();
         if staying.len() > 2
             && !cut
-            && let Some(&host) = staying.get(host as usize % staying.len())
+            && let Some(host) = pick(&staying, host)
             && (!self.script.smooth
                 || staying.iter().any(|other| is_seed(*other) && *other != host))
         {
@@ -488,8 +455,7 @@ impl<'a> ScriptRunner<'a> {
     /// Makes all nests leave except the first `count`. If a seed is running, it is among the
     /// remaining nests.
     fn leave_all_but(&mut self, count: usize) {
-        let up = self.world.up();
-        let staying: Vec<usize> = up.into_iter().filter(|h| !self.leaving.contains(h)).collect();
+        let staying = self.staying();
         for host in staying.into_iter().skip(count.max(1)) {
             self.leaving.insert(host);
             self.world.leave(host);

@@ -9,9 +9,9 @@ use crate::sim::world::World;
 use crate::{Input, Time};
 
 impl World {
+    /// Returns the latency of a frame: 0.1 to 2.1 ms.
     pub(super) fn latency(&mut self) -> Duration {
-        let (least, more) = self.latency;
-        least + Duration::from_micros(self.rng.below(more.as_micros() as u64))
+        Duration::from_micros(100 + self.rng.below(2_000))
     }
 
     /// Returns an additional delay for a frame: 200 to 1,000 ms if the frame stalls, and otherwise
@@ -60,7 +60,7 @@ impl World {
         self.checks.check_due();
         self.check_doubles();
         if self.now >= self.checks.minorities_at {
-            self.checks.minorities_at = self.now + std::time::Duration::from_millis(250);
+            self.checks.minorities_at = self.now + Duration::from_millis(250);
             self.check_minorities();
         }
         true

@@ -35,8 +35,6 @@ pub struct World {
     pub(super) queue: Queue,
     /// A reusable buffer for the effects that a nest's protocol code returns.
     pub(super) effects: Vec<Effect>,
-    /// The minimum latency of a frame, and the maximum jitter.
-    pub(super) latency: (Duration, Duration),
     /// One in this many frames stalls for 200 to 1,000 ms, and delays all later frames on its link.
     /// 0 disables stalls.
     pub(super) stalls: u64,
@@ -101,7 +99,6 @@ impl World {
             net: Net::default(),
             queue: Queue::default(),
             effects: Vec::new(),
-            latency: (Duration::from_micros(100), Duration::from_micros(2_000)),
             stalls: 0,
             slow_hatches: 0,
             store_back: Time::default(),
