@@ -5,7 +5,7 @@ use std::time::Duration;
 use flock_proto::sim::World;
 use flock_proto::{BirdName, Config, Fence, Hlc, Input};
 
-use crate::common::{flock_on, names};
+use crate::common::{flock_on, names, none_runs_twice};
 use crate::direct::Direct;
 
 const HOUR: Duration = Duration::from_secs(3600);
@@ -136,8 +136,7 @@ fn a_nest_rejoins_within_seconds_after_its_machine_slept() {
         let is_one_flock = |world: &World| {
             let views = [0, 1, 2].map(|at| world.nest(at).map(|nest| nest.view().fingerprint()));
             let members = world.nest(2).map(|nest| nest.view().members().len());
-            let one_life = world.hosts_by_bird().values().all(|lives| lives.len() == 1);
-            members == Some(3) && views == [views[0]; 3] && one_life
+            members == Some(3) && views == [views[0]; 3] && none_runs_twice(world)
         };
         let woken = world.elapsed();
         let found = world.run_until(Duration::from_secs(10), is_one_flock);

@@ -5,13 +5,13 @@ use std::time::Duration;
 use flock_proto::sim::World;
 use flock_proto::{Answer, BirdName};
 
-use crate::common::{flock, names};
+use crate::common::{assert_left_with_all, flock, names, nests};
 
 /// Lists the birds that don't run where they should: on the owner of their name, and only there.
 /// Each entry has the bird's name, the owner's host, and the hosts on which the bird runs.
 fn misplaced(world: &World) -> Vec<(BirdName, Option<usize>, Vec<usize>)> {
     let hosts_by_bird = world.hosts_by_bird();
-    let Some(nest) = world.running().into_iter().find_map(|host| world.nest(host)) else {
+    let Some(nest) = nests(world).next() else {
         return Vec::new();
     };
     let host_of =
@@ -78,11 +78,7 @@ fn the_last_nest_leaves_only_after_a_joining_nest_has_taken_over() {
         world.run(Duration::from_micros(seed * 200));
         let req = world.leave(0);
         world.run(Duration::from_secs(10));
-        let left = world.answers.get(&req);
-        assert!(
-            matches!(left, Some(Answer::Left { left_behind }) if left_behind.is_empty()),
-            "seed {seed}: {left:?}"
-        );
+        assert_left_with_all(&world, req, seed);
         assert_eq!(world.hosts_by_bird().len(), birds.len(), "seed {seed}: {:?}", world.up());
         assert!(world.hosts_by_bird().values().all(|at| *at == [newcomer]), "seed {seed}");
         assert!(world.events.contains_key("moved"), "seed {seed}: nothing was handed over");

@@ -7,12 +7,11 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use flock_proto::sim::{Build, CallEnd, World};
-use flock_proto::{Answer, BirdName, MAX_REMINDERS, ReminderAction, ReqId, Rng};
+use flock_proto::{Answer, BirdName, MAX_REMINDERS, ReminderAction, Rng};
 
-use crate::common::{flock_on, names};
+use crate::common::{SECOND, answer, flock_on, name, names, nests};
 
 const MS: Duration = Duration::from_millis(1);
-const SECOND: Duration = Duration::from_secs(1);
 const ONCE: Duration = Duration::ZERO;
 
 type Outcome<T = ()> = Result<T, String>;
@@ -30,10 +29,6 @@ struct Scene {
     world: World,
     bird: BirdName,
     rng: Rng,
-}
-
-fn name(text: &str) -> BirdName {
-    BirdName::new(text).expect("a name")
 }
 
 fn tell(story: fn(&mut Scene) -> Outcome) {
@@ -66,11 +61,6 @@ impl Scene {
         self.world.ended.get(&call).copied()
     }
 
-    fn answer(&mut self, req: ReqId) -> Option<Answer> {
-        self.world.run_until(7 * SECOND, |world| world.answers.contains_key(&req));
-        self.world.answers.get(&req).cloned()
-    }
-
     fn hosts(&self) -> Vec<usize> {
         self.world.hosts_by_bird().remove(&self.bird).unwrap_or_default()
     }
@@ -84,13 +74,13 @@ impl Scene {
 
     fn stop(&mut self, from: usize) -> Outcome {
         let req = self.world.stop(from, &self.bird);
-        ensure!(self.answer(req) == Some(Answer::Stopped));
+        ensure!(answer(&mut self.world, req) == Some(Answer::Stopped));
         Ok(())
     }
 
     fn remind(&mut self, host: usize, key: &str, after: Duration, every: Duration) -> Outcome {
         let req = self.world.remind(host, &self.bird, &name(key), after, every);
-        ensure!(self.answer(req) == Some(Answer::Stored));
+        ensure!(answer(&mut self.world, req) == Some(Answer::Stored));
         Ok(())
     }
 
@@ -106,8 +96,7 @@ impl Scene {
     }
 
     fn is_forgotten(&self) -> bool {
-        let mut nests = (0..self.world.len()).filter_map(|host| self.world.nest(host));
-        nests.all(|nest| nest.count() == 0 && nest.reminder_count() == 0)
+        nests(&self.world).all(|nest| nest.count() == 0 && nest.reminder_count() == 0)
     }
 }
 
@@ -314,7 +303,7 @@ fn a_stop_or_an_own_end_deletes_all_reminders_and_a_bird_has_a_limit() {
             (0..MAX_REMINDERS)
                 .try_for_each(|n| it.remind(host, &n.to_string(), 5 * SECOND, ONCE))?;
             let req = it.world.remind(host, &it.bird, &name("more"), SECOND, ONCE);
-            ensure!(it.answer(req) == Some(Answer::TooManyReminders));
+            ensure!(answer(&mut it.world, req) == Some(Answer::TooManyReminders));
             if stops {
                 it.stop(1)?
             } else {
@@ -406,7 +395,8 @@ fn with_an_old_nest_no_call_starts_a_bird_and_no_reminder_is_set() {
         let (host, call) = (it.call(0)?, it.world.call(0, &name("other")));
         let req = it.world.remind(host, &it.bird, &name("rent"), SECOND, ONCE);
         ensure!(
-            it.end(call) == Some(CallEnd::NoSuchBird) && it.answer(req) == Some(Answer::OldNests)
+            it.end(call) == Some(CallEnd::NoSuchBird)
+                && answer(&mut it.world, req) == Some(Answer::OldNests)
         );
         Ok(())
     });

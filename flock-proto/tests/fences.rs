@@ -3,8 +3,9 @@
 
 use std::time::Duration;
 
-use flock_proto::{BirdName, Config, Fence, Input, Me};
+use flock_proto::{Config, Fence, Input, Me};
 
+use crate::common::names;
 use crate::direct::{Direct, SPECIES};
 
 /// How far the crashed nest's clock is ahead of the other nests' clocks.
@@ -22,9 +23,7 @@ fn fences_before_and_after_a_crash(fenced: bool) -> (Fence, Fence) {
     flock.add(Duration::ZERO, tune);
     flock.add(Duration::ZERO, tune);
     flock.come_up();
-    let names = (0..40).map(|n| BirdName::new(&format!("bird-{n}")).expect("a valid name"));
-    let starts = names.map(|name| flock.start(&name, 1)).collect();
-    flock.feed(0, Input::Many(starts));
+    flock.start_all_from(0, &names(40), 1);
     flock.pass(Duration::from_millis(100));
     flock.hatch();
     flock.pass(Duration::from_secs(1));

@@ -8,8 +8,7 @@ use flock_proto::{Answer, BirdName, Fence, Input, ReqId};
 /// Starts a bird on nest 0, which owns its name.
 fn bird(nests: &mut Direct) -> (BirdName, Fence) {
     let name = nests.names_of(0, "robin", 1).remove(0);
-    let start = nests.start(&name, 1);
-    nests.feed(0, start);
+    nests.start_from(0, &name, 1);
     (name, hatch(nests))
 }
 

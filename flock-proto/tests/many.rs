@@ -28,14 +28,9 @@ fn is_started(answer: Option<&Answer>) -> bool {
     matches!(answer, Some(Answer::Started { .. }))
 }
 
-/// Checks that every successfully started bird runs on exactly one nest. The only other birds that
-/// may run are those in `others`.
-fn check_lives(
-    world: &World,
-    ends: &BTreeMap<BirdName, Option<Answer>>,
-    others: &[BirdName],
-    seed: u64,
-) {
+/// Checks that every successfully started bird runs on exactly one nest, and that no bird runs
+/// that isn't in `ends`.
+fn check_lives(world: &World, ends: &BTreeMap<BirdName, Option<Answer>>, seed: u64) {
     let hosts_by_bird = world.hosts_by_bird();
     for (name, end) in ends {
         let lives = hosts_by_bird.get(name).map_or(0, Vec::len);
@@ -46,8 +41,10 @@ fn check_lives(
             assert_eq!(lives, 0, "seed {seed}: {name}, {end:?}");
         }
     }
-    let known: BTreeSet<_> = ends.keys().chain(others).collect();
-    assert!(hosts_by_bird.keys().all(|name| known.contains(name)), "seed {seed}: unexpected birds");
+    assert!(
+        hosts_by_bird.keys().all(|name| ends.contains_key(name)),
+        "seed {seed}: unexpected birds"
+    );
     for host in world.running() {
         let nest = world.nest(host).expect("the host runs a nest");
         assert_eq!(
@@ -58,6 +55,13 @@ fn check_lives(
         assert_eq!(nest.open_questions(), (0, 0), "seed {seed}: host {host} has open requests");
     }
     assert_eq!(world.broken(), None, "seed {seed}");
+}
+
+/// Checks that each of these start requests was executed, and that its bird runs accordingly.
+fn check_all_executed(world: &World, reqs: &[ReqId], birds: &[BirdName], seed: u64) {
+    let ends = ends(world, reqs, birds);
+    assert!(ends.values().all(|end| started_or_unhatched(end.as_ref())), "seed {seed}: {ends:?}");
+    check_lives(world, &ends, seed);
 }
 
 #[test]
@@ -72,7 +76,7 @@ fn each_request_of_a_bulk_is_answered_whoever_owns_the_name() {
         let homes: BTreeSet<_> = world.hosts_by_bird().into_values().collect();
         assert_eq!(homes, [vec![0], vec![1], vec![2]].into(), "seed {seed}: each nest owns some");
         world.run(Duration::from_secs(2));
-        check_lives(&world, &started, &[], seed);
+        check_lives(&world, &started, seed);
 
         let reqs = world.stop_many(1, &birds);
         assert!(world.run_until(Duration::from_secs(1), |w| w.answers.len() >= 600), "seed {seed}");
@@ -82,7 +86,7 @@ fn each_request_of_a_bulk_is_answered_whoever_owns_the_name() {
             assert_eq!(end, Some(expected), "seed {seed}: {name}");
         }
         world.run(Duration::from_secs(2));
-        check_lives(&world, &BTreeMap::new(), &[], seed);
+        check_lives(&world, &BTreeMap::new(), seed);
     }
 }
 
@@ -97,10 +101,7 @@ fn acknowledged_starts_survive_the_death_of_an_owner() {
         cut_short += 200 - reqs.iter().filter(|req| world.answers.contains_key(req)).count();
         world.kill(1);
         world.run(Duration::from_secs(10));
-        let ends = ends(&world, &reqs, &birds);
-        let good = |end: &Option<Answer>| started_or_unhatched(end.as_ref());
-        assert!(ends.values().all(good), "seed {seed}: {ends:?}");
-        check_lives(&world, &ends, &[], seed);
+        check_all_executed(&world, &reqs, &birds, seed);
     }
     assert!(cut_short > 1000, "only {cut_short} requests were open when an owner died");
 }
@@ -120,10 +121,7 @@ fn broken_and_stalled_links_neither_lose_nor_repeat_requests() {
             }
         }
         world.run(Duration::from_secs(10));
-        let ends = ends(&world, &reqs, &birds);
-        let good = |end: &Option<Answer>| started_or_unhatched(end.as_ref());
-        assert!(ends.values().all(good), "seed {seed}: {ends:?}");
-        check_lives(&world, &ends, &[], seed);
+        check_all_executed(&world, &reqs, &birds, seed);
     }
 }
 
@@ -139,10 +137,7 @@ fn bulk_starts_succeed_while_nests_join_and_leave() {
         world.leave(2);
         let second = world.start_many(1, &birds[100..]);
         world.run(Duration::from_secs(10));
-        let ends = ends(&world, &[first, second].concat(), &birds);
-        let good = |end: &Option<Answer>| started_or_unhatched(end.as_ref());
-        assert!(ends.values().all(good), "seed {seed}: {ends:?}");
-        check_lives(&world, &ends, &[], seed);
+        check_all_executed(&world, &[first, second].concat(), &birds, seed);
     }
 }
 
@@ -235,8 +230,7 @@ fn requests(frames: Vec<Frame>) -> Vec<Requests> {
 fn requests_made_together_share_one_frame_and_their_answers_another() {
     let mut flock = Direct::of(2);
     let birds = flock.names_of(1, "bird", 100);
-    let all = birds.iter().map(|name| flock.start(name, 8)).collect();
-    flock.feed(0, Input::Many(all));
+    flock.start_all_from(0, &birds, 8);
     let sent = requests(flock.under_way());
     assert_eq!(sent.iter().map(|r| r.requests.len()).collect::<Vec<_>>(), [100]);
     let order: Vec<_> = sent[0].requests.iter().map(|r| r.name.clone()).collect();
@@ -258,8 +252,7 @@ fn requests_made_together_share_one_frame_and_their_answers_another() {
 fn only_unanswered_requests_of_a_lost_batch_are_sent_again() {
     let mut flock = Direct::of(2);
     let birds = flock.names_of(1, "bird", 30);
-    let all = birds.iter().map(|name| flock.start(name, 8)).collect();
-    flock.feed(0, Input::Many(all));
+    flock.start_all_from(0, &birds, 8);
     flock.bring();
     // Ten birds hatch, and the requests to start them are answered. Then the link breaks, and the
     // answers to the other 20 requests are lost.
@@ -283,8 +276,7 @@ fn only_unanswered_requests_of_a_lost_batch_are_sent_again() {
 fn a_retried_stop_still_waits_for_the_birds_end() {
     let mut flock = Direct::of(2);
     let birds = flock.names_of(1, "bird", 20);
-    let all = birds.iter().map(|name| flock.start(name, 0)).collect();
-    flock.feed(0, Input::Many(all));
+    flock.start_all_from(0, &birds, 0);
     flock.bring();
     flock.hatch();
     flock.bring();
@@ -333,8 +325,7 @@ fn large_arguments_are_sent_a_few_at_a_time_and_survive_broken_links() {
 fn a_delayed_duplicate_starts_nothing() {
     let mut flock = Direct::of(2);
     let birds = flock.names_of(1, "bird", 3);
-    let all = birds.iter().map(|name| flock.start(name, 8)).collect();
-    flock.feed(0, Input::Many(all));
+    flock.start_all_from(0, &birds, 8);
     let late = flock.wire.clone();
     flock.bring();
     flock.hatch();
@@ -358,8 +349,7 @@ fn a_delayed_duplicate_starts_nothing() {
         // round 1, the owner can only tell from the request IDs that the requests are old.
         assert_eq!(flock.nest(1).remembered_answers(), if round == 0 { 3 } else { 1 });
         let next = flock.names_of(1, "next", 1);
-        let start = flock.start(&next[0], 0);
-        flock.feed(0, start);
+        flock.start_from(0, &next[0], 0);
         flock.bring();
         if round == 0 {
             flock.hatch();
@@ -380,8 +370,7 @@ fn an_undo_that_overtakes_its_start_cancels_it() {
     // Keep an older request unanswered. The owner discards any request that is older than all
     // unanswered ones. So without this request, the owner would drop the delayed start request as a
     // duplicate.
-    let older = flock.start(&birds[0], 0);
-    flock.feed(0, older);
+    flock.start_from(0, &birds[0], 0);
     flock.bring();
     let start = flock.start(&birds[1], 0);
     let Input::Start { req: made, .. } = start else { unreachable!() };
@@ -401,8 +390,7 @@ fn an_undo_that_overtakes_its_start_cancels_it() {
 fn more_starts_than_the_log_holds_are_replicated_without_a_comparison() {
     let mut flock = Direct::of(2);
     let birds = flock.names_of(0, "bird", 10_000);
-    let all = birds.iter().map(|name| flock.start(name, 0)).collect();
-    flock.feed(0, Input::Many(all));
+    flock.start_all_from(0, &birds, 0);
     flock.hatch();
     assert!(flock.answers.is_empty(), "no other nest holds the records yet");
     flock.pass(Duration::from_millis(5));
@@ -418,16 +406,14 @@ fn starts_are_reported_only_while_somebody_listens() {
     let theirs = nests.names_of(1, "bird", 1);
     for (name, audience) in names.iter().zip([false, true, false]) {
         nests.feed(1, Input::Audience(audience));
-        let start = nests.start(name, 4);
-        nests.feed(0, start);
+        nests.start_from(0, name, 4);
         nests.pass(Duration::from_millis(100));
         nests.hatch();
     }
     assert_eq!(nests.nest(1).count(), 3);
     // Nest 1 has no event subscriber, so it emits no `Started` events. It must still hatch its
     // birds.
-    let start = nests.start(&theirs[0], 4);
-    nests.feed(0, start);
+    nests.start_from(0, &theirs[0], 4);
     nests.pass(Duration::from_millis(100));
     nests.hatch();
     assert!(nests.nest(1).running().eq(&theirs));

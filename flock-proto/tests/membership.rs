@@ -6,7 +6,7 @@ use std::time::Duration;
 use flock_proto::sim::World;
 use flock_proto::{Answer, Config};
 
-use crate::common::{flock, names};
+use crate::common::{ROSTER, flock, frames, moved, names, nests, none_runs_twice};
 
 /// Asserts that a scenario succeeds with each of these seeds.
 #[track_caller]
@@ -51,12 +51,7 @@ fn know(world: &World, but: usize, members: usize) -> bool {
     views.all(|view| view.members().len() == members)
 }
 
-fn frames(world: &World, kind: u8) -> (u64, u64) {
-    world.kinds.get(&kind).copied().unwrap_or_default()
-}
-
 const SEAL: u8 = 30;
-const ROSTER: u8 = 12;
 
 #[test]
 fn probes_of_closed_links_detect_a_death_within_a_second() {
@@ -188,8 +183,7 @@ fn a_joining_nest_receives_old_cards_too() {
         world.run(Duration::from_secs(3));
         world.add_host();
         world.run(Duration::from_secs(10));
-        let nests = world.running().into_iter().filter_map(|host| world.nest(host));
-        nests.map(|nest| nest.cards_digest()).collect::<BTreeSet<_>>().len() == 1
+        nests(&world).map(|nest| nest.cards_digest()).collect::<BTreeSet<_>>().len() == 1
     });
 }
 
@@ -268,16 +262,14 @@ fn a_heal_moves_no_bird_twice() {
         world.run(Duration::from_secs(60));
         let twice = world.hosts_by_bird().values().filter(|at| at.len() == 2).count();
         assert_eq!(twice, 300, "seed {seed}: each side runs each bird");
-        let before = world.events.get("moved").copied().unwrap_or_default();
+        let before = moved(&world);
         world.heal();
-        let healed = |world: &World| {
-            sees_all(world, 10) && world.hosts_by_bird().values().all(|at| at.len() == 1)
-        };
+        let healed = |world: &World| sees_all(world, 10) && none_runs_twice(world);
         assert!(
             world.run_until(Duration::from_secs(12), healed),
             "seed {seed}: the flock isn't one again"
         );
-        let moved = world.events.get("moved").copied().unwrap_or_default() - before;
+        let moved = moved(&world) - before;
         // About one move for each of the 300 birds is expected.
         assert!((270..=330).contains(&moved), "seed {seed}: {moved} moves");
         assert_eq!(world.broken(), None, "seed {seed}");

@@ -2,14 +2,11 @@
 //! deploy changes which nests can run a bird.
 
 use std::collections::BTreeMap;
-use std::time::Duration;
 
 use flock_proto::sim::{Build, CallEnd, World};
 use flock_proto::{Config, NestId, NestName, Rebalancing, Ring, Rule, hash64};
 
-use crate::common::{flock_on, names};
-
-const SECOND: Duration = Duration::from_secs(1);
+use crate::common::{SECOND, flock_on, names, nests};
 
 fn ring(prefix: &str, nests: impl IntoIterator<Item = u64>) -> Ring {
     let name = |n| (NestId(n), NestName::new(&format!("{prefix}-{n}")).expect("a name"));
@@ -82,11 +79,7 @@ fn redeploy(world: &mut World, host: usize, build: Build) {
 }
 
 fn follows(world: &World, rule: Rule) -> bool {
-    world
-        .running()
-        .iter()
-        .filter_map(|&host| world.nest(host))
-        .all(|it| it.view().ring().rule() == rule)
+    nests(world).all(|it| it.view().ring().rule() == rule)
 }
 
 /// Creates a flock in which one nest runs an old version, and then upgrades that nest.

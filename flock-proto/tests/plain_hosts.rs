@@ -5,9 +5,8 @@ use std::time::Duration;
 use flock_proto::wire::Frame;
 use flock_proto::{BirdName, Exclusion, Features, Input, Me, NestState, SpeciesRules, Why};
 
+use crate::common::SECOND;
 use crate::direct::{Direct, SPECIES};
-
-const SECOND: Duration = Duration::from_secs(1);
 
 fn make_durable(me: &mut Me) {
     me.hosting.species.insert(SPECIES, SpeciesRules { durable: true, ..SpeciesRules::default() });
@@ -34,8 +33,7 @@ fn add(flock: &mut Direct, is_durable: bool) -> usize {
 
 fn start_on(flock: &mut Direct, at: usize) -> BirdName {
     let name = flock.names_of(at, "robin", 1).remove(0);
-    let start = flock.start(&name, 3);
-    flock.feed(at, start);
+    flock.start_from(at, &name, 3);
     name
 }
 
@@ -65,8 +63,7 @@ fn a_bird_that_moved_to_a_durable_host_does_not_return_when_that_host_dies() {
     let mut flock = flock(&[false]);
     let names = flock.names_of(0, "robin", 20);
     for name in &names {
-        let start = flock.start(name, 3);
-        flock.feed(0, start);
+        flock.start_from(0, name, 3);
     }
     flock.hatch();
     add(&mut flock, true);

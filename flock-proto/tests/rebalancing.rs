@@ -6,7 +6,7 @@ use std::time::Duration;
 use flock_proto::sim::World;
 use flock_proto::{Answer, BirdName, Config, Member, NestName, Rebalancing, WhatIf};
 
-use crate::common::{flock_on, names};
+use crate::common::{assert_left_with_all, flock_on, moved, names, none_runs_twice};
 
 const SEEDS: u64 = 20;
 
@@ -32,10 +32,6 @@ fn waits(world: &World, host: usize) -> bool {
 
 fn has_share(world: &World, host: usize) -> bool {
     world.running().into_iter().all(|other| member(world, other, host).weight > 0)
-}
-
-fn moved(world: &World) -> u64 {
-    world.events.get("moved").copied().unwrap_or(0)
 }
 
 /// Waits until no bird moves any more. Returns the host on which each bird runs.
@@ -133,11 +129,7 @@ fn the_last_nest_with_a_share_hands_its_birds_to_waiting_nests() {
         homes(&mut world, seed);
         let req = world.leave(0);
         assert_eq!(homes(&mut world, seed).len(), 40, "seed {seed}");
-        let left = world.answers.get(&req);
-        assert!(
-            matches!(left, Some(Answer::Left { left_behind }) if left_behind.is_empty()),
-            "seed {seed}: {left:?}"
-        );
+        assert_left_with_all(&world, req, seed);
         assert!(has_share(&world, a) && has_share(&world, b), "seed {seed}");
         assert_eq!(moved(&world), 40, "seed {seed}: each bird moved once");
     }
@@ -291,10 +283,7 @@ fn the_rate_limit_delays_neither_a_leave_nor_a_heal() {
         world.cut(&[0], &[1]);
         world.run(Duration::from_secs(12));
         world.heal();
-        let single = |w: &World| {
-            let hosts_by_bird = w.hosts_by_bird();
-            hosts_by_bird.len() == 60 && hosts_by_bird.values().all(|at| at.len() == 1)
-        };
+        let single = |w: &World| w.hosts_by_bird().len() == 60 && none_runs_twice(w);
         assert!(world.run_until(Duration::from_secs(10), single), "seed {seed}");
     }
 }

@@ -4,25 +4,14 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use flock_proto::sim::{Build, World};
-use flock_proto::{Answer, BirdName, ReminderAction, ReqId};
+use flock_proto::{Answer, BirdName, ReminderAction};
 
-use crate::common::{flock_on, names};
-
-const SECOND: Duration = Duration::from_secs(1);
-
-fn name(text: &str) -> BirdName {
-    BirdName::new(text).expect("a name")
-}
+use crate::common::{SECOND, answer, flock_on, name, names};
 
 fn flock(seed: u64, nests: usize) -> World {
     let mut world = World::new(seed);
     world.set_on_demand();
     flock_on(world, nests, &[])
-}
-
-fn answer(world: &mut World, req: ReqId) -> Option<Answer> {
-    world.run_until(7 * SECOND, |world| world.answers.contains_key(&req));
-    world.answers.get(&req).cloned()
 }
 
 /// Calls the bird, and returns the host that runs it.

@@ -5,10 +5,7 @@ use std::time::Duration;
 use flock_proto::sim::World;
 use flock_proto::{Answer, BirdName, Config, ReqId};
 
-use crate::common::{flock_on, names};
-
-/// The frame kind of the `Roster` message, which carries the members' metadata.
-const ROSTER: u8 = 12;
+use crate::common::{ROSTER, assert_left_with_all, flock_on, frames, names, nests};
 
 const AFTER: Duration = Duration::from_secs(12);
 
@@ -31,8 +28,7 @@ fn start_all(world: &mut World, host: usize, birds: &[BirdName]) {
 }
 
 fn incarnations(world: &World) -> Vec<usize> {
-    let nests = world.running().into_iter().filter_map(|host| world.nest(host));
-    nests.map(flock_proto::Nest::incarnations).collect()
+    nests(world).map(flock_proto::Nest::incarnations).collect()
 }
 
 /// Runs the simulation until each registry mentions at most `most` nest incarnations.
@@ -58,11 +54,7 @@ fn version_vectors_stay_small_however_often_nests_restart() {
             let host = turn % 3;
             let req = world.leave(host);
             world.run(Duration::from_secs(3));
-            let left = world.answers.get(&req);
-            assert!(
-                matches!(left, Some(Answer::Left { left_behind }) if left_behind.is_empty()),
-                "seed {seed}: {left:?}"
-            );
+            assert_left_with_all(&world, req, seed);
             world.boot(host);
             world.run(Duration::from_secs(2));
         }
@@ -98,8 +90,7 @@ fn only_the_most_recent_lost_nests_are_remembered() {
         }
         (7..10).for_each(|host| world.kill(host));
         let acquaintances = |world: &World| -> Vec<usize> {
-            let nests = world.running().into_iter().filter_map(|host| world.nest(host));
-            nests.map(flock_proto::Nest::acquaintances).collect()
+            nests(world).map(flock_proto::Nest::acquaintances).collect()
         };
         world.run(AFTER - Duration::from_secs(4));
         assert_eq!(acquaintances(&world), [10; 4], "seed {seed}: the nests may still come back");
@@ -110,10 +101,9 @@ fn only_the_most_recent_lost_nests_are_remembered() {
         world.run(Duration::from_secs(20));
         assert_eq!(acquaintances(&world), [6; 4], "seed {seed}");
         // All nests have the same member metadata by now, so they should stop gossiping it.
-        let rosters = |world: &World| world.kinds.get(&ROSTER).map(|(frames, _)| *frames);
-        let before = rosters(&world);
+        let before = frames(&world, ROSTER).0;
         world.run(Duration::from_secs(20));
-        assert_eq!(rosters(&world), before, "seed {seed}");
+        assert_eq!(frames(&world, ROSTER).0, before, "seed {seed}");
         assert_eq!(world.broken(), None, "seed {seed}");
     }
 }

@@ -26,8 +26,7 @@ fn states_of_instances_that_end_while_two_flocks_meet_are_merged() {
     let birds: Vec<_> =
         (0..40).map(|n| BirdName::new(&format!("twin-{n}")).expect("a valid name")).collect();
     for nest in [0, 1] {
-        let starts = birds.iter().map(|name| flocks.start(name, 0)).collect();
-        flocks.feed(nest, Input::Many(starts));
+        flocks.start_all_from(nest, &birds, 0);
         flocks.pass(Duration::from_millis(100));
         flocks.hatch();
         flocks.pass(Duration::from_secs(1));

@@ -24,8 +24,7 @@ fn flock_with(birds: usize, depart_window: usize) -> Direct {
     flock.come_up();
     flock.pass(Duration::from_secs(2));
     let all = flock.names_of(1, "bird", birds);
-    let starts = all.iter().map(|name| flock.start(name, 0)).collect();
-    flock.feed(1, Input::Many(starts));
+    flock.start_all_from(1, &all, 0);
     flock.pass(Duration::from_millis(100));
     flock.hatch();
     flock.pass(Duration::from_millis(100));

@@ -1,22 +1,19 @@
 //! Scenarios in the simulator, each written by hand for one situation.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use flock_proto::sim::{CallEnd, World};
 use flock_proto::{Answer, BirdName, Config};
 
-use crate::common::{flock, flock_on, names};
+use crate::common::{
+    assert_left_with_all, flock, flock_on, frames, name, names, nests, none_runs_twice,
+};
 
 const SEEDS: u64 = 20;
 
 /// The number of seeds for tests in which a single nest joins or leaves. Only such tests can check
 /// which birds move as a result: in random simulations, several membership changes overlap.
 const MANY: u64 = 200;
-
-fn homes(world: &World) -> BTreeMap<BirdName, Vec<usize>> {
-    world.hosts_by_bird()
-}
 
 fn call_all(world: &mut World, birds: &[BirdName], from: &[usize], seed: u64) {
     let mut calls = Vec::new();
@@ -35,11 +32,11 @@ fn i2_a_join_moves_birds_only_to_the_new_nest() {
     let birds = names(60);
     for seed in 1..=MANY {
         let mut world = flock(seed, 3, &birds);
-        let before = homes(&world);
+        let before = world.hosts_by_bird();
         let newcomer = world.add_host();
         world.run(Duration::from_secs(10));
         assert_eq!(world.broken(), None, "seed {seed}");
-        let after = homes(&world);
+        let after = world.hosts_by_bird();
         let moved: Vec<_> =
             after.iter().filter(|(name, at)| before.get(*name) != Some(*at)).collect();
         assert!(!moved.is_empty(), "seed {seed}");
@@ -51,11 +48,7 @@ fn i2_a_join_moves_birds_only_to_the_new_nest() {
 fn leave_with_all(world: &mut World, host: usize, seed: u64) {
     let req = world.leave(host);
     world.run(Duration::from_secs(10));
-    let left = world.answers.get(&req);
-    assert!(
-        matches!(left, Some(Answer::Left { left_behind }) if left_behind.is_empty()),
-        "seed {seed}: {left:?}"
-    );
+    assert_left_with_all(world, req, seed);
 }
 
 #[test]
@@ -63,10 +56,10 @@ fn i2_a_leave_moves_only_birds_of_the_leaving_nest() {
     let birds = names(60);
     for seed in 1..=MANY {
         let mut world = flock(seed, 4, &birds);
-        let before = homes(&world);
+        let before = world.hosts_by_bird();
         leave_with_all(&mut world, 2, seed);
         assert_eq!(world.broken(), None, "seed {seed}");
-        let after = homes(&world);
+        let after = world.hosts_by_bird();
         assert_eq!(after.len(), birds.len(), "seed {seed}");
         for (name, at) in &before {
             if *at != [2] {
@@ -86,7 +79,7 @@ fn states_waiting_for_one_nest_delay_no_bird_that_moves_to_another() {
         call_all(&mut world, &birds, &[0], seed);
         leave_with_all(&mut world, 2, seed);
         assert_eq!(world.broken(), None, "seed {seed}");
-        assert_eq!(homes(&world).len(), birds.len(), "seed {seed}");
+        assert_eq!(world.hosts_by_bird().len(), birds.len(), "seed {seed}");
     }
 }
 
@@ -95,14 +88,14 @@ fn two_nests_without_a_connection_use_a_third_as_relay() {
     let birds = names(40);
     for seed in 1..=SEEDS {
         let mut world = flock(seed, 3, &birds);
-        let before = homes(&world);
+        let before = world.hosts_by_bird();
         world.cut_pair(0, 1);
         world.run(Duration::from_secs(10));
         call_all(&mut world, &birds, &[0, 1, 2], seed);
         world.run(Duration::from_secs(30));
         call_all(&mut world, &birds, &[0, 1, 2], seed);
-        assert_eq!(homes(&world), before, "seed {seed}: a bird moved without need");
-        let req = world.start(0, &BirdName::new("born-behind-the-cut").expect("a valid name"));
+        assert_eq!(world.hosts_by_bird(), before, "seed {seed}: a bird moved without need");
+        let req = world.start(0, &name("born-behind-the-cut"));
         world.run(Duration::from_secs(3));
         let answer = world.answers.get(&req);
         assert!(
@@ -120,12 +113,12 @@ fn birds_of_a_killed_process_run_elsewhere_within_a_second() {
     let birds = names(60);
     for seed in 1..=SEEDS {
         let mut world = flock(seed, 3, &birds);
-        let lost: Vec<BirdName> =
-            homes(&world).into_iter().filter(|(_, at)| *at == [1]).map(|(name, _)| name).collect();
+        let mut lost = world.hosts_by_bird();
+        lost.retain(|_, at| *at == [1]);
         world.kill(1);
         let all_back = |w: &World| {
             let now = w.hosts_by_bird();
-            lost.iter().all(|name| now.get(name).is_some_and(|at| at.len() == 1))
+            lost.keys().all(|name| now.get(name).is_some_and(|at| at.len() == 1))
         };
         assert!(world.run_until(Duration::from_secs(1), all_back), "seed {seed}");
     }
@@ -140,9 +133,7 @@ fn all_names_of_a_gained_arc_are_checked_in_small_steps() {
         world.kill(1);
         // The remaining nests take over the dead nest's birds in batches of three. There is no
         // pause between batches, so all birds must still be back quickly.
-        let all_back = |w: &World| {
-            w.hosts_by_bird().len() == 300 && w.hosts_by_bird().values().all(|at| at.len() == 1)
-        };
+        let all_back = |w: &World| w.hosts_by_bird().len() == 300 && none_runs_twice(w);
         assert!(world.run_until(Duration::from_secs(2), all_back), "seed {seed}");
         world.add_host();
         world.run(Duration::from_secs(10));
@@ -160,9 +151,9 @@ fn a_list_of_birds_may_span_several_frames() {
         let mut world = flock_on(World::with(seed, config), 2, &birds);
         world.add_host();
         world.run(Duration::from_secs(10));
-        let parts = world.kinds.get(&LISTING).map_or(0, |(frames, _)| *frames);
+        let parts = frames(&world, LISTING).0;
         assert!(parts > 2, "seed {seed}: {parts} parts");
-        let at_the_third = homes(&world).values().filter(|at| **at == [2]).count();
+        let at_the_third = world.hosts_by_bird().values().filter(|at| **at == [2]).count();
         assert!(at_the_third > 20, "seed {seed}: {at_the_third}");
         assert_eq!(world.broken(), None, "seed {seed}");
     }
@@ -206,10 +197,10 @@ fn an_isolated_nest_finds_the_others_again_after_a_long_cut() {
         let mut world = flock(seed, 3, &birds);
         world.cut(&[2], &[0, 1]);
         world.run(Duration::from_secs(60));
-        assert_eq!(homes(&world).values().filter(|at| at.len() == 2).count(), 20, "seed {seed}");
+        let twice = world.hosts_by_bird().values().filter(|at| at.len() == 2).count();
+        assert_eq!(twice, 20, "seed {seed}");
         world.heal();
-        let healed = |w: &World| w.hosts_by_bird().values().all(|at| at.len() == 1);
-        assert!(world.run_until(Duration::from_secs(12), healed), "seed {seed}");
+        assert!(world.run_until(Duration::from_secs(12), none_runs_twice), "seed {seed}");
         world.run(Duration::from_secs(3));
         call_all(&mut world, &birds, &[0, 1, 2], seed);
     }
@@ -227,10 +218,8 @@ fn after_a_conflict_one_record_remains_in_every_registry() {
             world.start(2 + n % 2, name);
         }
         world.run(Duration::from_secs(10));
-        let records = |w: &World| {
-            let nests = w.running().into_iter().filter_map(|host| w.nest(host));
-            nests.map(|nest| (nest.count(), nest.records())).collect::<Vec<_>>()
-        };
+        let records =
+            |w: &World| nests(w).map(|nest| (nest.count(), nest.records())).collect::<Vec<_>>();
         let count = |host| world.nest(host).map_or(0, |nest| nest.count());
         // The bounds are loose, because the simulator makes some new birds fail to hatch.
         assert!(count(0) > 10 && count(2) > 10, "seed {seed}");
@@ -267,7 +256,7 @@ fn a_clock_an_hour_ahead_does_no_harm() {
         let late = world.add_host_with_skew(3_600_000_000);
         world.run(Duration::from_secs(10));
         call_all(&mut world, &birds, &[0, 1, late], seed);
-        let name = BirdName::new("new").expect("a valid name");
+        let name = name("new");
         for step in 0..3 {
             let req = if step == 1 { world.stop(0, &name) } else { world.start(late, &name) };
             world.run(Duration::from_secs(6));
@@ -282,7 +271,7 @@ fn a_nest_frozen_for_five_seconds_refutes_the_suspicion_and_keeps_its_birds() {
     let birds = names(40);
     for seed in 1..=SEEDS {
         let mut world = flock(seed, 3, &birds);
-        let before = homes(&world);
+        let before = world.hosts_by_bird();
         let id = world.nest(2).expect("the host runs a nest").id();
         let suspects = |w: &World, by| {
             w.nest(by).is_some_and(|nest| nest.suspects().iter().any(|(who, _)| *who == id))
@@ -296,7 +285,7 @@ fn a_nest_frozen_for_five_seconds_refutes_the_suspicion_and_keeps_its_birds() {
         assert!(!world.run_until(Duration::from_secs(10), gone), "seed {seed}: declared dead");
         assert!(!suspects(&world, 0) && !suspects(&world, 1), "seed {seed}: still suspected");
         call_all(&mut world, &birds, &[0, 1, 2], seed);
-        assert_eq!(homes(&world), before, "seed {seed}: a bird moved without need");
+        assert_eq!(world.hosts_by_bird(), before, "seed {seed}: a bird moved without need");
         assert_eq!(world.broken(), None, "seed {seed}");
     }
 }

@@ -13,8 +13,7 @@ use crate::direct::Direct;
 fn birds_keep_their_checkpoints_if_their_nest_dies_before_it_hands_them_over() {
     let mut flock = Direct::of(2);
     for name in flock.names_of(1, "robin", 30) {
-        let start = flock.start(&name, 1);
-        flock.feed(1, start);
+        flock.start_from(1, &name, 1);
     }
     flock.pass(Duration::from_millis(100));
     let birds = flock.hatching.clone();

@@ -6,6 +6,8 @@ use std::time::Duration;
 use flock_proto::sim::World;
 use flock_proto::{Answer, BirdName, Config, RegistryConfig, ReqId};
 
+use crate::common::{flock_on, name, names, nests};
+
 const BIRDS: usize = 3000;
 
 /// Settings that force a slow transfer of the whole registry. The operation log is so short that a
@@ -26,9 +28,9 @@ fn count(world: &World, host: usize) -> usize {
 }
 
 fn all_equal(world: &World) -> bool {
-    let mut digests = world.running().into_iter().filter_map(|host| world.nest(host));
-    let first = digests.next().map(|nest| nest.registry_digest());
-    digests.all(|nest| Some(nest.registry_digest()) == first)
+    let mut digests = nests(world).map(|nest| nest.registry_digest());
+    let first = digests.next();
+    digests.all(|digest| Some(digest) == first)
 }
 
 fn known(world: &World, host: usize) -> BTreeSet<BirdName> {
@@ -46,15 +48,9 @@ fn done(world: &World, asked: &[(ReqId, BirdName)]) -> BTreeSet<BirdName> {
 /// Adds a third nest to a flock with many birds, while users start and stop birds. Returns an error
 /// if the registries or birds are wrong at the end.
 fn tell(seed: u64) -> Result<(), String> {
-    let mut world = World::with(seed, slow_streams());
-    for _ in 0..2 {
-        world.add_host();
-        world.run(Duration::from_millis(3));
-    }
-    assert!(world.run_until(Duration::from_secs(10), |w| w.up().len() == 2));
-    world.run(Duration::from_secs(2));
-    for n in 0..BIRDS {
-        world.start(0, &BirdName::new(&format!("bird-{n}")).expect("a valid name"));
+    let mut world = flock_on(World::with(seed, slow_streams()), 2, &[]);
+    for name in names(BIRDS) {
+        world.start(0, &name);
     }
     world.run(Duration::from_secs(10));
     let before = known(&world, 0);
@@ -68,7 +64,7 @@ fn tell(seed: u64) -> Result<(), String> {
         // Counts the requests made while the registry is being transferred.
         let half = (1..before.len() * 9 / 10).contains(&count(&world, fresh));
         amid += usize::from(half);
-        let name = BirdName::new(&format!("late-{n}")).expect("a valid name");
+        let name = name(&format!("late-{n}"));
         starts.push((world.start(n % 2, &name), name));
         if n % 2 == 0
             && let Some(name) = old.next()

@@ -15,8 +15,7 @@ fn one_bird(policy: Policy) -> (Direct, BirdName) {
     }
     flock.come_up();
     let name = flock.names_of(0, "bird", 1).remove(0);
-    let start = flock.start(&name, 0);
-    flock.feed(0, start);
+    flock.start_from(0, &name, 0);
     flock.pass(Duration::from_millis(100));
     flock.hatch();
     flock.pass(Duration::from_secs(1));
@@ -59,8 +58,7 @@ fn a_bird_learns_of_the_end_of_a_rival_that_had_a_lower_token() {
 fn the_birds_of_a_nest_that_leaves_while_its_successor_joins_are_told_of_a_move() {
     let mut flock = Direct::of(1);
     let name = flock.names_of(0, "bird", 1).remove(0);
-    let start = flock.start(&name, 0);
-    flock.feed(0, start);
+    flock.start_from(0, &name, 0);
     flock.hatch();
     flock.add(Duration::ZERO, |_, _| {});
     while flock.nest(0).view().members().len() < 2 {

@@ -1,16 +1,22 @@
-//! Creates flocks for tests in the simulator.
-
-// Each test program uses only some of these functions.
-#![allow(dead_code)]
+//! Creates flocks in the simulator, and reads what happened in them.
 
 use std::time::Duration;
 
 use flock_proto::sim::World;
-use flock_proto::{Answer, BirdName};
+use flock_proto::{Answer, BirdName, Nest, ReqId};
+
+pub(crate) const SECOND: Duration = Duration::from_secs(1);
+
+/// The kind of the `Roster` frame, which carries the members' metadata.
+pub(crate) const ROSTER: u8 = 12;
+
+pub(crate) fn name(text: &str) -> BirdName {
+    BirdName::new(text).expect("a valid name")
+}
 
 /// Creates the names `bird-0`, `bird-1` and so on.
 pub(crate) fn names(n: usize) -> Vec<BirdName> {
-    (0..n).map(|i| BirdName::new(&format!("bird-{i}")).expect("a valid name")).collect()
+    (0..n).map(|i| name(&format!("bird-{i}"))).collect()
 }
 
 /// A flock with this many nests, all up, and these birds.
@@ -37,4 +43,40 @@ pub(crate) fn flock_on(mut world: World, nests: usize, birds: &[BirdName]) -> Wo
         }
     }
     world
+}
+
+/// The nests that are running.
+pub(crate) fn nests(world: &World) -> impl Iterator<Item = &Nest> {
+    world.running().into_iter().filter_map(|host| world.nest(host))
+}
+
+/// Whether no bird has more than one instance.
+pub(crate) fn none_runs_twice(world: &World) -> bool {
+    world.hosts_by_bird().values().all(|at| at.len() == 1)
+}
+
+/// How many birds have moved so far.
+pub(crate) fn moved(world: &World) -> u64 {
+    world.events.get("moved").copied().unwrap_or(0)
+}
+
+/// The number and the total bytes of the frames of this kind that have arrived.
+pub(crate) fn frames(world: &World, kind: u8) -> (u64, u64) {
+    world.kinds.get(&kind).copied().unwrap_or_default()
+}
+
+/// Waits for the answer to a request.
+pub(crate) fn answer(world: &mut World, req: ReqId) -> Option<Answer> {
+    world.run_until(7 * SECOND, |world| world.answers.contains_key(&req));
+    world.answers.get(&req).cloned()
+}
+
+/// Asserts that the nest that was asked to leave has left, and has handed over all its birds.
+#[track_caller]
+pub(crate) fn assert_left_with_all(world: &World, req: ReqId, seed: u64) {
+    let left = world.answers.get(&req);
+    assert!(
+        matches!(left, Some(Answer::Left { left_behind }) if left_behind.is_empty()),
+        "seed {seed}: {left:?}"
+    );
 }

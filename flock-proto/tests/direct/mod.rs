@@ -1,5 +1,4 @@
 //! Nests that a test controls directly. Time passes and frames travel only when the test says so.
-#![allow(dead_code, reason = "no test file uses all of it")]
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
@@ -10,6 +9,8 @@ use flock_proto::{
     Answer, BirdName, Config, DialFailure, Effect, Event, Exclusion, Fence, Input, Me, Nest,
     NestId, NestName, NestState, Peer, ReqId, SpeciesId, Time, Why,
 };
+
+use crate::common::name;
 
 pub(crate) const SPECIES: SpeciesId = SpeciesId::of("sparrow");
 
@@ -186,10 +187,22 @@ impl Direct {
         }
     }
 
+    /// Starts a bird with this many bytes of arguments, as a user on nest `by`.
+    pub(crate) fn start_from(&mut self, by: usize, name: &BirdName, args: usize) {
+        let start = self.start(name, args);
+        self.feed(by, start);
+    }
+
+    /// Like [`Direct::start_from`], for several birds in one batch.
+    pub(crate) fn start_all_from(&mut self, by: usize, names: &[BirdName], args: usize) {
+        let starts = names.iter().map(|name| self.start(name, args)).collect();
+        self.feed(by, Input::Many(starts));
+    }
+
     /// Generates `count` bird names that are owned by the nest `at`.
     pub(crate) fn names_of(&self, at: usize, prefix: &str, count: usize) -> Vec<BirdName> {
         let view = self.nests[at].view();
-        let all = (0..).map(|n| BirdName::new(&format!("{prefix}-{n}")).expect("a valid name"));
+        let all = (0..).map(|n| name(&format!("{prefix}-{n}")));
         all.filter(|name| view.owner(name.hash64()) == Some(view.me())).take(count).collect()
     }
 
