@@ -6,13 +6,11 @@
 //! - `pending_requests`: the requests that the core hasn't answered yet.
 //! - `events`: distributes events to the log and to readers.
 //! - `directory`: passes the store's table of nests to the core and the links.
-//! - `leave`: how a nest leaves its flock.
 //! - `status`: what health checks need to know about the core.
 
 pub(crate) mod core_handle;
 pub(crate) mod directory;
 pub(crate) mod events;
-pub(crate) mod leave;
 pub(crate) mod nest_actor;
 mod pending_requests;
 pub(crate) mod status;

@@ -1,11 +1,21 @@
 //! [`Flock`], the handle to a nest and, through it, to the whole flock. Most of its methods are in
-//! `api`.
+//! `api`. Uses `control` and everything below it.
+//!
+//! - `parts`: the running parts of a nest, and the order in which they shut down.
+//! - `leave`: how a nest leaves its flock.
+//! - `router`: the actor that calls birds for other actors.
 
-use std::any::Any;
+pub(crate) mod leave;
+pub(crate) mod parts;
+pub(crate) mod router;
+
 use std::fmt;
 use std::sync::Arc;
 
+use crate::control::core_handle::Core;
 use crate::delivery::DataPlane;
+use crate::flock::parts::NestParts;
+use crate::transport::Links;
 
 /// A handle to a nest and, through it, to the whole flock. It is cheap to clone, and works on any
 /// thread and under any async runtime.
@@ -39,35 +49,68 @@ use crate::delivery::DataPlane;
 /// ```
 #[derive(Clone)]
 pub struct Flock {
-    plane: Arc<DataPlane>,
-    /// Shuts the nest down when the last handle is dropped. `None` in the handles that birds get,
-    /// so that a bird doesn't keep its own nest running.
-    keeper: Option<Arc<dyn Any + Send + Sync>>,
+    parts: Arc<NestParts>,
+    /// `None` in the handles that birds get, so that a bird doesn't keep its own nest running.
+    keeper: Option<Arc<Keeper>>,
+}
+
+/// Shuts the nest down when it is dropped. All handles that keep the nest running share one
+/// `Keeper`.
+struct Keeper(Arc<NestParts>);
+
+impl Drop for Keeper {
+    fn drop(&mut self) {
+        self.0.shut_down();
+    }
 }
 
 impl Flock {
-    /// Makes a handle that keeps the nest running. Its clones share `keeper`, which shuts the nest
-    /// down when the last of them is dropped.
-    pub(crate) fn keeping(plane: Arc<DataPlane>, keeper: Arc<dyn Any + Send + Sync>) -> Self {
-        Self { plane, keeper: Some(keeper) }
+    /// Makes the first handle to a nest. The nest runs until this handle and its clones are dropped.
+    pub(crate) fn new(parts: NestParts) -> Self {
+        let parts = Arc::new(parts);
+        Self { keeper: Some(Arc::new(Keeper(parts.clone()))), parts }
     }
 
     /// Makes a handle that doesn't keep the nest running.
-    pub(crate) const fn within(plane: Arc<DataPlane>) -> Self {
-        Self { plane, keeper: None }
+    pub(crate) fn without_keeper(&self) -> Self {
+        Self { parts: self.parts.clone(), keeper: None }
     }
 
-    pub(crate) const fn plane(&self) -> &Arc<DataPlane> {
-        &self.plane
+    pub(crate) const fn parts(&self) -> &Arc<NestParts> {
+        &self.parts
     }
 
-    pub(crate) const fn keeps_nest(&self) -> bool {
-        self.keeper.is_some()
+    pub(crate) fn plane(&self) -> &Arc<DataPlane> {
+        &self.parts.plane
+    }
+
+    /// Returns the nest's core (its state machine).
+    pub(crate) fn core(&self) -> &Core {
+        &self.parts.core
+    }
+
+    /// Returns the nest's links. `None` once the nest is shut down.
+    pub(crate) fn links(&self) -> Option<Arc<Links>> {
+        self.parts.links.upgrade()
+    }
+
+    /// Shuts this nest down immediately, without handing its birds over.
+    pub(crate) async fn shut_down(&self) {
+        self.parts.shut_down();
+        self.ended().await;
+    }
+
+    /// Waits for the nest's threads to end. Returns at once if the caller is a bird, or runs on one of
+    /// these threads, because it would be waiting for itself.
+    pub(crate) async fn ended(&self) {
+        if self.keeper.is_some() && !self.parts.threads.are_here() {
+            self.parts.ended().await;
+        }
     }
 }
 
 impl fmt::Debug for Flock {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Flock").field("name", &self.plane.name.as_str()).finish_non_exhaustive()
+        f.debug_struct("Flock").field("name", &self.plane().name.as_str()).finish_non_exhaustive()
     }
 }

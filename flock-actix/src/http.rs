@@ -24,6 +24,7 @@ use actix_web::{HttpResponse, Scope};
 use serde_json::{Value, json};
 
 use crate::flock::Flock;
+use crate::flock::parts::HttpSite;
 use crate::inspector::{self, Inspector};
 
 /// The HTTP state of a nest, shared by its own server and all `Flock::http_scope` mounts.
@@ -60,23 +61,29 @@ impl Flock {
     ///
     /// The scope doesn't keep the nest running.
     pub fn http_scope(&self, path: &str) -> Scope {
-        self.scope(path, true)
+        self.parts().site.clone().mount(self.without_keeper(), path)
     }
 
     /// Returns the address of the server that [`Builder::http`](crate::Builder::http) has started.
     pub fn http_address(&self) -> Option<SocketAddr> {
-        self.site()?.address
+        self.parts().site.address()
+    }
+}
+
+impl Site {
+    fn scope(self: Arc<Self>, flock: Flock, path: &str, is_mounted: bool) -> Scope {
+        let inspector = Inspector { flock, state: self.inspector.clone() };
+        routes::add(routes::scope_at(path), Context { site: self, inspector, is_mounted })
+    }
+}
+
+impl HttpSite for Site {
+    fn address(&self) -> Option<SocketAddr> {
+        self.address
     }
 
-    fn scope(&self, path: &str, is_mounted: bool) -> Scope {
-        let scope = routes::scope_at(path);
-        let Some(site) = self.site() else { return scope };
-        let (flock, state) = (Self::within(self.plane().clone()), site.inspector.clone());
-        routes::add(scope, Context { site, inspector: Inspector { flock, state }, is_mounted })
-    }
-
-    fn site(&self) -> Option<Arc<Site>> {
-        self.core().http.get().cloned()
+    fn mount(self: Arc<Self>, flock: Flock, path: &str) -> Scope {
+        self.scope(flock, path, true)
     }
 }
 

@@ -105,11 +105,11 @@
 // - `settings`: what can be set from outside a program.
 // - `monitor`: health and metrics.
 // - `sleepers`: wakes the durable birds that exist only in the store.
-// - `control`: runs the nest's core, the state machine `flock_proto::Nest`.
 // - `calls`: calls to birds, from `BirdRef::send` to the answer.
 // - `supervision`: starts, restarts and ends birds.
 // - `bird`: what the author of a bird implements.
-// - `flock`: the type `Flock`. Most of its methods are in `api`.
+// - `flock`: the type `Flock`, which holds the parts of a nest. Most of its methods are in `api`.
+// - `control`: runs the nest's core, the state machine `flock_proto::Nest`.
 // - `delivery`: the data plane, which carries a message to an inbox or a link.
 // - `durable`: commits the state of durable birds, and holds their answers until then.
 // - `codec`: encodes and decodes messages.
@@ -173,9 +173,8 @@ pub use crate::calls::follow::{FollowRequest, Forwarding};
 pub use crate::calls::following::{Follow, Following};
 pub use crate::calls::recipient::{BirdRecipient, RecipientRequest};
 pub use crate::calls::request::{Outgoing, Reply};
-pub use crate::calls::router::{Call, Cast, Router};
+pub use crate::calls::router::{Call, Cast};
 pub use crate::control::events::Events;
-pub use crate::control::leave::Departure;
 pub use crate::delivery::due::{Due, Retry};
 pub use crate::delivery::ending::Ending;
 pub use crate::delivery::reminders::Reminder;
@@ -185,6 +184,8 @@ pub use crate::error::{
     CallError, CheckpointError, FollowError, OutboxError, PublishError, RequestError, StartError,
 };
 pub use crate::flock::Flock;
+pub use crate::flock::leave::Departure;
+pub use crate::flock::router::Router;
 pub use crate::monitor::health::{Health, Problem};
 #[cfg(feature = "tls")]
 pub use crate::security::certificates::{Tls, TlsError};

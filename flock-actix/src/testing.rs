@@ -223,10 +223,10 @@ impl TestFlock {
     /// If a nest doesn't start.
     pub async fn restart_all(&mut self) {
         let old = std::mem::take(&mut self.nests);
-        let cores = || old.iter().flatten().map(Flock::core);
-        cores().for_each(|core| core.shut_down());
-        for core in cores() {
-            core.ended().await;
+        let nests = || old.iter().flatten().map(Flock::parts);
+        nests().for_each(|nest| nest.shut_down());
+        for nest in nests() {
+            nest.ended().await;
         }
         for nest in &old {
             match nest {
@@ -261,8 +261,8 @@ impl TestFlock {
         let Some(nest) = self.nests.get_mut(i).and_then(Option::take) else {
             panic!("there is no nest {i} to kill");
         };
-        nest.core().shut_down();
-        nest.core().ended().await;
+        nest.parts().shut_down();
+        nest.parts().ended().await;
     }
 
     /// Waits until the surviving nests all see each other as up, and see no other nests.

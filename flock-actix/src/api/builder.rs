@@ -26,12 +26,11 @@ use actix::{AsyncContext, Context};
 use flock_proto::{
     Config, Features, MAX_WEIGHT, Me, Nest, NestName, Policy, Rebalancing, SpeciesId,
 };
-use tokio::sync::oneshot;
+use tokio::sync::{oneshot, watch};
 use tracing::Instrument;
 
 use crate::bird::Bird;
-use crate::calls::router::Router;
-use crate::control::core_handle::{Core, NestParts};
+use crate::control::core_handle::Core;
 use crate::control::directory;
 use crate::control::events::{Events, Hub};
 use crate::control::nest_actor::NestActor;
@@ -41,16 +40,19 @@ use crate::delivery::{self, DataPlane};
 use crate::directory::Directory;
 use crate::error::StartError;
 use crate::flock::Flock;
+use crate::flock::leave::Leave;
+use crate::flock::parts::NestParts;
+use crate::flock::router::Router;
 use crate::runtime::clock::{Clock, SystemClock};
 use crate::runtime::host::Host;
 use crate::runtime::sockets::Listener;
-use crate::runtime::threads::{Executors, Threads, Worker};
+use crate::runtime::threads::Threads;
 #[cfg(feature = "noise")]
 use crate::security::noise::Keyring;
 use crate::settings::Settings;
 use crate::spans;
 use crate::store::Store;
-use crate::supervision::bird_supervisor::{species, start_supervisors};
+use crate::supervision::bird_supervisor::{Launchers, species, start_supervisors};
 use crate::supervision::watchdog::Watchdog;
 use crate::transport::{Identity, LinkConfig, Links};
 
@@ -100,6 +102,7 @@ pub struct Builder {
     /// What the program and its user have set.
     chosen: Settings,
     species: SpeciesTable,
+    launchers: Launchers,
     /// The idle timeout of each species, keyed by the species' wire name.
     idle_times: Vec<(&'static str, Duration)>,
     hosting: flock_proto::Hosting,
@@ -117,6 +120,18 @@ pub struct Builder {
     events: Arc<Hub>,
 }
 
+/// What a nest has opened and settled before its parts are made.
+struct Opened {
+    name: NestName,
+    advertised: String,
+    threads: Arc<Threads>,
+    listener: Option<Listener>,
+    address: Option<SocketAddr>,
+    store: Option<Arc<dyn Store>>,
+    #[cfg(feature = "http")]
+    site: Arc<crate::http::Site>,
+}
+
 impl Builder {
     pub(crate) fn new(flock: &str) -> Self {
         Self {
@@ -128,6 +143,7 @@ impl Builder {
                 ..Settings::default()
             },
             species: SpeciesTable::default(),
+            launchers: Launchers::default(),
             directory: None,
             duplicate: None,
             idle_times: Vec::new(),
@@ -170,6 +186,7 @@ impl Builder {
         // twice. Adding the same species twice would be harmless, but is refused too. Recognizing
         // that case would mean comparing function pointers, which is unreliable.
         let before = self.species.insert(SpeciesId::of(B::SPECIES), species::<B>());
+        self.launchers.add::<B>();
         if B::IMPLEMENTS_MIGRATE && B::MIGRATION.is_none() {
             tracing::warn!(
                 "birds of species {name} lose their state when they move, although the species \
@@ -448,7 +465,7 @@ impl Builder {
         let store = self.check_store()?;
         let thread = self.chosen.nest.as_deref().unwrap_or(&self.flock);
         let threads = Threads::start(&self.host, thread, self.chosen.workers.unwrap_or(1)).await;
-        let threads = threads.map_err(StartError::Thread)?;
+        let threads = Arc::new(threads.map_err(StartError::Thread)?);
         if let Some(store) = &store {
             let opened = threads.executors.at(None).spawn(store::open(store.clone()));
             opened.await.unwrap_or(Err(StartError::Closed))?;
@@ -476,63 +493,33 @@ impl Builder {
             self.enter_directory(store, &threads.executors, &name, address).await?;
         }
         let ((joining, joined), has_threads) = (oneshot::channel(), self.host.has_threads());
-        let named = (name, advertised);
-        let flock = self.start_parts(threads, listener, address, named, store, joining).await?;
+        let opened = Opened {
+            name,
+            advertised,
+            threads: threads.clone(),
+            listener,
+            address,
+            store,
+            #[cfg(feature = "http")]
+            site: http.site.clone(),
+        };
+        let assembled = threads.on_control(move || self.assemble(opened, joining));
+        let flock = assembled.await.map_err(StartError::Thread)?;
         #[cfg(feature = "http")]
         http.start(&flock)?;
         let joined = joined.await.unwrap_or(Err(StartError::Closed));
         if joined.is_err() && has_threads {
-            flock.core().withdraw().await;
+            flock.parts().withdraw().await;
             // Waits until the ports are free, so that the caller can try again at once.
             flock.shut_down().await;
         }
         joined.map(|()| flock)
     }
 
-    async fn start_parts(
-        self,
-        threads: Threads,
-        listener: Option<Listener>,
-        address: Option<SocketAddr>,
-        named: (NestName, String),
-        store: Option<Arc<dyn Store>>,
-        joining: oneshot::Sender<Result<(), StartError>>,
-    ) -> Result<Flock, StartError> {
-        let executors = threads.executors.clone();
-        let workers = threads.workers.clone();
-        let (data, watchdog) = (threads.data.clone(), Watchdog::new(threads.arbiters()));
-        let start = move || {
-            let (plane, core, links) =
-                self.assemble(executors, &workers, listener, named, store, joining);
-            (plane, core, links, data.start(Router::default))
-        };
-        let (plane, core, links, router) =
-            threads.on_control(start).await.map_err(StartError::Thread)?;
-        let parts = NestParts {
-            links: Arc::downgrade(&links),
-            plane: Arc::downgrade(&plane),
-            directory: links.directory().cloned(),
-            threads,
-            router,
-            address,
-        };
-        parts.threads.executors.control.spawn(watchdog.watch(Arc::downgrade(&plane)));
-        core.complete(parts);
-        core.end_with_its_threads();
-        drop(links);
-        Ok(Flock::new(plane, core))
-    }
-
     /// Creates the nest's components and wires them together. Runs on the control thread.
-    fn assemble(
-        self,
-        executors: Executors,
-        workers: &[Worker],
-        listener: Option<Listener>,
-        (name, advertised): (NestName, String),
-        store: Option<Arc<dyn Store>>,
-        joining: oneshot::Sender<Result<(), StartError>>,
-    ) -> (Arc<DataPlane>, Arc<Core>, Arc<Links>) {
+    fn assemble(self, opened: Opened, joining: oneshot::Sender<Result<(), StartError>>) -> Flock {
+        let Opened { name, advertised, threads, listener, address, store, .. } = opened;
+        let executors = &threads.executors;
         let loopback_only = self.is_loopback_only();
         let seeds = self.chosen.seeds.unwrap_or_default();
         if !self.clock_ahead.is_zero() {
@@ -562,7 +549,7 @@ impl Builder {
         let plane = DataPlane::new(name.clone(), view, self.species, settings, clock, core.clone());
         if let Some(store) = store {
             let clocks = (clock, system_clock.clone());
-            store::start(self.flock.clone(), store, clocks, (&plane, &core), &executors);
+            store::start(self.flock.clone(), store, clocks, (&plane, &core), executors);
         }
         let (flock, id) = (self.flock, nest.id());
         let identity =
@@ -583,19 +570,33 @@ impl Builder {
         let sink = Arc::new(FrameReceiver(Arc::downgrade(&plane)));
         let links = Links::new(identity, config, executors.clone(), core.clone(), sink);
         let _ = plane.links.set(links.clone());
-        start_supervisors(&plane, workers);
+        let flock = Flock::new(NestParts {
+            core: core.clone(),
+            plane: plane.clone(),
+            links: Arc::downgrade(&links),
+            directory: links.directory().cloned(),
+            threads: threads.clone(),
+            router: threads.data.start(Router::default),
+            address,
+            leave: Leave::default(),
+            #[cfg(feature = "http")]
+            site: opened.site,
+            server: watch::Sender::new(()),
+        });
+        start_supervisors(&flock, &self.launchers);
         executors.at(None).spawn(plane.sweep_forever());
         if self.host.has_threads() {
             let _ = plane.side_thread.set(executors.at(None).clone());
         }
-        directory::start(&core, &links, &executors, listener.is_some());
+        directory::start(&core, &links, executors, listener.is_some());
         if let Some(listener) = listener {
             links.accept(listener);
             links.keep_alive();
             links.watch(seeds);
         }
-        let parts = (core.clone(), links.clone(), plane.clone());
-        context.run(NestActor::new(nest, parts, system_clock, joining));
-        (plane, core, links)
+        executors.control.spawn(Watchdog::new(threads.arbiters()).watch(Arc::downgrade(&plane)));
+        flock.parts().end_with_its_threads();
+        context.run(NestActor::new(nest, (core, links, plane), system_clock, joining));
+        flock
     }
 }

@@ -1,10 +1,9 @@
 //! The methods of [`Flock`] that start, stop and find birds.
 
 use std::net::SocketAddr;
-use std::sync::Arc;
 use std::time::Duration;
 
-use actix::{Addr, AsyncContext, Context};
+use actix::Addr;
 use actix_rt::ArbiterHandle;
 use flock_proto::{Answer, BirdName, Input, NameError, ReqId, SpeciesId, Time};
 
@@ -14,24 +13,11 @@ use crate::api::request::{Request, Start, StartOrGet};
 use crate::bird::Bird;
 use crate::bird::by_id::{AsId, ById, name_of};
 use crate::calls::bird_ref::BirdRef;
-use crate::calls::router::Router;
 use crate::codec;
-use crate::control::core_handle::{Core, NestParts};
 use crate::control::events::Events;
-use crate::delivery::DataPlane;
 use crate::error::RequestError;
 use crate::flock::Flock;
-use crate::transport::Links;
-
-/// Shuts the nest down when it is dropped. All handles that keep the nest running share one
-/// `Keeper`.
-struct Keeper(Arc<Core>);
-
-impl Drop for Keeper {
-    fn drop(&mut self) {
-        self.0.shut_down();
-    }
-}
+use crate::flock::router::Router;
 
 impl Flock {
     /// Configures a nest. `flock` is the name of the flock, and must be the same for all of its
@@ -40,39 +26,23 @@ impl Flock {
         Builder::new(flock)
     }
 
-    pub(crate) fn new(plane: Arc<DataPlane>, core: Arc<Core>) -> Self {
-        Self::keeping(plane, Arc::new(Keeper(core)))
-    }
-
-    /// Returns the nest's core (its state machine).
-    pub(crate) fn core(&self) -> &Core {
-        self.plane().nest.core()
-    }
-
-    /// Returns the nest's links. `None` once the nest is shut down.
-    pub(crate) fn links(&self) -> Option<Arc<Links>> {
-        self.core().parts()?.links.upgrade()
-    }
-
     /// Returns the name of this nest.
     pub fn name(&self) -> &str {
         self.plane().name.as_str()
     }
 
-    /// Returns the address that this nest listens on. `None` if the nest is [local](Builder::local)
-    /// or shut down.
+    /// Returns the address that this nest listens on. `None` if the nest is [local](Builder::local).
     pub fn address(&self) -> Option<SocketAddr> {
-        self.core().parts()?.address
+        self.parts().address
     }
 
-    /// Returns the threads that run the birds of this nest (see [`Builder::workers`]). Empty once
-    /// the nest is shut down.
+    /// Returns the threads that run the birds of this nest (see [`Builder::workers`]). They accept no
+    /// tasks once the nest is shut down.
     ///
     /// Calls are faster from these threads, because each answer arrives directly on the calling
     /// thread. Don't block these threads, or you block the birds too.
     pub fn arbiters(&self) -> Vec<ArbiterHandle> {
-        let parts = self.core().parts();
-        parts.map(|parts| parts.threads.arbiters()).unwrap_or_default()
+        self.parts().threads.arbiters()
     }
 
     /// Starts a bird on the nest that the hash ring picks. Nests that can't run the bird are
@@ -216,21 +186,6 @@ impl Flock {
         })
     }
 
-    /// Shuts this nest down immediately, without handing its birds over.
-    pub(crate) async fn shut_down(&self) {
-        let core = self.core();
-        core.shut_down();
-        if core.parts().is_some_and(|parts| !self.is_within(parts)) {
-            core.ended().await;
-        }
-    }
-
-    /// True if the caller is a bird, or runs on one of the nest's own threads. Such a caller must
-    /// not wait for the nest's threads to end, because it would be waiting for itself.
-    pub(crate) fn is_within(&self, parts: &NestParts) -> bool {
-        !self.keeps_nest() || parts.threads.are_here()
-    }
-
     /// Returns a receiver for the events that this nest sees from now on.
     pub fn events(&self) -> Events {
         self.core().events.listen()
@@ -240,9 +195,7 @@ impl Flock {
     /// [`Cast`](crate::Cast). Store it rather than calling this for each message: cloning an actix
     /// `Addr` allocates twice. Once the nest is shut down, the address is closed.
     pub fn router(&self) -> Addr<Router> {
-        let router = self.core().parts().map(|parts| parts.router.clone());
-        // There is no router after shutdown, so return an address whose mailbox is closed.
-        router.unwrap_or_else(|| Context::<Router>::new().address())
+        self.parts().router.clone()
     }
 
     pub(crate) async fn ask(

@@ -1,8 +1,8 @@
 //! Leaving the flock, at the program's request or after a signal.
 
-use crate::control::leave::Departure;
 use crate::error::RequestError;
 use crate::flock::Flock;
+use crate::flock::leave::Departure;
 use crate::runtime::signals::Signals;
 
 /// The reason why [`Flock::run_until_signal`] returned.
@@ -47,17 +47,15 @@ impl Flock {
     /// # Errors
     /// [`RequestError::Closed`] if the nest was shut down before it had left.
     pub async fn leave(&self) -> Result<Departure, RequestError> {
-        let core = self.plane().nest.clone().into_core();
-        let parts = core.parts().ok_or(RequestError::Closed)?;
-        let mut outcome = core.leave.outcome(&core, parts);
+        let mut outcome = self.parts().leave.outcome(self.parts());
         let left = match outcome.wait_for(Option::is_some).await {
             Ok(left) => left.clone().unwrap_or(Err(RequestError::Closed)),
             // The nest was shut down before it had left.
             Err(_) => Err(RequestError::Closed),
         };
         drop(outcome);
-        if left.is_ok() && !self.is_within(parts) {
-            core.ended().await;
+        if left.is_ok() {
+            self.ended().await;
         }
         left
     }
@@ -99,10 +97,9 @@ impl Flock {
     /// After a signal, the errors of [`leave`](Self::leave) are possible, too.
     pub async fn run_until_signal(&self) -> Result<Ended, RequestError> {
         let mut signals = Signals::listen().map_err(|e| RequestError::NoSignals(e.to_string()))?;
-        let core = self.core();
         let signal = tokio::select! {
             signal = signals.next() => signal,
-            () = core.failed() => return Err(RequestError::Closed),
+            () = self.parts().failed() => return Err(RequestError::Closed),
         };
         tracing::info!(nest = self.name(), "{signal}: leaving the flock");
         tokio::select! {

@@ -31,7 +31,7 @@ impl Flock {
     /// - [`Store`](RequestError::Store): the store fails. The bird may have been stopped.
     /// - The errors of `stop`.
     pub fn delete(&self, name: &str) -> Request {
-        let (flock, name) = (self.within_nest(), BirdName::new(name));
+        let (flock, name) = (self.without_keeper(), BirdName::new(name));
         Request::new(move |within| async move {
             let (name, storage) = (name?, flock.storage()?);
             let delete = flock.clone().delete_stored(storage, name, within);
@@ -65,10 +65,6 @@ impl Flock {
         self.plane().storage.get().cloned().ok_or(RequestError::NoStore)
     }
 
-    fn within_nest(&self) -> Self {
-        Self::within(self.plane().clone())
-    }
-
     /// Runs a request on a thread of the nest, because the caller's runtime may have no timers. The
     /// request goes on after the deadline, so that it isn't left half done.
     fn run_detached<
@@ -100,7 +96,7 @@ impl Flock {
         names: &[(BirdName, T)],
         within: Duration,
     ) -> Option<Vec<Result<(), RequestError>>> {
-        let (storage, flock) = (self.storage().ok()?, self.within_nest());
+        let (storage, flock) = (self.storage().ok()?, self.without_keeper());
         let stop = |(name, _): &(BirdName, T)| {
             flock.clone().stop_stored(storage.clone(), name.clone(), within)
         };

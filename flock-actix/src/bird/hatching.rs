@@ -72,9 +72,11 @@ impl From<Why> for HatchWhy {
 /// # fn main() {}
 /// ```
 pub struct Hatching {
-    /// Gives access to the bird's name, nest and flock. The alternative is to clone the nest's
+    /// Gives access to the bird's name and nest. The alternative is to clone the nest's
     /// shared `Arc`s for each bird, but then all threads would contend for their reference counts.
     pub(crate) entry: Arc<Entry>,
+    /// Doesn't keep the nest running. Shared by the birds of one thread.
+    pub(crate) flock: Arc<Flock>,
     pub(crate) why: HatchWhy,
     pub(crate) attempt: u32,
     pub(crate) fence: FenceHandle,
@@ -119,7 +121,7 @@ impl Hatching {
     /// Returns a handle to the flock. The bird may store the handle, which doesn't keep the nest
     /// running.
     pub fn flock(&self) -> Flock {
-        Flock::within(self.entry.home.clone())
+        Flock::clone(&self.flock)
     }
 
     /// Returns a handle to the bird's fencing token. Send the token with each write, so that a

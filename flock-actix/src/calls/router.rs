@@ -1,4 +1,4 @@
-//! The `Router`, an actor that calls birds for other actors.
+//! The messages and handlers of the [`Router`], an actor that calls birds for other actors.
 //!
 //! It accepts [`Call`] and [`Cast`] as ordinary actix messages, and sends them as
 //! [`BirdRef::send`] does, with the same limits. It has no state, so any number of routers can run.
@@ -17,28 +17,9 @@ use crate::calls::bird_ref::BirdRef;
 use crate::calls::request::Reply;
 use crate::delivery::stats::CallKind;
 use crate::error::CallError;
+use crate::flock::router::Router;
 use crate::runtime::panics::caught;
 use crate::spans;
-
-/// Calls birds for other actors, which send it [`Call`] and [`Cast`] messages. Get its address from
-/// [`Flock::router`](crate::Flock::router).
-///
-/// A call through the router has the limits of [`BirdRef::send`](crate::BirdRef::send). It also
-/// fails with [`CallError::Overloaded`] if the routers in this process already have a million
-/// messages queued.
-#[derive(Debug, Default)]
-pub struct Router(());
-
-/// When this many messages are in the mailbox, `Addr::send` waits for room.
-const MAILBOX: usize = 4096;
-
-impl Actor for Router {
-    type Context = Context<Self>;
-
-    fn started(&mut self, ctx: &mut Context<Self>) {
-        ctx.set_mailbox_capacity(MAILBOX);
-    }
-}
 
 impl<B: Hears<M>, M: Wire> Handler<Call<B, M>> for Router {
     type Result = ResponseFuture<Result<M::Result, CallError>>;

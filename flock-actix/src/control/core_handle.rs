@@ -3,26 +3,19 @@
 
 use std::collections::VecDeque;
 use std::fmt;
-use std::net::SocketAddr;
-use std::sync::{Arc, Mutex, OnceLock, Weak};
+use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
 use actix::Addr;
 use flock_proto::{Answer, Event, Input, Nest, ReqId, Time};
 use tokio::sync::{mpsc, oneshot, watch};
 
-use crate::calls::router::Router;
 use crate::control::events::Hub;
-use crate::control::leave::Leave;
 use crate::control::nest_actor::{NestActor, Wake};
 use crate::control::status::Status;
-use crate::delivery::DataPlane;
-use crate::directory::Directory;
 use crate::error::RequestError;
 use crate::runtime::clock::Clock;
 use crate::runtime::lock;
-use crate::runtime::threads::Threads;
-use crate::transport::Links;
 use crate::transport::interface;
 use crate::transport::interface::ControlSink;
 
@@ -37,31 +30,21 @@ const OVERHEAD: usize = 128;
 /// until other tasks on the control thread have run.
 const BYTES_PER_STEP: usize = 256 << 10;
 
-/// A handle to the core (the nest's state machine). It also holds the components that must shut
-/// down together with the core.
+/// A handle to the core (the nest's state machine).
 pub(crate) struct Core {
     actor: Addr<NestActor>,
     clock: Clock,
     inbox: Mutex<Inbox>,
     pub(crate) events: Arc<Hub>,
-    parts: OnceLock<NestParts>,
     closed: watch::Sender<bool>,
-    pub(crate) leave: Leave,
     pub(crate) status: Mutex<Status>,
     /// Passes messages from other nests to the `inspector` module. These are the live page's
     /// queries and the replies to them.
     pub(crate) posts: OnceLock<mpsc::Sender<(flock_proto::NestId, bytes::Bytes)>>,
-    /// The state of the `http` module.  Only that module uses it.
-
-    #[cfg(feature = "http")]
-    pub(crate) http: OnceLock<Arc<crate::http::Site>>,
     /// How long each call of `inspect_blocking` kept the core busy. Such calls come from metrics
     /// scrapes and the live page, for example.
     #[cfg(feature = "metrics")]
     pub(crate) inspections: Mutex<flock_proto::Histogram>,
-    /// Lets the nest wait for its HTTP server at shutdown. The server holds a receiver, and drops
-    /// it after closing its port.
-    pub(crate) server: watch::Sender<()>,
 }
 
 /// Inputs and requests that the core hasn't processed yet.
@@ -101,17 +84,6 @@ pub(crate) struct RequestBatch {
 /// Some of the answers to a [`RequestBatch`]. Each comes with the index and the id of its request.
 pub(crate) type Answered = Vec<(usize, ReqId, Answer)>;
 
-/// The parts of a nest that are created after its core.
-#[derive(Debug)]
-pub(crate) struct NestParts {
-    pub(crate) links: Weak<Links>,
-    pub(crate) plane: Weak<DataPlane>,
-    pub(crate) directory: Option<Arc<Directory>>,
-    pub(crate) threads: Threads,
-    pub(crate) router: Addr<Router>,
-    pub(crate) address: Option<SocketAddr>,
-}
-
 impl Core {
     pub(crate) fn new(actor: Addr<NestActor>, clock: Clock, events: Arc<Hub>) -> Self {
         Self {
@@ -119,27 +91,12 @@ impl Core {
             clock,
             inbox: Mutex::default(),
             events,
-            parts: OnceLock::new(),
             closed: watch::Sender::new(false),
-            leave: Leave::default(),
             status: Mutex::default(),
             posts: OnceLock::new(),
-            #[cfg(feature = "http")]
-            http: OnceLock::new(),
             #[cfg(feature = "metrics")]
             inspections: Mutex::default(),
-            server: watch::Sender::new(()),
         }
-    }
-
-    /// Adds the parts that are created after the core.
-    pub(crate) fn complete(&self, parts: NestParts) {
-        // Can't fail, because `complete` is called only once.
-        let _ = self.parts.set(parts);
-    }
-
-    pub(crate) fn parts(&self) -> Option<&NestParts> {
-        self.parts.get()
     }
 
     /// Sends a request to the nest's core and waits for the answer. `make` builds the request from
@@ -206,60 +163,6 @@ impl Core {
         answered.await.ok()
     }
 
-    /// Closes all sockets at once, ends every call and bird, and tells the threads to end.
-    pub(crate) fn shut_down(&self) {
-        self.close();
-        if let Some(parts) = self.parts.get() {
-            parts.threads.stop();
-        }
-    }
-
-    /// Like [`Core::shut_down`], but the threads keep running.
-    pub(crate) fn close(&self) {
-        let Some(parts) = self.parts.get() else { return };
-        // Close the queue first. Closing the data plane ends all birds, and if the core heard about
-        // that, it would conclude that the birds had stopped themselves.
-        self.close_inbox();
-        if let Some(plane) = parts.plane.upgrade() {
-            plane.close();
-        }
-        if let Some(links) = parts.links.upgrade() {
-            links.close();
-        }
-        self.events.close();
-    }
-
-    /// Shuts the nest down if a worker thread exits early, so that the core doesn't treat that
-    /// thread's birds as still running. A worker exits early if a bird or service stops its actix
-    /// `System` or `Arbiter`.
-    pub(crate) fn end_with_its_threads(self: &Arc<Self>) {
-        let Some(parts) = self.parts() else { return };
-        let Some(mut ended) = parts.threads.worker_ended.clone() else { return };
-        let core = Arc::downgrade(self);
-        parts.threads.executors.control.spawn(async move {
-            // Ignore the error: it means that all worker threads have ended.
-            let _ = ended.wait_for(|ended| *ended).await;
-            let Some(core) = core.upgrade().filter(|core| !*core.closed.borrow()) else { return };
-            let plane = core.parts().and_then(|parts| parts.plane.upgrade());
-            tracing::error!(
-                nest = plane.as_ref().map(|plane| plane.name.as_str()),
-                "this nest is shut down because one of its worker threads has ended: a bird, or an actor that a bird \
-                 started, stopped its actix System or Arbiter"
-            );
-            core.shut_down();
-        });
-    }
-
-    /// Resolves when the nest's threads have ended. Doesn't wait for a thread that a bird is
-    /// blocking.
-    pub(crate) async fn ended(&self) {
-        if let Some(parts) = self.parts.get() {
-            // Ignore the error: it means that the control thread has ended, too.
-            let _ = parts.threads.ended.clone().wait_for(|ended| *ended).await;
-            self.server.closed().await;
-        }
-    }
-
     fn send(&self, messages: impl IntoIterator<Item = CoreMessage>) {
         let mut inbox = lock(&self.inbox);
         if inbox.closed {
@@ -315,6 +218,10 @@ impl Core {
         self.closed.send_replace(true);
     }
 
+    pub(crate) fn is_closed(&self) -> bool {
+        *self.closed.borrow()
+    }
+
     /// Resolves once the queue is closed. From then on all requests fail.
     pub(crate) async fn closed(&self) {
         // Never fails, because the sender exists as long as `self`.
@@ -343,14 +250,6 @@ impl fmt::Debug for Core {
 }
 
 impl interface::NestHandle for Core {
-    fn core(&self) -> &Self {
-        self
-    }
-
-    fn into_core(self: Arc<Self>) -> Arc<Self> {
-        self
-    }
-
     fn submit(&self, input: Input) {
         self.send([CoreMessage::Input(input)]);
     }

@@ -34,14 +34,3 @@ pub(crate) fn start(core: &Arc<Core>, links: &Arc<Links>, executors: &Executors,
         }
     });
 }
-
-impl Core {
-    /// Removes this nest's row from the store, if it has one. Peers refuse the nest from then on.
-    pub(crate) async fn withdraw(&self) {
-        let Some(parts) = self.parts() else { return };
-        let Some(directory) = parts.directory.clone() else { return };
-        let withdrawn = async move { directory.withdraw().await };
-        // Ignore the error: it means that the data thread has ended.
-        let _ = parts.threads.executors.at(None).spawn(withdrawn).await;
-    }
-}

@@ -9,7 +9,6 @@ use std::time::Duration;
 use flock_proto::{MessageId, SpeciesId, Time};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
-use crate::delivery::effects::InstanceOrder;
 use crate::delivery::save_limit::SaveLimit;
 use crate::runtime::lock;
 
@@ -43,9 +42,6 @@ pub(crate) struct Species {
     pub(crate) has_checkpoints: bool,
     /// Returns the wire name of a message that the species accepts.
     pub(crate) message: fn(MessageId) -> Option<&'static str>,
-    /// Starts a task on the current thread that runs one bird. The task hatches the bird, and
-    /// restarts it after crashes until the bird ends.
-    pub(crate) run: fn(InstanceOrder),
     pub(crate) hatch_limit: HatchLimit,
     pub(crate) save_limit: SaveLimit,
     pub(crate) outage: Outage,

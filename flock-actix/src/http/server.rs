@@ -11,17 +11,17 @@ use actix_web::{App, HttpRequest, HttpResponse, HttpServer, web};
 use flock_proto::Shown;
 
 use crate::flock::Flock;
-use crate::http::error;
+use crate::http::{Site, error};
 
 /// Limits HTTP connections, so that they can't use up the file descriptors needed for links between
 /// nests.
 const MAX_CONNECTIONS: usize = 256;
 
 /// Starts the HTTP server on its own thread. The server runs until the nest is shut down.
-pub(crate) fn start(flock: Flock, listener: TcpListener) -> io::Result<()> {
-    let running = flock.core().server.subscribe();
+pub(crate) fn start(flock: Flock, site: Arc<Site>, listener: TcpListener) -> io::Result<()> {
+    let running = flock.parts().server.subscribe();
     let run = move || {
-        if let Err(error) = actix_rt::System::new().block_on(serve(&flock, listener)) {
+        if let Err(error) = actix_rt::System::new().block_on(serve(&flock, site, listener)) {
             tracing::error!(nest = flock.name(), "the HTTP server has failed: {error}");
         }
         drop(running);
@@ -29,15 +29,16 @@ pub(crate) fn start(flock: Flock, listener: TcpListener) -> io::Result<()> {
     std::thread::Builder::new().name("flock-http".into()).spawn(run).map(drop)
 }
 
-async fn serve(flock: &Flock, listener: TcpListener) -> io::Result<()> {
+async fn serve(flock: &Flock, site: Arc<Site>, listener: TcpListener) -> io::Result<()> {
     tracing::info!(
         nest = flock.name(),
         "serving the live page, probes and metrics at http://{}/",
         listener.local_addr()?
     );
-    let (served, watched) = (flock.clone(), flock.clone());
+    let (served, served_site, watched) = (flock.clone(), site.clone(), flock.clone());
     let server = HttpServer::new(move || {
-        App::new().service(served.scope("", false)).default_service(web::to(not_found))
+        let scope = served_site.clone().scope(served.clone(), "", false);
+        App::new().service(scope).default_service(web::to(not_found))
     });
     let server = server.workers(1).max_connections(MAX_CONNECTIONS).disable_signals();
     // actix-web has a timeout only for the first request of a connection. With keep-alive, stalled
@@ -48,7 +49,7 @@ async fn serve(flock: &Flock, listener: TcpListener) -> io::Result<()> {
         watched.core().closed().await;
         // Give the event streams a moment to finish, then stop the server forcibly. actix-web's
         // graceful shutdown would take a whole second.
-        let has_streams = || watched.site().is_some_and(|it| Arc::strong_count(&it.streams) > 1);
+        let has_streams = || Arc::strong_count(&site.streams) > 1;
         for _ in (0..10).take_while(|_| has_streams()) {
             tokio::time::sleep(Duration::from_millis(50)).await;
         }

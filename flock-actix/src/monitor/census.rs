@@ -164,7 +164,7 @@ impl Flock {
         &self,
         work: impl FnOnce(&Self) -> Option<T> + Send + 'static,
     ) -> Option<T> {
-        let flock = Self::within(self.plane().clone());
+        let flock = self.without_keeper();
         self.plane().side_thread.get()?.unblock(move || work(&flock)).await?
     }
 }

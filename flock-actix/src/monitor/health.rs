@@ -116,7 +116,7 @@ impl Flock {
         let status = lock(&self.core().status).clone();
         let alive = status.updated.is_none_or(|at| at.elapsed() < STUCK_AFTER);
         let (leaves, is_alone) =
-            (self.core().leave.has_begun(), !status.unreached_seeds.is_empty());
+            (self.parts().leave.has_begun(), !status.unreached_seeds.is_empty());
         let cut: Vec<_> =
             status.lost.into_iter().filter(|it| !it.has_ended).map(|it| it.name).collect();
         let problems = [

@@ -39,7 +39,7 @@ impl Flock {
     /// The collector blocks its thread while it counts birds. In async code, encode the metrics
     /// within `spawn_blocking`.
     pub fn collector(&self) -> Box<dyn Collector> {
-        Box::new(NestCollector(Self::within(self.plane().clone())))
+        Box::new(NestCollector(self.without_keeper()))
     }
 
     fn encode_metrics(&self) -> String {

@@ -8,36 +8,53 @@
 //! creates a new actor value.
 
 use std::any::TypeId;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use actix::prelude::*;
-use flock_proto::{MessageId, Why};
+use flock_proto::{MessageId, SpeciesId, Why};
 
 use crate::bird::{Bird, MessageHandler};
-use crate::delivery::DataPlane;
 use crate::delivery::effects::{InstanceEnd, InstanceOrder, StartInstances};
 use crate::delivery::reminders::Reminder;
 use crate::delivery::save_limit::SaveLimit;
 use crate::delivery::species::{HatchLimit, Outage, Species};
+use crate::flock::Flock;
 use crate::runtime::heap;
 use crate::runtime::panics::caught;
-use crate::runtime::threads::Worker;
 use crate::supervision::bird_task;
 
 /// Roughly how many bytes a worker thread allocates for an idle bird.
 const BYTES_PER_BIRD: usize = 1000;
 
-struct BirdSupervisor {
-    plane: Arc<DataPlane>,
+/// Starts a task on the current thread that runs one bird. The task hatches the bird, and restarts it
+/// after crashes until the bird ends.
+pub(crate) type Launch = fn(InstanceOrder, Arc<Flock>);
+
+/// How the birds of each species are started.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Launchers(pub(crate) BTreeMap<SpeciesId, Launch>);
+
+impl Launchers {
+    pub(crate) fn add<B: Bird>(&mut self) {
+        self.0.insert(SpeciesId::of(B::SPECIES), bird_task::run::<B>);
+    }
 }
 
-/// Starts a `BirdSupervisor` on each of these threads. Must be called once, before the first hatch.
-pub(crate) fn start_supervisors(plane: &Arc<DataPlane>, workers: &[Worker]) {
-    let supervisors = workers.iter().map(|worker| {
-        let plane = plane.clone();
-        worker.start(move || BirdSupervisor { plane }).recipient()
+struct BirdSupervisor {
+    /// The handle that the birds get. Each thread has an `Arc` of its own, so that threads don't
+    /// contend for one reference count at every hatch.
+    flock: Arc<Flock>,
+    launchers: Launchers,
+}
+
+/// Starts a `BirdSupervisor` on each worker thread. Must be called once, before the first hatch.
+pub(crate) fn start_supervisors(flock: &Flock, launchers: &Launchers) {
+    let supervisors = flock.parts().threads.workers.iter().map(|worker| {
+        let (flock, launchers) = (flock.without_keeper(), launchers.clone());
+        worker.start(move || BirdSupervisor { flock: Arc::new(flock), launchers }).recipient()
     });
-    let _ = plane.workers.set(supervisors.collect());
+    let _ = flock.plane().workers.set(supervisors.collect());
 }
 
 /// What a nest must know about a species to run its birds.
@@ -66,7 +83,6 @@ pub(crate) fn species<B: Bird>() -> Species {
         args_of_name: B::DEMAND.map(|demand| demand.0),
         reminder: message_of_type::<B>(TypeId::of::<Reminder>()).map(MessageId::of),
         message_of_type: message_of_type::<B>,
-        run: bird_task::run::<B>,
         hatch_limit: HatchLimit::default(),
         save_limit: SaveLimit::default(),
         outage: Outage::default(),
@@ -93,8 +109,8 @@ impl BirdSupervisor {
     fn start_bird(&self, order: InstanceOrder) {
         let (entry, fence) = (order.commands.entry.clone(), order.commands.fence());
         let why = order.order.why;
-        let started = match self.plane.species(order.order.species) {
-            Some(species) => caught(|| (species.run)(order)),
+        let started = match self.launchers.0.get(&order.order.species) {
+            Some(launch) => caught(|| launch(order, self.flock.clone())),
             None => {
                 let id = order.order.species.0;
                 Err(format!("this build doesn't know the species with the id {id:x}"))
@@ -105,7 +121,7 @@ impl BirdSupervisor {
                 Why::Start => InstanceEnd::NotHatched(reason),
                 _ => InstanceEnd::Crashed(reason),
             };
-            self.plane.instance_ended(&entry, fence, end, Vec::new());
+            self.flock.plane().instance_ended(&entry, fence, end, Vec::new());
         }
     }
 }

@@ -21,6 +21,7 @@ use crate::delivery::commands::{Command, Commands};
 use crate::delivery::effects::{InstanceEnd, InstanceOrder};
 use crate::delivery::pulse::Thaw;
 use crate::delivery::species::{Permit, Species};
+use crate::flock::Flock;
 use crate::supervision::checkpointer::Checkpointer;
 use crate::supervision::failures::Failures;
 use crate::supervision::hatch::Hatch;
@@ -31,8 +32,8 @@ use crate::supervision::stored_bird::{Loaded, StoredBird};
 use crate::supervision::watchdog::RunningBird;
 
 /// Starts a task on the current thread that runs all instances of a bird of species `B`.
-pub(super) fn run<B: Bird>(order: InstanceOrder) {
-    actix_rt::spawn(BirdTask::<B>::New(Restarter::new(order)));
+pub(super) fn run<B: Bird>(order: InstanceOrder, flock: Arc<Flock>) {
+    actix_rt::spawn(BirdTask::<B>::New(Restarter::new(order, flock)));
 }
 
 /// The task of a bird, which exists as long as the bird is on this nest.
@@ -118,6 +119,7 @@ pub(super) struct Restarter {
     pub(super) args: Bytes,
     pub(super) checkpoints: Option<Arc<CheckpointRequests>>,
     pub(super) commands: Commands,
+    pub(super) flock: Arc<Flock>,
     pub(super) why: Why,
     /// Whether the first hatch was reported to the nest's core, or is about to be.
     is_reported: bool,
@@ -145,11 +147,19 @@ pub(super) struct Rare {
 }
 
 impl Restarter {
-    fn new(order: InstanceOrder) -> Self {
+    fn new(order: InstanceOrder, flock: Arc<Flock>) -> Self {
         let InstanceOrder { order, checkpoints, commands } = order;
         let (args, why) = (order.args, order.why);
-        let mut restarter =
-            Self { args, checkpoints, commands, why, is_reported: false, attempt: 1, rare: None };
+        let mut restarter = Self {
+            args,
+            checkpoints,
+            commands,
+            flock,
+            why,
+            is_reported: false,
+            attempt: 1,
+            rare: None,
+        };
         if !order.crashes.is_empty() || order.snapshot.is_some() || !order.merges.is_empty() {
             let crashes = Some(restarter.crash_log(&order.crashes));
             let (snapshot, merges) = (order.snapshot, order.merges);

@@ -52,6 +52,7 @@ impl<B: Bird> Hatch<B> {
         let (stored, loaded) = (bird.stored::<B>(), bird.loaded::<B>());
         let hatching = Hatching {
             entry: bird.entry().clone(),
+            flock: bird.flock.clone(),
             why: stored.map_or(why, |stored| stored.why(why)),
             attempt: bird.attempt,
             fence: FenceHandle(fence),

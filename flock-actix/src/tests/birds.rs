@@ -12,20 +12,21 @@ use tokio::sync::Notify;
 use crate::bird::{Bird, Hatching};
 use crate::calls::bird_ref::BirdRef;
 use crate::delivery::species::SpeciesTable;
-use crate::supervision::bird_supervisor::species as species_of;
+use crate::supervision::bird_supervisor::{Launchers, species};
 use crate::tests::rehatching::Cache;
 use crate::tests::within::Runner;
 use crate::{FenceHandle, Gone, HatchWhy, bird};
 
-pub(super) fn add_all(species: &mut SpeciesTable) {
-    let all = [
-        species_of::<Probe>(),
-        species_of::<Shy>(),
-        species_of::<Prompt>(),
-        species_of::<Runner>(),
-        species_of::<Cache>(),
-    ];
-    species.extend(all.map(|species| (SpeciesId::of(species.name), species)));
+pub(super) fn all_species() -> (SpeciesTable, Launchers) {
+    fn add<B: Bird>((table, launchers): &mut (SpeciesTable, Launchers)) {
+        table.insert(SpeciesId::of(B::SPECIES), species::<B>());
+        launchers.add::<B>();
+    }
+    let mut all = Default::default();
+    for add in [add::<Probe>, add::<Shy>, add::<Prompt>, add::<Runner>, add::<Cache>] {
+        add(&mut all);
+    }
+    all
 }
 
 /// What goes wrong in an instance of a bird.

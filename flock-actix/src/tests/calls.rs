@@ -5,8 +5,9 @@ use std::time::Duration;
 use flock_proto::{EndWhy, Fence, Input};
 
 use crate::calls::bird_ref::BirdRef;
-use crate::calls::router::{Call, Cast, Router};
+use crate::calls::router::{Call, Cast};
 use crate::error::CallError;
+use crate::flock::router::Router;
 use crate::tests::birds::*;
 use crate::tests::fake::*;
 use crate::{Chirp, codec};

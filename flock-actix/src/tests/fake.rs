@@ -7,13 +7,13 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, OnceLock, Weak};
 use std::time::Duration;
 
-use actix_rt::Arbiter;
+use actix::{AsyncContext, Context, System};
 use bytes::Bytes;
 use flock_proto::{
     BirdName, Event, Fence, Input, Member, NestId, NestName, NestState, Route, SpeciesId, Via,
     View, Why,
 };
-use tokio::sync::{Notify, mpsc, oneshot};
+use tokio::sync::{Notify, mpsc, oneshot, watch};
 
 use crate::bird::Bird;
 use crate::calls::bird_ref::BirdRef;
@@ -21,12 +21,16 @@ use crate::codec;
 use crate::control::core_handle::Core;
 use crate::delivery::effects::HatchOrder;
 use crate::delivery::inbox::InboxLimits;
-use crate::delivery::species::{HatchLimit, Outage, Species, SpeciesTable};
+use crate::delivery::species::Species;
 use crate::delivery::{DataPlane, Settings};
+use crate::flock::Flock;
+use crate::flock::parts::NestParts;
+use crate::flock::router::Router;
 use crate::runtime::clock::Clock;
+use crate::runtime::host::Host;
 use crate::runtime::lock;
-use crate::runtime::threads::Worker;
-use crate::supervision::bird_supervisor::start_supervisors;
+use crate::runtime::threads::Threads;
+use crate::supervision::bird_supervisor::{self, start_supervisors};
 use crate::tests::birds;
 use crate::transport::interface::{DataLink, DataSink, LinkError, LinkId, Links, NestHandle};
 
@@ -52,14 +56,6 @@ pub(super) struct FakeCore {
 }
 
 impl NestHandle for FakeCore {
-    fn core(&self) -> &Core {
-        unreachable!("these tests have no `Flock`")
-    }
-
-    fn into_core(self: Arc<Self>) -> Arc<Core> {
-        unreachable!("these tests have no `Flock`")
-    }
-
     fn submit(&self, input: Input) {
         if let Input::Wanted { name } = &input {
             let answer = (lock(&self.answers))(name);
@@ -87,14 +83,8 @@ pub(crate) struct Plane {
     pub(crate) plane: Arc<DataPlane>,
     pub(super) core: Arc<FakeCore>,
     pub(super) links: Arc<MemLinks>,
-    worker: Arbiter,
-}
-
-impl Drop for Plane {
-    fn drop(&mut self) {
-        self.plane.close();
-        self.worker.stop();
-    }
+    /// Closes the data plane and ends its threads when it is dropped.
+    flock: Flock,
 }
 
 /// Limits an inbox to this many messages, whatever their size.
@@ -155,32 +145,15 @@ fn plane(me: NestId, nests: &[NestId], net: &Arc<MemNet>, settings: Settings) ->
         plane: OnceLock::new(),
         answers: Mutex::new(Box::new(|_| Some(Route::NoSuchBird))),
     });
-    let mut species = SpeciesTable::default();
-    birds::add_all(&mut species);
-    let never_begins = Species {
-        #[cfg(feature = "http")]
-        shows_state: true,
-        restarts: Default::default(),
-        name: NEVER_BEGINS,
-        fenced: false,
-        rehatches: false,
-        args_of_name: None,
-        reminder: None,
-        message_of_type: |_| None,
-        rules: Default::default(),
-        has_checkpoints: false,
-        message: |_| None,
-        run: |_| panic!("no instance can start"),
-        hatch_limit: HatchLimit::default(),
-        save_limit: Default::default(),
-        outage: Outage::default(),
-    };
+    let (mut species, mut launchers) = birds::all_species();
+    let never_begins = Species { name: NEVER_BEGINS, ..bird_supervisor::species::<birds::Shy>() };
     species.insert(SpeciesId::of(NEVER_BEGINS), never_begins);
+    launchers.0.insert(SpeciesId::of(NEVER_BEGINS), |_, _| panic!("no instance can start"));
     let view = view(me, nests, |_| Via::Link);
     let plane = DataPlane::new(nest_name(me), view, species, settings, Clock::new(), core.clone());
     let _ = core.plane.set(Arc::downgrade(&plane));
-    let worker = Arbiter::new();
-    start_supervisors(&plane, &[Worker::Arbiter(worker.handle())]);
+    let flock = flock_around(&plane);
+    start_supervisors(&flock, &launchers);
     let links = Arc::new(MemLinks { me, net: net.clone(), links: Mutex::default() });
     let _ = plane.links.set(links.clone());
     let (to, mut from) = mpsc::unbounded_channel::<(Arc<dyn DataLink>, Vec<u8>)>();
@@ -192,7 +165,40 @@ fn plane(me: NestId, nests: &[NestId], net: &Arc<MemNet>, settings: Settings) ->
         }
     });
     actix_rt::spawn(plane.sweep_forever());
-    Plane { plane, core, links, worker }
+    Plane { plane, core, links, flock }
+}
+
+/// The handle that the birds get. It has real threads, but nothing answers its requests.
+fn flock_around(plane: &Arc<DataPlane>) -> Flock {
+    let start = || System::new().block_on(Threads::start(&Host::default(), "fake", 1));
+    let threads = std::thread::spawn(start).join().expect("no panic").expect("the threads start");
+    Flock::new(NestParts {
+        core: Arc::new(Core::new(Context::new().address(), Clock::new(), Arc::default())),
+        plane: plane.clone(),
+        links: Weak::new(),
+        directory: None,
+        router: threads.data.start(Router::default),
+        threads: Arc::new(threads),
+        address: None,
+        leave: Default::default(),
+        #[cfg(feature = "http")]
+        site: Arc::new(NoSite),
+        server: watch::Sender::new(()),
+    })
+}
+
+#[cfg(feature = "http")]
+struct NoSite;
+
+#[cfg(feature = "http")]
+impl crate::flock::parts::HttpSite for NoSite {
+    fn address(&self) -> Option<std::net::SocketAddr> {
+        None
+    }
+
+    fn mount(self: Arc<Self>, _: Flock, path: &str) -> actix_web::Scope {
+        actix_web::Scope::new(path)
+    }
 }
 
 /// Finds a bird name that hashes to the nest `owner`.
@@ -236,7 +242,7 @@ impl Plane {
         task: impl Future<Output = R> + Send + 'static,
     ) -> R {
         let (done, result) = oneshot::channel();
-        assert!(self.worker.spawn(async move { drop(done.send(task.await)) }));
+        assert!(self.flock.arbiters()[0].spawn(async move { drop(done.send(task.await)) }));
         tokio::time::timeout(PATIENCE, result)
             .await
             .expect("it ends before the timeout")

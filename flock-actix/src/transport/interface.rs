@@ -12,8 +12,6 @@ use std::sync::Arc;
 use flock_proto::wire::TraceContext;
 use flock_proto::{Event, Input, NestId, Time};
 
-use crate::control::core_handle::Core;
-
 /// Identifies one link of a nest. The nest never uses an id twice.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(crate) struct LinkId(pub(crate) u64);
@@ -149,12 +147,6 @@ pub(crate) trait ControlSink: Send + Sync + 'static {
 
 /// How the data plane reports to the protocol core.
 pub(crate) trait NestHandle: Send + Sync {
-    /// The handle behind this trait, for the `Flock` that a bird gets. The data plane doesn't use it.
-    fn core(&self) -> &Core;
-
-    /// Like [`core`](Self::core), for a task that must keep the handle.
-    fn into_core(self: Arc<Self>) -> Arc<Core>;
-
     /// Queues an input for the protocol core, without waiting. Inputs are handled in order.
     fn submit(&self, input: Input);
 

@@ -13,11 +13,6 @@ type Module = Vec<String>;
 /// Modules for tests, which may use everything.
 const FOR_TESTS: [&str; 6] = ["tests", "sim", "turmoil", "testing", "decoders", "pages"];
 
-/// The only imports that may close a circle. A bird gets a `Flock`, whose methods need the core and
-/// the HTTP state, and the core runs the birds.
-const UPWARD: [(&str, &str); 2] =
-    [("transport/interface", "control/core_handle"), ("control/core_handle", "http")];
-
 struct Crate {
     /// The code of each module, without comments, strings and unit tests.
     modules: BTreeMap<Module, String>,
@@ -108,8 +103,7 @@ impl Crate {
         paths.extend(inline_paths(code));
         let found = paths.iter().filter_map(|path| self.absolute(module, path));
         let homes = found.filter_map(|path| self.home(&path, 6));
-        let is_upward = |home: &Module| UPWARD.contains(&(&module.join("/"), &home.join("/")));
-        homes.filter(|home| !module.starts_with(home) && !is_upward(home)).collect()
+        homes.filter(|home| !module.starts_with(home)).collect()
     }
 
     /// The folder that a module belongs to. A module with submodules has a folder of its own.

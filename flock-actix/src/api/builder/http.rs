@@ -17,7 +17,10 @@ use crate::runtime::sockets::address::without_lookup;
 use crate::settings::secrets::Token;
 
 /// The HTTP site and its optional listener, both prepared before the nest starts.
-pub(super) struct Prepared(Site, Option<TcpListener>);
+pub(super) struct Prepared {
+    pub(super) site: Arc<Site>,
+    listener: Option<TcpListener>,
+}
 
 impl Builder {
     /// Serves `/alive`, `/ready`, `/metrics` and the live page at this address, given as `ip:port`
@@ -63,10 +66,8 @@ impl Builder {
             .transpose()?;
         let address = listener.as_ref().and_then(|listener| listener.local_addr().ok());
         let (inspector, scrape) = (inspector::State::new(), Default::default());
-        Ok(Prepared(
-            Site { access, address, config, scrape, streams: Arc::default(), inspector },
-            listener,
-        ))
+        let site = Site { access, address, config, scrape, streams: Arc::default(), inspector };
+        Ok(Prepared { site: Arc::new(site), listener })
     }
 
     /// The answer to `/api/config`. Only `settings` is complete: the fields after it repeat some
@@ -108,9 +109,8 @@ fn bind(address: &str) -> std::io::Result<TcpListener> {
 
 impl Prepared {
     pub(super) fn start(self, flock: &Flock) -> Result<(), StartError> {
-        let (Self(site, listener), flock) = (self, Flock::within(flock.plane().clone()));
+        let (Self { site, listener }, flock) = (self, flock.without_keeper());
         Inspector { flock: flock.clone(), state: site.inspector.clone() }.listen();
-        let _ = flock.core().http.set(Arc::new(site));
-        listener.map_or(Ok(()), |it| server::start(flock, it).map_err(StartError::Thread))
+        listener.map_or(Ok(()), |it| server::start(flock, site, it).map_err(StartError::Thread))
     }
 }

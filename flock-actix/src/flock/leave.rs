@@ -9,8 +9,8 @@ use std::time::Duration;
 use flock_proto::{Answer, BirdName, Input};
 use tokio::sync::watch;
 
-use crate::control::core_handle::{Core, NestParts};
 use crate::error::RequestError;
+use crate::flock::parts::NestParts;
 
 /// The deadline for the request that tells the core to leave the flock. It is effectively infinite,
 /// because `Builder::leave_timeout` expires much earlier.
@@ -54,14 +54,13 @@ impl Leave {
     /// until all callers have dropped their receivers.
     pub(crate) fn outcome(
         &self,
-        core: &Arc<Core>,
-        parts: &NestParts,
+        parts: &Arc<NestParts>,
     ) -> watch::Receiver<Option<Result<Departure, RequestError>>> {
         let begin = || {
             let (sender, outcome) = watch::channel(None);
-            let core = core.clone();
+            let nest = parts.clone();
             parts.threads.executors.control.spawn(async move {
-                let left = core.leave().await;
+                let left = nest.hand_over().await;
                 sender.send_replace(Some(left));
                 // Wait until all callers have read the outcome, because a caller may run on one of
                 // the threads that are about to stop. Callers drop their receivers after reading,
@@ -73,7 +72,7 @@ impl Leave {
                     }
                 };
                 let _ = tokio::time::timeout(CLOSING_TIMEOUT, received).await;
-                core.shut_down();
+                nest.shut_down();
             });
             outcome
         };
@@ -81,17 +80,18 @@ impl Leave {
     }
 }
 
-impl Core {
+impl NestParts {
     /// Hands the birds over, announces the departure to the other nests, and closes all sockets.
     /// The threads keep running.
-    async fn leave(&self) -> Result<Departure, RequestError> {
+    async fn hand_over(&self) -> Result<Departure, RequestError> {
         tracing::info!("this nest is leaving the flock");
-        let left_behind = match self.ask(ANSWER_DEADLINE, |req, _| Input::Leave { req }).await? {
+        let answer = self.core.ask(ANSWER_DEADLINE, |req, _| Input::Leave { req }).await?;
+        let left_behind = match answer {
             Answer::Left { left_behind } => left_behind,
             _ => return Err(RequestError::Leaving),
         };
-        let parts = self.parts().ok_or(RequestError::Closed)?;
-        if let (Some(links), Some(plane)) = (parts.links.upgrade(), parts.plane.upgrade()) {
+        if let Some(links) = self.links.upgrade() {
+            let plane = self.plane.clone();
             links.wait_to_leave(CLOSING_TIMEOUT, move || plane.has_waiting_messages()).await;
         }
         self.close();
@@ -106,7 +106,7 @@ impl Core {
     /// Resolves if the nest shuts down without leaving the flock first. Never resolves if the nest
     /// leaves successfully.
     pub(crate) async fn failed(&self) {
-        self.closed().await;
+        self.core.closed().await;
         if self.leave.succeeds().await {
             std::future::pending::<()>().await;
         }
