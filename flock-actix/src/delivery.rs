@@ -98,7 +98,7 @@ use std::time::Duration;
 
 use actix::Recipient;
 use arc_swap::ArcSwap;
-use flock_proto::{BirdName, Features, Hlc, NestId, NestName, ReplyHead, SpeciesId, Time, View};
+use flock_proto::{BirdName, Hlc, NestId, NestName, ReplyHead, SpeciesId, Time, View};
 use tokio::sync::watch;
 
 use crate::codec::Format;
@@ -115,6 +115,7 @@ use crate::delivery::send::Parked;
 use crate::delivery::species::{Species, SpeciesTable};
 use crate::durable::storage::Storage;
 use crate::error::CallError;
+use crate::older;
 use crate::runtime::clock::Clock;
 use crate::runtime::lock;
 use crate::runtime::threads::Executor;
@@ -196,11 +197,6 @@ impl Default for Settings {
 /// Maximum number of bird lookups that may wait for the nest's core.
 const MAX_WAITING: usize = 16_384;
 
-/// Whether every nest in this membership view can read payloads in the extended format.
-fn reads_extended(view: &View) -> bool {
-    view.features().has(Features::PAYLOADS_2)
-}
-
 pub(crate) struct DataPlane {
     pub(crate) name: NestName,
     species: SpeciesTable,
@@ -275,7 +271,7 @@ impl DataPlane {
             settings,
             nest,
             me: AtomicU64::new(view.me().0),
-            all_read_extended: AtomicBool::new(reads_extended(&view)),
+            all_read_extended: AtomicBool::new(older::all_read_extended(&view)),
             view: ArcSwap::new(view),
             hlc: AtomicU64::new(0),
             heard: AtomicU64::new(0),

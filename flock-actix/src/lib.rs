@@ -118,6 +118,7 @@
 // - `spans`: the spans for traces.
 // - `runtime`: the sockets, threads and clock of a nest, real or simulated. `error`: the errors
 //   that programs see.
+// - `older`: what exists only for older releases.
 // - `testing`: several nests in one process. `turmoil`: nests in a network simulation.
 
 mod api;
@@ -135,6 +136,7 @@ mod http;
 #[cfg(feature = "http")]
 mod inspector;
 mod monitor;
+mod older;
 #[cfg(doctest)]
 mod pages;
 mod runtime;

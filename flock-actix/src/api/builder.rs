@@ -23,9 +23,7 @@ use std::sync::atomic::{AtomicI64, Ordering};
 use std::time::Duration;
 
 use actix::{AsyncContext, Context};
-use flock_proto::{
-    Config, Features, MAX_WEIGHT, Me, Nest, NestName, Policy, Rebalancing, SpeciesId,
-};
+use flock_proto::{Config, MAX_WEIGHT, Me, Nest, NestName, Policy, Rebalancing, SpeciesId};
 use tokio::sync::{oneshot, watch};
 use tracing::Instrument;
 
@@ -43,6 +41,7 @@ use crate::flock::Flock;
 use crate::flock::leave::Leave;
 use crate::flock::parts::NestParts;
 use crate::flock::router::Router;
+use crate::older;
 use crate::runtime::clock::{Clock, SystemClock};
 use crate::runtime::host::Host;
 use crate::runtime::sockets::Listener;
@@ -561,7 +560,7 @@ impl Builder {
             #[cfg(feature = "tls")]
             tls: self.chosen.tls,
             directory: self.directory,
-            reads_traces: self.config.features != Features::NONE,
+            reads_traces: !older::poses_as_0_1_0(&self.config),
             loopback_only,
             clock,
             max_skew,

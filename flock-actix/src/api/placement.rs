@@ -4,6 +4,7 @@ use bytes::Bytes;
 use flock_proto::{Arguments, BirdName, NestName, SpeciesId, with_labels};
 
 use crate::delivery::missing_labels::Need;
+use crate::older;
 use crate::{Bird, Flock, RequestError, Start, StartOrGet};
 
 /// Validates the required nest labels, and adds them to a bird's encoded arguments.
@@ -42,7 +43,7 @@ impl Flock {
     /// - [`BadName`](RequestError::BadName), [`BadLabel`](RequestError::BadLabel).
     pub fn nest_for<B: Bird>(&self, name: &str, labels: &[&str]) -> Result<NestName, RequestError> {
         let (view, hash) = (self.plane().view(), BirdName::new(name)?.hash64());
-        if !labels.is_empty() && !view.has_profiles() {
+        if !labels.is_empty() && older::may_include_0_1_0(&view) {
             return Err(RequestError::OldNests);
         }
         let args = labelled(Bytes::new(), &labels.iter().map(|&it| it.into()).collect::<Vec<_>>())?;

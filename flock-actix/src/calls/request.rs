@@ -26,6 +26,7 @@ use crate::delivery::pending_calls::Completion;
 use crate::delivery::send::{Full, NoRoom, Target, Way};
 use crate::delivery::stats::{CallKind, CallRoute};
 use crate::error::CallError;
+use crate::older;
 use crate::spans::{self, Parent};
 
 impl<B> BirdRef<B> {
@@ -385,7 +386,7 @@ impl Callee {
 pub(super) fn why_not_started(plane: &DataPlane, hash: u64, species: SpeciesId) -> CallError {
     let view = plane.view();
     match view.runner(hash, Needs::new(species, &[])) {
-        _ if !view.has_profiles() => CallError::OldNests,
+        _ if older::may_include_0_1_0(&view) => CallError::OldNests,
         None => CallError::NoEligibleNest,
         Some(_) => CallError::NoSuchBird,
     }

@@ -9,7 +9,8 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use crate::codec::format::{Format, NIL};
-use crate::codec::write::{Encoded, carried_by_plain, read_back, write_value};
+use crate::codec::write::{Encoded, read_back, write_value};
+use crate::older;
 
 /// An encoded value that is to be stored.
 pub(crate) struct Kept {
@@ -27,7 +28,7 @@ pub(crate) fn keep<T: Serialize + DeserializeOwned>(
 ) -> Result<Kept, String> {
     let Encoded(scratch) = &mut Encoded::empty();
     let notes = write_value(scratch, Format::Plain, value)?;
-    let plain = carried_by_plain(&notes, scratch)
+    let plain = older::check_plain(scratch, notes.some_became_none)
         .and_then(|()| read_back::<T>(scratch, &notes))
         .and_then(|back| {
             // A type that calls `is_human_readable` can decode successfully and still come back
@@ -36,7 +37,7 @@ pub(crate) fn keep<T: Serialize + DeserializeOwned>(
             if !notes.asked_for_humans.get() || are_alike(value, &back)? {
                 return Ok(());
             }
-            Err("a nest of flock 0.1.0 is in the flock and would read a different value".into())
+            Err(older::CHANGED_BY_PLAIN.into())
         });
     let flaw = match plain {
         Err(_) if latest == Format::Extended => {

@@ -8,7 +8,6 @@ mod parts;
 use std::cell::Cell;
 use std::fmt::Debug;
 
-use flock_proto::wire::check_payload;
 use serde::de::DeserializeOwned;
 use serde::{Serialize, Serializer, ser};
 
@@ -20,6 +19,7 @@ use crate::codec::write::parts::{
     BIN, Kind, Parts, write_head, write_len, write_number, write_text,
 };
 use crate::error::CallError;
+use crate::older;
 use crate::runtime::panics::caught;
 
 /// Maximum size of a payload, in bytes.
@@ -67,7 +67,7 @@ pub(crate) fn encode_for<T: Serialize + DeserializeOwned>(
     let mut encoded = Encoded::empty();
     let written = write_value(&mut encoded.0, format, value).and_then(|notes| {
         if format == Format::Plain {
-            carried_by_plain(&notes, &encoded.0)?;
+            older::check_plain(&encoded.0, notes.some_became_none)?;
         }
         if notes.wide_number { read_back::<T>(&encoded.0, &notes).map(drop) } else { Ok(()) }
     });
@@ -111,19 +111,6 @@ fn why_not_written<T>(written: Result<Result<Notes, Error>, String>, length: usi
         }
         Ok(Err(error)) => error.to_string(),
         Err(panic) => panic,
-    })
-}
-
-/// Checks that nests of version 0.1.0 can decode this value, which was written in the plain format.
-pub(super) fn carried_by_plain(notes: &Notes, bytes: &[u8]) -> Result<(), String> {
-    let checked = match notes.some_became_none {
-        true => Err("`Some(None)` or `Some(())` would arrive as `None`"),
-        false => check_payload(bytes),
-    };
-    checked.map_err(|why| {
-        format!(
-            "{why} while a nest of flock 0.1.0 is in the flock: replace that nest, then try again"
-        )
     })
 }
 

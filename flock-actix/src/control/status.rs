@@ -8,6 +8,7 @@ use flock_proto::{LostNest, Nest, NestName, NestState, Time, Via};
 
 use crate::delivery::DataPlane;
 use crate::durable::trust::Contact;
+use crate::older;
 
 /// How many unplaced birds are checked for missing labels. Most birds need the same few labels.
 const MAX_CHECKED: usize = 64;
@@ -40,7 +41,7 @@ impl Status {
             if view.members().len() > 1 { Vec::new() } else { nest.other_seeds() };
         self.lacks_species = nest.lacks_species();
         self.lost = nest.lost_nests();
-        self.unplaced = if view.has_profiles() { nest.unplaced() } else { 0 };
+        self.unplaced = if older::may_include_0_1_0(&view) { 0 } else { nest.unplaced() };
         let members = view.members().iter().map(|member| {
             let state = match member.state {
                 _ if suspects.iter().any(|(id, _)| *id == member.id) => "suspected",

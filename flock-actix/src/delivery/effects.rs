@@ -11,14 +11,15 @@ use flock_proto::{
     SpeciesId, Suspension, View, Why,
 };
 
+use crate::delivery::DataPlane;
 use crate::delivery::bird_entry::{Entry, InstanceHandle, Phase};
 use crate::delivery::checkpoint_requests::CheckpointRequests;
 use crate::delivery::commands::{Command, Commands};
 use crate::delivery::envelope::Envelope;
 use crate::delivery::first_calls::NEVER_STARTS;
 use crate::delivery::species::Restart;
-use crate::delivery::{DataPlane, reads_extended};
 use crate::error::{CallError, CheckpointError};
+use crate::older;
 use crate::runtime::lock;
 
 /// How long to cache that a bird is grounded (not restarted after too many crashes). Calls to the
@@ -274,7 +275,7 @@ impl DataPlane {
 
     /// Applies `Effect::Publish`: from now on, calls are routed by this membership view.
     pub(crate) fn publish(&self, view: Arc<View>) {
-        self.all_read_extended.store(reads_extended(&view), Ordering::Relaxed);
+        self.all_read_extended.store(older::all_read_extended(&view), Ordering::Relaxed);
         let before = self.view.swap(view.clone());
         if before.fingerprint() == view.fingerprint() {
             return;

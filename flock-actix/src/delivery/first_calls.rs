@@ -9,6 +9,7 @@ use crate::delivery::bird_entry::Entry;
 use crate::delivery::envelope::{CallInfo, Envelope};
 use crate::delivery::stored_names::WAKE;
 use crate::error::CallError;
+use crate::older;
 use crate::runtime::panics::caught;
 
 /// The value of `CallInfo::made` for messages that must not start a bird on demand.
@@ -25,7 +26,9 @@ impl DataPlane {
             .species(species)
             .and_then(|it| it.args_of_name)
             .filter(|_| made > NEVER_STARTS && message != WAKE);
-        let args = args.filter(|_| self.view.load().has_profiles()).ok_or(CallError::NoSuchBird)?;
+        let args = args
+            .filter(|_| !older::may_include_0_1_0(&self.view.load()))
+            .ok_or(CallError::NoSuchBird)?;
         let args = caught(|| args(name.as_str(), self.format()))
             .map_err(|reason| CallError::NotHatched { reason })?;
         let args = args.ok_or(CallError::NoSuchBird)?.map_err(CallError::NotEncodable)?;

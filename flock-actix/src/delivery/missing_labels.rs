@@ -7,6 +7,7 @@ use std::time::Duration;
 use flock_proto::{Event, NestName, NestState, Profile, SpeciesId, Time, View};
 
 use crate::delivery::DataPlane;
+use crate::older;
 use crate::runtime::lock;
 
 /// A need is forgotten this long after the last start, call or unplaced bird that had it.
@@ -85,7 +86,7 @@ impl DataPlane {
     /// The labels that the nest lacks which comes closest to meeting the need.
     fn missing_from(&self, need: &Need) -> Vec<MissingLabel> {
         let view = self.view();
-        if need.labels.is_empty() || !view.has_profiles() {
+        if need.labels.is_empty() || older::may_include_0_1_0(&view) {
             return Vec::new();
         }
         let hosts = view.members().iter().filter(|it| it.state == NestState::Up);

@@ -20,6 +20,7 @@ use crate::delivery::effects::fail_all;
 use crate::delivery::envelope::{CallInfo, Envelope};
 use crate::delivery::{DataPlane, MAX_WAITING};
 use crate::error::CallError;
+use crate::older;
 use crate::runtime::lock;
 use crate::spans::Parent;
 use crate::transport::interface::{DataLink, LinkError, LinkId};
@@ -400,11 +401,12 @@ impl DataPlane {
     ///
     /// `self.format()` falls back to the old format, `Plain`, while any member's version is
     /// unknown. But a message that is already encoded may stay in the `Extended` format if `dest`
-    /// can read it. A nest can read `Extended` if it has announced its capabilities in a `Profile`.
+    /// can read it.
     fn format_for(&self, envelope: &Envelope, dest: NestId) -> Format {
-        let has_profile = || self.view.load().member(dest).is_some_and(|it| it.profile.is_some());
         match envelope {
-            Envelope::Encoded(_) if has_profile() => Format::Extended,
+            Envelope::Encoded(_) if older::reads_extended(&self.view.load(), dest) => {
+                Format::Extended
+            }
             _ => self.format(),
         }
     }

@@ -14,6 +14,7 @@ use crate::delivery::first_calls::NEVER_STARTS;
 use crate::durable::record::Record;
 use crate::durable::storage::Storage;
 use crate::error::CallError;
+use crate::older;
 use crate::store::{Row, Status};
 
 /// A message that wakes a sleeping durable bird, but never starts one on demand.
@@ -29,7 +30,7 @@ impl DataPlane {
         self.storage.get().filter(|_| {
             info.made > NEVER_STARTS
                 && self.species(info.species).is_some_and(|it| it.rules.durable)
-                && self.view.load().has_profiles()
+                && !older::may_include_0_1_0(&self.view.load())
         })
     }
 

@@ -1,20 +1,19 @@
-//! The codes of [`CallError`] on the wire. Only this file knows how nests of older releases spell them.
+//! The codes of [`CallError`] on the wire.
 
 use crate::CallError;
+use crate::older;
 
 impl CallError {
     /// The error's code on the wire. 0 means that there is no error.
     pub(crate) const fn code(&self) -> u8 {
         match self {
-            Self::NoSuchBird | Self::OldNests => 1,
+            Self::NoSuchBird => 1,
             Self::WrongSpecies { .. } => 2,
             Self::NotHeard => 3,
             Self::Crashed => 4,
             Self::Grounded { .. } => 5,
             Self::Interrupted => 6,
-            // `TimedOut` and `NotHatched` share a code, and only the accompanying text tells them
-            // apart. Older versions ignore the text, so they see `NotHatched` as a timeout.
-            Self::TimedOut | Self::NotHatched { .. } => 7,
+            Self::TimedOut => 7,
             Self::OutcomeUnknown => 8,
             Self::Overloaded => 9,
             Self::Leaving => 10,
@@ -28,6 +27,8 @@ impl CallError {
             Self::KeyReused => 18,
             Self::Unfinished => 19,
             Self::BadKey => 20,
+            Self::NotHatched { .. } => older::NOT_HATCHED,
+            Self::OldNests => older::OLD_NESTS,
         }
     }
 
@@ -48,14 +49,14 @@ impl CallError {
     /// call.
     pub(crate) fn from_code(code: u8, text: &str) -> Self {
         match code {
+            older::NOT_HATCHED if !text.is_empty() => Self::NotHatched { reason: text.into() },
             1 => Self::NoSuchBird,
             2 => Self::WrongSpecies { actual: (!text.is_empty()).then(|| text.into()) },
             3 => Self::NotHeard,
             4 => Self::Crashed,
             5 => Self::Grounded { reason: text.into() },
             6 => Self::Interrupted,
-            7 if text.is_empty() => Self::TimedOut,
-            7 => Self::NotHatched { reason: text.into() },
+            7 => Self::TimedOut,
             9 => Self::Overloaded,
             10 => Self::Leaving,
             11 => Self::NotDecodable(text.into()),

@@ -17,6 +17,7 @@ use crate::delivery::bird_entry::Entry;
 use crate::delivery::ending::Ending;
 use crate::delivery::save_limit::SaveTurn;
 use crate::delivery::unanswered_calls::LazyInFlight;
+use crate::older;
 use crate::supervision::idle_save::IdleSave;
 
 /// The idle timeout is divided into this many timer ticks. Counting ticks avoids reading the clock
@@ -104,11 +105,9 @@ impl IdleTimer {
 
     /// Whether the idle time has passed. It begins anew if the bird is busy now.
     fn is_idle(&mut self, entry: &Entry, in_flight: &LazyInFlight) -> bool {
-        // Treat the bird as busy while `has_profiles` is false, which means that some nest may run
-        // version 0.1.0. Calls can't start birds in such a flock, so an idle bird must keep
-        // running.
+        // Calls can't start birds beside a nest of version 0.1.0, so an idle bird must keep running.
         let has_work = in_flight.get().is_some_and(|it| it.has_work());
-        if !entry.may_sleep() || has_work || !entry.home.view().has_profiles() {
+        if !entry.may_sleep() || has_work || older::may_include_0_1_0(&entry.home.view()) {
             self.quiet_ticks = 0;
         }
         self.quiet_ticks > TICKS

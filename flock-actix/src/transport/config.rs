@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::directory::Directory;
+use crate::older;
 use crate::runtime::clock::Clock;
 #[cfg(feature = "tls")]
 use crate::security::certificates::Tls;
@@ -47,8 +48,7 @@ pub(crate) struct LinkConfig {
     /// dialled. Further connections are refused.
     pub(crate) most_links: usize,
     /// Maximum number of incoming data links per peer. Above the limit, the peer's oldest link is
-    /// closed, because it is probably dead. Nests of versions 0.1.0 and 0.1.1 dial up to 257 links
-    /// to a peer with many workers.
+    /// closed, because it is probably dead.
     pub(crate) data_links_each: usize,
     pub(crate) clock: Clock,
     /// A peer whose clock differs by more than this is refused. Timestamps must be comparable,
@@ -75,7 +75,7 @@ impl Default for LinkConfig {
             half_open: 64,
             half_open_each: 8,
             most_links: 4096,
-            data_links_each: 288,
+            data_links_each: older::MAX_ACCEPTED_LINKS,
             clock: Clock::new(),
             max_skew: Duration::from_secs(10),
         }

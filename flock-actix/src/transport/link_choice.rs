@@ -14,6 +14,7 @@ use std::time::Duration;
 
 use flock_proto::{NestId, Peer};
 
+use crate::older;
 use crate::runtime::lock;
 use crate::runtime::threads::Lane;
 use crate::transport::connection::Connection;
@@ -29,10 +30,6 @@ const REDIAL_DELAY: Duration = Duration::from_millis(50);
 /// a flock with many nests and workers would exceed the process's limit on open files.
 const MAX_LINKS: usize = 256;
 
-/// The most data links to one peer. Nests of versions 0.1.0 and 0.1.1 close links beyond 96, which
-/// include those that are closing or only check an address.
-const MAX_PER_PEER: usize = 90;
-
 /// How many data links all nests together should dial to one. Each takes an equal share. Links that
 /// were dialled while the flock was smaller stay, so this is well below `LinkConfig::most_links`.
 const MAX_INCOMING: usize = 1024;
@@ -40,7 +37,7 @@ const MAX_INCOMING: usize = 1024;
 /// The ends of the link that the calls between `wanted` get. The peer has `workers` workers, and is
 /// one of `peers`.
 fn allowed(table: &LinkTable, to: NestId, wanted: Ends, workers: u8, peers: usize) -> Ends {
-    let share = (MAX_INCOMING / peers.max(1)).min(MAX_PER_PEER);
+    let share = (MAX_INCOMING / peers.max(1)).min(older::MAX_DIALLED_LINKS);
     let has_room = table.all().count() < MAX_LINKS;
     let leaves = |spare: usize| has_room && table.to(to).len() + spare < share;
     let shared = Ends { here: Lane::Shared, ..wanted };
@@ -177,7 +174,11 @@ mod tests {
         let ends = call_from_everywhere(&mut table, 7, 2);
         assert!(ends.iter().all(|it| it.there.is_some()), "each call goes to its bird's thread");
         assert_eq!(ends.last().map(|it| it.here), Some(Lane::Shared));
-        assert_eq!(table.all().count(), MAX_PER_PEER - 1, "one is left for relayed messages");
+        assert_eq!(
+            table.all().count(),
+            older::MAX_DIALLED_LINKS - 1,
+            "one is left for relayed messages"
+        );
 
         let pick = |table: &LinkTable, here| table.pick(NestId(7), here, Some(3)).cloned();
         let shared = pick(&table, Lane::Runtime(31)).expect("a link");

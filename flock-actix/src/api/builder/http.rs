@@ -2,6 +2,7 @@
 
 use std::net::TcpListener;
 use std::sync::Arc;
+use std::time::Duration;
 
 use flock_proto::Features;
 use serde_json::{Value, json};
@@ -13,7 +14,9 @@ use crate::http::access::Access;
 use crate::http::hosts::Hosts;
 use crate::http::{Site, server};
 use crate::inspector::{self, Inspector};
+use crate::older;
 use crate::runtime::sockets::address::without_lookup;
+use crate::settings::Settings;
 use crate::settings::secrets::Token;
 
 /// The HTTP site and its optional listener, both prepared before the nest starts.
@@ -58,7 +61,7 @@ impl Builder {
         if access.token.as_deref().is_some_and(|token| !Token::is_valid(token)) {
             return Err(StartError::BadToken);
         }
-        if self.config.features != Features::NONE && self.host.has_threads() {
+        if !older::poses_as_0_1_0(&self.config) && self.host.has_threads() {
             self.config.features = self.config.features.and(Features::QUERIES);
         }
         let listener = address
@@ -70,36 +73,42 @@ impl Builder {
         Ok(Prepared { site: Arc::new(site), listener })
     }
 
-    /// The answer to `/api/config`. Only `settings` is complete: the fields after it repeat some
-    /// settings in the form that released versions have.
+    /// The answer to `/api/config`.
     fn describe(&self) -> Value {
-        let (config, settings) = (&self.config, &self.settings);
-        json!({
-            "flock": self.flock,
-            "version": env!("CARGO_PKG_VERSION"),
-            "read_only": self.chosen.token.is_none(),
-            "encrypted": self.has_credentials(),
-            "species": self.species.values().map(|it| it.name).collect::<Value>(),
-            "settings": self.chosen,
-            "bind": self.chosen.bind,
-            "advertise": self.chosen.advertise,
-            "seeds": self.chosen.seeds,
-            "weight": self.chosen.weight,
-            "workers": self.chosen.workers,
-            "policy": format!("{:?}", config.policy),
-            "rebalancing": format!("{:?}", config.rebalancing),
-            "cool_down_seconds": config.cool_down.as_secs_f64(),
-            "moves_per_second": config.moves_per_second,
-            "leave_timeout_seconds": config.leave_for.as_secs_f64(),
-            "drain_timeout_seconds": settings.drain_timeout.as_secs_f64(),
-            "restarts": settings.restarts,
-            "restart_window_seconds": settings.restart_window.as_secs_f64(),
-            "inbox_bytes": settings.inbox.bytes,
-            "snapshot_bytes": settings.snapshot_bytes,
-            "standby_bytes": config.standby_bytes,
-            "ready_when_alone": settings.ready_when_alone,
-        })
+        let mut config = released_fields(&self.chosen);
+        config["flock"] = json!(self.flock);
+        config["version"] = json!(env!("CARGO_PKG_VERSION"));
+        config["read_only"] = json!(self.chosen.token.is_none());
+        config["encrypted"] = json!(self.has_credentials());
+        config["species"] = self.species.values().map(|it| it.name).collect();
+        config["settings"] = json!(self.chosen);
+        config
     }
+}
+
+/// The settings that `/api/config` of version 0.1.1 shows, in the form that it gives them. A new
+/// setting isn't added here: `settings` shows it by itself.
+fn released_fields(settings: &Settings) -> Value {
+    let seconds = |time: Option<Duration>| time.map(|it| it.as_secs_f64());
+    json!({
+        "bind": settings.bind,
+        "advertise": settings.advertise,
+        "seeds": settings.seeds,
+        "weight": settings.weight,
+        "workers": settings.workers,
+        "policy": settings.policy.map(|it| format!("{it:?}")),
+        "rebalancing": settings.rebalancing.map(|it| format!("{it:?}")),
+        "cool_down_seconds": seconds(settings.cool_down),
+        "moves_per_second": settings.moves_per_second,
+        "leave_timeout_seconds": seconds(settings.leave_timeout),
+        "drain_timeout_seconds": seconds(settings.drain_timeout),
+        "restarts": settings.restarts,
+        "restart_window_seconds": seconds(settings.restart_window),
+        "inbox_bytes": settings.inbox_bytes,
+        "snapshot_bytes": settings.snapshot_bytes,
+        "standby_bytes": settings.standby_bytes,
+        "ready_when_alone": settings.ready_when_alone,
+    })
 }
 
 fn bind(address: &str) -> std::io::Result<TcpListener> {
