@@ -23,7 +23,7 @@ use crate::delivery::envelope::Envelope;
 use crate::delivery::first_calls::NEVER_STARTS;
 use crate::delivery::missing_labels::Need;
 use crate::delivery::pending_calls::Completion;
-use crate::delivery::send::{Full, NoRoom, Target, Way};
+use crate::delivery::send::{Full, NoRoom, Sent, Target, Way};
 use crate::delivery::stats::{CallKind, CallRoute};
 use crate::error::CallError;
 use crate::older;
@@ -120,16 +120,17 @@ impl<B> BirdRef<B> {
         let (mut info, within) = (info::<B, M>(plane, made), plane.settings.call_deadline);
         let parent = spans::are_on().then(|| spans::cast(to.name(), B::SPECIES, B::NAME)).flatten();
         let way = if parent.is_none() { to.way(plane, info.species) } else { Way::Unknown };
-        let sent = plane.send_to(&way, to.name(), &info, within, (B::SPECIES, &message));
-        if let Ok(true) = sent {
-            return;
-        }
-        info.deadline = plane.now() + within;
-        let envelope = sent.and_then(|_| envelope::<B, M>(plane, info, message, None, parent));
-        match envelope.map(|envelope| to.dispatch(plane, &way, envelope)) {
-            Ok(Ok(())) => {}
-            Ok(Err(no_room)) => plane.lose(no_room.envelope),
-            Err(error) => plane.lose_cast(to.name(), &error),
+        let sent = match plane.send_to(&way, to.name(), &info, within, (B::SPECIES, &message)) {
+            Some(sent) => sent,
+            None => {
+                info.deadline = plane.now() + within;
+                dispatch(plane, to, &way, envelope::<B, M>(plane, info, message, None, parent))
+            }
+        };
+        match sent {
+            Sent::Accepted => {}
+            Sent::NoRoom(no_room) => plane.lose(no_room.envelope),
+            Sent::Failed(error) => plane.lose_cast(to.name(), &error),
         }
     }
 }
@@ -273,18 +274,23 @@ impl<B: Hears<M>, M: Wire> Unsent<B, M> {
             .filter(|_| TRACED)
             .and_then(|it| it.span.clone())
             .map(Parent::Local);
-        let delivered = match plane.send_to(&way, to.name(), &info, within, (B::SPECIES, &message))
-        {
-            Ok(true) => Ok(Ok(())),
-            Ok(false) => envelope::<B, M>(plane, info, message, Some(completion.clone()), parent)
-                .map(|envelope| to.dispatch(plane, &way, envelope)),
-            Err(error) => Err(error),
+        let sent = match plane.send_to(&way, to.name(), &info, within, (B::SPECIES, &message)) {
+            Some(sent) => sent,
+            None => {
+                let completion = Some(completion.clone());
+                dispatch(
+                    plane,
+                    &to,
+                    &way,
+                    envelope::<B, M>(plane, info, message, completion, parent),
+                )
+            }
         };
         drop(way);
-        let room = match delivered {
-            Ok(Ok(())) => None,
-            Ok(Err(no_room)) => wait_or_lose(plane, &to, no_room, wait),
-            Err(error) => {
+        let room = match sent {
+            Sent::Accepted => None,
+            Sent::NoRoom(no_room) => wait_or_lose(plane, &to, no_room, wait),
+            Sent::Failed(error) => {
                 plane.pending_calls().remove(info.id);
                 measurement::failed(&to, &callee.kind, info.id, error.label(), measurement);
                 return Reply::failed(error);
@@ -301,6 +307,23 @@ impl<B: Hears<M>, M: Wire> Unsent<B, M> {
             #[cfg(feature = "testing")]
             as_sent: |plane, answer| as_sent::<B, _>(plane, answer),
         }
+    }
+}
+
+/// Sends a message that needs an envelope, because no link has taken it directly.
+#[inline(always)]
+fn dispatch(
+    plane: &Arc<DataPlane>,
+    to: &Target,
+    way: &Way<'_>,
+    envelope: Result<Envelope, CallError>,
+) -> Sent {
+    match envelope {
+        Ok(envelope) => match to.dispatch(plane, way, envelope) {
+            Ok(()) => Sent::Accepted,
+            Err(no_room) => Sent::NoRoom(no_room),
+        },
+        Err(error) => Sent::Failed(error),
     }
 }
 

@@ -44,6 +44,15 @@ pub(crate) struct NoRoom {
     pub(crate) full: Full,
 }
 
+/// What became of a message that this nest has tried to send.
+pub(crate) enum Sent {
+    /// An inbox, a link or a queue has taken it.
+    Accepted,
+    NoRoom(NoRoom),
+    /// It can't be encoded or, in a test, decoded again.
+    Failed(CallError),
+}
+
 /// Which queue was full. The message can be retried once that queue has room.
 pub(crate) enum Full {
     Inbox(Arc<Entry>),
@@ -179,7 +188,7 @@ impl DataPlane {
     }
 
     /// Encodes a message that originates on this nest, and appends it to the link of `way`. Returns
-    /// `false` if that has no link, or if the link rejects the message. The caller must then use
+    /// `None` if that has no link, or if the link rejects the message. The caller must then use
     /// [`Target::dispatch`].
     #[inline(always)]
     pub(crate) fn send_to<M: Serialize + DeserializeOwned>(
@@ -189,10 +198,15 @@ impl DataPlane {
         info: &CallInfo,
         remaining: Duration,
         (species, message): (&str, &M),
-    ) -> Result<bool, CallError> {
-        let Way::Link(route) = way else { return Ok(false) };
-        let body = codec::encode_for(species, self.format(), message)?;
-        Ok(self.append_call(route, name, info, remaining, &body.0))
+    ) -> Option<Sent> {
+        let Way::Link(route) = way else { return None };
+        match codec::encode_for(species, self.format(), message) {
+            Ok(body) if self.append_call(route, name, info, remaining, &body.0) => {
+                Some(Sent::Accepted)
+            }
+            Ok(_) => None,
+            Err(error) => Some(Sent::Failed(error)),
+        }
     }
 
     fn append_call(
