@@ -103,7 +103,7 @@ use tokio::sync::watch;
 
 use crate::codec::Format;
 use crate::delivery::ageing::Ageing;
-use crate::delivery::bird_entry::{Entry, Phase};
+use crate::delivery::bird_entry::{BirdEntry, BirdPhase};
 use crate::delivery::bird_table::BirdTable;
 use crate::delivery::effects::StartInstances;
 use crate::delivery::envelope::{Envelope, WaitingBytes};
@@ -422,7 +422,7 @@ impl DataPlane {
     /// Whether any call or cast is still queued on this nest, either in an inbox or awaiting a
     /// route.
     pub(crate) fn has_waiting_messages(&self) -> bool {
-        let waits = |entry: &Arc<Entry>| entry.with(|state| !state.inbox.is_empty());
+        let waits = |entry: &Arc<BirdEntry>| entry.with(|state| !state.inbox.is_empty());
         Arc::strong_count(&self.side_jobs) > 1
             || !lock(&self.parked).is_empty()
             || self.table.entries().iter().any(waits)
@@ -435,7 +435,7 @@ impl DataPlane {
     }
 
     pub(crate) fn local_birds(&self) -> Vec<BirdName> {
-        let running = |entry: &Arc<Entry>| entry.phase() == Phase::Running;
+        let running = |entry: &Arc<BirdEntry>| entry.phase() == BirdPhase::Running;
         self.table.entries().into_iter().filter(running).map(|entry| entry.name.clone()).collect()
     }
 

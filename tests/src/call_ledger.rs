@@ -133,12 +133,12 @@ impl CallLedger {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::counter_bird::Told;
+    use crate::counter_bird::Count;
 
     fn call_ledger(heard: &[(u64, u64, u64)]) -> CallLedger {
         let mut call_ledger = CallLedger::default();
         for &(begun, count, open) in heard {
-            let told = Ok(Told { count, begun, nest: "nest".into() });
+            let told = Ok(Count { count, begun, nest: "nest".into() });
             call_ledger.note([Raised { name: "robin".into(), told, open }]);
         }
         call_ledger
@@ -165,7 +165,7 @@ mod tests {
     #[test]
     fn after_a_partition_a_bird_has_the_counts_of_both_instances() {
         let told = |count, begun| {
-            let told = Ok(Told { count, begun, nest: "nest".into() });
+            let told = Ok(Count { count, begun, nest: "nest".into() });
             [Raised { name: "robin".into(), told, open: 0 }]
         };
         let mut call_ledger = call_ledger(&[(7, 1, 0)]);

@@ -13,12 +13,12 @@ use serde_bytes::ByteBuf;
 
 /// Adds one to the count.
 #[derive(Clone, Copy, Debug, Message, Serialize, Deserialize)]
-#[rtype(result = "Told")]
+#[rtype(result = "Count")]
 pub struct One;
 
 /// Waits this long, then adds one to the count.
 #[derive(Clone, Copy, Debug, Message, Serialize, Deserialize)]
-#[rtype(result = "Told")]
+#[rtype(result = "Count")]
 pub struct Late(pub Duration);
 
 /// Blocks the bird's thread forever.
@@ -38,7 +38,7 @@ pub struct Recall;
 
 /// The answer to a call that adds one to the count.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Told {
+pub struct Count {
     /// Number of calls that the bird has counted, in all instances together.
     pub count: u64,
     /// The fencing token that the bird had when it started counting from zero. A change in this
@@ -64,9 +64,9 @@ pub struct CounterBird {
 }
 
 impl CounterBird {
-    fn count_one(&mut self) -> Told {
+    fn count_one(&mut self) -> Count {
         *self.counted.entry(self.life.clone()).or_default() += 1;
-        Told { count: self.counted.values().sum(), begun: self.begun, nest: self.life.0.clone() }
+        Count { count: self.counted.values().sum(), begun: self.begun, nest: self.life.0.clone() }
     }
 }
 
@@ -120,7 +120,7 @@ impl Handler<One> for CounterBird {
 }
 
 impl Handler<Late> for CounterBird {
-    type Result = actix::ResponseActFuture<Self, Told>;
+    type Result = actix::ResponseActFuture<Self, Count>;
 
     fn handle(&mut self, Late(time): Late, _: &mut Context<Self>) -> Self::Result {
         BEGUN.fetch_add(1, Ordering::Release);

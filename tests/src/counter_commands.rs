@@ -9,7 +9,7 @@ use serde_bytes::ByteBuf;
 use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
 
-use crate::counter_bird::{Block, CounterBird, Late, Learn, One, Recall, Told, begun};
+use crate::counter_bird::{Block, Count, CounterBird, Late, Learn, One, Recall, begun};
 use crate::diary_bird::{self, DiaryBird};
 use crate::protocol::{Paced, Raised};
 
@@ -20,11 +20,11 @@ const PATIENCE: Duration = Duration::from_secs(10);
 /// hundreds of retry loops would otherwise keep the CPU busy.
 const PAUSE: Duration = Duration::from_millis(20);
 
-/// Runs the async function `deed` for each of these birds, up to 64 at a time.
+/// Runs the async function `work` for each of these birds, up to 64 at a time.
 pub async fn each<T, F>(
     flock: &Flock,
     names: Vec<String>,
-    deed: impl Fn(Flock, String) -> F + Clone + Send + 'static,
+    work: impl Fn(Flock, String) -> F + Clone + Send + 'static,
 ) -> Vec<T>
 where
     T: Send + 'static,
@@ -33,11 +33,11 @@ where
     let places = Arc::new(Semaphore::new(64));
     let mut tasks = JoinSet::new();
     for name in names {
-        let (flock, places, deed) = (flock.clone(), Arc::clone(&places), deed.clone());
+        let (flock, places, work) = (flock.clone(), Arc::clone(&places), work.clone());
         tasks.spawn(async move {
             // An error would mean that the semaphore is closed, which never happens.
             let _place = places.acquire_owned().await;
-            deed(flock, name).await
+            work(flock, name).await
         });
     }
     tasks.join_all().await
@@ -67,7 +67,7 @@ pub async fn raise(
     each(flock, names, raise).await
 }
 
-async fn raise_once(flock: &Flock, name: &str, deadline: Duration) -> Result<Told, String> {
+async fn raise_once(flock: &Flock, name: &str, deadline: Duration) -> Result<Count, String> {
     let counter_bird = flock.bird::<CounterBird>(name).map_err(|e| e.to_string())?;
     counter_bird.send(One).deadline(deadline).await.map_err(|e| e.to_string())
 }
@@ -136,7 +136,7 @@ async fn pace_one(flock: &Flock, names: &[String], caller: usize, span: Duration
 }
 
 /// Makes a bird wait this long and then add one to its count.
-pub async fn raise_late(flock: &Flock, name: &str, time: Duration) -> Result<Told, String> {
+pub async fn raise_late(flock: &Flock, name: &str, time: Duration) -> Result<Count, String> {
     let counter_bird = flock.bird::<CounterBird>(name).map_err(|e| e.to_string())?;
     counter_bird.send(Late(time)).deadline(time + PATIENCE).await.map_err(|e| e.to_string())
 }

@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use crate::call_ledger::CallLedger;
-use crate::counter_bird::Told;
+use crate::counter_bird::Count;
 use crate::nest::{Nest, Pending};
 use crate::nests::{Build, Nests, agree};
 use crate::poll::eventually;
@@ -227,10 +227,10 @@ fn start(current: &[String], build: Build, name: &str, others: &Nests, weight: u
     }
 }
 
-/// Runs the closure `deed` while both callers put load on the flock.
+/// Runs the closure `work` while both callers put load on the flock.
 #[track_caller]
-fn while_in_use(callers: &mut [Caller; 2], deed: impl FnOnce()) {
-    /// A drop guard that stops the callers. Without it, they would run forever if `deed` panics.
+fn while_in_use(callers: &mut [Caller; 2], work: impl FnOnce()) {
+    /// A drop guard that stops the callers. Without it, they would run forever if `work` panics.
     struct End<'a>(&'a AtomicBool);
     impl Drop for End<'_> {
         fn drop(&mut self) {
@@ -243,7 +243,7 @@ fn while_in_use(callers: &mut [Caller; 2], deed: impl FnOnce()) {
         for caller in callers {
             scope.spawn(|| caller.work(&end));
         }
-        deed();
+        work();
     });
 }
 
@@ -290,7 +290,7 @@ impl Caller {
     fn call_and_cast(&mut self) {
         let raised = self.raise();
         let cast = |Raised { name, told, .. }: &Raised| {
-            let told = told.clone().map(|told| Told { count: told.count + 1, ..told });
+            let told = told.clone().map(|told| Count { count: told.count + 1, ..told });
             Raised { name: name.clone(), told, open: 0 }
         };
         let casts: Vec<Raised> = raised.iter().map(cast).collect();

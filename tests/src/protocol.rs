@@ -7,7 +7,7 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use crate::counter_bird::Told;
+use crate::counter_bird::Count;
 
 /// How to start a nest. The nest's process receives this value as its last argument, in JSON.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -175,7 +175,7 @@ pub enum Command {
     /// Send each of these `CounterBird`s a cast that increments its count. Answer: `()`.
     Cast(Vec<String>),
     /// Call a `CounterBird`, which waits this long and then increments its count. Answer:
-    /// `Result<Told, String>`.
+    /// `Result<Count, String>`.
     RaiseLate(String, Duration),
     /// Make each `CounterBird` store this many bytes derived from its name. Answer: the errors, as
     /// `Vec<String>`.
@@ -330,7 +330,7 @@ pub struct Raised {
     /// The bird's name.
     pub name: String,
     /// The bird's answer, or the error of the last call.
-    pub told: Result<Told, String>,
+    pub told: Result<Count, String>,
     /// Number of calls that failed before this answer. The bird may have counted some of them.
     pub open: u64,
 }

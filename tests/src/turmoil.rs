@@ -43,30 +43,30 @@ use serde::Serialize;
 
 pub use scenario_runner::{run_scenario, run_with_dead_connections, run_with_key};
 
-macro_rules! deeds {
-    ($($(#[$what:meta])* $deed:ident,)*) => {
+macro_rules! tally {
+    ($($(#[$what:meta])* $event:ident,)*) => {
         /// How often each kind of event happened in a scenario.
         #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
         #[non_exhaustive]
-        pub struct Deeds {
-            $($(#[$what])* pub $deed: u64,)*
+        pub struct Tally {
+            $($(#[$what])* pub $event: u64,)*
         }
 
-        impl Deeds {
+        impl Tally {
             /// The number of events of each kind, with the kind's name.
             pub fn all(&self) -> Vec<(&'static str, u64)> {
-                vec![$((stringify!($deed), self.$deed)),*]
+                vec![$((stringify!($event), self.$event)),*]
             }
 
             /// Adds the counts of another scenario.
             pub const fn add(&mut self, other: &Self) {
-                $(self.$deed += other.$deed;)*
+                $(self.$event += other.$event;)*
             }
         }
     };
 }
 
-deeds! {
+tally! {
     /// Birds that were started.
     starts,
     /// Birds that were stopped.
@@ -139,7 +139,7 @@ deeds! {
     refused_writes,
 }
 
-impl Deeds {
+impl Tally {
     /// The kinds of events that never happened.
     pub fn missing(&self) -> Vec<&'static str> {
         self.all().into_iter().filter(|(_, n)| *n == 0).map(|(name, _)| name).collect()
@@ -178,7 +178,7 @@ pub fn replay_keyed(seed: u64) -> String {
 #[derive(Clone, Debug)]
 pub struct ScenarioResult {
     /// How often each kind of event happened.
-    pub did: Deeds,
+    pub did: Tally,
     /// The first invariant that was violated.
     pub broken: Option<Broken>,
     /// Simulated duration in milliseconds.

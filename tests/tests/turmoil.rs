@@ -7,7 +7,7 @@ use std::sync::Mutex;
 use std::time::Duration;
 
 use flock_tests::turmoil::{
-    Broken, Deeds, ScenarioResult, replay, replay_keyed, run_scenario, run_with_dead_connections,
+    Broken, ScenarioResult, Tally, replay, replay_keyed, run_scenario, run_with_dead_connections,
     run_with_key,
 };
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -30,9 +30,9 @@ fn seeds(count: u64) -> Range<u64> {
 
 /// Runs these scenarios on all cores. Returns how often each kind of event happened, and the
 /// violations with their seeds.
-fn tell_all(seeds: impl Iterator<Item = u64> + Send) -> (Deeds, Vec<(u64, Broken)>) {
+fn tell_all(seeds: impl Iterator<Item = u64> + Send) -> (Tally, Vec<(u64, Broken)>) {
     let seeds = Mutex::new(seeds);
-    let sum = Mutex::new((Deeds::default(), Vec::new()));
+    let sum = Mutex::new((Tally::default(), Vec::new()));
     std::thread::scope(|scope| {
         for _ in 0..std::thread::available_parallelism().map_or(1, NonZero::get) {
             scope.spawn(|| {
@@ -62,7 +62,7 @@ fn no_scenario_violates_an_invariant() {
 /// give the same trace.
 #[test]
 fn no_scenario_with_a_key_violates_an_invariant_and_traces_are_reproducible() {
-    let mut all = Deeds::default();
+    let mut all = Tally::default();
     for seed in seeds(3) {
         let ScenarioResult { did, broken, .. } = run_with_key(seed);
         if let Some(broken) = broken {

@@ -21,7 +21,7 @@ const PING_EVERY: Duration = Duration::from_secs(10);
 const MAX_SILENCE: Duration = Duration::from_secs(30);
 
 #[derive(Deserialize)]
-struct Entry {
+struct Visitor {
     room: String,
     name: String,
 }
@@ -56,7 +56,7 @@ type Ended = Result<Infallible, CloseReason>;
 #[get("/socket")]
 pub(crate) async fn open(
     flock: web::Data<Flock>,
-    entry: web::Query<Entry>,
+    visitor: web::Query<Visitor>,
     request: HttpRequest,
     body: web::Payload,
 ) -> actix_web::Result<HttpResponse> {
@@ -67,7 +67,7 @@ pub(crate) async fn open(
     let messages = messages.max_frame_size(MAX_MESSAGE_BYTES).aggregate_continuations();
     let messages = messages.max_continuation_size(MAX_MESSAGE_BYTES);
     rt::spawn(async move {
-        let Err(reason) = serve(&flock, &entry, &session, messages).await;
+        let Err(reason) = serve(&flock, &visitor, &session, messages).await;
         let _ = timeout(MAX_SILENCE, session.close(Some(reason))).await;
     });
     Ok(response)
@@ -83,7 +83,7 @@ fn is_own_page(request: &HttpRequest) -> bool {
 
 async fn serve(
     flock: &Flock,
-    Entry { room, name }: &Entry,
+    Visitor { room, name }: &Visitor,
     session: &Session,
     messages: AggregatedMessageStream,
 ) -> Ended {

@@ -13,7 +13,7 @@ use std::time::Duration;
 use anyhow::Context as _;
 use futures_util::future::try_join_all;
 
-use crate::calls::{Deed, Outcome};
+use crate::calls::{Action, Outcome};
 use crate::child::Nest;
 use crate::progress::Progress;
 use crate::protocol::Command;
@@ -110,8 +110,8 @@ impl Stage {
 
     /// Calls every bird once, and records the stream position that it returns. The calls are spread
     /// evenly over the nests named in `side`.
-    pub async fn call(&mut self, side: &[&str], deed: Deed) -> anyhow::Result<Answers> {
-        let answers = each(&self.side(side), &self.names, deed).await?;
+    pub async fn call(&mut self, side: &[&str], action: Action) -> anyhow::Result<Answers> {
+        let answers = each(&self.side(side), &self.names, action).await?;
         self.acknowledge(&answers);
         Ok(answers)
     }
@@ -177,11 +177,11 @@ impl Answers {
     }
 }
 
-/// Sends every bird one request, either to start it or to call it (`deed` says which). The requests
+/// Sends every bird one request, either to start it or to call it (`action` says which). The requests
 /// are spread evenly over the given nests.
-pub async fn each(nests: &[&Nest], names: &[String], deed: Deed) -> anyhow::Result<Answers> {
+pub async fn each(nests: &[&Nest], names: &[String], action: Action) -> anyhow::Result<Answers> {
     let part = |nth: usize| names.iter().skip(nth).step_by(nests.len()).cloned().collect();
-    let parts = nests.iter().enumerate().map(|(nth, nest)| nest.each(part(nth), deed));
+    let parts = nests.iter().enumerate().map(|(nth, nest)| nest.each(part(nth), action));
     let mut answers = Answers::default();
     for Outcome { name, position } in try_join_all(parts).await?.into_iter().flatten() {
         match position {

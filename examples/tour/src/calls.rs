@@ -10,7 +10,7 @@ use tokio::task::JoinSet;
 
 use crate::ticker::{Next, Ticker, symbol};
 
-/// Maximum number of concurrent requests. The limit doesn't apply to [`Deed::CallUntil`], which
+/// Maximum number of concurrent requests. The limit doesn't apply to [`Action::CallUntil`], which
 /// calls all birds at once.
 pub const IN_FLIGHT: usize = 64;
 
@@ -19,7 +19,7 @@ const REPEAT_AFTER: Duration = Duration::from_millis(20);
 
 /// What to do with each bird.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Deed {
+pub enum Action {
     /// Start the bird, unless it exists. Tickers are durable, so an earlier run may have started it.
     Start,
     /// Ask the bird for its next price. The call is repeated only if it had no effect.
@@ -39,13 +39,13 @@ pub struct Outcome {
     pub position: Result<u64, String>,
 }
 
-/// Starts or calls each of these birds (`deed` says which). The outcomes are in no particular
+/// Starts or calls each of these birds (`action` says which). The outcomes are in no particular
 /// order.
-pub async fn each(flock: &Flock, names: Vec<String>, deed: Deed) -> Vec<Outcome> {
-    let width = match deed {
+pub async fn each(flock: &Flock, names: Vec<String>, action: Action) -> Vec<Outcome> {
+    let width = match action {
         // Don't limit concurrency: slow calls to a dead nest would hold up all other calls.
-        Deed::CallUntil(_) => names.len().max(1),
-        Deed::Start | Deed::Call => IN_FLIGHT,
+        Action::CallUntil(_) => names.len().max(1),
+        Action::Start | Action::Call => IN_FLIGHT,
     };
     let begun = Instant::now();
     let places = Arc::new(Semaphore::new(width));
@@ -55,7 +55,7 @@ pub async fn each(flock: &Flock, names: Vec<String>, deed: Deed) -> Vec<Outcome>
         tasks.spawn(async move {
             // An error would mean that the semaphore is closed, which never happens.
             let _place = places.acquire().await;
-            let position = one(&flock, &name, deed, begun).await;
+            let position = one(&flock, &name, action, begun).await;
             Outcome { name, position }
         });
     }
@@ -82,14 +82,14 @@ pub async fn forever(flock: Flock, names: Vec<String>) {
     }
 }
 
-async fn one(flock: &Flock, name: &str, deed: Deed, begun: Instant) -> Result<u64, String> {
-    match deed {
-        Deed::Start => {
+async fn one(flock: &Flock, name: &str, action: Action, begun: Instant) -> Result<u64, String> {
+    match action {
+        Action::Start => {
             let started = flock.start_or_get::<Ticker>(name, symbol(name)).await;
             started.map(|_| 0).map_err(|e| e.to_string())
         }
-        Deed::Call => call(flock, name, Duration::from_secs(5)).await,
-        Deed::CallUntil(span) => call_until(flock, name, begun + span).await,
+        Action::Call => call(flock, name, Duration::from_secs(5)).await,
+        Action::CallUntil(span) => call_until(flock, name, begun + span).await,
     }
 }
 

@@ -13,7 +13,7 @@ use tokio::io::{AsyncBufReadExt as _, AsyncWriteExt as _, BufReader, Lines};
 use tokio::process::{ChildStdin, ChildStdout};
 use tokio::sync::oneshot;
 
-use crate::calls::{Deed, Outcome};
+use crate::calls::{Action, Outcome};
 use crate::protocol::{Command, Hello, NestSeen, Question, Reply};
 use crate::serve::{Orders, SUBCOMMAND};
 
@@ -89,9 +89,9 @@ impl Nest {
         Ok(self.process.kill().await?)
     }
 
-    /// Makes the nest start or call each of these birds (`deed` says which).
-    pub async fn each(&self, names: Vec<String>, deed: Deed) -> anyhow::Result<Vec<Outcome>> {
-        self.ask(Command::Each { names, deed }).await
+    /// Makes the nest start or call each of these birds (`action` says which).
+    pub async fn each(&self, names: Vec<String>, action: Action) -> anyhow::Result<Vec<Outcome>> {
+        self.ask(Command::Each { names, action }).await
     }
 
     /// The birds that run in this nest's process.

@@ -7,7 +7,7 @@
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use crate::calls::Deed;
+use crate::calls::Action;
 
 /// The first line that a nest sends to the tour, once it has joined the flock.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -36,7 +36,7 @@ pub enum Command {
         /// The birds' names.
         names: Vec<String>,
         /// Whether to start or to call the birds.
-        deed: Deed,
+        action: Action,
     },
     /// List the names of the birds that run in this process.
     Local,

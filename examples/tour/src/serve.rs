@@ -103,7 +103,7 @@ async fn serve(
 
 async fn answer(flock: &Flock, command: Command) -> Value {
     match command {
-        Command::Each { names, deed } => json!(calls::each(flock, names, deed).await),
+        Command::Each { names, action } => json!(calls::each(flock, names, action).await),
         Command::Local => {
             json!(flock.local_birds().await.iter().map(ToString::to_string).collect::<Vec<_>>())
         }

@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use flock_proto::{BirdName, Fence, NestName, Why};
 
 use crate::bird::Checkpoints;
-use crate::delivery::bird_entry::Entry;
+use crate::delivery::bird_entry::BirdEntry;
 use crate::delivery::checkpoint_requests::CheckpointRequests;
 use crate::durable::gate::Gate;
 use crate::flock::Flock;
@@ -74,7 +74,7 @@ impl From<Why> for HatchWhy {
 pub struct Hatching {
     /// Gives access to the bird's name and nest. The alternative is to clone the nest's
     /// shared `Arc`s for each bird, but then all threads would contend for their reference counts.
-    pub(crate) entry: Arc<Entry>,
+    pub(crate) entry: Arc<BirdEntry>,
     /// Doesn't keep the nest running. Shared by the birds of one thread.
     pub(crate) flock: Arc<Flock>,
     pub(crate) why: HatchWhy,

@@ -14,7 +14,7 @@ use serde::de::DeserializeOwned;
 use crate::bird::Hatching;
 use crate::codec::{self, Format, Kept};
 use crate::delivery::DataPlane;
-use crate::delivery::bird_entry::Entry;
+use crate::delivery::bird_entry::BirdEntry;
 use crate::delivery::due::encode_value;
 use crate::delivery::reminders::Reminder;
 use crate::durable::record::State;
@@ -73,7 +73,7 @@ use crate::error::{CallError, RequestError};
 pub struct Stored<T> {
     value: Rc<RefCell<T>>,
     pub(crate) turns: Rc<Turns>,
-    pub(crate) entry: Arc<Entry>,
+    pub(crate) entry: Arc<BirdEntry>,
 }
 
 /// A stored state that has a lower version than the bird's code: see [`Hatching::state_with`].

@@ -3,12 +3,12 @@
 
 use std::sync::{Arc, Mutex};
 
-use crate::delivery::bird_entry::Entry;
+use crate::delivery::bird_entry::BirdEntry;
 use crate::runtime::lock;
 
 /// The list is `None` once it is closed. Each entry holds the data plane, which holds this list. An
 /// entry that was added after the last check would therefore keep the whole nest in memory.
-pub(super) struct Ageing(Mutex<Option<Vec<Arc<Entry>>>>);
+pub(super) struct Ageing(Mutex<Option<Vec<Arc<BirdEntry>>>>);
 
 impl Ageing {
     pub(super) const fn new() -> Self {
@@ -16,17 +16,17 @@ impl Ageing {
     }
 
     /// Adds entries, unless the list is closed.
-    pub(super) fn add(&self, entries: impl IntoIterator<Item = Arc<Entry>>) {
+    pub(super) fn add(&self, entries: impl IntoIterator<Item = Arc<BirdEntry>>) {
         if let Some(list) = &mut *lock(&self.0) {
             list.extend(entries);
         }
     }
 
-    pub(super) fn entries(&self) -> Vec<Arc<Entry>> {
+    pub(super) fn entries(&self) -> Vec<Arc<BirdEntry>> {
         lock(&self.0).clone().unwrap_or_default()
     }
 
-    pub(super) fn take(&self) -> Vec<Arc<Entry>> {
+    pub(super) fn take(&self) -> Vec<Arc<BirdEntry>> {
         lock(&self.0).as_mut().map(std::mem::take).unwrap_or_default()
     }
 

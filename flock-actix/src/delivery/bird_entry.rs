@@ -20,7 +20,7 @@ use crate::runtime::lock;
 
 /// What this nest knows about the bird with a certain name.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) enum Phase {
+pub(crate) enum BirdPhase {
     /// Waiting for the nest's core to locate the bird. Holds the time of the request.
     Waiting(Time),
     /// The bird is hatching, for the first time or after a crash.
@@ -33,7 +33,7 @@ pub(crate) enum Phase {
     /// core says where the bird runs next.
     Departed,
     /// The bird has moved to the nest with this id. Until the stored time, calls that still arrive
-    /// here are forwarded to that nest. Boxed, like `Grounded`, to keep `Phase` small.
+    /// here are forwarded to that nest. Boxed, like `Grounded`, to keep `BirdPhase` small.
     Moved(Box<(NestId, Time)>),
     /// The bird crashed too often and isn't restarted. Calls fail with the stored reason. The entry
     /// expires at the stored time, and the next call then looks the bird up again.
@@ -59,7 +59,7 @@ impl InstanceHandle {
 
 /// The state of one bird name. Every bird has an entry and every call reads it, so it is kept
 /// small: state that most birds never have is in `Rare`.
-pub(crate) struct Entry {
+pub(crate) struct BirdEntry {
     /// Set when the instance's task needs to look at `state`, either to fetch commands or to
     /// register its waker. While this is false, the task polls for commands without taking the
     /// lock.
@@ -87,7 +87,7 @@ pub(crate) struct State {
     /// How many messages the bird has taken from its inbox. The inspector resets this count when it
     /// measures the message rate.
     pub(crate) handled: u32,
-    pub(crate) phase: Phase,
+    pub(crate) phase: BirdPhase,
     pub(super) waker: Option<Waker>,
     pub(crate) inbox: Inbox,
     pub(crate) instance: Option<InstanceHandle>,
@@ -138,8 +138,8 @@ impl State {
 
     /// Sets the phase, unless the entry has been removed from the table. Returns whether it was
     /// set.
-    pub(crate) fn enter(&mut self, phase: Phase) -> bool {
-        let goes_on = self.phase != Phase::Gone;
+    pub(crate) fn enter(&mut self, phase: BirdPhase) -> bool {
+        let goes_on = self.phase != BirdPhase::Gone;
         if goes_on {
             self.phase = phase;
         }
@@ -152,7 +152,7 @@ impl State {
         self.deaf = false;
         self.has_taken = false;
         self.rare.iter_mut().for_each(|rare| rare.look_up = LookUp::None);
-        self.phase = Phase::Hatching;
+        self.phase = BirdPhase::Hatching;
     }
 
     /// Removes the instance. If an `End` command was still queued, returns its reason.
@@ -241,8 +241,8 @@ impl State {
     }
 }
 
-impl Entry {
-    pub(crate) fn new(home: &Arc<DataPlane>, name: BirdName, phase: Phase) -> Arc<Self> {
+impl BirdEntry {
+    pub(crate) fn new(home: &Arc<DataPlane>, name: BirdName, phase: BirdPhase) -> Arc<Self> {
         Arc::new(Self {
             news: AtomicBool::default(),
             gone: AtomicBool::default(),
@@ -270,7 +270,7 @@ impl Entry {
             let changed = state.phase != before;
             if changed {
                 state.notify_of_room();
-                self.gone.store(state.phase == Phase::Gone, Ordering::Release);
+                self.gone.store(state.phase == BirdPhase::Gone, Ordering::Release);
             }
             let waker = if changed || state.has_news() {
                 // Waking the task consumes its waker. Set `news`, so that the task registers a new
@@ -318,21 +318,23 @@ impl Entry {
     /// reminder keeps it awake.
     pub(crate) fn may_sleep(&self) -> bool {
         let state = lock(&self.state);
-        state.phase == Phase::Running && state.inbox.is_empty() && !state.is_kept_awake()
+        state.phase == BirdPhase::Running && state.inbox.is_empty() && !state.is_kept_awake()
     }
 
     /// Keeps an idle instance from ending if it has used its `Awake` handle just after saving its
     /// state, for example for a message to its `Addr`. Returns whether the instance keeps running.
     pub(crate) fn cancel_idle_end(&self) -> bool {
-        self.with(|state| state.is_kept_awake() && !state.has_news() && state.enter(Phase::Running))
+        self.with(|state| {
+            state.is_kept_awake() && !state.has_news() && state.enter(BirdPhase::Running)
+        })
     }
 
     /// Tells a running instance to end because of its idle timeout, without handling further
     /// messages. Does nothing if another command is queued, or if the bird is kept awake.
     pub(crate) fn end_idle(&self) {
         self.with(|state| {
-            if state.phase == Phase::Running && !state.has_news() && !state.is_kept_awake() {
-                state.phase = Phase::Ending;
+            if state.phase == BirdPhase::Running && !state.has_news() && !state.is_kept_awake() {
+                state.phase = BirdPhase::Ending;
                 state.rare().commands.push_back(Command::Idle);
             }
         });
@@ -341,7 +343,7 @@ impl Entry {
     /// Marks the instance as running. Call this after its first poll.
     pub(crate) fn run(&self) {
         let mut state = lock(&self.state);
-        if state.enter(Phase::Running) {
+        if state.enter(BirdPhase::Running) {
             state.notify_of_room();
         }
     }
@@ -361,9 +363,10 @@ impl Entry {
 
     /// Appends a message to the inbox. If the bird isn't on this nest or its inbox is full, returns
     /// the message and the phase.
-    pub(crate) fn push(&self, envelope: Envelope) -> Result<(), (Envelope, Phase)> {
+    pub(crate) fn push(&self, envelope: Envelope) -> Result<(), (Envelope, BirdPhase)> {
         let mut state = lock(&self.state);
-        let is_away = matches!(state.phase, Phase::Moved(_) | Phase::Grounded(_) | Phase::Gone);
+        let is_away =
+            matches!(state.phase, BirdPhase::Moved(_) | BirdPhase::Grounded(_) | BirdPhase::Gone);
         if is_away || !state.inbox.has_room(&envelope, self.home.settings.inbox) {
             return Err((envelope, state.phase.clone()));
         }
@@ -388,7 +391,7 @@ impl Entry {
     #[inline(always)]
     pub(crate) fn pop(&self, waker: &Waker) -> (Option<Envelope>, bool) {
         let mut state = lock(&self.state);
-        let envelope = if state.phase == Phase::Running { state.inbox.pop() } else { None };
+        let envelope = if state.phase == BirdPhase::Running { state.inbox.pop() } else { None };
         state.handled = state.handled.wrapping_add(envelope.is_some().into());
         state.has_taken |= envelope.is_some();
         let others = !state.inbox.is_empty();
@@ -437,7 +440,7 @@ impl Entry {
     /// the message if the entry has been removed meanwhile.
     pub(crate) fn put_back(&self, envelope: Envelope) -> Option<Envelope> {
         let mut state = lock(&self.state);
-        if state.phase == Phase::Gone {
+        if state.phase == BirdPhase::Gone {
             return Some(envelope);
         }
         state.handled = state.handled.wrapping_sub(1);
@@ -446,7 +449,7 @@ impl Entry {
         None
     }
 
-    pub(crate) fn phase(&self) -> Phase {
+    pub(crate) fn phase(&self) -> BirdPhase {
         lock(&self.state).phase.clone()
     }
 }

@@ -8,7 +8,7 @@ use hashbrown::HashTable;
 use hashbrown::hash_table::Entry as Place;
 
 use crate::delivery::DataPlane;
-use crate::delivery::bird_entry::{Entry, Phase, State};
+use crate::delivery::bird_entry::{BirdEntry, BirdPhase, State};
 use crate::delivery::envelope::Envelope;
 use crate::runtime::lock;
 
@@ -16,7 +16,7 @@ const SHARDS: usize = 64;
 
 /// All entries, sharded to reduce lock contention. Each entry already holds its key and hash, so a
 /// `HashTable` uses less memory than a `HashMap`.
-pub(crate) struct BirdTable(Vec<Mutex<HashTable<Arc<Entry>>>>);
+pub(crate) struct BirdTable(Vec<Mutex<HashTable<Arc<BirdEntry>>>>);
 
 impl BirdTable {
     pub(super) fn new() -> Self {
@@ -25,14 +25,14 @@ impl BirdTable {
 
     // Select the shard by the middle bits of the hash. The `HashTable` inside each shard already
     // uses the low and the high bits.
-    fn shard(&self, hash: u64) -> Option<&Mutex<HashTable<Arc<Entry>>>> {
+    fn shard(&self, hash: u64) -> Option<&Mutex<HashTable<Arc<BirdEntry>>>> {
         self.0.get((hash >> 32) as usize % SHARDS)
     }
 
     /// Finds the entry of a name. Entries and the data plane form a reference cycle, which
     /// `DataPlane::close` breaks by removing all entries.
     #[inline]
-    pub(crate) fn find(&self, name: &str, hash: u64) -> Option<Arc<Entry>> {
+    pub(crate) fn find(&self, name: &str, hash: u64) -> Option<Arc<BirdEntry>> {
         lock(self.shard(hash)?).find(hash, |entry| entry.name.as_str() == name).cloned()
     }
 
@@ -41,9 +41,9 @@ impl BirdTable {
         &self,
         home: &Arc<DataPlane>,
         name: &BirdName,
-        phase: Phase,
-    ) -> (Arc<Entry>, bool) {
-        let new = Entry::new(home, name.clone(), phase);
+        phase: BirdPhase,
+    ) -> (Arc<BirdEntry>, bool) {
+        let new = BirdEntry::new(home, name.clone(), phase);
         let Some(shard) = self.shard(new.hash) else { return (new, true) };
         let mut entries = lock(shard);
         match entries.entry(new.hash, |entry| entry.name == *name, |entry| entry.hash) {
@@ -56,36 +56,36 @@ impl BirdTable {
     }
 
     /// Sets an entry's phase, then drains the inbox and returns its messages. Two phases are
-    /// special: `Phase::Gone` also removes the entry, and `Phase::Departed` leaves the messages
+    /// special: `BirdPhase::Gone` also removes the entry, and `BirdPhase::Departed` leaves the messages
     /// queued.
     ///
     /// First calls `applies` with the shard and the entry locked. If it returns `false`, this
     /// function makes no further change and returns no messages.
     pub(super) fn enter(
         &self,
-        entry: &Arc<Entry>,
-        phase: Phase,
+        entry: &Arc<BirdEntry>,
+        phase: BirdPhase,
         applies: impl FnOnce(&mut State) -> bool,
     ) -> Vec<Envelope> {
         let Some(shard) = self.shard(entry.hash) else { return Vec::new() };
         let mut entries = lock(shard);
         entry.with(|state| {
-            if state.phase == Phase::Gone || !applies(state) {
+            if state.phase == BirdPhase::Gone || !applies(state) {
                 return Vec::new();
             }
             state.phase = phase;
-            if state.phase == Phase::Gone {
+            if state.phase == BirdPhase::Gone {
                 state.instance = None;
                 if let Ok(place) = entries.find_entry(entry.hash, |other| Arc::ptr_eq(other, entry))
                 {
                     place.remove();
                 }
             }
-            if state.phase == Phase::Departed { Vec::new() } else { state.inbox.take() }
+            if state.phase == BirdPhase::Departed { Vec::new() } else { state.inbox.take() }
         })
     }
 
-    pub(crate) fn entries(&self) -> Vec<Arc<Entry>> {
+    pub(crate) fn entries(&self) -> Vec<Arc<BirdEntry>> {
         self.0.iter().flat_map(|shard| lock(shard).iter().cloned().collect::<Vec<_>>()).collect()
     }
 }

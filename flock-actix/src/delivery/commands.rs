@@ -7,7 +7,7 @@ use std::task::{Context, Poll};
 use bytes::Bytes;
 use flock_proto::{EndWhy, Fence, Suspension};
 
-use crate::delivery::bird_entry::{Entry, InstanceHandle};
+use crate::delivery::bird_entry::{BirdEntry, InstanceHandle};
 use crate::delivery::ending::Ending;
 use crate::runtime::lock;
 
@@ -39,14 +39,14 @@ impl Command {
 
 /// The instance's side of its command queue. Once this is dropped, further commands are refused.
 pub(crate) struct Commands {
-    pub(crate) entry: Arc<Entry>,
+    pub(crate) entry: Arc<BirdEntry>,
     /// The instance's fencing token. The entry also uses the address of this `Arc` to tell
     /// instances apart.
     pub(crate) fence: Arc<AtomicU64>,
 }
 
 impl Commands {
-    pub(crate) fn new(entry: Arc<Entry>, fence: Arc<AtomicU64>) -> Self {
+    pub(crate) fn new(entry: Arc<BirdEntry>, fence: Arc<AtomicU64>) -> Self {
         // Set `news`, so that the first `poll` checks the queue and registers the waker.
         entry.news.store(true, Ordering::Release);
         Self { entry, fence }

@@ -8,7 +8,7 @@ use std::time::Duration;
 use flock_proto::{BirdName, Hlc, Input, Time};
 
 use crate::delivery::DataPlane;
-use crate::delivery::bird_entry::{Entry, Phase};
+use crate::delivery::bird_entry::{BirdEntry, BirdPhase};
 use crate::delivery::effects::fail_all;
 use crate::delivery::send::Parked;
 use crate::error::CallError;
@@ -78,7 +78,7 @@ impl DataPlane {
     }
 
     /// Schedules periodic checks of this entry, until it has a running instance or is removed.
-    pub(super) fn watch_age(&self, entry: &Arc<Entry>) {
+    pub(super) fn watch_age(&self, entry: &Arc<BirdEntry>) {
         self.ageing.add([entry.clone()]);
     }
 
@@ -87,33 +87,35 @@ impl DataPlane {
         let mut seen = HashSet::new();
         // An entry may be in the list twice.
         entries.retain(|entry| seen.insert(Arc::as_ptr(entry)) && self.ages_on(entry, now));
-        let waits = |entry: &&Arc<Entry>| matches!(entry.phase(), Phase::Waiting(_));
+        let waits = |entry: &&Arc<BirdEntry>| matches!(entry.phase(), BirdPhase::Waiting(_));
         self.waiting.store(entries.iter().filter(waits).count(), Ordering::Relaxed);
         self.ageing.add(entries);
     }
 
     /// Checks an entry without a running instance. Returns `false` if the entry needs no further
     /// checks.
-    fn ages_on(self: &Arc<Self>, entry: &Arc<Entry>, now: Time) -> bool {
+    fn ages_on(self: &Arc<Self>, entry: &Arc<BirdEntry>, now: Time) -> bool {
         let phase = entry.phase();
-        if let Phase::Departed | Phase::Waiting(_) = phase {
+        if let BirdPhase::Departed | BirdPhase::Waiting(_) = phase {
             fail_overdue(entry, now, &CallError::TimedOut);
         }
         let is_valid = match &phase {
-            Phase::Retrying(reason) => {
+            BirdPhase::Retrying(reason) => {
                 let error = CallError::NotHatched { reason: reason.as_ref().clone() };
                 fail_overdue(entry, now + WAY_BACK, &error);
                 true
             }
-            Phase::Departed => true,
-            Phase::Waiting(asked) => self.waits_on(entry, *asked, now),
-            Phase::Moved(moved) => now < moved.1,
-            Phase::Grounded(why) => now < why.1,
-            Phase::Hatching | Phase::Running | Phase::Ending | Phase::Gone => return false,
+            BirdPhase::Departed => true,
+            BirdPhase::Waiting(asked) => self.waits_on(entry, *asked, now),
+            BirdPhase::Moved(moved) => now < moved.1,
+            BirdPhase::Grounded(why) => now < why.1,
+            BirdPhase::Hatching | BirdPhase::Running | BirdPhase::Ending | BirdPhase::Gone => {
+                return false;
+            }
         };
         if !is_valid {
             // Remove the expired entry, and reroute its queued messages.
-            let left = self.table.enter(entry, Phase::Gone, |state| state.phase == phase);
+            let left = self.table.enter(entry, BirdPhase::Gone, |state| state.phase == phase);
             self.release(entry, left, None);
         }
         is_valid
@@ -121,7 +123,7 @@ impl DataPlane {
 
     /// Returns `true` if the entry should keep waiting for the nest's core to locate its bird.
     /// While messages are queued, asks the core again every `ASK_EVERY`.
-    fn waits_on(&self, entry: &Arc<Entry>, asked: Time, now: Time) -> bool {
+    fn waits_on(&self, entry: &Arc<BirdEntry>, asked: Time, now: Time) -> bool {
         let view = self.view.load();
         if view.is_uniform() && view.owner(entry.hash).is_some_and(|owner| owner != view.me()) {
             return false;
@@ -131,8 +133,8 @@ impl DataPlane {
         }
         let oldest = entry.with(|state| {
             let oldest =
-                *state.inbox.first().filter(|_| state.phase == Phase::Waiting(asked))?.info();
-            state.phase = Phase::Waiting(now);
+                *state.inbox.first().filter(|_| state.phase == BirdPhase::Waiting(asked))?.info();
+            state.phase = BirdPhase::Waiting(now);
             Some(oldest)
         });
         oldest.inspect(|info| self.want(entry, info)).is_some()
@@ -140,22 +142,22 @@ impl DataPlane {
 
     /// Records that this bird failed to hatch and will be retried. Calls to the bird wait for the
     /// next attempt. A call that runs out of time meanwhile fails with `reason`.
-    pub(crate) fn cannot_hatch(&self, entry: &Arc<Entry>, reason: Arc<String>) {
-        entry.with(|state| state.enter(Phase::Retrying(reason)));
+    pub(crate) fn cannot_hatch(&self, entry: &Arc<BirdEntry>, reason: Arc<String>) {
+        entry.with(|state| state.enter(BirdPhase::Retrying(reason)));
         self.watch_age(entry);
     }
 
     /// Why the last hatch of this bird failed, if this nest is going to try again.
     pub(crate) fn why_retrying(&self, name: &BirdName) -> Option<String> {
         match self.table.find(name.as_str(), name.hash64())?.phase() {
-            Phase::Retrying(reason) => Some(reason.as_ref().clone()),
+            BirdPhase::Retrying(reason) => Some(reason.as_ref().clone()),
             _ => None,
         }
     }
 }
 
 /// Fails the messages whose deadline is before `until` or whose caller has gone.
-fn fail_overdue(entry: &Entry, until: Time, error: &CallError) {
+fn fail_overdue(entry: &BirdEntry, until: Time, error: &CallError) {
     let overdue = entry.with(|state| state.inbox.take_if(|envelope| envelope.is_over(until)));
     fail_all(overdue, error);
 }

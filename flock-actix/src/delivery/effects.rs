@@ -12,7 +12,7 @@ use flock_proto::{
 };
 
 use crate::delivery::DataPlane;
-use crate::delivery::bird_entry::{Entry, InstanceHandle, Phase};
+use crate::delivery::bird_entry::{BirdEntry, BirdPhase, InstanceHandle};
 use crate::delivery::checkpoint_requests::CheckpointRequests;
 use crate::delivery::commands::{Command, Commands};
 use crate::delivery::envelope::Envelope;
@@ -99,12 +99,12 @@ impl DataPlane {
             _ => {}
         }
         while !self.is_closed() {
-            let (entry, _) = self.table.find_or_insert(self, &order.name, Phase::Hatching);
+            let (entry, _) = self.table.find_or_insert(self, &order.name, BirdPhase::Hatching);
             let fence = Arc::new(AtomicU64::new(order.fence.0));
             let has_checkpoints = species.is_some_and(|s| s.has_checkpoints);
             let checkpoints = has_checkpoints.then(Arc::<CheckpointRequests>::default);
             let is_new = entry.with(|state| {
-                if state.phase == Phase::Gone {
+                if state.phase == BirdPhase::Gone {
                     return None;
                 }
                 let running = state.instance.as_ref().map(InstanceHandle::fence);
@@ -167,7 +167,7 @@ impl DataPlane {
             return;
         }
         let entry = self.table.find(name.as_str(), name.hash64());
-        match entry.filter(|entry| entry.phase() == Phase::Departed) {
+        match entry.filter(|entry| entry.phase() == BirdPhase::Departed) {
             Some(entry) => self.end_departed(&entry, fence, why),
             None => self.nest.submit(Input::Ended { name: name.clone(), fence, snapshot: None }),
         }
@@ -175,9 +175,9 @@ impl DataPlane {
 
     /// Applies `Effect::End` to a bird that no longer has an instance here. For example, the
     /// instance may have ended because the bird began to move to another nest.
-    fn end_departed(self: &Arc<Self>, entry: &Arc<Entry>, fence: Fence, why: EndWhy) {
+    fn end_departed(self: &Arc<Self>, entry: &Arc<BirdEntry>, fence: Fence, why: EndWhy) {
         let ended = Input::Ended { name: entry.name.clone(), fence, snapshot: None };
-        let (waiting, _) = self.remove_instance(entry, Phase::Gone, ended);
+        let (waiting, _) = self.remove_instance(entry, BirdPhase::Gone, ended);
         let entry = entry.clone();
         self.aside(waiting, move |plane, waiting| plane.release(&entry, waiting, after(why)));
     }
@@ -250,19 +250,19 @@ impl DataPlane {
         };
         let (phase, error) = match route {
             Route::To(to) if view.owner(entry.hash) == Some(self.me()) || !view.is_uniform() => {
-                (Phase::Moved(Box::new((to, now + self.settings.forward_for))), None)
+                (BirdPhase::Moved(Box::new((to, now + self.settings.forward_for))), None)
             }
             // Another nest owns the name, so calls can be routed by the membership view alone, and
             // the entry isn't needed.
-            Route::To(_) | Route::Leaving | Route::Outdated => (Phase::Gone, None),
+            Route::To(_) | Route::Leaving | Route::Outdated => (BirdPhase::Gone, None),
             Route::Grounded { reason } => {
-                let phase = Phase::Grounded(Box::new((reason.clone(), now + GROUNDED_FOR)));
+                let phase = BirdPhase::Grounded(Box::new((reason.clone(), now + GROUNDED_FOR)));
                 (phase, Some(CallError::Grounded { reason }))
             }
-            Route::UnknownSpecies(_) => (Phase::Gone, Some(CallError::UnknownSpecies)),
-            Route::NoEligibleNest => (Phase::Gone, Some(CallError::NoEligibleNest)),
-            Route::NoQuorum => (Phase::Gone, Some(CallError::NoQuorum)),
-            _ => (Phase::Gone, Some(CallError::NoSuchBird)),
+            Route::UnknownSpecies(_) => (BirdPhase::Gone, Some(CallError::UnknownSpecies)),
+            Route::NoEligibleNest => (BirdPhase::Gone, Some(CallError::NoEligibleNest)),
+            Route::NoQuorum => (BirdPhase::Gone, Some(CallError::NoQuorum)),
+            _ => (BirdPhase::Gone, Some(CallError::NoSuchBird)),
         };
         let waiting = self.table.enter(&entry, phase, |state| state.instance.is_none());
         self.watch_age(&entry);
@@ -284,13 +284,14 @@ impl DataPlane {
         // exists when this nest owns a name but the bird runs on another nest. It is stale if the
         // name may have a new owner, or if that other nest is no longer a member.
         for entry in self.ageing.entries() {
-            let Phase::Moved(moved) = entry.phase() else { continue };
+            let BirdPhase::Moved(moved) = entry.phase() else { continue };
             let owned = [&before, &view]
                 .iter()
                 .all(|v| v.is_uniform() && v.owner(entry.hash) == Some(view.me()));
             if !owned || view.member(moved.0).is_none() {
-                self.table
-                    .enter(&entry, Phase::Gone, |state| matches!(state.phase, Phase::Moved(..)));
+                self.table.enter(&entry, BirdPhase::Gone, |state| {
+                    matches!(state.phase, BirdPhase::Moved(..))
+                });
             }
         }
     }
@@ -312,7 +313,7 @@ impl DataPlane {
         let mut waiting = Vec::new();
         for entry in self.table.entries() {
             // An instance ends when its entry is removed.
-            waiting.extend(self.table.enter(&entry, Phase::Gone, |_| true));
+            waiting.extend(self.table.enter(&entry, BirdPhase::Gone, |_| true));
         }
         let parked = std::mem::take(&mut *lock(&self.parked));
         waiting.extend(parked.into_iter().map(|parked| parked.envelope));
@@ -336,7 +337,7 @@ impl DataPlane {
     /// by starting the bird again at once, and the core must know by then that the bird has ended.
     pub(crate) fn instance_ended(
         self: &Arc<Self>,
-        entry: &Arc<Entry>,
+        entry: &Arc<BirdEntry>,
         fence: Fence,
         end: InstanceEnd,
         crashes: Vec<Duration>,
@@ -352,7 +353,7 @@ impl DataPlane {
             // The bird's task hatches an outdated bird again, and doesn't report that.
             InstanceEnd::Idle | InstanceEnd::Outdated => return self.instance_idled(entry, fence),
             InstanceEnd::Displaced(species) => {
-                (Phase::Gone, Input::Displaced { name, fence, species }, None)
+                (BirdPhase::Gone, Input::Displaced { name, fence, species }, None)
             }
             InstanceEnd::NotHatched(reason)
                 if let Some(species) = entry.species()
@@ -360,18 +361,19 @@ impl DataPlane {
             {
                 self.report_failed_hatch(species.name, &name, &reason);
                 let error = CallError::NotHatched { reason: reason.clone() };
-                (Phase::Gone, Input::HatchFailed { name, fence, reason }, Some(error))
+                (BirdPhase::Gone, Input::HatchFailed { name, fence, reason }, Some(error))
             }
-            InstanceEnd::Itself => (Phase::Gone, ended(None), no_such_bird),
-            InstanceEnd::Stopped(why, snapshot) => (Phase::Gone, ended(snapshot), after(why)),
+            InstanceEnd::Itself => (BirdPhase::Gone, ended(None), no_such_bird),
+            InstanceEnd::Stopped(why, snapshot) => (BirdPhase::Gone, ended(snapshot), after(why)),
             InstanceEnd::NoSuchThing(reason) | InstanceEnd::NotHatched(reason) => {
-                (Phase::Gone, Input::HatchFailed { name, fence, reason }, no_such_bird)
+                (BirdPhase::Gone, Input::HatchFailed { name, fence, reason }, no_such_bird)
             }
             InstanceEnd::Departed(_, snapshot) => {
-                (Phase::Departed, Input::Departed { name, fence, crashes, snapshot }, None)
+                (BirdPhase::Departed, Input::Departed { name, fence, crashes, snapshot }, None)
             }
             InstanceEnd::Crashed(reason) => {
-                let phase = Phase::Grounded(Box::new((reason.clone(), self.now() + GROUNDED_FOR)));
+                let phase =
+                    BirdPhase::Grounded(Box::new((reason.clone(), self.now() + GROUNDED_FOR)));
                 let error = CallError::Grounded { reason: reason.clone() };
                 let crashes = crashes.len() as u32;
                 (phase, Input::Grounded { name, fence, reason, crashes }, Some(error))
@@ -395,16 +397,16 @@ impl DataPlane {
     }
 
     /// Removes an idle instance. Messages that have arrived meanwhile stay in the inbox, in order.
-    fn instance_idled(&self, entry: &Arc<Entry>, fence: Fence) {
+    fn instance_idled(&self, entry: &Arc<BirdEntry>, fence: Fence) {
         let idled = |called| Input::Idled { name: entry.name.clone(), fence, called };
-        self.table.enter(entry, Phase::Gone, |state| {
+        self.table.enter(entry, BirdPhase::Gone, |state| {
             if state.inbox.is_empty() {
                 self.nest.submit(idled(false));
             }
             state.inbox.is_empty()
         });
         if !entry.is_gone() {
-            self.remove_instance(entry, Phase::Departed, idled(true));
+            self.remove_instance(entry, BirdPhase::Departed, idled(true));
         }
     }
 
@@ -415,8 +417,8 @@ impl DataPlane {
     /// its reason.
     fn remove_instance(
         &self,
-        entry: &Arc<Entry>,
-        phase: Phase,
+        entry: &Arc<BirdEntry>,
+        phase: BirdPhase,
         input: Input,
     ) -> (Vec<Envelope>, Option<EndWhy>) {
         let mut pending_end = None;
@@ -453,7 +455,7 @@ impl DataPlane {
     /// Both may run user code, so don't call this on the core's thread.
     pub(super) fn release(
         self: &Arc<Self>,
-        entry: &Entry,
+        entry: &BirdEntry,
         waiting: Vec<Envelope>,
         error: Option<CallError>,
     ) {

@@ -8,7 +8,7 @@ use std::time::Duration;
 use flock_proto::{BirdName, Event, SpeciesId, Time};
 
 use crate::delivery::DataPlane;
-use crate::delivery::bird_entry::Phase;
+use crate::delivery::bird_entry::BirdPhase;
 use crate::runtime::lock;
 
 /// A failure is a problem for this long, unless the bird runs again.
@@ -68,7 +68,7 @@ impl DataPlane {
         // Birds that run again are noticed here, so that a successful hatch costs nothing.
         let runs = |bird: &BirdName| {
             let entry = self.table.find(bird.as_str(), bird.hash64());
-            entry.is_some_and(|entry| entry.phase() == Phase::Running)
+            entry.is_some_and(|entry| entry.phase() == BirdPhase::Running)
         };
         let (mut all, now) = (lock(&self.failed_hatches.0), self.now());
         let recent = all.iter_mut().filter_map(|(&species, failures)| {

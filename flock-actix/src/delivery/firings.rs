@@ -11,12 +11,12 @@ use flock_proto::MessageId;
 use flock_proto::wire::ReminderEntry;
 
 use crate::delivery::DataPlane;
-use crate::delivery::bird_entry::{Entry, Phase, State};
+use crate::delivery::bird_entry::{BirdEntry, BirdPhase, State};
 use crate::runtime::lock;
 
 /// Counts one fired reminder. Drop it after the nest's core has been told the outcome.
 pub(crate) struct Firing {
-    entry: Arc<Entry>,
+    entry: Arc<BirdEntry>,
     message: MessageId,
 }
 
@@ -30,7 +30,7 @@ impl DataPlane {
             None => self.species(reminder.species)?.reminder.unwrap_or(MessageId(0)),
         };
         let mut state = lock(&entry.state);
-        if state.instance.is_none() || state.phase == Phase::Ending {
+        if state.instance.is_none() || state.phase == BirdPhase::Ending {
             return None;
         }
         state.rare().firings.push(message);
@@ -46,7 +46,7 @@ impl Drop for Firing {
         if let Some(at) = firings.iter().position(|message| *message == self.message) {
             firings.swap_remove(at);
         }
-        if state.phase == Phase::Ending {
+        if state.phase == BirdPhase::Ending {
             state.waker.iter().for_each(Waker::wake_by_ref);
         }
     }
@@ -59,7 +59,7 @@ impl State {
     }
 }
 
-impl Entry {
+impl BirdEntry {
     /// Ready when all fired reminders are reported. The phase must be `Ending`.
     pub(crate) fn poll_firings(&self, cx: &Context<'_>) -> Poll<()> {
         let mut state = lock(&self.state);

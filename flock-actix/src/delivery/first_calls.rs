@@ -5,7 +5,7 @@ use std::sync::Arc;
 use flock_proto::{BirdName, FirstCall, Hlc, Input, Local, NestId};
 
 use crate::delivery::DataPlane;
-use crate::delivery::bird_entry::Entry;
+use crate::delivery::bird_entry::BirdEntry;
 use crate::delivery::envelope::{CallInfo, Envelope};
 use crate::delivery::stored_names::WAKE;
 use crate::error::CallError;
@@ -37,7 +37,7 @@ impl DataPlane {
 
     /// Asks the nest's core to locate the bird and, if this call allows it, to wake the bird from
     /// the store or to start it on demand.
-    pub(super) fn want(&self, entry: &Arc<Entry>, info: &CallInfo) {
+    pub(super) fn want(&self, entry: &Arc<BirdEntry>, info: &CallInfo) {
         match self.storage_for(info) {
             Some(storage) => self.look_up(storage, entry, *info),
             None => self.want_unstored(entry.name.clone(), info),
@@ -45,7 +45,7 @@ impl DataPlane {
     }
 
     /// Whether this call may wake its bird from the store, as far as is known.
-    fn may_wake(&self, entry: &Entry, info: &CallInfo) -> bool {
+    fn may_wake(&self, entry: &BirdEntry, info: &CallInfo) -> bool {
         self.storage_for(info).is_some() && !entry.with(|state| state.is_unstored())
     }
 
@@ -59,7 +59,7 @@ impl DataPlane {
     /// bird on demand are routed from scratch instead, because `owner` may not know the species.
     pub(super) fn start_or_forward(
         self: &Arc<Self>,
-        entry: &Entry,
+        entry: &BirdEntry,
         waiting: Vec<Envelope>,
         owner: NestId,
     ) {
@@ -80,7 +80,7 @@ impl DataPlane {
     /// messages fail.
     pub(super) fn start_or_fail(
         self: &Arc<Self>,
-        entry: &Entry,
+        entry: &BirdEntry,
         waiting: Vec<Envelope>,
         stopped: Hlc,
     ) {

@@ -9,7 +9,7 @@ use flock_proto::{
 };
 
 use crate::delivery::DataPlane;
-use crate::delivery::bird_entry::Phase;
+use crate::delivery::bird_entry::BirdPhase;
 use crate::delivery::boxed_call::BoxedCall;
 use crate::delivery::envelope::{CallInfo, EncodedCall, Envelope, Payload};
 use crate::delivery::feeds::wire::FEEDS;
@@ -200,7 +200,7 @@ impl DataPlane {
                 // The call isn't in the inbox. If the bird has moved, forward the cancellation.
                 // Otherwise the call can't be cancelled: it is either already running or hasn't
                 // arrived yet.
-                let Phase::Moved(moved) = entry.phase() else { return };
+                let BirdPhase::Moved(moved) = entry.phase() else { return };
                 local = Local::Moved(moved.0);
             }
             route(&view, local, Callee { hash, species: head.species, received: true }, head.hop)

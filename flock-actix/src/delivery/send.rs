@@ -15,7 +15,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use crate::codec::{self, Format};
-use crate::delivery::bird_entry::{Entry, Phase};
+use crate::delivery::bird_entry::{BirdEntry, BirdPhase};
 use crate::delivery::effects::fail_all;
 use crate::delivery::envelope::{CallInfo, Envelope};
 use crate::delivery::{DataPlane, MAX_WAITING};
@@ -55,7 +55,7 @@ pub(crate) enum Sent {
 
 /// Which queue was full. The message can be retried once that queue has room.
 pub(crate) enum Full {
-    Inbox(Arc<Entry>),
+    Inbox(Arc<BirdEntry>),
     /// The link's send buffer.
     Link(Arc<dyn DataLink>),
     /// The queue of messages waiting for a bird lookup, or the queue of messages waiting for a
@@ -75,7 +75,7 @@ pub(crate) struct RemoteRoute {
 pub(crate) enum Target {
     /// The bird was in this nest's bird table when the `Target` was created. Calls use the entry
     /// directly.
-    Here(Arc<Entry>),
+    Here(Arc<BirdEntry>),
     Named(Arc<NamedBird>),
 }
 
@@ -89,7 +89,7 @@ pub(crate) struct NamedBird {
 
 /// How a message that is made on this nest reaches its bird.
 pub(crate) enum Way<'a> {
-    Inbox(Cow<'a, Arc<Entry>>),
+    Inbox(Cow<'a, Arc<BirdEntry>>),
     /// The bird is on another nest, and the link to that nest has room.
     Link(RemoteRoute),
     /// [`DataPlane::dispatch`] must find out.
@@ -293,16 +293,16 @@ impl DataPlane {
                 envelope = back;
                 let view = self.view.load();
                 match phase {
-                    Phase::Grounded(why) => {
+                    BirdPhase::Grounded(why) => {
                         envelope.fail(CallError::Grounded { reason: why.0 });
                         return Ok(());
                     }
-                    Phase::Moved(to) if to.0 != view.me() && view.member(to.0).is_some() => {
+                    BirdPhase::Moved(to) if to.0 != view.me() && view.member(to.0).is_some() => {
                         local = Local::Moved(to.0);
                     }
                     // The entry is outdated, or the nest that the bird moved to is gone.
-                    Phase::Moved(_) | Phase::Gone => {
-                        self.table.enter(&entry, Phase::Gone, |state| state.instance.is_none());
+                    BirdPhase::Moved(_) | BirdPhase::Gone => {
+                        self.table.enter(&entry, BirdPhase::Gone, |state| state.instance.is_none());
                         continue;
                     }
                     _ => return Err(NoRoom { envelope, full: Full::Inbox(entry) }),
@@ -336,12 +336,13 @@ impl DataPlane {
 
     /// Queues a message until the nest's core says where its bird is.
     fn ask_core(self: &Arc<Self>, name: BirdName, envelope: Envelope) -> Result<(), Envelope> {
-        let (entry, is_new) = self.table.find_or_insert(self, &name, Phase::Waiting(self.now()));
+        let (entry, is_new) =
+            self.table.find_or_insert(self, &name, BirdPhase::Waiting(self.now()));
         let info = *envelope.info();
         let pushed = entry.push(envelope);
         if self.is_closed() {
             // `close` may have emptied the table already. The entry would then keep this nest alive.
-            fail_all(self.table.enter(&entry, Phase::Gone, |_| true), &CallError::Leaving);
+            fail_all(self.table.enter(&entry, BirdPhase::Gone, |_| true), &CallError::Leaving);
         } else if is_new {
             self.waiting.fetch_add(1, Ordering::Relaxed);
             self.watch_age(&entry);
@@ -487,7 +488,7 @@ impl DataPlane {
         }
         let view = self.view.load();
         let local = match self.table.find(name.as_str(), hash).map(|entry| entry.phase()) {
-            Some(Phase::Moved(moved)) => Local::Moved(moved.0),
+            Some(BirdPhase::Moved(moved)) => Local::Moved(moved.0),
             _ => Local::Unknown,
         };
         if let Step::Forward { dest, link } =

@@ -7,7 +7,7 @@ use flock_proto::{BirdName, FirstCall, Hlc, Input, MessageId, SpeciesId, with_la
 
 use crate::codec;
 use crate::delivery::DataPlane;
-use crate::delivery::bird_entry::{Entry, Phase};
+use crate::delivery::bird_entry::{BirdEntry, BirdPhase};
 use crate::delivery::effects::fail_all;
 use crate::delivery::envelope::CallInfo;
 use crate::delivery::first_calls::NEVER_STARTS;
@@ -36,7 +36,7 @@ impl DataPlane {
 
     /// Reads the row of a bird that calls are waiting for, and then asks the nest's core for the
     /// bird. The row decides its arguments and labels.
-    pub(super) fn look_up(&self, storage: &Arc<Storage>, entry: &Arc<Entry>, info: CallInfo) {
+    pub(super) fn look_up(&self, storage: &Arc<Storage>, entry: &Arc<BirdEntry>, info: CallInfo) {
         if !entry.with(|state| state.begin_look_up()) {
             return;
         }
@@ -73,9 +73,10 @@ impl DataPlane {
     }
 
     /// Fails the waiting messages for the species of `info`. The others are routed again.
-    fn refuse(self: &Arc<Self>, entry: &Arc<Entry>, info: &CallInfo, error: &CallError) {
-        let waiting =
-            self.table.enter(entry, Phase::Gone, |state| matches!(state.phase, Phase::Waiting(_)));
+    fn refuse(self: &Arc<Self>, entry: &Arc<BirdEntry>, info: &CallInfo, error: &CallError) {
+        let waiting = self
+            .table
+            .enter(entry, BirdPhase::Gone, |state| matches!(state.phase, BirdPhase::Waiting(_)));
         let (refused, others): (Vec<_>, Vec<_>) =
             waiting.into_iter().partition(|it| it.info().species == info.species);
         refused

@@ -11,7 +11,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use tokio::sync::{Notify, oneshot};
 
-use crate::delivery::bird_entry::Entry;
+use crate::delivery::bird_entry::BirdEntry;
 use crate::delivery::envelope::CallInfo;
 use crate::delivery::inbox::Verdict;
 use crate::delivery::open_calls::{GroupId, NO_MESSAGE, OpenCalls};
@@ -107,7 +107,7 @@ impl InFlight {
     }
 
     /// Whether the process was frozen since the instance began to hatch.
-    pub(crate) fn was_frozen(&self, entry: &Entry) -> bool {
+    pub(crate) fn was_frozen(&self, entry: &BirdEntry) -> bool {
         entry.home.pulse.thaw(entry.home.now()) != self.thaw.get()
     }
 

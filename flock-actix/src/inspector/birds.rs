@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 
 use crate::control::events::journal::Line;
 use crate::delivery::DataPlane;
-use crate::delivery::bird_entry::Phase;
+use crate::delivery::bird_entry::BirdPhase;
 use crate::flock::Flock;
 use crate::inspector::stored::Kept;
 use crate::inspector::{Inspector, Query};
@@ -173,17 +173,17 @@ pub(super) async fn describe(flock: &Flock, name: BirdName, for_peer: bool) -> O
 fn waits_for(
     nest: &Nest,
     name: &BirdName,
-    phase: Option<Phase>,
+    phase: Option<BirdPhase>,
     knows_species: bool,
 ) -> Option<String> {
     let bird = nest.find(name)?;
     let is_owner = bird.owner == Some(nest.id());
     let text = match phase {
-        Some(Phase::Retrying(why)) => {
+        Some(BirdPhase::Retrying(why)) => {
             return Some(format!("its next hatch; the last one failed: {why}"));
         }
-        Some(Phase::Hatching) => "its hatch to finish",
-        Some(Phase::Ending) => "its calls in progress to finish",
+        Some(BirdPhase::Hatching) => "its hatch to finish",
+        Some(BirdPhase::Ending) => "its calls in progress to finish",
         Some(_) if !is_owner => "its turn to move",
         None if nest.move_of(name).is_some() => "its new nest to accept it",
         Some(_) => return None,

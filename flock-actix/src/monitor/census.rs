@@ -7,7 +7,7 @@ use std::sync::atomic::Ordering;
 use flock_proto::{BirdSummary, Histogram, NestId, SpeciesId, View};
 
 use crate::delivery::DataPlane;
-use crate::delivery::bird_entry::{Entry, Phase, State};
+use crate::delivery::bird_entry::{BirdEntry, BirdPhase, State};
 use crate::delivery::stats::{CallRoute, CallStats};
 use crate::error::CallError;
 use crate::flock::Flock;
@@ -33,7 +33,10 @@ pub(crate) struct Census {
 impl Census {
     /// Counts the birds, and passes each entry of the bird table to `visit`. Returns `None` if the
     /// core doesn't answer.
-    pub(crate) fn take(flock: &Flock, mut visit: impl FnMut(&Entry, &mut State)) -> Option<Self> {
+    pub(crate) fn take(
+        flock: &Flock,
+        mut visit: impl FnMut(&BirdEntry, &mut State),
+    ) -> Option<Self> {
         let (mut census, view) = (Self::default(), flock.plane().view());
         let ids: Vec<_> = flock.plane().all_species().map(|it| SpeciesId::of(it.name)).collect();
         for entry in flock.plane().table.entries() {
@@ -60,14 +63,16 @@ impl Census {
 }
 
 /// Returns the label for a bird's state in metrics and on the live page.
-pub(crate) const fn label(phase: &Phase) -> &'static str {
+pub(crate) const fn label(phase: &BirdPhase) -> &'static str {
     match phase {
-        Phase::Hatching => "hatching",
-        Phase::Retrying(_) => "retrying",
-        Phase::Running => "running",
-        Phase::Ending => "ending",
-        Phase::Grounded(_) => "grounded",
-        Phase::Waiting(_) | Phase::Departed | Phase::Moved(_) | Phase::Gone => "pending",
+        BirdPhase::Hatching => "hatching",
+        BirdPhase::Retrying(_) => "retrying",
+        BirdPhase::Running => "running",
+        BirdPhase::Ending => "ending",
+        BirdPhase::Grounded(_) => "grounded",
+        BirdPhase::Waiting(_) | BirdPhase::Departed | BirdPhase::Moved(_) | BirdPhase::Gone => {
+            "pending"
+        }
     }
 }
 

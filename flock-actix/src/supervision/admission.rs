@@ -15,7 +15,7 @@ use bytes::Bytes;
 use flock_proto::Time;
 use tokio::time::{Sleep, sleep};
 
-use crate::delivery::bird_entry::Entry;
+use crate::delivery::bird_entry::BirdEntry;
 use crate::delivery::effects::fail_all;
 use crate::delivery::envelope::Envelope;
 use crate::delivery::stored_names::CHECK;
@@ -78,7 +78,12 @@ impl Admission {
 
     /// Whether the bird may read its inbox. If not, its task is woken when that may have changed.
     #[inline]
-    pub(super) fn is_open(&mut self, turns: &Turns, entry: &Entry, task: &mut Context<'_>) -> bool {
+    pub(super) fn is_open(
+        &mut self,
+        turns: &Turns,
+        entry: &BirdEntry,
+        task: &mut Context<'_>,
+    ) -> bool {
         self.is_fresh = false;
         if self.has_receipts {
             turns.receipts().on_committed(turns.gate().last_committed());
@@ -86,7 +91,7 @@ impl Admission {
         (self.check.is_none() && turns.is_committed()) || self.poll(turns, entry, task)
     }
 
-    fn poll(&mut self, turns: &Turns, entry: &Entry, task: &mut Context<'_>) -> bool {
+    fn poll(&mut self, turns: &Turns, entry: &BirdEntry, task: &mut Context<'_>) -> bool {
         if let Some((need, check)) = &mut self.check
             && let Poll::Ready(finding) = check.as_mut().poll(task)
         {
@@ -142,7 +147,7 @@ impl Admission {
     pub(super) fn need_of(
         &mut self,
         turns: &Turns,
-        entry: &Entry,
+        entry: &BirdEntry,
         envelope: &Envelope,
         now: Time,
     ) -> Option<Need> {
@@ -164,14 +169,14 @@ impl Admission {
 
     /// Forgets the receipts that the bird needs no longer.
     #[inline]
-    pub(super) fn end_poll(&self, turns: &Turns, entry: &Entry) {
+    pub(super) fn end_poll(&self, turns: &Turns, entry: &BirdEntry) {
         if self.has_receipts && self.check.is_none() && entry.is_asleep() {
             turns.receipts().forget_look_up();
         }
     }
 
     #[cold]
-    fn take_cover(&mut self, entry: &Entry) -> bool {
+    fn take_cover(&mut self, entry: &BirdEntry) -> bool {
         let is_valid = entry.with(|state| state.withdrawals()) == self.withdrawals;
         self.covered = if is_valid { self.covered - 1 } else { 0 };
         is_valid
@@ -193,7 +198,7 @@ impl Admission {
         &mut self,
         need: Need,
         turns: &Rc<Turns>,
-        entry: &Entry,
+        entry: &BirdEntry,
         task: &Context<'_>,
     ) {
         let read = match need {
@@ -212,7 +217,7 @@ impl Admission {
         task.waker().wake_by_ref();
     }
 
-    fn check_row(&mut self, turns: Rc<Turns>, entry: &Entry) -> Check {
+    fn check_row(&mut self, turns: Rc<Turns>, entry: &BirdEntry) -> Check {
         let (messages, withdrawals) = entry.with(|state| (state.inbox.len(), state.withdrawals()));
         (self.covered, self.withdrawals) = (0, withdrawals);
         let storage = turns.gate().storage().clone();
@@ -228,7 +233,7 @@ impl Admission {
 
 impl Need {
     /// Fails the calls in the inbox that can't be handled without this read.
-    fn fail_calls(self, entry: &Entry, error: &StoreError) {
+    fn fail_calls(self, entry: &BirdEntry, error: &StoreError) {
         if self == Self::Row {
             return fail_waiting_calls(entry, error);
         }
@@ -238,7 +243,7 @@ impl Need {
     }
 }
 
-fn look_up_receipts(turns: &Turns, entry: &Entry) -> Check {
+fn look_up_receipts(turns: &Turns, entry: &BirdEntry) -> Check {
     let key_of = |envelope: &Envelope| Wrapped::of(envelope)?.terms.receipt_key();
     let keys: BTreeSet<_> = entry.with(|state| state.inbox.iter().filter_map(key_of).collect());
     turns.receipts().begin_look_up(entry.home.now());

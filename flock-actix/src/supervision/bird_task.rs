@@ -15,7 +15,7 @@ use tokio::time::timeout;
 
 use crate::bird::Bird;
 use crate::delivery::DataPlane;
-use crate::delivery::bird_entry::Entry;
+use crate::delivery::bird_entry::BirdEntry;
 use crate::delivery::checkpoint_requests::CheckpointRequests;
 use crate::delivery::commands::{Command, Commands};
 use crate::delivery::effects::{InstanceEnd, InstanceOrder};
@@ -200,7 +200,7 @@ impl Restarter {
         self.rare().crashes.get_or_insert(log)
     }
 
-    pub(super) fn entry(&self) -> &Arc<Entry> {
+    pub(super) fn entry(&self) -> &Arc<BirdEntry> {
         &self.commands.entry
     }
 

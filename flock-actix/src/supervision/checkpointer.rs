@@ -13,7 +13,7 @@ use tokio::time::{Instant, Sleep};
 
 use crate::bird::{Bird, Migration};
 use crate::delivery::DataPlane;
-use crate::delivery::bird_entry::Entry;
+use crate::delivery::bird_entry::BirdEntry;
 use crate::delivery::checkpoint_requests::CheckpointRequests;
 use crate::delivery::unanswered_calls::InFlight;
 use crate::error::CheckpointError;
@@ -39,7 +39,7 @@ impl Checkpointer {
     pub(crate) fn poll<B: Bird>(
         &mut self,
         bird: &mut B,
-        entry: &Entry,
+        entry: &BirdEntry,
         in_flight: &InFlight,
         task: &mut TaskContext<'_>,
     ) {

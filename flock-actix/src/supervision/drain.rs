@@ -21,7 +21,7 @@ use flock_proto::{Event, Input, SpeciesId, Suspension};
 use tokio::time::Instant;
 
 use crate::bird::Bird;
-use crate::delivery::bird_entry::Entry;
+use crate::delivery::bird_entry::BirdEntry;
 use crate::delivery::commands::Commands;
 use crate::delivery::unanswered_calls::{Admits, InFlight};
 use crate::supervision::instance::{Ended, Instance};
@@ -188,7 +188,7 @@ impl<'a, B: Bird> Drain<'a, B> {
         self.in_flight.open.describe(|message| (species?.message)(message))
     }
 
-    fn entry(&self) -> &'a Entry {
+    fn entry(&self) -> &'a BirdEntry {
         &self.commands.entry
     }
 }

@@ -11,7 +11,7 @@ use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep_until};
 
 use crate::bird::Bird;
-use crate::delivery::bird_entry::Entry;
+use crate::delivery::bird_entry::BirdEntry;
 use crate::delivery::ending::Ending;
 use crate::delivery::save_limit::SaveTurn;
 use crate::delivery::unanswered_calls::{Flight, InFlight};
@@ -22,7 +22,7 @@ use crate::supervision::saving::saved;
 const MESSAGES_WAIT: Duration = Duration::from_millis(500);
 
 pub(super) struct IdleSave {
-    entry: Arc<Entry>,
+    entry: Arc<BirdEntry>,
     in_flight: Rc<InFlight>,
     begun: Instant,
     /// Resolves when the instance is dropped.
@@ -36,7 +36,7 @@ impl IdleSave {
     /// Begins to save. The instance must keep the returned sender for as long as it lives.
     pub(super) fn begin<B: Bird>(
         (bird, ctx): (&mut B, &mut Context<B>),
-        entry: Arc<Entry>,
+        entry: Arc<BirdEntry>,
         in_flight: Rc<InFlight>,
         turn: SaveTurn,
     ) -> oneshot::Sender<()> {

@@ -13,7 +13,7 @@ use tokio::sync::oneshot;
 use tokio::time::{Sleep, sleep};
 
 use crate::bird::Bird;
-use crate::delivery::bird_entry::Entry;
+use crate::delivery::bird_entry::BirdEntry;
 use crate::delivery::ending::Ending;
 use crate::delivery::save_limit::SaveTurn;
 use crate::delivery::unanswered_calls::LazyInFlight;
@@ -47,7 +47,7 @@ impl IdleTimer {
     pub(super) fn poll<B: Bird>(
         &mut self,
         actor: (&mut B, &mut Context<B>),
-        entry: &Arc<Entry>,
+        entry: &Arc<BirdEntry>,
         in_flight: &LazyInFlight,
         task: &mut TaskContext<'_>,
     ) -> bool {
@@ -60,7 +60,7 @@ impl IdleTimer {
     fn tick(
         &mut self,
         species: SpeciesId,
-        entry: &Entry,
+        entry: &BirdEntry,
         in_flight: &LazyInFlight,
         task: &mut TaskContext<'_>,
     ) {
@@ -86,7 +86,7 @@ impl IdleTimer {
     fn poll_turn<B: Bird>(
         &mut self,
         actor: (&mut B, &mut Context<B>),
-        entry: &Arc<Entry>,
+        entry: &Arc<BirdEntry>,
         in_flight: &LazyInFlight,
         task: &mut TaskContext<'_>,
     ) -> bool {
@@ -104,7 +104,7 @@ impl IdleTimer {
     }
 
     /// Whether the idle time has passed. It begins anew if the bird is busy now.
-    fn is_idle(&mut self, entry: &Entry, in_flight: &LazyInFlight) -> bool {
+    fn is_idle(&mut self, entry: &BirdEntry, in_flight: &LazyInFlight) -> bool {
         // Calls can't start birds beside a nest of version 0.1.0, so an idle bird must keep running.
         let has_work = in_flight.get().is_some_and(|it| it.has_work());
         if !entry.may_sleep() || has_work || older::may_include_0_1_0(&entry.home.view()) {

@@ -15,7 +15,7 @@ use actix::{ActorContext, ActorFuture, ActorState, AsyncContext, Context};
 use bytes::Bytes;
 
 use crate::bird::Bird;
-use crate::delivery::bird_entry::Entry;
+use crate::delivery::bird_entry::BirdEntry;
 use crate::delivery::effects::InstanceEnd;
 use crate::delivery::unanswered_calls::{InFlight, LazyInFlight};
 use crate::durable::turns::{Halt, Turns};
@@ -67,7 +67,7 @@ pub(super) struct Instance<B: Bird> {
 impl<B: Bird> Instance<B> {
     pub(super) fn new(
         bird: B,
-        entry: Arc<Entry>,
+        entry: Arc<BirdEntry>,
         checkpointer: Option<Checkpointer>,
         loaded: Option<&Loaded>,
     ) -> Self {
@@ -203,7 +203,7 @@ impl<B: Bird> Instance<B> {
     }
 
     /// Polls the instance until it ends.
-    pub(super) async fn run(&mut self, entry: &Entry) -> Ended {
+    pub(super) async fn run(&mut self, entry: &BirdEntry) -> Ended {
         poll_fn(|cx| self.poll(RunningBird::of::<B>(entry), cx)).await
     }
 
@@ -220,7 +220,7 @@ impl<B: Bird> Instance<B> {
     }
 
     /// Stops the actor, even if its `stopping()` refuses. Returns the fault if it panics there.
-    pub(super) async fn stop(&mut self, entry: &Entry) -> Option<Fault> {
+    pub(super) async fn stop(&mut self, entry: &BirdEntry) -> Option<Fault> {
         let running = RunningBird::of::<B>(entry);
         self.turns().inspect(|turns| turns.outlive_instance());
         if let Some(context) = &mut self.context {

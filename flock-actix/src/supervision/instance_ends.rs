@@ -11,7 +11,7 @@ use flock_proto::{EndWhy, Event};
 use tokio::time::sleep;
 
 use crate::bird::Bird;
-use crate::delivery::bird_entry::Phase;
+use crate::delivery::bird_entry::BirdPhase;
 use crate::delivery::effects::InstanceEnd;
 use crate::delivery::ending::Ending;
 use crate::delivery::species::Restart;
@@ -80,7 +80,7 @@ impl Restarter {
 
     /// Prepares the next hatch of a bird whose species rehatches.
     fn note_superseded(&mut self) {
-        self.entry().with(|state| state.enter(Phase::Hatching));
+        self.entry().with(|state| state.enter(BirdPhase::Hatching));
         if !std::mem::replace(&mut self.rare().is_superseded, true) {
             self.plane().nest.event(Event::Superseded(self.name().clone()));
         }
@@ -91,7 +91,7 @@ impl Restarter {
     async fn finish_commits<B: Bird>(&mut self, mut end: InstanceEnd) -> InstanceEnd {
         let Some(last_commit) = self.stored::<B>().map(StoredBird::last_commit) else { return end };
         if matches!(end, InstanceEnd::Crashed(_) | InstanceEnd::Outdated | InstanceEnd::Itself) {
-            self.entry().with(|state| state.enter(Phase::Hatching));
+            self.entry().with(|state| state.enter(BirdPhase::Hatching));
             end = self.unless_ended(last_commit).await.err().unwrap_or(end);
         }
         let Some(stored) = self.stored_mut() else { return end };
@@ -107,7 +107,7 @@ impl Restarter {
     /// Counts a crash and waits for the backoff. Returns an error if the bird must not hatch again:
     /// it has exceeded its restart limit, or the nest's core ended it during the wait.
     async fn after_crash(&mut self, reason: String) -> Result<(), InstanceEnd> {
-        self.entry().with(|state| state.enter(Phase::Hatching));
+        self.entry().with(|state| state.enter(BirdPhase::Hatching));
         match self.record_crash(reason.clone()) {
             Some(backoff) => {
                 self.entry().count_restart(Restart::Panic, &reason);
@@ -152,7 +152,7 @@ impl Restarter {
         mut instance: Instance<B>,
         end: InstanceEnd,
     ) -> InstanceEnd {
-        self.entry().with(|state| state.enter(Phase::Ending));
+        self.entry().with(|state| state.enter(BirdPhase::Ending));
         let (ended, state) = self.finish(&mut instance, &end).await;
         let is_stored = self.loaded::<B>().is_some_and(Loaded::may_have_row);
         let would_go_on = matches!(end, InstanceEnd::Departed(..) | InstanceEnd::Outdated);

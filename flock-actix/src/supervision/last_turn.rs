@@ -18,7 +18,7 @@ use flock_proto::{Event, SpeciesId};
 use tokio::time::{Instant, sleep, sleep_until};
 
 use crate::bird::Bird;
-use crate::delivery::bird_entry::Entry;
+use crate::delivery::bird_entry::BirdEntry;
 use crate::delivery::ending::Ending;
 use crate::delivery::save_limit::SaveTurn;
 use crate::delivery::unanswered_calls::InFlight;
@@ -38,7 +38,7 @@ const AFTER_CUT_SHORT: Duration = Duration::from_millis(400);
 const AFTER_DRAIN: Duration = Duration::from_secs(1);
 
 pub(super) struct LastTurn<B> {
-    entry: Arc<Entry>,
+    entry: Arc<BirdEntry>,
     in_flight: Rc<InFlight>,
     /// The argument for `will_end`, until that has been called.
     notice: Cell<Option<Ending>>,
@@ -56,7 +56,11 @@ enum Stage {
 
 impl<B: Bird> LastTurn<B> {
     /// Makes the instance call `will_end` when it is next polled.
-    pub(super) fn announce(instance: &mut Instance<B>, entry: Arc<Entry>, why: Ending) -> Rc<Self> {
+    pub(super) fn announce(
+        instance: &mut Instance<B>,
+        entry: Arc<BirdEntry>,
+        why: Ending,
+    ) -> Rc<Self> {
         let turn = Rc::new(Self {
             entry,
             in_flight: instance.in_flight().clone(),

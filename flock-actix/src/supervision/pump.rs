@@ -14,7 +14,7 @@ use actix::{AsyncContext, Context};
 use flock_proto::{Event, SpeciesId, Time};
 
 use crate::bird::{Bird, message_handler};
-use crate::delivery::bird_entry::{Entry, Phase};
+use crate::delivery::bird_entry::{BirdEntry, BirdPhase};
 use crate::delivery::envelope::Envelope;
 use crate::delivery::terms::Wrapped;
 use crate::delivery::unanswered_calls::{Admits, InFlight, LazyInFlight};
@@ -32,7 +32,7 @@ use crate::supervision::stored_bird::Loaded;
 const MESSAGES_PER_POLL: usize = 64;
 
 pub(super) struct Pump {
-    entry: Arc<Entry>,
+    entry: Arc<BirdEntry>,
     in_flight: Rc<LazyInFlight>,
     checkpointer: Option<Box<Checkpointer>>,
     idle: Option<Box<IdleTimer>>,
@@ -88,7 +88,7 @@ impl<B: Bird> ActorFuture<B> for Pump {
 
 impl Pump {
     pub(super) fn new<B: Bird>(
-        entry: Arc<Entry>,
+        entry: Arc<BirdEntry>,
         in_flight: Rc<LazyInFlight>,
         checkpointer: Option<Checkpointer>,
         loaded: Option<&Loaded>,
@@ -119,7 +119,7 @@ impl Pump {
             self.may_have_waited = true;
             return;
         }
-        if alarm.is_due(turns, task) && !ctx.waiting() && self.entry.phase() == Phase::Running {
+        if alarm.is_due(turns, task) && !ctx.waiting() && self.entry.phase() == BirdPhase::Running {
             let (plane, in_flight) = (&self.entry.home, self.in_flight.get_or_init(Rc::default));
             if !admission.admits_reminder(turns, plane.now()) {
                 self.may_have_waited = true;
@@ -233,7 +233,7 @@ impl Pump {
     #[cold]
     fn leave_to_next_instance(&self, envelope: Envelope, task: &TaskContext<'_>) {
         self.entry.put_back(envelope).into_iter().for_each(|it| it.fail(CallError::Leaving));
-        if self.entry.phase() == Phase::Running {
+        if self.entry.phase() == BirdPhase::Running {
             task.waker().wake_by_ref();
         }
     }
@@ -250,7 +250,7 @@ impl Pump {
 }
 
 /// Merges the states of other instances into the bird.
-pub(super) fn merge_states<B: Bird>(bird: &mut B, entry: &Entry, in_flight: &InFlight) {
+pub(super) fn merge_states<B: Bird>(bird: &mut B, entry: &BirdEntry, in_flight: &InFlight) {
     let Some(migration) = &B::MIGRATION else { return };
     for state in in_flight.merges.take() {
         if let Err(why) = (migration.merge)(&entry.home, bird, state) {

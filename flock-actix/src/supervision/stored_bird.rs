@@ -12,7 +12,7 @@ use tokio::time::{Instant, sleep};
 
 use crate::bird::HatchWhy;
 use crate::codec::Format;
-use crate::delivery::bird_entry::Entry;
+use crate::delivery::bird_entry::BirdEntry;
 use crate::delivery::effects::{InstanceEnd, fail_all};
 use crate::delivery::species::Species;
 use crate::delivery::stored_names::WAKE;
@@ -31,7 +31,7 @@ const MARK_AGAIN_AFTER: Duration = Duration::from_millis(100);
 
 /// A durable bird on this nest, through all its instances.
 pub(super) struct StoredBird {
-    entry: Arc<Entry>,
+    entry: Arc<BirdEntry>,
     storage: Arc<Storage>,
     origin: Origin,
     /// The state that the bird has brought from a nest on which its species isn't durable yet.
@@ -72,7 +72,11 @@ impl Loaded {
 }
 
 impl StoredBird {
-    pub(super) fn new(entry: &Arc<Entry>, origin: Origin, snapshot: Option<Bytes>) -> Option<Self> {
+    pub(super) fn new(
+        entry: &Arc<BirdEntry>,
+        origin: Origin,
+        snapshot: Option<Bytes>,
+    ) -> Option<Self> {
         let (entry, storage) = (entry.clone(), entry.home.storage.get()?.clone());
         Some(Self {
             entry,
@@ -354,7 +358,7 @@ impl StoredBird {
 }
 
 /// Returns `None` if another instance has committed while the map was being read.
-async fn find(storage: &Storage, entry: &Entry) -> Result<Option<Found>, StoreError> {
+async fn find(storage: &Storage, entry: &BirdEntry) -> Result<Option<Found>, StoreError> {
     let epoch = storage.trust.epoch(storage.now());
     let row = storage.load(&entry.name).await?;
     let entries = match row.as_ref().filter(|row| Record::has_map(&row.record)) {
@@ -366,7 +370,7 @@ async fn find(storage: &Storage, entry: &Entry) -> Result<Option<Found>, StoreEr
 
 /// Fails the calls in the inbox of a bird that can't take them because its store fails. Casts go on
 /// waiting, as nobody would learn of their loss.
-pub(super) fn fail_waiting_calls(entry: &Entry, error: &StoreError) {
+pub(super) fn fail_waiting_calls(entry: &BirdEntry, error: &StoreError) {
     let calls = entry.with(|state| state.withdraw(|inbox| inbox.take_if(|it| it.info().is_call)));
     fail_all(calls, &CallError::NotStored { reason: error.to_string() });
 }

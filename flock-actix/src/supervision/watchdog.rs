@@ -16,7 +16,7 @@ use tokio::time::{Instant, MissedTickBehavior, interval};
 
 use crate::bird::Bird;
 use crate::delivery::DataPlane;
-use crate::delivery::bird_entry::Entry;
+use crate::delivery::bird_entry::BirdEntry;
 pub(crate) use crate::runtime::activity::RunningBird;
 use crate::runtime::activity::{Activity, Snapshot};
 use crate::runtime::lock;
@@ -34,7 +34,7 @@ const MAX_PER_CHECK: Duration = Duration::from_millis(750);
 
 impl RunningBird {
     #[inline]
-    pub(crate) fn of<B: Bird>(entry: &Entry) -> Self {
+    pub(crate) fn of<B: Bird>(entry: &BirdEntry) -> Self {
         Self::new(entry.hash, const { SpeciesId::of(B::SPECIES) })
     }
 }

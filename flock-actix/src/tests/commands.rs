@@ -7,14 +7,14 @@ use std::time::Duration;
 use bytes::Bytes;
 use flock_proto::{EndWhy, Fence, Suspension};
 
-use crate::delivery::bird_entry::{Entry, InstanceHandle, Phase};
+use crate::delivery::bird_entry::{BirdEntry, BirdPhase, InstanceHandle};
 use crate::delivery::commands::{Command, Commands};
 use crate::tests::fake::{alone, name};
 
 const FENCE: Fence = Fence(7);
 
-fn instance() -> (Arc<Entry>, Commands) {
-    let entry = Entry::new(&alone().plane, name("robin"), Phase::Hatching);
+fn instance() -> (Arc<BirdEntry>, Commands) {
+    let entry = BirdEntry::new(&alone().plane, name("robin"), BirdPhase::Hatching);
     let fence = Arc::new(AtomicU64::new(FENCE.0));
     entry.with(|state| state.begin(InstanceHandle { fence: fence.clone(), checkpoints: None }));
     (entry.clone(), Commands::new(entry, fence))
@@ -26,7 +26,7 @@ impl Commands {
     }
 }
 
-fn send(entry: &Entry, command: Command) -> bool {
+fn send(entry: &BirdEntry, command: Command) -> bool {
     entry.with(|state| state.send_command(FENCE, command))
 }
 
@@ -62,7 +62,7 @@ async fn a_task_that_was_woken_for_another_reason_still_gets_commands() {
     let (entry, mut commands) = instance();
     let waits = actix_rt::spawn(async move { commands.next().await });
     tokio::task::yield_now().await;
-    entry.with(|state| state.phase = Phase::Running);
+    entry.with(|state| state.phase = BirdPhase::Running);
     tokio::task::yield_now().await;
     assert!(send(&entry, Command::Depart(Suspension::Heal)));
     let commands = tokio::time::timeout(Duration::from_secs(5), waits).await;

@@ -128,14 +128,14 @@ struct State {
     /// partly sent.
     buffer: BytesMut,
     torn: usize,
-    phase: Phase,
+    phase: BufferPhase,
     /// The sending half of the connection, set when the link opens. After `finish`, it is dropped
     /// as soon as all frames are sent, so that the peer sees EOF.
     stream: Option<Arc<Outgoing>>,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-enum Phase {
+enum BufferPhase {
     #[default]
     Open,
     /// New frames are rejected, and the buffered ones are still sent.
@@ -178,7 +178,7 @@ impl SendBuffer {
         is_due: impl FnOnce(usize) -> bool,
     ) -> Result<(), LinkError> {
         let mut state = lock(&self.state);
-        if state.phase != Phase::Open {
+        if state.phase != BufferPhase::Open {
             return Err(LinkError::Closed);
         }
         let (waiting, len) = (state.buffer.len(), head.len() + body.len());
@@ -222,12 +222,12 @@ impl SendBuffer {
     /// Whether all frames have been written.
     pub(crate) fn is_idle(&self) -> bool {
         let state = lock(&self.state);
-        state.phase == Phase::Closed || state.buffer.is_empty()
+        state.phase == BufferPhase::Closed || state.buffer.is_empty()
     }
 
     /// Whether [`finish`](Self::finish) was called, and the link isn't closed yet.
     pub(crate) fn is_finishing(&self) -> bool {
-        lock(&self.state).phase == Phase::Finishing
+        lock(&self.state).phase == BufferPhase::Finishing
     }
 
     /// Resolves when the buffer is below its high-water mark, or the link is closed.
@@ -247,8 +247,8 @@ impl SendBuffer {
     /// Rejects new frames. The writer task returns once the buffered frames are sent.
     pub(crate) fn finish(&self) {
         let mut state = lock(&self.state);
-        if state.phase == Phase::Open {
-            state.phase = Phase::Finishing;
+        if state.phase == BufferPhase::Open {
+            state.phase = BufferPhase::Finishing;
             self.note_level(&state);
         }
         drop(state);
@@ -260,10 +260,10 @@ impl SendBuffer {
     /// length prefixes, or `None` if the link was already closed.
     pub(crate) fn close(&self) -> Option<BytesMut> {
         let mut state = lock(&self.state);
-        if state.phase == Phase::Closed {
+        if state.phase == BufferPhase::Closed {
             return None;
         }
-        state.phase = Phase::Closed;
+        state.phase = BufferPhase::Closed;
         state.stream = None;
         let torn = state.torn.min(state.buffer.len());
         state.buffer.advance(torn);
@@ -293,7 +293,7 @@ impl SendBuffer {
             }
             match flushed {
                 Ok(None) => {}
-                Ok(Some(Phase::Open)) => {
+                Ok(Some(BufferPhase::Open)) => {
                     self.wake.notified().await;
                     // Yield, so that other tasks can add frames to this write. `TaskQueue::Actors`
                     // needs no yield, because it runs tasks in the order in which they were woken.
@@ -302,7 +302,7 @@ impl SendBuffer {
                         tokio::task::yield_now().await;
                     }
                 }
-                Ok(Some(Phase::Finishing | Phase::Closed)) => return Ok(()),
+                Ok(Some(BufferPhase::Finishing | BufferPhase::Closed)) => return Ok(()),
                 Err(e) if e.kind() == io::ErrorKind::WouldBlock => stream.writable().await?,
                 Err(e) => return Err(e),
             }
@@ -310,8 +310,8 @@ impl SendBuffer {
     }
 
     /// Writes some of the buffered bytes. Returns `None` if bytes remain, and otherwise the link's
-    /// `Phase` (open, finishing or closed).
-    fn flush(&self) -> io::Result<Option<Phase>> {
+    /// `BufferPhase` (open, finishing or closed).
+    fn flush(&self) -> io::Result<Option<BufferPhase>> {
         let mut state = lock(&self.state);
         let written = state.write(&self.written);
         self.note_level(&state);
@@ -323,7 +323,7 @@ impl SendBuffer {
             // Frees the memory of a buffer that has become large.
             state.buffer = BytesMut::new();
         }
-        if state.phase != Phase::Open {
+        if state.phase != BufferPhase::Open {
             state.stream = None;
         }
         Ok(Some(state.phase))
@@ -331,7 +331,7 @@ impl SendBuffer {
 
     fn note_level(&self, state: &State) {
         // Report 0 if the link accepts no more frames, so that senders don't wait for it to drain.
-        let level = if state.phase == Phase::Open { state.buffer.len() } else { 0 };
+        let level = if state.phase == BufferPhase::Open { state.buffer.len() } else { 0 };
         self.level.store(level, Ordering::Relaxed);
     }
 }

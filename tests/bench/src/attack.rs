@@ -5,13 +5,13 @@
 //! - `peer`: a minimal implementation of the wire protocol.
 //! - `corpus`: malformed frames.
 //! - `relay`: records what honest nests send, for replay attacks.
-//! - `deeds`: the attackers.
+//! - `attackers`: one thread for each kind of attack.
 //!
 //! The bench doesn't test forged but well-formed frames if the flock has no key or the attacker
 //! knows the key. Nests can't tell such frames from real ones.
 
+mod attackers;
 mod corpus;
-mod deeds;
 mod peer;
 mod relay;
 
@@ -27,7 +27,7 @@ use flock_tests::protocol::{Command, Health, NestSeen, Orders, Paced, Raised};
 use flock_tests::{Nest, Nests};
 use serde::Serialize;
 
-use self::deeds::Field;
+use self::attackers::Field;
 use self::peer::Key;
 use self::relay::Relay;
 use super::{AS_NEST, Bench, Options, Progress, Report, thousands};
@@ -204,17 +204,17 @@ fn report(figures: &Figures) -> Report {
 
 /// The memory and file handles that a process uses.
 #[derive(Clone, Copy, Debug)]
-struct Held {
+struct Usage {
     rss_kib: u64,
     fds: u64,
 }
 
-fn held(nest: &Nest) -> anyhow::Result<Held> {
+fn usage(nest: &Nest) -> anyhow::Result<Usage> {
     let of = format!("/proc/{}", nest.pid());
     let status = fs::read_to_string(format!("{of}/status"))?;
     let line = status.lines().find_map(|line| line.strip_prefix("VmRSS:"));
     let rss = line.and_then(|line| line.split_whitespace().next()).context("no VmRSS")?;
-    Ok(Held { rss_kib: rss.parse()?, fds: fs::read_dir(format!("{of}/fd"))?.count() as u64 })
+    Ok(Usage { rss_kib: rss.parse()?, fds: fs::read_dir(format!("{of}/fd"))?.count() as u64 })
 }
 
 fn half(options: &Options, keyed: bool, progress: &Progress) -> anyhow::Result<Half> {
@@ -230,13 +230,13 @@ fn half(options: &Options, keyed: bool, progress: &Progress) -> anyhow::Result<H
         half_open: options.get("--half-open")?,
         active: false.into(),
         over: false.into(),
-        counts: deeds::AttackCounts::default(),
+        counts: attackers::AttackCounts::default(),
     };
     // Warm up, so that each nest makes its one-time allocations and opens its data connections.
     for nest in ["nest-2", "nest-1", "nest-0"] {
         flock.pace(nest, CALM)?;
     }
-    let fresh: Vec<_> = flock.nests.all().map(held).collect::<Result<_, _>>()?;
+    let fresh: Vec<_> = flock.nests.all().map(usage).collect::<Result<_, _>>()?;
     let turn = Duration::from_secs(seconds / 2) / TURNS;
     let fire = turn.saturating_sub(CALM).saturating_sub(REST);
     let mut half = Half::default();
@@ -262,7 +262,7 @@ fn half(options: &Options, keyed: bool, progress: &Progress) -> anyhow::Result<H
                     // Use the memory after the first attack as the baseline. The first attack may
                     // add memory, because it fills buffers and loads code pages. Later attacks must
                     // not.
-                    before = flock.nests.all().map(held).collect::<anyhow::Result<Vec<_>>>()?;
+                    before = flock.nests.all().map(usage).collect::<anyhow::Result<Vec<_>>>()?;
                 }
             }
             anyhow::Ok(())
@@ -369,12 +369,12 @@ impl Flock {
 
     /// Waits until memory use and open file handles are back at their baseline, or the timeout
     /// expires.
-    fn settle(&self, fresh: &[Held], before: &[Held], half: &mut Half) -> anyhow::Result<()> {
+    fn settle(&self, fresh: &[Usage], before: &[Usage], half: &mut Half) -> anyhow::Result<()> {
         let begun = Instant::now();
         loop {
             (half.rss_ratio, half.grown_kib, half.fds_leaked) = (0.0, 0, 0);
             for ((nest, fresh), before) in self.nests.all().zip(fresh).zip(before) {
-                let now = held(nest)?;
+                let now = usage(nest)?;
                 half.grown_kib = half.grown_kib.max(now.rss_kib.saturating_sub(fresh.rss_kib));
                 half.rss_ratio = half.rss_ratio.max(now.rss_kib as f64 / before.rss_kib as f64);
                 half.fds_leaked += now.fds.saturating_sub(fresh.fds);

@@ -118,11 +118,11 @@ fn speed(seed: u64, nests: usize) -> anyhow::Result<f64> {
     flock.start(0, WORKED_ON)?;
     flock.world.run(Duration::from_secs(10));
     let pause = Duration::from_secs(1) / nests as u32;
-    let deeds = (WORK.as_secs_f64() * nests as f64) as u64;
+    let requests = (WORK.as_secs_f64() * nests as f64) as u64;
     let begun = Instant::now();
-    for deed in 0..deeds {
-        let chance = deed.wrapping_add(seed << 32).wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 20;
-        let host = (deed % nests as u64) as usize;
+    for request in 0..requests {
+        let chance = request.wrapping_add(seed << 32).wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 20;
+        let host = (request % nests as u64) as usize;
         let name = BirdName::new(&format!("bird-{}", chance as usize / 4 % WORKED_ON))?;
         match chance % 4 {
             0 => drop(flock.world.start(host, &name)),

@@ -18,7 +18,7 @@ use serde::Serialize;
 
 use super::{Bench, Options, Progress, Report, nest, nests, thousands};
 use clients::Clients;
-use ledger::{Ledger, Phase};
+use ledger::{Ledger, RestartPhase};
 
 pub(super) const BENCH: Bench = Bench {
     name: "rolling",
@@ -99,7 +99,7 @@ fn run(options: &Options, progress: &Progress) -> anyhow::Result<Report> {
         let victim = format!("nest-{}", turn % count);
         let how = if kill { "is killed" } else { "leaves" };
         progress.now(format_args!("{victim} {how}, {} of {}", turn + 1, count + 1));
-        let phase = if kill { Phase::Kill } else { Phase::Graceful };
+        let phase = if kill { RestartPhase::Kill } else { RestartPhase::Graceful };
         part(&mut nests, &clients, &victim, phase, pause)?;
         progress.now(format_args!("{victim} starts again, {} of {}", turn + 1, count + 1));
         come_back(&mut nests, &clients, &victim, pause)?;
@@ -112,13 +112,13 @@ fn part(
     nests: &mut Nests,
     clients: &Clients,
     victim: &str,
-    phase: Phase,
+    phase: RestartPhase,
     pause: Duration,
 ) -> anyhow::Result<()> {
     let begun = Instant::now();
     let there: Vec<String> = nests.nest(victim).ask(Command::Local);
     clients.begin(phase, there.len());
-    if phase == Phase::Kill {
+    if phase == RestartPhase::Kill {
         nests.kill(victim);
     } else {
         nests
@@ -140,7 +140,7 @@ fn come_back(
     pause: Duration,
 ) -> anyhow::Result<()> {
     let begun = Instant::now();
-    clients.begin(Phase::Join, 0);
+    clients.begin(RestartPhase::Join, 0);
     let seeds = nests.all().map(|nest| nest.address().into()).collect();
     nests.add(nest(name.to_owned(), seeds)?);
     clients.agree(nests.all().count())?;
@@ -155,7 +155,7 @@ fn come_back(
 fn report(ledger: &Ledger) -> Report {
     let spread = |phase| Spread::of(ledger.gaps.get(&phase).cloned().unwrap_or_default());
     let (graceful, kill, join) =
-        (spread(Phase::Graceful), spread(Phase::Kill), spread(Phase::Join));
+        (spread(RestartPhase::Graceful), spread(RestartPhase::Kill), spread(RestartPhase::Join));
     let errors = ledger.errors_in_good_order();
     let moves = ledger.moved as f64 / ledger.needed.max(1) as f64;
     let figures = Figures {

@@ -55,7 +55,7 @@ struct Figures<'a> {
 
 /// The output of the program `story` for one scenario.
 #[derive(Debug, Deserialize)]
-struct Told {
+struct ScenarioOutput {
     did: BTreeMap<String, u64>,
     broken: Option<Broken>,
     millis: u64,
@@ -91,12 +91,12 @@ struct Sum {
 }
 
 impl Sum {
-    fn add(&mut self, seed: u64, told: Told) {
-        for (deed, times) in told.did {
-            *self.did.entry(deed).or_default() += times;
+    fn add(&mut self, seed: u64, output: ScenarioOutput) {
+        for (event, times) in output.did {
+            *self.did.entry(event).or_default() += times;
         }
-        self.millis += told.millis;
-        if let Some(Broken { invariant, what, at }) = told.broken {
+        self.millis += output.millis;
+        if let Some(Broken { invariant, what, at }) = output.broken {
             let at_s = Duration::from_millis(at).as_secs_f64();
             self.violations.insert(seed, Violation { seed, invariant, what, at_s });
         }
@@ -113,7 +113,7 @@ fn run(options: &Options, progress: &Progress) -> anyhow::Result<Report> {
     progress.now("building the program `story`");
     let program = build()?;
     let sum = Mutex::new(Sum::default());
-    let told = AtomicU64::new(0);
+    let finished = AtomicU64::new(0);
     for_each(first..first.saturating_add(seeds), |seed| {
         let outcome = run_once_or_twice(&program, seed, seed % TWICE == first % TWICE);
         let mut sum = lock(&sum);
@@ -128,8 +128,8 @@ fn run(options: &Options, progress: &Progress) -> anyhow::Result<Report> {
             }
             Err(error) => sum.failed = Some(error),
         }
-        let told = told.fetch_add(1, Ordering::Relaxed) + 1;
-        progress.now(format_args!("{told} of {seeds} scenarios"));
+        let finished = finished.fetch_add(1, Ordering::Relaxed) + 1;
+        progress.now(format_args!("{finished} of {seeds} scenarios"));
         sum.failed.is_none()
     });
     let sum = sum.into_inner().unwrap_or_else(std::sync::PoisonError::into_inner);
@@ -153,12 +153,12 @@ fn report(seeds: u64, sum: &Sum) -> Report {
         doubled,
         told_twice: sum.twice,
         traces_differ: differ,
-        did: sum.did.iter().map(|(deed, times)| (deed.clone(), (*times).into())).collect(),
+        did: sum.did.iter().map(|(event, times)| (event.clone(), (*times).into())).collect(),
     });
     report.row("seeds", thousands(seeds));
     report.row("simulated seconds", thousands(seconds));
-    for (deed, times) in &sum.did {
-        report.promise(deed, thousands(*times), "> 0", *times > 0);
+    for (event, times) in &sum.did {
+        report.promise(event, thousands(*times), "> 0", *times > 0);
     }
     report.promise("violations", thousands(violations), "0", violations == 0);
     report.promise("  birds lost or not stopped", thousands(lost), "0", lost == 0);
@@ -202,10 +202,10 @@ fn run_once_or_twice(
     program: &Path,
     seed: u64,
     twice: bool,
-) -> anyhow::Result<(Told, Option<bool>)> {
-    let told = run_scenario(program, seed)?;
-    let alike = if twice { Some(run_scenario(program, seed)?.trace == told.trace) } else { None };
-    Ok((told, alike))
+) -> anyhow::Result<(ScenarioOutput, Option<bool>)> {
+    let output = run_scenario(program, seed)?;
+    let alike = if twice { Some(run_scenario(program, seed)?.trace == output.trace) } else { None };
+    Ok((output, alike))
 }
 
 /// The process of one scenario. It is killed when this value is dropped.
@@ -219,7 +219,7 @@ impl Drop for KillOnDrop {
     }
 }
 
-fn run_scenario(program: &Path, seed: u64) -> anyhow::Result<Told> {
+fn run_scenario(program: &Path, seed: u64) -> anyhow::Result<ScenarioOutput> {
     let process = Command::new(program)
         .args([&seed.to_string(), "--json"])
         .stdin(Stdio::null())

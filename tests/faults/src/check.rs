@@ -11,7 +11,7 @@ use std::collections::{BTreeMap, HashMap};
 use std::fmt;
 use std::time::Duration;
 
-use crate::history::{Entry, History};
+use crate::history::{History, RecordedCall};
 use crate::protocol::{Action, Outcome, View};
 
 /// What must hold for each bird.
@@ -75,7 +75,7 @@ pub(crate) fn check(history: &History, lists: &[Vec<u64>]) -> Findings {
 }
 
 impl Findings {
-    fn check_numbers(&mut self, bird: usize, list: &[u64], entries: &[&Entry]) {
+    fn check_numbers(&mut self, bird: usize, list: &[u64], entries: &[&RecordedCall]) {
         let sent = by_number(entries);
         let mut places = HashMap::new();
         for (place, number) in list.iter().enumerate() {
@@ -104,7 +104,7 @@ impl Findings {
         }
     }
 
-    fn check_views(&mut self, list: &[u64], entries: &[&Entry]) {
+    fn check_views(&mut self, list: &[u64], entries: &[&RecordedCall]) {
         let sent = by_number(entries);
         // For each beginning of the list: its view, and when the last of its numbers was sent.
         let mut beginnings = vec![(View::default(), Duration::ZERO)];
@@ -123,7 +123,7 @@ impl Findings {
         }
     }
 
-    fn check_freshness(&mut self, history: &History, entries: &[&Entry]) {
+    fn check_freshness(&mut self, history: &History, entries: &[&RecordedCall]) {
         let mut by_start: Vec<_> =
             entries.iter().filter_map(|entry| Some((entry.view()?.length, *entry))).collect();
         let mut by_end = by_start.clone();
@@ -152,7 +152,7 @@ impl Findings {
     }
 }
 
-fn by_number<'a>(entries: &[&'a Entry]) -> HashMap<u64, &'a Entry> {
+fn by_number<'a>(entries: &[&'a RecordedCall]) -> HashMap<u64, &'a RecordedCall> {
     entries.iter().filter_map(|entry| Some((entry.action().number()?, *entry))).collect()
 }
 

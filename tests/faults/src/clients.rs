@@ -12,7 +12,7 @@ use rand::rngs::Xoshiro256PlusPlus;
 use rand::{RngExt as _, SeedableRng as _};
 
 use crate::cluster::{Cluster, PLACES};
-use crate::history::{Entry, History};
+use crate::history::{History, RecordedCall};
 use crate::nest::{Pending, lock};
 use crate::protocol::{ACCOUNTS, Action, BIRDS, Call, Kind, Order, Outcome, Transfer, Way, Work};
 
@@ -145,9 +145,9 @@ impl<'a> Clients<'a> {
         }
     }
 
-    fn wait(&self, Open { call, via, begun, pending }: Open) -> Entry {
+    fn wait(&self, Open { call, via, begun, pending }: Open) -> RecordedCall {
         let outcome = pending.wait().unwrap_or_else(|why| Outcome::Unknown(why.to_string()));
-        Entry { call, via, time: begun..self.now(), outcome }
+        RecordedCall { call, via, time: begun..self.now(), outcome }
     }
 
     /// Waits until `count` calls that began after `since` have ended as `is_wanted` says.
@@ -155,7 +155,7 @@ impl<'a> Clients<'a> {
         &self,
         count: usize,
         since: Duration,
-        is_wanted: impl Fn(&Entry) -> bool,
+        is_wanted: impl Fn(&RecordedCall) -> bool,
     ) -> Result<()> {
         retry(|| {
             let history = lock(&self.history);
@@ -163,7 +163,7 @@ impl<'a> Clients<'a> {
             let recent = history.entries.iter().rev().filter(|it| it.call.way != Way::Keyed);
             let recent = recent.take_while(|it| it.time.end >= since);
             let found = recent.filter(|it| it.time.start >= since && is_wanted(it)).count();
-            let last = history.entries.last().map(Entry::to_string).unwrap_or_default();
+            let last = history.entries.last().map(RecordedCall::to_string).unwrap_or_default();
             ensure!(found >= count, "only {found} of {count} calls; the last was {last}");
             Ok(())
         })

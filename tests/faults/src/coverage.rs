@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use crate::cluster::Store;
 use crate::faults::Fault;
-use crate::history::{Entry, History};
+use crate::history::{History, RecordedCall};
 use crate::protocol::{ACCOUNTS, Action, Kind, Outcome, Tally, Way};
 
 const MIN_ACKNOWLEDGED: u64 = 1000;
@@ -35,20 +35,22 @@ impl Coverage {
         faults: &BTreeMap<Fault, u64>,
         tally: Tally,
     ) -> Self {
-        let count = |is_it: &dyn Fn(&Entry) -> bool| {
+        let count = |is_it: &dyn Fn(&RecordedCall) -> bool| {
             history.entries.iter().filter(|entry| is_it(entry)).count() as u64
         };
         let mut all = Self::default();
-        all.show("acknowledged appends", count(&Entry::is_acknowledged), MIN_ACKNOWLEDGED);
+        all.show("acknowledged appends", count(&RecordedCall::is_acknowledged), MIN_ACKNOWLEDGED);
         all.show("answered reads", count(&is_answered_read), MIN_ACKNOWLEDGED / 2);
-        let refused = |it: &Entry| is_append(it) && matches!(it.outcome, Outcome::Refused(_));
+        let refused =
+            |it: &RecordedCall| is_append(it) && matches!(it.outcome, Outcome::Refused(_));
         all.show("refused appends", count(&refused), 0);
-        let unknown = |it: &Entry| is_append(it) && it.view().is_none() && !refused(it);
+        let unknown = |it: &RecordedCall| is_append(it) && it.view().is_none() && !refused(it);
         all.show("appends with an unknown outcome", count(&unknown), 0);
         all.show("panics after an append", count(&has_panicked), 1);
-        let is_fresh = |it: &Entry| it.call.way == Way::Fresh && is_answered_read(it);
+        let is_fresh = |it: &RecordedCall| it.call.way == Way::Fresh && is_answered_read(it);
         all.show("answered fresh reads", count(&is_fresh), 10 * MIN_EACH);
-        let is_cut = |it: &Entry| history.cuts.iter().any(|cut| cut.contains(&it.time.start));
+        let is_cut =
+            |it: &RecordedCall| history.cuts.iter().any(|cut| cut.contains(&it.time.start));
         all.show("… of them during a cut", count(&|it| is_fresh(it) && is_cut(it)), 1);
         let repeats = history.repeats.iter().filter(|it| matches!(it.1, Outcome::Answered { .. }));
         all.show("keyed appends that were answered twice", repeats.count() as u64, 5 * MIN_EACH);
@@ -68,7 +70,8 @@ impl Coverage {
             let panics = count(&|it| it.call.kind == kind && has_panicked(it));
             all.require(&format!("panics ({kind:?})"), panics, 1);
             for route in [Route::Local, Route::Remote, Route::Router] {
-                let is_here = |it: &Entry| it.call.kind == kind && route_of(it) == Some(route);
+                let is_here =
+                    |it: &RecordedCall| it.call.kind == kind && route_of(it) == Some(route);
                 let appends = count(&|it| is_here(it) && it.is_acknowledged());
                 all.require(&format!("appends ({kind:?}, {route:?})"), appends, MIN_EACH);
                 let reads = count(&|it| is_here(it) && is_answered_read(it));
@@ -90,19 +93,19 @@ impl Coverage {
     }
 }
 
-const fn is_append(entry: &Entry) -> bool {
+const fn is_append(entry: &RecordedCall) -> bool {
     matches!(entry.action(), Action::Append(_))
 }
 
-fn is_answered_read(entry: &Entry) -> bool {
+fn is_answered_read(entry: &RecordedCall) -> bool {
     entry.action() == Action::Read && entry.view().is_some()
 }
 
-fn has_panicked(entry: &Entry) -> bool {
+fn has_panicked(entry: &RecordedCall) -> bool {
     matches!(entry.action(), Action::AppendAndPanic(_)) && entry.outcome == Outcome::Crashed
 }
 
-fn route_of(entry: &Entry) -> Option<Route> {
+fn route_of(entry: &RecordedCall) -> Option<Route> {
     match &entry.outcome {
         Outcome::Answered { .. } if entry.call.way == Way::Router => Some(Route::Router),
         Outcome::Answered { .. } if entry.call.way != Way::Direct => None,

@@ -12,7 +12,7 @@ use rand::{RngExt as _, SeedableRng as _};
 
 use crate::clients::Clients;
 use crate::cluster::{Cluster, PLACES, Store};
-use crate::history::Entry;
+use crate::history::RecordedCall;
 use crate::nest::{Nest, lock};
 use crate::protocol::{Order, Outcome};
 
@@ -171,7 +171,7 @@ impl<'a> Faults<'a> {
     /// Waits until some callers have given up. Others still wait for commits that will succeed.
     fn wait_for_failures(&self) -> Result<()> {
         let has_failed =
-            |it: &Entry| matches!(it.outcome, Outcome::Refused(_) | Outcome::Unknown(_));
+            |it: &RecordedCall| matches!(it.outcome, Outcome::Refused(_) | Outcome::Unknown(_));
         let failed = self.clients.wait_for(8, self.clients.now(), has_failed);
         failed.context("calls don't fail without the store")
     }

@@ -9,25 +9,25 @@ use crate::protocol::{Action, Call, Outcome, Transfer, View, Way};
 
 #[derive(Debug, Default)]
 pub(crate) struct History {
-    pub(crate) entries: Vec<Entry>,
+    pub(crate) entries: Vec<RecordedCall>,
     /// When a nest was cut off from the others.
     pub(crate) cuts: Vec<Range<Duration>>,
     /// Keyed calls that were answered, each with the outcome of a later repeat.
-    pub(crate) repeats: Vec<(Entry, Outcome)>,
+    pub(crate) repeats: Vec<(RecordedCall, Outcome)>,
     /// Each transfer, and whether it was acknowledged.
     pub(crate) transfers: Vec<(Transfer, bool)>,
 }
 
 impl History {
     /// Whether this is a read that isn't fresh, and began while a nest was cut off.
-    pub(crate) fn may_be_stale(&self, entry: &Entry) -> bool {
+    pub(crate) fn may_be_stale(&self, entry: &RecordedCall) -> bool {
         entry.action() == Action::Read
             && entry.call.way != Way::Fresh
             && self.cuts.iter().any(|cut| cut.contains(&entry.time.start))
     }
 
     /// Adds a keyed call and its repeat as one call.
-    pub(crate) fn add_keyed(&mut self, first: Entry, repeat: Option<Entry>) {
+    pub(crate) fn add_keyed(&mut self, first: RecordedCall, repeat: Option<RecordedCall>) {
         let entry = match repeat {
             None => first,
             Some(repeat) if first.view().is_some() => {
@@ -38,7 +38,7 @@ impl History {
                 // That the repeat was refused says nothing about the first attempt.
                 let is_refused = matches!(repeat.outcome, Outcome::Refused(_));
                 let outcome = if is_refused { first.outcome } else { repeat.outcome };
-                Entry { time: first.time.start..repeat.time.end, outcome, ..repeat }
+                RecordedCall { time: first.time.start..repeat.time.end, outcome, ..repeat }
             }
         };
         self.entries.push(entry);
@@ -46,7 +46,7 @@ impl History {
 }
 
 #[derive(Clone, Debug)]
-pub(crate) struct Entry {
+pub(crate) struct RecordedCall {
     pub(crate) call: Call,
     /// The nest that made the call.
     pub(crate) via: String,
@@ -55,7 +55,7 @@ pub(crate) struct Entry {
     pub(crate) outcome: Outcome,
 }
 
-impl Entry {
+impl RecordedCall {
     pub(crate) const fn action(&self) -> Action {
         self.call.work.action
     }
@@ -73,7 +73,7 @@ impl Entry {
     }
 }
 
-impl fmt::Display for Entry {
+impl fmt::Display for RecordedCall {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { call: Call { bird, kind, way, work }, via, time, outcome } = self;
         write!(f, "{:?} on bird {bird} ({kind:?}, turn {}) ", work.action, work.turn)?;

@@ -12,7 +12,7 @@ use todc_utils::linearizability::history::{Action as Step, History as Steps};
 use todc_utils::specifications::Specification;
 
 use crate::check::{Findings, Rule};
-use crate::history::{Entry, History};
+use crate::history::{History, RecordedCall};
 use crate::protocol::View;
 
 /// A list that only grows.
@@ -84,7 +84,7 @@ pub(crate) fn check(history: &History, lists: &[Vec<u64>], findings: &mut Findin
 
 fn operations(
     history: &History,
-    entries: Vec<&Entry>,
+    entries: Vec<&RecordedCall>,
     (list, views): (&[u64], &[View]),
 ) -> Vec<Timed> {
     let after: HashMap<_, _> = list.iter().zip(views).collect();

@@ -12,7 +12,7 @@
 use crate::config::Policy;
 use crate::register::Ops;
 use crate::rules::Rule;
-use crate::state::{Card, Cut, Frame, Id, NESTS, Name, Phase, Stage};
+use crate::state::{Card, Cut, Frame, Id, InstancePhase, NESTS, Name, Stage};
 use crate::step::Step;
 
 /// A step of the model.
@@ -178,8 +178,8 @@ impl Step<'_> {
         for (name, here) in nest.names.iter().enumerate() {
             let name = name as u8;
             match here.bird.map(|bird| bird.phase) {
-                Some(Phase::Ending) => due.push(Action::Over { me: id, name }),
-                Some(Phase::Departing) => due.push(Action::Departed { me: id, name }),
+                Some(InstancePhase::Ending) => due.push(Action::Over { me: id, name }),
+                Some(InstancePhase::Departing) => due.push(Action::Departed { me: id, name }),
                 _ => {}
             }
         }
@@ -272,7 +272,7 @@ impl Step<'_> {
             }
             for (name, here) in nest.names.iter().enumerate() {
                 let name = name as u8;
-                if here.bird.is_some_and(|bird| bird.phase == Phase::Running) {
+                if here.bird.is_some_and(|bird| bird.phase == InstancePhase::Running) {
                     if budget.ends > 0 {
                         chance.push(Action::EndItself { me: id, name });
                     }

@@ -1,9 +1,9 @@
 //! Starts and ends birds, and resolves conflicts between two instances of a bird. Decides when the
 //! owner of a name may hatch its bird (rule 3 in `rules.rs`).
 
-use crate::register::Deed;
+use crate::register::OpKind;
 use crate::rules::Rule;
-use crate::state::{Bird, Ended, Frame, Id, Instance, Lost, Name, Phase, Snapshot};
+use crate::state::{Bird, Ended, Frame, Id, Instance, InstancePhase, Lost, Name, Snapshot};
 use crate::states::Before;
 use crate::step::Step;
 
@@ -18,7 +18,9 @@ impl Step<'_> {
             self.redirect_lost(me, name);
         }
         match self.here(me, name).bird {
-            Some(bird) if bird.phase == Phase::Running => self.consider_living(me, name, bird),
+            Some(bird) if bird.phase == InstancePhase::Running => {
+                self.consider_living(me, name, bird)
+            }
             Some(_) => false,
             None => self.consider_absent(me, name),
         }
@@ -36,7 +38,7 @@ impl Step<'_> {
             return if lost && !self.follows(Rule::LosersEnd) { false } else { self.end(me, name) };
         }
         if self.nest(me).stopped {
-            return self.set_phase(me, name, Phase::Departing);
+            return self.set_phase(me, name, InstancePhase::Departing);
         }
         if !self.owns(me, name) {
             return self.depart_when_ready(me, name);
@@ -57,7 +59,7 @@ impl Step<'_> {
         }
         let records = self.world.register.records(known, name);
         if records.count_ones() > 1 {
-            self.issue(me, Deed::Overwrite, name, Some(winner), records, None);
+            self.issue(me, OpKind::Overwrite, name, Some(winner), records, None);
             done = true;
         }
         done
@@ -132,11 +134,11 @@ impl Step<'_> {
         let fence = self.fresh_fence(me);
         let life = Instance { birth, fence };
         let (past, memory) = self.inherit(me, name, before);
-        let bird = Bird { life, phase: Phase::Running, past, memory, ends_here: false };
+        let bird = Bird { life, phase: InstancePhase::Running, past, memory, ends_here: false };
         self.here_mut(me, name).bird = Some(bird);
     }
 
-    fn set_phase(&mut self, me: Id, name: Name, phase: Phase) -> bool {
+    fn set_phase(&mut self, me: Id, name: Name, phase: InstancePhase) -> bool {
         if let Some(bird) = &mut self.here_mut(me, name).bird {
             bird.phase = phase;
         }
@@ -144,7 +146,7 @@ impl Step<'_> {
     }
 
     fn end(&mut self, me: Id, name: Name) -> bool {
-        self.set_phase(me, name, Phase::Ending)
+        self.set_phase(me, name, InstancePhase::Ending)
     }
 
     /// Removes an instance that has finished shutting down, and tells the name's owner that the
@@ -166,10 +168,11 @@ impl Step<'_> {
             let records = self.world.register.records(known, name);
             let winner = self.winner_birth(me, name);
             if winner == Some(bird.life.birth) {
-                self.issue(me, Deed::End, name, None, records, None);
+                self.issue(me, OpKind::End, name, None, records, None);
             } else {
-                let deed = if self.is_stopping(me, name) { Deed::Mark } else { Deed::Overwrite };
-                self.issue(me, deed, name, winner, records, None);
+                let kind =
+                    if self.is_stopping(me, name) { OpKind::Mark } else { OpKind::Overwrite };
+                self.issue(me, kind, name, winner, records, None);
             }
         }
         // The bird has ended for good, so losing its state is allowed.
@@ -289,7 +292,8 @@ impl Step<'_> {
     /// Restores the registry record of a bird that still runs here. The record was removed because
     /// another instance ended by itself, but the local instance must keep running.
     pub(crate) fn outlive(&mut self, me: Id, name: Name) {
-        let Some(bird) = self.here(me, name).bird.filter(|bird| bird.phase == Phase::Running)
+        let Some(bird) =
+            self.here(me, name).bird.filter(|bird| bird.phase == InstancePhase::Running)
         else {
             return;
         };
@@ -301,7 +305,7 @@ impl Step<'_> {
         for (at, op) in self.world.register.each(records) {
             same |= u16::from(op.birth == bird.life.birth) << at;
         }
-        self.issue(me, Deed::ReAdd, name, Some(bird.life.birth), same, None);
+        self.issue(me, OpKind::ReAdd, name, Some(bird.life.birth), same, None);
         if let Some(bird) = &mut self.here_mut(me, name).bird {
             bird.ends_here = false;
         }

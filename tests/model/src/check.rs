@@ -3,7 +3,7 @@
 
 use crate::actions::letter;
 use crate::config::{Policy, RequestKind};
-use crate::register::Deed;
+use crate::register::OpKind;
 use crate::state::{Card, Cut, Id, Name, Outcome};
 use crate::step::Step;
 
@@ -108,7 +108,7 @@ impl Step<'_> {
             .register
             .each(known)
             .filter(|(_, op)| !op.writes() && usize::from(op.name) == name);
-        let only_ends = ops.into_iter().all(|(_, op)| op.deed == Deed::End);
+        let only_ends = ops.into_iter().all(|(_, op)| op.kind == OpKind::End);
         let lost = self
             .world
             .register
@@ -215,7 +215,7 @@ impl Step<'_> {
         // if another user stopped the bird before the request was answered.
         let changed = self.running().any(|id| self.nest(id).entered > 1);
         let again = self.world.register.each(known).any(|(birth, op)| {
-            let same = op.deed == Deed::Start && op.request == Some(request as u8);
+            let same = op.kind == OpKind::Start && op.request == Some(request as u8);
             same && !(changed && self.world.register.is_over(birth))
         });
         if again && !parted {
@@ -264,7 +264,7 @@ impl Step<'_> {
     /// - A running nest knows of it.
     fn is_sure(&self, name: Name) -> bool {
         let known = self.running().fold(0, |known, id| known | self.nest(id).known);
-        let births = self.world.register.each(known).filter(|(_, op)| op.deed == Deed::Start);
+        let births = self.world.register.each(known).filter(|(_, op)| op.kind == OpKind::Start);
         births.filter(|(_, op)| usize::from(op.name) == name).any(|(birth, op)| {
             let answered = op.request.is_none_or(|request| {
                 self.world.asks[usize::from(request)]
@@ -402,7 +402,7 @@ impl Step<'_> {
                 let register = &self.world.register;
                 let rewritten = register
                     .each(register.records(known, it.name))
-                    .any(|(_, op)| op.deed == Deed::Overwrite);
+                    .any(|(_, op)| op.kind == OpKind::Overwrite);
                 let excused = rewritten && self.config.profiles && !self.is_whole();
                 if is_back && !excused {
                     self.fail(
@@ -435,7 +435,7 @@ impl Step<'_> {
             let register = &self.world.register;
             let winner_over = self.config.profiles
                 && register.each(self.nest(first).known).any(|(_, op)| {
-                    op.deed == Deed::Overwrite
+                    op.kind == OpKind::Overwrite
                         && op.covers >> birth & 1 == 1
                         && register.is_over(op.birth)
                 });

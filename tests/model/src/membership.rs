@@ -6,7 +6,7 @@
 use std::rc::Rc;
 
 use crate::rules::Rule;
-use crate::state::{Card, Cut, Handover, Held, Id, NESTS, Nest, Set};
+use crate::state::{Card, Cut, Handover, Id, JoinConfirmation, NESTS, Nest, Set};
 use crate::step::Step;
 
 impl Step<'_> {
@@ -45,7 +45,7 @@ impl Step<'_> {
         let nest = self.nest(me);
         let (ups, known, card) = (nest.view.ups(), nest.known, nest.card(me));
         let joining = self.nest_mut(joiner);
-        joining.held[me] = Some(Held { ups, known });
+        joining.held[me] = Some(JoinConfirmation { ups, known });
         // Real nests exchange their membership states before a member confirms a join.
         joining.cards[me] = card;
         joining.alive.insert(me);
@@ -84,7 +84,7 @@ impl Step<'_> {
                 .0;
         }
         let earlier = ups.is_empty() && known(Card::Joining).iter().any(|id| id < me);
-        let knows = |held: &Held| held.known & !nest.known == 0;
+        let knows = |held: &JoinConfirmation| held.known & !nest.known == 0;
         let knows = nest.held.iter().flatten().all(knows) || !self.follows(Rule::JoinerKnows);
         asked.iter().all(|id| nest.held[id].is_some()) && knows && !earlier
     }

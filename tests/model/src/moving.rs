@@ -5,7 +5,7 @@
 //! acknowledged the message.
 
 use crate::rules::Rule;
-use crate::state::{Carried, Frame, Handover, Id, Instance, Name, Offer, Phase, View};
+use crate::state::{Carried, Frame, Handover, Id, Instance, InstancePhase, Name, Offer, View};
 use crate::states::Before;
 use crate::step::Step;
 
@@ -21,7 +21,7 @@ impl Step<'_> {
         }
         self.check_departing(me, owner, name);
         if let Some(bird) = &mut self.here_mut(me, name).bird {
-            bird.phase = Phase::Departing;
+            bird.phase = InstancePhase::Departing;
         }
         true
     }

@@ -15,7 +15,7 @@ pub(crate) const MOST: usize = 15;
 
 /// What a registry operation does.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub(crate) enum Deed {
+pub(crate) enum OpKind {
     /// Writes the record of a new bird.
     Start,
     /// Replaces conflicting records with one record of the winning bird.
@@ -34,7 +34,7 @@ pub(crate) enum Deed {
 /// A registry operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct Op {
-    pub(crate) deed: Deed,
+    pub(crate) kind: OpKind,
     pub(crate) name: u8,
     /// The nest that issued the operation.
     pub(crate) origin: u8,
@@ -47,7 +47,7 @@ pub(crate) struct Op {
 
 impl Op {
     pub(crate) const fn writes(&self) -> bool {
-        matches!(self.deed, Deed::Start | Deed::Overwrite | Deed::ReAdd | Deed::Mark)
+        matches!(self.kind, OpKind::Start | OpKind::Overwrite | OpKind::ReAdd | OpKind::Mark)
     }
 }
 
@@ -129,7 +129,7 @@ impl Register {
     pub(crate) fn is_over(&self, birth: Birth) -> bool {
         self.ops
             .iter()
-            .filter(|op| !op.writes() || op.deed == Deed::Mark)
+            .filter(|op| !op.writes() || op.kind == OpKind::Mark)
             .any(|op| self.each(op.covers).any(|(_, it)| it.birth == birth))
     }
 }

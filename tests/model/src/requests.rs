@@ -2,10 +2,10 @@
 //! requesting nest retries until an answer arrives.
 
 use crate::config::RequestKind;
-use crate::register::{Deed, Ops};
+use crate::register::{OpKind, Ops};
 use crate::rules::Rule;
 use crate::state::{
-    Answer, Ask, Card, Claim, Cut, Frame, Id, NESTS, Name, Outcome, Phase, Served, Stage,
+    Answer, Ask, Card, Claim, Cut, Frame, Id, InstancePhase, NESTS, Name, Outcome, Served, Stage,
 };
 use crate::step::Step;
 
@@ -318,7 +318,7 @@ impl Step<'_> {
                 let Some(runner) = self.nest(me).view.first(name, eligible) else {
                     return self.respond(me, request, Outcome::NoEligibleNest, None);
                 };
-                let op = self.issue(me, Deed::Start, name, None, 0, Some(request as u8));
+                let op = self.issue(me, OpKind::Start, name, None, 0, Some(request as u8));
                 if runner != me {
                     self.delegate(me, request, runner, op);
                 }
@@ -343,7 +343,8 @@ impl Step<'_> {
     fn check_hatched(&mut self, me: Id, request: usize, op: u8, birth: u8) -> bool {
         let name = self.name_of(request);
         let bird = self.here(me, name).bird;
-        if bird.is_some_and(|bird| bird.life.birth == birth && bird.phase == Phase::Running) {
+        if bird.is_some_and(|bird| bird.life.birth == birth && bird.phase == InstancePhase::Running)
+        {
             return self.answer_held(me, request, op, Outcome::Started);
         }
         if self.awaits_record(me, birth) {

@@ -8,9 +8,11 @@ use std::rc::Rc;
 use crate::actions::{Action, Next};
 use crate::config::Config;
 use crate::mix::Mix;
-use crate::register::{Deed, Op, Register};
+use crate::register::{Op, OpKind, Register};
 use crate::rules::Rules;
-use crate::state::{Bird, Card, Cut, Instance, Kept, NESTS, Nest, Phase, Seal, Set, View, World};
+use crate::state::{
+    Bird, Card, Cut, Instance, InstancePhase, Kept, NESTS, Nest, Seal, Set, View, World,
+};
 use crate::step::{Step, Violation};
 
 /// The protocol in one configuration, with all rules or with some switched off.
@@ -81,7 +83,7 @@ impl Model {
             let (birth, origin) =
                 (register.len() as u8, view.ring_owner(name).unwrap_or_default() as u8);
             register.push(Op {
-                deed: Deed::Start,
+                kind: OpKind::Start,
                 name: name as u8,
                 origin,
                 birth,
@@ -112,8 +114,13 @@ impl Model {
                 if view.first(name, config.eligible(name, None)) == Some(id) {
                     fence += 1;
                     let life = Instance { birth, fence };
-                    let bird =
-                        Bird { life, phase: Phase::Running, past: 0, memory: 0, ends_here: false };
+                    let bird = Bird {
+                        life,
+                        phase: InstancePhase::Running,
+                        past: 0,
+                        memory: 0,
+                        ends_here: false,
+                    };
                     nest.names[name].bird = Some(bird);
                 }
             }

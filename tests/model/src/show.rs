@@ -4,7 +4,7 @@ use std::fmt::Write as _;
 
 use crate::actions::{Action, letter};
 use crate::search::{Broken, Model};
-use crate::state::{Bird, Card, Cut, Frame, Here, Id, Instance, NESTS, Phase, View, World};
+use crate::state::{Bird, Card, Cut, Frame, Here, Id, Instance, InstancePhase, NESTS, View, World};
 
 impl Model {
     /// Describes each step, the nests that it changed and the frames that it sent, and finally the
@@ -27,8 +27,8 @@ impl Model {
             }
             let issued = before.as_ref().map_or(0, |before| before.register.len());
             for (at, op) in world.register.each(u16::MAX << issued) {
-                let (deed, name, covers) = (op.deed, letter(op.name.into()), op.covers);
-                let _ = writeln!(text, "       operation {at}: {deed:?} {name}, covers {covers:b}");
+                let (kind, name, covers) = (op.kind, letter(op.name.into()), op.covers);
+                let _ = writeln!(text, "       operation {at}: {kind:?} {name}, covers {covers:b}");
             }
             for (from, to, frame) in news(before.as_ref(), &world) {
                 let _ = writeln!(text, "       {from} → {to}: {}", told(frame));
@@ -236,9 +236,9 @@ fn here(text: &mut String, name: usize, here: &Here) {
     let name = letter(name);
     if let Some(Bird { life: it, phase, memory, .. }) = here.bird {
         let phase = match phase {
-            Phase::Running => "runs",
-            Phase::Ending => "ends",
-            Phase::Departing => "departs",
+            InstancePhase::Running => "runs",
+            InstancePhase::Ending => "ends",
+            InstancePhase::Departing => "departs",
         };
         let _ = write!(text, " · {name} {phase} {} [{memory:b}]", life(it));
     }

@@ -186,7 +186,7 @@ impl Carried {
 
 /// What an instance is doing.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub(crate) enum Phase {
+pub(crate) enum InstancePhase {
     Running,
     /// The instance was told to end.
     Ending,
@@ -198,7 +198,7 @@ pub(crate) enum Phase {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct Bird {
     pub(crate) life: Instance,
-    pub(crate) phase: Phase,
+    pub(crate) phase: InstancePhase,
     /// The instances whose states were merged into this instance.
     pub(crate) past: Lives,
     /// The updates that the instance's state contains, one bit each.
@@ -379,7 +379,7 @@ pub(crate) struct Served {
 
 /// A member's confirmation that a joining nest is in the member's view.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub(crate) struct Held {
+pub(crate) struct JoinConfirmation {
     /// The nests that the confirming member sees as up.
     pub(crate) ups: Set,
     /// The registry operations that the member knew when it confirmed the join.
@@ -397,7 +397,7 @@ pub(crate) struct Nest {
     /// The current view, which determines the ring.
     pub(crate) view: View,
     /// While this nest joins: each member's confirmation that this nest is in the member's view.
-    pub(crate) held: [Option<Held>; NESTS],
+    pub(crate) held: [Option<JoinConfirmation>; NESTS],
     /// Newly owned names, one bit each. This nest may not start or stop their birds yet, because
     /// the previous owner may still run them.
     pub(crate) gained: u8,

@@ -3,7 +3,7 @@
 //! instance. Each state is merged only once.
 
 use crate::rules::Rule;
-use crate::state::{Bird, Carried, Handover, Id, Lives, Name, Phase, Snapshot};
+use crate::state::{Bird, Carried, Handover, Id, InstancePhase, Lives, Name, Snapshot};
 use crate::step::Step;
 
 /// The states from which a new instance starts.
@@ -104,7 +104,7 @@ impl Step<'_> {
         if !self.follows(Rule::MergeStates) {
             return;
         }
-        let running = |bird: &Bird| bird.phase == Phase::Running;
+        let running = |bird: &Bird| bird.phase == InstancePhase::Running;
         let Some(bird) = self.here(me, name).bird.filter(running) else {
             let leftovers = &mut self.here_mut(me, name).leftovers;
             let at = leftovers.partition_point(|other| other.life < state.life);

@@ -8,7 +8,7 @@
 use std::rc::Rc;
 
 use crate::config::Config;
-use crate::register::{Deed, Op, Ops};
+use crate::register::{Op, OpKind, Ops};
 use crate::rules::{Rule, Rules};
 use crate::state::{
     Card, Cut, Frame, Here, Id, Instance, Lives, NAMES, NESTS, Name, Nest, Set, World,
@@ -136,7 +136,7 @@ impl<'m> Step<'m> {
     pub(crate) fn issue(
         &mut self,
         me: Id,
-        deed: Deed,
+        kind: OpKind,
         name: Name,
         birth: Option<u8>,
         covers: Ops,
@@ -144,14 +144,14 @@ impl<'m> Step<'m> {
     ) -> u8 {
         let next = self.world.register.len() as u8;
         let birth = birth.unwrap_or(next);
-        let mut op = Op { deed, name: name as u8, origin: me as u8, birth, covers, request };
+        let mut op = Op { kind, name: name as u8, origin: me as u8, birth, covers, request };
         if self.config.profiles && !op.writes() {
             // Also remove each bird's original record, even if a newer record has replaced it.
             // Another nest may receive this removal before the replacement, and would otherwise
             // keep the original record.
             self.world.register.each(covers).for_each(|(_, it)| op.covers |= 1 << it.birth);
         }
-        let yields = deed == Deed::Mark && self.follows(Rule::MarksLose);
+        let yields = kind == OpKind::Mark && self.follows(Rule::MarksLose);
         let register = Rc::make_mut(&mut self.world.register);
         let op = register.push(op);
         register.yielding |= Ops::from(yields) << op;
@@ -197,7 +197,7 @@ impl<'m> Step<'m> {
         }
         match (before, after) {
             (None, Some(_)) if !own => self.tell_lost_life(me, name),
-            (Some(_), None) if !own && op.deed == Deed::End => self.outlive(me, name),
+            (Some(_), None) if !own && op.kind == OpKind::End => self.outlive(me, name),
             _ => {}
         }
     }

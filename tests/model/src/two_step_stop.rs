@@ -3,7 +3,7 @@
 //! without a record, the hash ring alone decides who owns the name. The new owner may not know
 //! where the bird ran.
 
-use crate::register::Deed;
+use crate::register::OpKind;
 use crate::rules::Rule;
 use crate::state::{Birth, Id, Name, Outcome, Stage};
 use crate::step::Step;
@@ -12,7 +12,7 @@ impl Step<'_> {
     /// Whether the winning record of a name is marked as being stopped.
     pub(crate) fn is_stopping(&self, me: Id, name: Name) -> bool {
         let register = &self.world.register;
-        let is_mark = |op| register.op(op).deed == Deed::Mark;
+        let is_mark = |op| register.op(op).kind == OpKind::Mark;
         self.config.profiles && register.winner(self.nest(me).known, name).is_some_and(is_mark)
     }
 
@@ -22,10 +22,10 @@ impl Step<'_> {
         let (name, by) = (self.name_of(request), Some(request as u8));
         let records = self.world.register.records(self.nest(me).known, name);
         let stage = if self.needs_mark(me, name) {
-            self.issue(me, Deed::Mark, name, Some(birth), records, by);
+            self.issue(me, OpKind::Mark, name, Some(birth), records, by);
             Stage::Stopping(birth)
         } else {
-            Stage::Ending(Some(self.issue(me, Deed::Stop, name, None, records, by)))
+            Stage::Ending(Some(self.issue(me, OpKind::Stop, name, None, records, by)))
         };
         self.set_stage(me, request, stage);
         while self.consider(me, name) {}
@@ -62,7 +62,7 @@ impl Step<'_> {
         let records = register.each(register.records(self.nest(me).known, name));
         let covers =
             records.filter(|(_, op)| op.birth == birth).fold(0, |all, (at, _)| all | 1 << at);
-        let op = self.issue(me, Deed::Stop, name, None, covers, None);
+        let op = self.issue(me, OpKind::Stop, name, None, covers, None);
         for request in 0..self.config.requests.len() {
             match self.nest(me).served[request].map(|served| served.stage) {
                 Some(Stage::Stopping(stopped)) if stopped == birth => {

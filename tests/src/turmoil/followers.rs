@@ -22,7 +22,7 @@ struct Habits {
 
 impl ScenarioRunner<'_> {
     /// Sometimes adds followers to a bird, or drops one.
-    pub(super) fn follower_deed(&mut self) {
+    pub(super) fn follower_step(&mut self) {
         match self.rng.below(12) {
             0..=1 => {
                 // Most names have no bird, so prefer those that have.

@@ -25,7 +25,7 @@ const REMIND_WITHIN: u64 = 6_000;
 
 impl ScenarioRunner<'_> {
     /// Sometimes calls a bird on demand.
-    pub(super) fn guest_deed(&mut self) {
+    pub(super) fn guest_step(&mut self) {
         let Some(user) = self.some_up() else { return };
         let id = self.rng.below(IDS);
         match self.rng.below(8) {
@@ -58,7 +58,7 @@ impl ScenarioRunner<'_> {
     }
 
     /// Sometimes calls or stops a durable bird, or makes the store fail.
-    pub(super) fn durable_deed(&mut self) {
+    pub(super) fn durable_step(&mut self) {
         let Some(user) = self.some_up() else { return };
         let diary = self.rng.below(IDS);
         match self.rng.below(100) {

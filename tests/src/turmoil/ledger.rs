@@ -25,7 +25,7 @@ use flock_actix::{Fence, HatchWhy};
 use flock_proto::Rng;
 
 use super::expected_state::{Requests, Times, Wish};
-use super::{Broken, Deeds};
+use super::{Broken, Tally};
 use calls::Call;
 pub(super) use calls::{
     call, call_ended, call_given_up, call_handled, called, keyed_call_ended, next_call, open_calls,
@@ -60,7 +60,7 @@ pub(super) struct Ledger {
     rng: Rng,
     trace: String,
     broken: Option<Broken>,
-    did: Deeds,
+    did: Tally,
     /// When the last network or host fault ended; `None` while a fault is active.
     calm_since: Option<u64>,
     /// When the last membership change (a nest joining or leaving) finished; `None` while one is in
@@ -99,7 +99,7 @@ impl Ledger {
             rng: Rng::new(seed),
             trace: String::new(),
             broken: None,
-            did: Deeds::default(),
+            did: Tally::default(),
             calm_since: Some(0),
             steady_since: None,
             strict: true,
@@ -160,7 +160,7 @@ pub(super) fn begin(seed: u64) {
 }
 
 /// Ends the log. Returns the event counts, the first violation, and the trace.
-pub(super) fn end() -> (Deeds, Option<Broken>, String) {
+pub(super) fn end() -> (Tally, Option<Broken>, String) {
     let ledger = LEDGER.replace(Ledger::new(0));
     (ledger.did, ledger.broken, ledger.trace)
 }
@@ -182,7 +182,7 @@ pub(super) fn note(who: &str, what: impl Display) {
     with(|ledger| ledger.note(who, what));
 }
 
-pub(super) fn did(count: impl FnOnce(&mut Deeds)) {
+pub(super) fn did(count: impl FnOnce(&mut Tally)) {
     with(|ledger| count(&mut ledger.did));
 }
 

@@ -219,15 +219,15 @@ impl<'a> ScenarioRunner<'a> {
         if !self.gentle && self.store.is_some() && self.rng.one_in(3) {
             self.rivalry();
         }
-        let deeds = 20 + self.rng.below(80);
-        for _ in 0..deeds {
-            self.deed();
+        let steps = 20 + self.rng.below(80);
+        for _ in 0..steps {
+            self.random_step();
             if self.has_followers {
-                self.follower_deed();
+                self.follower_step();
             }
-            self.guest_deed();
+            self.guest_step();
             if self.store.is_some() {
-                self.durable_deed();
+                self.durable_step();
             }
             let pause = match self.rng.below(10) {
                 0 => 2_500,
@@ -242,7 +242,7 @@ impl<'a> ScenarioRunner<'a> {
         }
     }
 
-    fn deed(&mut self) {
+    fn random_step(&mut self) {
         let Some(user) = self.some_up() else { return self.run(100) };
         match self.rng.below(100) {
             0..=18 => self.request(user, Wish::Start),

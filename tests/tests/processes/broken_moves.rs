@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use flock_tests::counter_bird::Told;
+use flock_tests::counter_bird::Count;
 use flock_tests::protocol::{Command, Orders};
 use flock_tests::{CallLedger, Nests, amiss, eventually};
 
@@ -145,7 +145,7 @@ fn a_bird_that_is_stopped_during_its_move_runs_nowhere_afterwards() {
     let late = |name: &String| Command::RaiseLate(name.clone(), Duration::from_secs(4));
     let late: Vec<_> = held
         .iter()
-        .map(|name| nests.nest("nest-0").begin::<Result<Told, String>>(late(name)))
+        .map(|name| nests.nest("nest-0").begin::<Result<Count, String>>(late(name)))
         .collect();
     nests.join("nest-2");
     // Wait until all other birds have moved, so that only the birds in `held` are still moving.

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use super::kill::VICTIM;
 use super::{NESTS, PATIENCE, Stage};
-use crate::calls::Deed;
+use crate::calls::Action;
 use crate::census::settle;
 use crate::figures::Join;
 use crate::progress::thousands;
@@ -19,7 +19,7 @@ pub async fn play(stage: &mut Stage) -> anyhow::Result<Join> {
     let settled = settle(&stage.all(), &stage.names, PATIENCE).await?;
     stage.complain(settled.missing);
     stage.homes = settled.homes;
-    let answers = stage.call(&NESTS, Deed::Call).await?;
+    let answers = stage.call(&NESTS, Action::Call).await?;
     stage.complain(answers.complaint("after the join"));
     let moves = moves(&before, &stage.homes);
     let join = Join {

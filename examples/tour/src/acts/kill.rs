@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
 use super::{Answers, PATIENCE, Stage, each, millis};
-use crate::calls::Deed;
+use crate::calls::Action;
 use crate::census::{doubled, settle};
 use crate::child::Nest;
 use crate::figures::Kill;
@@ -32,7 +32,7 @@ pub async fn play(stage: &mut Stage) -> anyhow::Result<Kill> {
     stage.complain(settled.missing);
     stage.homes = settled.homes;
     twins.extend(settled.doubled);
-    let last = stage.call(&SURVIVORS, Deed::Call).await?;
+    let last = stage.call(&SURVIVORS, Action::Call).await?;
     stage.complain(last.complaint("at the end of the step"));
     let resumed = orphans.iter().filter(|name| went_on(name, &before, &first)).count();
     let kill = Kill {
@@ -64,7 +64,7 @@ async fn call_and_watch(
     names: &[String],
 ) -> anyhow::Result<(Answers, BTreeSet<String>)> {
     let mut twins = BTreeSet::new();
-    let calls = each(nests, names, Deed::CallUntil(PATIENCE));
+    let calls = each(nests, names, Action::CallUntil(PATIENCE));
     tokio::pin!(calls);
     loop {
         // Pause between checks, so that they don't take CPU time away from the recovery.

@@ -11,7 +11,7 @@ use std::time::Instant;
 use futures_util::future::{try_join, try_join_all};
 
 use super::{Answers, NESTS, PATIENCE, Stage, each};
-use crate::calls::Deed;
+use crate::calls::Action;
 use crate::census::settle;
 use crate::figures::Partition;
 use crate::progress::thousands;
@@ -43,7 +43,7 @@ pub async fn play(stage: &mut Stage) -> anyhow::Result<Partition> {
     stage.complain(settled.missing);
     stage.homes = settled.homes;
     twins.extend(crate::census::doubled(&stage.all()).await?);
-    let answers = stage.call(&NESTS, Deed::Call).await?;
+    let answers = stage.call(&NESTS, Action::Call).await?;
     stage.complain(answers.complaint("after the heal"));
     let after_heal = answers.positions.len();
     let partition = Partition { side_a, side_b, after_heal, doubled: twins.len() };
@@ -76,8 +76,8 @@ async fn apart(
     let (rest_a, rest_b) =
         try_join(settle(&a, names, PATIENCE), settle(&b, names, PATIENCE)).await?;
     stage.show.now("calling all birds on both sides");
-    let deed = Deed::CallUntil(PATIENCE);
-    let (from_a, from_b) = try_join(each(&a, names, deed), each(&b, names, deed)).await?;
+    let action = Action::CallUntil(PATIENCE);
+    let (from_a, from_b) = try_join(each(&a, names, action), each(&b, names, action)).await?;
     for (rest, answers, side) in [(rest_a, &from_a, "side a"), (rest_b, &from_b, "side b")] {
         twins.extend(rest.doubled);
         stage.complain(rest.missing.map(|missing| format!("{side}: {missing}")));

@@ -3,7 +3,7 @@
 use std::time::Instant;
 
 use super::{NESTS, PATIENCE, Stage, millis};
-use crate::calls::Deed;
+use crate::calls::Action;
 use crate::census::settle;
 use crate::figures::Restart;
 use crate::progress::thousands;
@@ -13,7 +13,7 @@ use crate::progress::thousands;
 pub async fn play(stage: &mut Stage) -> anyhow::Result<Restart> {
     stage.show.act("5 restart", "kill -9 of all three nests, right after each ticker has answered");
     // Kill without a pause, so that a position that was answered before its commit would be lost.
-    let last = stage.call(&NESTS, Deed::Call).await?;
+    let last = stage.call(&NESTS, Action::Call).await?;
     let killed_at = Instant::now();
     stage.close().await?;
     stage.complain(last.complaint("before the restart"));
@@ -27,7 +27,7 @@ pub async fn play(stage: &mut Stage) -> anyhow::Result<Restart> {
     stage.complain(settled.missing);
     stage.homes = settled.homes;
     let acknowledged = stage.positions.clone();
-    let first = stage.call(&NESTS, Deed::Call).await?;
+    let first = stage.call(&NESTS, Action::Call).await?;
     stage.complain(first.complaint("after the restart"));
     let restart = Restart {
         recovered_ms: millis(killed_at),

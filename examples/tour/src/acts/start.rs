@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Instant;
 
 use super::{NESTS, PATIENCE, Stage, each};
-use crate::calls::Deed;
+use crate::calls::Action;
 use crate::census::settle;
 use crate::figures::Figures;
 use crate::progress::thousands;
@@ -18,11 +18,11 @@ pub async fn play(stage: &mut Stage) -> anyhow::Result<Figures> {
     }
     stage.show.now(&format!("starting {} tickers", thousands(birds)));
     let begun = Instant::now();
-    let started = each(&stage.all(), &stage.names, Deed::Start).await?;
+    let started = each(&stage.all(), &stage.names, Action::Start).await?;
     let started_ms = super::millis(begun);
     stage.complain(started.complaint("starting the tickers"));
     stage.show.now("calling each of them");
-    let answers = stage.call(&NESTS, Deed::Call).await?;
+    let answers = stage.call(&NESTS, Action::Call).await?;
     stage.complain(answers.complaint("calling the tickers"));
     let settled = settle(&stage.all(), &stage.names, PATIENCE).await?;
     stage.complain(settled.missing);

@@ -4,7 +4,7 @@ use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
 use flock_actix::{Event, Events, Flock};
-use tour::calls::{Deed, Outcome, each};
+use tour::calls::{Action, Outcome, each};
 use tour::options::{Misuse, Words, misused};
 use tour::progress::thousands;
 use tour::ticker::names;
@@ -105,8 +105,8 @@ async fn run(join: Vec<String>, command: Command) -> anyhow::Result<bool> {
         () = tokio::time::sleep(PATIENCE * 2) => anyhow::bail!("the flock at {seeds} is not ready"),
     };
     let well = match command {
-        Command::Start(users) => many(&flock, users, Deed::Start, "started").await,
-        Command::Call(users) => many(&flock, users, Deed::Call, "answered").await,
+        Command::Start(users) => many(&flock, users, Action::Start, "started").await,
+        Command::Call(users) => many(&flock, users, Action::Call, "answered").await,
         Command::Whereis(name) => whereis(&flock, &name).await?,
         Command::Stop(name) => stop(&flock, &name).await,
     };
@@ -126,15 +126,15 @@ async fn refused(mut events: Events) -> String {
     }
 }
 
-async fn many(flock: &Flock, users: usize, deed: Deed, done: &str) -> bool {
+async fn many(flock: &Flock, users: usize, action: Action, done: &str) -> bool {
     let begun = Instant::now();
-    let mut outcomes = each(flock, names(users), deed).await;
+    let mut outcomes = each(flock, names(users), action).await;
     let millis = begun.elapsed().as_millis();
     outcomes.sort_by(|a, b| a.name.cmp(&b.name));
     let well = outcomes.iter().filter(|outcome| outcome.position.is_ok()).count();
     println!("{} of {} tickers {done} in {millis} ms", thousands(well), thousands(users));
     let reached = |o: &Outcome| Some((o.name.clone(), o.position.as_ref().ok().copied()?));
-    if deed == Deed::Call {
+    if action == Action::Call {
         for (name, position) in outcomes.iter().filter_map(reached).take(3) {
             println!("  {name} is at price {position}");
         }

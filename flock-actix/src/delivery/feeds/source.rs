@@ -11,7 +11,7 @@ use flock_proto::{BirdName, NestId, SpeciesId, Time};
 use tokio::sync::oneshot;
 
 use crate::delivery::DataPlane;
-use crate::delivery::bird_entry::Entry;
+use crate::delivery::bird_entry::BirdEntry;
 use crate::delivery::feeds::mirror::Mirror;
 use crate::delivery::feeds::outlet::Outlet;
 use crate::delivery::feeds::record::{Change, Content, Record};
@@ -42,7 +42,7 @@ pub(crate) struct Terms {
 }
 
 pub(crate) struct Source {
-    entry: Arc<Entry>,
+    entry: Arc<BirdEntry>,
     has_handle: AtomicBool,
     id: FeedId,
     terms: Terms,
@@ -123,7 +123,7 @@ impl Tap {
 
 impl Source {
     /// Makes the feed of the instance that is hatching. `None` if it has one already.
-    pub(crate) fn open(entry: &Arc<Entry>, terms: Terms) -> Option<Arc<Self>> {
+    pub(crate) fn open(entry: &Arc<BirdEntry>, terms: Terms) -> Option<Arc<Self>> {
         let plane = &entry.home;
         let mut by_name = lock(&plane.feeds.sources.by_name);
         if let Some(source) = by_name.get(&entry.name) {

@@ -34,7 +34,7 @@ use tokio::sync::Notify;
 use tokio::time::Instant;
 
 use crate::runtime::lock;
-use crate::runtime::sockets::turmoil::conn::{Conn, Phase};
+use crate::runtime::sockets::turmoil::conn::{Conn, ConnPhase};
 use crate::runtime::sockets::turmoil::segment::{Key, MAX_DATAGRAM, Segment, Word};
 
 /// Each host binds this one UDP port, which carries the segments for all of its simulated TCP
@@ -133,7 +133,7 @@ impl Host {
         let open = state
             .conns
             .iter()
-            .filter(|(key, conn)| conn.phase == Phase::Open && !state.forgotten.contains(key));
+            .filter(|(key, conn)| conn.phase == ConnPhase::Open && !state.forgotten.contains(key));
         let open: Vec<Key> = open.map(|(key, _)| *key).collect();
         let chosen = state.rng.pick(&open).copied();
         chosen.is_some_and(|key| state.forgotten.insert(key))
@@ -390,11 +390,11 @@ pub(super) async fn connect(host: &Host, at: SocketAddr) -> io::Result<Stream> {
         state.conns.insert(key, conn);
     });
     let phase = |conn: &Conn| match conn.phase {
-        Phase::Dialling { .. } => None,
+        ConnPhase::Dialling { .. } => None,
         phase => Some(phase),
     };
     match host.until(key, phase).await {
-        Some(Phase::Open) => {
+        Some(ConnPhase::Open) => {
             dialling.given_up = false;
             Ok(dialling.end.clone().into_stream())
         }

@@ -12,7 +12,7 @@ use tokio::runtime::Runtime;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 
-use super::ledger::{Ledger, Phase};
+use super::ledger::{Ledger, RestartPhase};
 
 /// Number of birds that are called every 10 ms, to measure how long a bird is unavailable while it
 /// moves.
@@ -87,7 +87,7 @@ impl Clients {
     }
 
     /// Starts a phase. `needed` is the number of birds that have to move in this phase.
-    pub(super) fn begin(&self, phase: Phase, needed: usize) {
+    pub(super) fn begin(&self, phase: RestartPhase, needed: usize) {
         self.shared.ledger().begin(phase, needed);
     }
 

@@ -4,11 +4,11 @@ use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use flock_tests::Census;
-use flock_tests::counter_bird::Told;
+use flock_tests::counter_bird::Count;
 
 /// What is happening to the nests.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Phase {
+pub(super) enum RestartPhase {
     /// A nest leaves.
     Graceful,
     /// A nest joins.
@@ -20,7 +20,7 @@ pub(super) enum Phase {
 /// What is known about one bird.
 #[derive(Debug, Default)]
 struct Account {
-    last: Option<(Told, Instant)>,
+    last: Option<(Count, Instant)>,
     /// Number of calls that failed since the last answer. The bird may still have handled some of
     /// them.
     open: u64,
@@ -31,7 +31,7 @@ struct Account {
 /// Everything that was recorded about the calls and the birds.
 #[derive(Debug)]
 pub(super) struct Ledger {
-    phase: Phase,
+    phase: RestartPhase,
     accounts: Vec<Account>,
     pub(super) calls: u64,
     pub(super) acknowledged_lost: u64,
@@ -40,7 +40,7 @@ pub(super) struct Ledger {
     pub(super) doubled: u64,
     pub(super) moved: u64,
     pub(super) needed: u64,
-    pub(super) gaps: BTreeMap<Phase, Vec<Duration>>,
+    pub(super) gaps: BTreeMap<RestartPhase, Vec<Duration>>,
     errors: BTreeMap<(bool, String), u64>,
 }
 
@@ -50,7 +50,7 @@ impl Ledger {
     pub(super) fn new(birds: usize, watched: usize) -> Self {
         let account = |n| Account { is_watched: n < watched, ..Account::default() };
         Self {
-            phase: Phase::Join,
+            phase: RestartPhase::Join,
             accounts: (0..birds).map(account).collect(),
             calls: 0,
             acknowledged_lost: 0,
@@ -64,12 +64,12 @@ impl Ledger {
         }
     }
 
-    pub(super) fn begin(&mut self, phase: Phase, needed: usize) {
+    pub(super) fn begin(&mut self, phase: RestartPhase, needed: usize) {
         self.phase = phase;
         self.needed += needed as u64;
     }
 
-    pub(super) fn on_answer(&mut self, bird: usize, told: Told, now: Instant) {
+    pub(super) fn on_answer(&mut self, bird: usize, told: Count, now: Instant) {
         self.calls += 1;
         let Some(account) = self.accounts.get_mut(bird) else { return };
         let open = std::mem::take(&mut account.open);
@@ -82,7 +82,7 @@ impl Ledger {
             }
             if last.begun != told.begun {
                 match self.phase {
-                    Phase::Kill => self.lost_to_kill += 1,
+                    RestartPhase::Kill => self.lost_to_kill += 1,
                     _ => self.state_lost += 1,
                 }
             } else if told.count <= last.count {
@@ -94,7 +94,7 @@ impl Ledger {
     }
 
     pub(super) fn on_error(&mut self, bird: usize, error: String) {
-        let in_kill = self.phase == Phase::Kill;
+        let in_kill = self.phase == RestartPhase::Kill;
         *self.errors.entry((in_kill, error)).or_default() += 1;
         if let Some(account) = self.accounts.get_mut(bird) {
             account.open += 1;
@@ -123,15 +123,15 @@ impl Ledger {
 mod tests {
     use super::*;
 
-    fn told(count: u64, begun: u64, nest: &str) -> Told {
-        Told { count, begun, nest: nest.into() }
+    fn told(count: u64, begun: u64, nest: &str) -> Count {
+        Count { count, begun, nest: nest.into() }
     }
 
     #[test]
     fn lost_and_doubled_calls_and_states_are_detected() {
         let now = Instant::now();
         let mut ledger = Ledger::new(2, 1);
-        ledger.begin(Phase::Graceful, 1);
+        ledger.begin(RestartPhase::Graceful, 1);
         for (count, begun, nest) in [(1, 7, "a"), (2, 7, "a"), (3, 7, "b")] {
             ledger.on_answer(0, told(count, begun, nest), now);
         }
@@ -146,7 +146,7 @@ mod tests {
         assert_eq!((ledger.errors_in_good_order(), nothing(&ledger)), (1, (2, 0, 1, 0)));
         ledger.on_answer(0, told(1, 8, "a"), now);
         assert_eq!(nothing(&ledger), (2, 1, 1, 0));
-        ledger.begin(Phase::Kill, 1);
+        ledger.begin(RestartPhase::Kill, 1);
         ledger.on_answer(0, told(1, 9, "b"), now);
         assert_eq!(nothing(&ledger), (2, 1, 1, 1));
     }

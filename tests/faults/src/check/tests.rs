@@ -4,7 +4,7 @@ use std::ops::Range;
 use std::time::Duration;
 
 use crate::check::{Findings, Rule, check};
-use crate::history::{Entry, History};
+use crate::history::{History, RecordedCall};
 use crate::linearizable;
 use crate::protocol::Action::{Append, AppendAndPanic, Read};
 use crate::protocol::{Action, Call, Kind, Outcome, View, Way, Work};
@@ -13,10 +13,10 @@ fn seconds(time: Range<u64>) -> Range<Duration> {
     Duration::from_secs(time.start)..Duration::from_secs(time.end)
 }
 
-fn call(time: Range<u64>, action: Action, outcome: Outcome) -> Entry {
+fn call(time: Range<u64>, action: Action, outcome: Outcome) -> RecordedCall {
     let call =
         Call { bird: 0, kind: Kind::Plain, way: Way::Direct, work: Work { action, turn: 0 } };
-    Entry { call, via: "nest".into(), time: seconds(time), outcome }
+    RecordedCall { call, via: "nest".into(), time: seconds(time), outcome }
 }
 
 fn saw(list: &[u64]) -> Outcome {
@@ -28,7 +28,7 @@ fn timed_out() -> Outcome {
 }
 
 /// The rules that these calls break, if the nests were cut from second 100 to second 200.
-fn broken(entries: &[Entry], list: &[u64]) -> Vec<Rule> {
+fn broken(entries: &[RecordedCall], list: &[u64]) -> Vec<Rule> {
     let history =
         History { entries: entries.into(), cuts: vec![seconds(100..200)], ..History::default() };
     check(&history, &[list.into()]).broken.into_keys().collect()

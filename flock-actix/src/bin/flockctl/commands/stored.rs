@@ -10,7 +10,7 @@ use crate::output::{Field, Output, json_line, time};
 pub(super) struct Stored {
     state_version: Option<u32>,
     state: Value,
-    entries: Option<Vec<Entry>>,
+    entries: Option<Vec<MapEntry>>,
     more_entries: bool,
     withheld: Option<String>,
     outbox_messages: u64,
@@ -18,7 +18,7 @@ pub(super) struct Stored {
 }
 
 #[derive(Deserialize)]
-struct Entry {
+struct MapEntry {
     key: Value,
     value: Value,
 }

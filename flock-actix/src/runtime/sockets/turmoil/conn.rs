@@ -32,7 +32,7 @@ const MAX_TRIES: u32 = 12;
 const BUFFER: usize = 256 * 1024;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Phase {
+pub(super) enum ConnPhase {
     Dialling {
         port: u16,
     },
@@ -45,7 +45,7 @@ pub(super) enum Phase {
 pub(super) struct Conn {
     me: Key,
     pub(super) peer: SocketAddr,
-    pub(super) phase: Phase,
+    pub(super) phase: ConnPhase,
     /// Wakes waiting readers and writers when the connection's state changes.
     pub(super) changed: Arc<Notify>,
     sent: Sent,
@@ -102,7 +102,7 @@ impl Conn {
         now: Instant,
         out: &mut Vec<Segment>,
     ) -> Self {
-        let mut conn = Self::new(me, peer, Phase::Dialling { port });
+        let mut conn = Self::new(me, peer, ConnPhase::Dialling { port });
         conn.sent.again_after = OPEN_AGAIN;
         conn.sent.again_at = Some(now + OPEN_AGAIN);
         out.push(conn.segment(Word::Open { port }));
@@ -111,12 +111,12 @@ impl Conn {
 
     /// Creates the accepting end, and confirms the connection.
     pub(super) fn answer(me: Key, peer: SocketAddr, out: &mut Vec<Segment>) -> Self {
-        let conn = Self::new(me, peer, Phase::Open);
+        let conn = Self::new(me, peer, ConnPhase::Open);
         out.push(conn.segment(Word::Opened));
         conn
     }
 
-    fn new(me: Key, peer: SocketAddr, phase: Phase) -> Self {
+    fn new(me: Key, peer: SocketAddr, phase: ConnPhase) -> Self {
         let sent = Sent {
             next: 0,
             open: VecDeque::new(),
@@ -148,16 +148,16 @@ impl Conn {
     /// Whether the connection can be removed. That is the case once both halves have been dropped,
     /// and the connection was either reset or has had all its data acknowledged.
     pub(super) fn is_done(&self) -> bool {
-        let sent = self.phase == Phase::Reset || self.sent.open.is_empty();
+        let sent = self.phase == ConnPhase::Reset || self.sent.open.is_empty();
         !self.has_reader && !self.has_writer && sent
     }
 
     pub(super) fn can_read(&self) -> bool {
-        !self.received.ready.is_empty() || self.received.has_ended || self.phase == Phase::Reset
+        !self.received.ready.is_empty() || self.received.has_ended || self.phase == ConnPhase::Reset
     }
 
     pub(super) fn can_write(&self) -> bool {
-        self.sent.waiting < BUFFER || self.phase == Phase::Reset
+        self.sent.waiting < BUFFER || self.phase == ConnPhase::Reset
     }
 
     pub(super) fn read(&mut self, into: &mut BytesMut) -> io::Result<usize> {
@@ -167,7 +167,7 @@ impl Conn {
             return Ok(bytes.len());
         }
         match self.phase {
-            Phase::Reset => Err(io::ErrorKind::ConnectionReset.into()),
+            ConnPhase::Reset => Err(io::ErrorKind::ConnectionReset.into()),
             _ if self.received.has_ended => Ok(0),
             _ => Err(io::ErrorKind::WouldBlock.into()),
         }
@@ -179,7 +179,7 @@ impl Conn {
         now: Instant,
         out: &mut Vec<Segment>,
     ) -> io::Result<usize> {
-        if self.phase == Phase::Reset {
+        if self.phase == ConnPhase::Reset {
             return Err(io::ErrorKind::BrokenPipe.into());
         }
         let taken = bytes.get(..BUFFER.saturating_sub(self.sent.waiting)).unwrap_or(bytes);
@@ -205,7 +205,7 @@ impl Conn {
     /// Sends the end of the stream. Called when the write half is dropped.
     pub(super) fn finish(&mut self, now: Instant, out: &mut Vec<Segment>) {
         self.has_writer = false;
-        if self.phase != Phase::Reset {
+        if self.phase != ConnPhase::Reset {
             self.send(Bytes::new(), true, now, out);
         }
     }
@@ -221,14 +221,14 @@ impl Conn {
 
     /// Closes both directions at once, and informs the other end.
     pub(super) fn reset(&mut self, out: &mut Vec<Segment>) {
-        if self.phase != Phase::Reset {
+        if self.phase != ConnPhase::Reset {
             out.push(self.segment(Word::Reset));
             self.ended();
         }
     }
 
     fn ended(&mut self) {
-        self.phase = Phase::Reset;
+        self.phase = ConnPhase::Reset;
         (self.sent.again_at, self.sent.unacked_since) = (None, None);
         self.changed.notify_waiters();
     }
@@ -255,7 +255,7 @@ impl Conn {
         }
         self.sent.again_after = (self.sent.again_after * 2).min(MAX_AGAIN);
         self.sent.again_at = Some(now + self.sent.again_after);
-        if let Phase::Dialling { port } = self.phase {
+        if let ConnPhase::Dialling { port } = self.phase {
             self.again += 1;
             return out.push(self.segment(Word::Open { port }));
         }
@@ -271,15 +271,15 @@ impl Conn {
     }
 
     pub(super) fn on_segment(&mut self, segment: Segment, now: Instant, out: &mut Vec<Segment>) {
-        if self.phase == Phase::Reset {
+        if self.phase == ConnPhase::Reset {
             return;
         }
         if segment.word == Word::Reset {
             return self.ended();
         }
-        if let Phase::Dialling { .. } = self.phase {
+        if let ConnPhase::Dialling { .. } = self.phase {
             // Any segment from the other end shows that the connection request was received.
-            self.phase = Phase::Open;
+            self.phase = ConnPhase::Open;
             self.sent.again_after = SEND_AGAIN;
             self.sent.again_at = None;
             self.sent.tries = 0;

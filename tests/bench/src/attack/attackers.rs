@@ -65,11 +65,11 @@ impl Field {
         self.over.load(Ordering::Relaxed)
     }
 
-    /// Repeats the attack `deed` while attacks are switched on. Returns once the bench is over.
-    fn whenever(&self, mut deed: impl FnMut()) {
+    /// Repeats `attack` while attacks are switched on. Returns once the bench is over.
+    fn whenever(&self, mut attack: impl FnMut()) {
         while !self.is_over() {
             if self.goes_on() {
-                deed();
+                attack();
             } else {
                 thread::sleep(PAUSE);
             }
