@@ -18,7 +18,6 @@
 //! - `key`: the key of all nests, if there is one.
 //! - `poll`: waits for a condition.
 //! - `samples`: valid frames of each kind.
-//! - `cores`: simulated nests (only `flock-proto`), in one process.
 //! - `heap`: measures heap memory.
 //! - `turmoil` (feature): random scenarios for real nests on simulated hosts.
 //!
@@ -27,7 +26,6 @@
 mod call_ledger;
 pub mod cargo;
 pub mod checkpointing_bird;
-pub mod cores;
 pub mod counter_bird;
 pub mod counter_commands;
 mod deployment;

@@ -1,11 +1,13 @@
 //! Measures the registry with a million names.
 //!
 //! - `replica`: memory, bytes on the wire and speed of a single replica.
-//! - `nests`: the cost of repairing diverged registries, and of hash ring changes. Uses simulated
-//!   nests (only `flock-proto`).
+//! - `nests`: the cost of repairing diverged registries, and of hash ring changes.
+//! - `cores`: the simulated nests for that. Unlike those of `flock_proto::sim`, they can be handed a
+//!   million names at once, and their CPU time is measured.
 //! - `fresh`: how long a new nest takes to fetch all names. Uses real processes.
 //! - `stranger`: fills the registry of a real nest, by imitating another nest.
 
+mod cores;
 mod fresh;
 mod nests;
 mod replica;
@@ -13,8 +15,8 @@ mod stranger;
 
 use std::time::{Duration, Instant};
 
+use cores::Decision;
 use flock_proto::{NestId, RegistryConfig, Time};
-use flock_tests::cores::Decision;
 use fresh::Fresh;
 use nests::Repair;
 use serde::Serialize;

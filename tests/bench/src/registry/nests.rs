@@ -3,8 +3,8 @@
 
 use std::time::Duration;
 
+use super::cores::{Cores, Decision};
 use flock_proto::{BirdName, Config, RegistryConfig};
-use flock_tests::cores::{Cores, Decision};
 
 use super::replica::Batches;
 

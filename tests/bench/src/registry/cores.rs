@@ -12,14 +12,14 @@ use flock_proto::{
 };
 
 /// The species of all birds in this simulation. Every nest can hatch it.
-pub const SPECIES: SpeciesId = SpeciesId::of("sparrow");
+pub(super) const SPECIES: SpeciesId = SpeciesId::of("sparrow");
 
 /// The kinds of frames that synchronise registries.
 const OF_REGISTERS: std::ops::RangeInclusive<u8> = 20..=29;
 
 /// Simulated nests, each linked with all others.
 #[derive(Debug)]
-pub struct Cores {
+pub(super) struct Cores {
     now: Time,
     nests: Vec<Option<Nest>>,
     /// Frames in transit, as (sender, receiver, bytes).
@@ -32,25 +32,25 @@ pub struct Cores {
     last_req: u64,
     /// The registry frames delivered so far: (number of frames, total bytes). The bytes include
     /// length prefixes.
-    pub traffic: (u64, u64),
+    pub(super) traffic: (u64, u64),
     /// The CPU time that each nest spent on its last hash ring change.
-    pub decisions: BTreeMap<usize, Decision>,
+    pub(super) decisions: BTreeMap<usize, Decision>,
 }
 
 /// The CPU time that one nest spent handling a hash ring change.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct Decision {
+pub(super) struct Decision {
     view: Option<Fingerprint>,
     /// Time to handle the input that changed the ring.
-    pub entered: Duration,
+    pub(super) entered: Duration,
     /// Peers acknowledge the new ring. This is the time to handle the last of those acks, or `None`
     /// if the nest needed none.
-    pub settled: Option<Duration>,
+    pub(super) settled: Option<Duration>,
 }
 
 impl Decision {
     /// The total time.
-    pub fn took(&self) -> Duration {
+    pub(super) fn took(&self) -> Duration {
         self.entered + self.settled.unwrap_or_default()
     }
 }
@@ -60,7 +60,7 @@ impl Cores {
     ///
     /// # Panics
     /// If the nests aren't up within a minute of simulated time.
-    pub fn of(nests: usize, config: &Config) -> Self {
+    pub(super) fn of(nests: usize, config: &Config) -> Self {
         let mut all = Self {
             now: Time::from_micros(1_700_000_000_000_000),
             nests: Vec::new(),
@@ -100,18 +100,18 @@ impl Cores {
     ///
     /// # Panics
     /// If the nest was killed.
-    pub fn nest(&self, at: usize) -> &Nest {
+    pub(super) fn nest(&self, at: usize) -> &Nest {
         self.nests.get(at).and_then(Option::as_ref).expect("the nest was killed")
     }
 
     /// The nests that weren't killed, with their numbers.
-    pub fn living(&self) -> impl Iterator<Item = (usize, &Nest)> {
+    pub(super) fn living(&self) -> impl Iterator<Item = (usize, &Nest)> {
         self.nests.iter().enumerate().filter_map(|(at, nest)| Some((at, nest.as_ref()?)))
     }
 
     /// Whether the flock is ready. Every nest must see all others as up, and must be allowed to
     /// start and stop the birds that it owns.
-    pub fn are_up(&self) -> bool {
+    pub(super) fn are_up(&self) -> bool {
         let count = self.living().count();
         self.living().all(|(_, nest)| {
             let view = nest.view();
@@ -122,13 +122,13 @@ impl Cores {
     }
 
     /// Whether all nests have equal registries.
-    pub fn are_equal(&self) -> bool {
+    pub(super) fn are_equal(&self) -> bool {
         let digests: BTreeSet<_> = self.living().map(|(_, nest)| nest.registry_digest()).collect();
         digests.len() < 2
     }
 
     /// Sets whether registry frames to and from this nest are dropped.
-    pub fn deafen(&mut self, at: usize, deaf: bool) {
+    pub(super) fn deafen(&mut self, at: usize, deaf: bool) {
         if deaf {
             self.deaf.insert(at);
         } else {
@@ -137,7 +137,7 @@ impl Cores {
     }
 
     /// Hands an input to a nest, and executes the effects.
-    pub fn feed(&mut self, at: usize, input: Input) {
+    pub(super) fn feed(&mut self, at: usize, input: Input) {
         let Some(nest) = self.nests.get_mut(at).and_then(Option::as_mut) else { return };
         let (view, settled) = (nest.view().fingerprint(), nest.is_settled_everywhere());
         let begun = Instant::now();
@@ -154,7 +154,7 @@ impl Cores {
     }
 
     /// Asks a nest to start a bird.
-    pub fn start(&mut self, at: usize, name: &BirdName, args: &[u8]) -> ReqId {
+    pub(super) fn start(&mut self, at: usize, name: &BirdName, args: &[u8]) -> ReqId {
         let (req, deadline) = (self.req(), self.now + Duration::from_secs(5));
         let (name, args) = (name.clone(), Bytes::copy_from_slice(args));
         self.feed(
@@ -172,7 +172,7 @@ impl Cores {
     }
 
     /// Asks a nest to stop a bird.
-    pub fn stop(&mut self, at: usize, name: &BirdName) -> ReqId {
+    pub(super) fn stop(&mut self, at: usize, name: &BirdName) -> ReqId {
         let (req, deadline) = (self.req(), self.now + Duration::from_secs(5));
         self.feed(at, Input::Stop { req, name: name.clone(), deadline });
         req
@@ -184,13 +184,13 @@ impl Cores {
     }
 
     /// The answer to a request, if there is one. Each answer is returned only once.
-    pub fn answer(&mut self, at: usize, req: ReqId) -> Option<Answer> {
+    pub(super) fn answer(&mut self, at: usize, req: ReqId) -> Option<Answer> {
         self.answers.remove(&(at, req))
     }
 
     /// Opens a temporary link to a nest, sends these registry operations, and closes the link.
     /// Returns how long the nest took to handle the operations.
-    pub fn teach(&mut self, at: usize, deltas: &[Delta]) -> Duration {
+    pub(super) fn teach(&mut self, at: usize, deltas: &[Delta]) -> Duration {
         let from = NestId(Hlc::at(self.now).0);
         let name = NestName::new("stranger").expect("a name");
         let peer = Peer { id: from, name, address: "stranger".into() };
@@ -209,7 +209,7 @@ impl Cores {
     }
 
     /// Kills a nest: its links are closed, and its address refuses connections.
-    pub fn kill(&mut self, at: usize) {
+    pub(super) fn kill(&mut self, at: usize) {
         let Some(nest) = self.nests.get_mut(at).and_then(Option::take) else { return };
         self.wire.retain(|(from, to, _)| *from != at && *to != at);
         self.links.retain(|(a, b)| *a != at && *b != at);
@@ -219,7 +219,7 @@ impl Cores {
     }
 
     /// Advances the time. Frames are delivered without delay.
-    pub fn pass(&mut self, span: Duration) {
+    pub(super) fn pass(&mut self, span: Duration) {
         let end = self.now + span;
         loop {
             self.bring();
@@ -240,7 +240,7 @@ impl Cores {
     /// # Panics
     /// If the condition doesn't hold within this time.
     #[track_caller]
-    pub fn pass_until(
+    pub(super) fn pass_until(
         &mut self,
         what: &str,
         within: Duration,
@@ -321,7 +321,7 @@ impl Cores {
     }
 
     /// The fencing token of the bird `name`, if the bird runs on nest number `at`.
-    pub fn fence(&self, at: usize, name: &BirdName) -> Option<Fence> {
+    pub(super) fn fence(&self, at: usize, name: &BirdName) -> Option<Fence> {
         self.nest(at).lives().find(|(other, ..)| *other == name).map(|(.., fence)| fence)
     }
 }
