@@ -210,11 +210,8 @@ struct Usage {
 }
 
 fn usage(nest: &Nest) -> anyhow::Result<Usage> {
-    let of = format!("/proc/{}", nest.pid());
-    let status = fs::read_to_string(format!("{of}/status"))?;
-    let line = status.lines().find_map(|line| line.strip_prefix("VmRSS:"));
-    let rss = line.and_then(|line| line.split_whitespace().next()).context("no VmRSS")?;
-    Ok(Usage { rss_kib: rss.parse()?, fds: fs::read_dir(format!("{of}/fd"))?.count() as u64 })
+    let fds = fs::read_dir(format!("/proc/{}/fd", nest.pid()))?.count() as u64;
+    Ok(Usage { rss_kib: crate::calls::meter::status_kb(nest.pid(), "VmRSS:")?, fds })
 }
 
 fn half(options: &Options, keyed: bool, progress: &Progress) -> anyhow::Result<Half> {

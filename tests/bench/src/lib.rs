@@ -19,8 +19,6 @@
 //! - `membership`: how soon a hundred simulated nests notice joins, a crash and a healed partition.
 //! - `bulk`: one call that starts many birds, in real processes.
 //! - `rolling`: a rolling restart of real processes under load.
-//! - `deploy`: a rolling deployment from the released build to the current one and back, under
-//!   load.
 //! - `model`: a model checker for the ownership rules.
 //! - `kill`: time until the birds of a killed process run again.
 //! - `moves`: how fast birds and their states move when more nests join a single nest.
@@ -48,7 +46,6 @@ mod attack;
 pub mod bulk;
 mod calls;
 mod demand;
-mod deploy;
 mod durable;
 mod examples;
 mod feeds;
@@ -109,7 +106,6 @@ const BENCHES: &[Bench] = &[
     kill::BENCH,
     moves::BENCH,
     rolling::BENCH,
-    deploy::BENCH,
     split::BENCH,
     attack::BENCH,
     calls::BENCH,

@@ -13,7 +13,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context as _, ensure};
 use serde::Serialize;
 
-use super::calls::meter::{Machine, round, status_kb};
+use super::calls::meter::{Machine, cpu_of, round, status_kb};
 use super::talk::Talk;
 use super::{Bench, Options, Progress, Report, thousands};
 use histogram::Histogram;
@@ -105,7 +105,7 @@ fn run(options: &Options, progress: &Progress) -> anyhow::Result<Report> {
     let top = rate(&found.collect::<anyhow::Result<Vec<Called>>>()?);
 
     let machine = Machine::now()?;
-    let used = |nests: &[Talk]| nests.iter().map(|it| cpu(it.pid())).sum::<anyhow::Result<_>>();
+    let used = |nests: &[Talk]| nests.iter().map(|it| cpu_of(it.pid())).sum::<anyhow::Result<_>>();
     let before: Duration = used(&nests)?;
     let wanted = top * PART;
     let per_second = Some(wanted / NESTS as f64);
@@ -153,10 +153,6 @@ fn order(nests: &mut [Talk], calls: Calls) -> anyhow::Result<()> {
 
 fn calls_take(seconds: f64) -> Duration {
     Duration::from_secs_f64(seconds) + PATIENCE
-}
-
-fn cpu(pid: u32) -> anyhow::Result<Duration> {
-    super::calls::meter::cpu_of(pid)
 }
 
 fn rss(nests: &[Talk]) -> anyhow::Result<[f64; NESTS]> {

@@ -8,6 +8,7 @@ use flock_tests::protocol::Command;
 
 use super::replica::Batches;
 use super::stranger;
+use crate::calls::meter::cpu_of;
 use crate::{join, nests};
 
 /// How long a new nest took to join and to get all names, measured from the start of its process.
@@ -32,23 +33,13 @@ pub(super) fn fresh(batches: &Batches, names: usize) -> anyhow::Result<Fresh> {
     holder.ask::<()>(Command::Await(names));
 
     let holder = holder.pid();
-    let before = on_core(holder);
+    let before = cpu_of(holder).ok();
     let begun = Instant::now();
     let name = join(&mut nests)?;
     let up = begun.elapsed();
     let fresh = nests.nest(&name);
     fresh.ask::<()>(Command::Await(names));
     let known = begun.elapsed();
-    let holder_cpu = on_core(holder).zip(before).map(|(after, before)| after - before);
-    Ok(Fresh { up, known, holder_cpu, fresh_cpu: on_core(fresh.pid()) })
-}
-
-/// CPU time of all threads of a process, as Linux reports it.
-fn on_core(process: u32) -> Option<Duration> {
-    let tasks = std::fs::read_dir(format!("/proc/{process}/task")).ok()?;
-    let of_task = |task: std::fs::DirEntry| {
-        let text = std::fs::read_to_string(task.path().join("schedstat")).ok()?;
-        text.split(' ').next()?.parse().ok().map(Duration::from_nanos)
-    };
-    tasks.map_while(Result::ok).map(of_task).sum()
+    let holder_cpu = cpu_of(holder).ok().zip(before).map(|(after, before)| after - before);
+    Ok(Fresh { up, known, holder_cpu, fresh_cpu: cpu_of(fresh.pid()).ok() })
 }
