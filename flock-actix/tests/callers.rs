@@ -104,7 +104,9 @@ async fn borrow_the_link(tally: &BirdRef<Tally>) {
 
 /// Waits for a future without letting the thread's runtime run.
 fn block_for<T>(mut future: impl Future<Output = T> + Unpin) -> T {
+    let begun = Instant::now();
     loop {
+        assert!(begun.elapsed() < PATIENCE, "the future isn't ready after {PATIENCE:?}");
         match at_once(&mut future) {
             Some(output) => return output,
             None => thread::sleep(Duration::from_millis(1)),
