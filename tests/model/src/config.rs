@@ -51,8 +51,6 @@ pub struct Request {
 pub struct Config {
     /// The configuration's name.
     pub called: &'static str,
-    /// A short description of what the configuration allows.
-    pub what: &'static str,
     /// Number of nests.
     pub nests: usize,
     /// The nests that are up at the beginning, one bit each.
@@ -90,12 +88,6 @@ impl Config {
     pub fn new(called: &'static str, nests: usize, up: u8, birds: u8) -> Self {
         let names = if birds > 1 { NAMES } else { 1 };
         Self { called, nests, up, names, birds, ..Self::default() }
-    }
-
-    /// Sets the description.
-    pub const fn about(mut self, what: &'static str) -> Self {
-        self.what = what;
-        self
     }
 
     /// Lets up to this many nests join.

@@ -7,12 +7,12 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use flock_proto::wire::{Frame, Header, Ops};
 use flock_proto::{
-    Answer, BirdName, Config, Delta, DialFailure, Effect, Fence, Fingerprint, Hlc, Input, Me, Nest,
-    NestId, NestName, NestState, Peer, ReqId, SpeciesId, Time,
+    BirdName, Config, Delta, DialFailure, Effect, Fingerprint, Hlc, Input, Me, Nest, NestId,
+    NestName, NestState, Peer, ReqId, SpeciesId, Time,
 };
 
 /// The species of all birds in this simulation. Every nest can hatch it.
-pub(super) const SPECIES: SpeciesId = SpeciesId::of("sparrow");
+const SPECIES: SpeciesId = SpeciesId::of("sparrow");
 
 /// The kinds of frames that synchronise registries.
 const OF_REGISTERS: std::ops::RangeInclusive<u8> = 20..=29;
@@ -28,7 +28,6 @@ pub(super) struct Cores {
     /// Nests that are cut off from registry replication: registry frames to and from them are
     /// dropped.
     deaf: BTreeSet<usize>,
-    answers: BTreeMap<(usize, ReqId), Answer>,
     last_req: u64,
     /// The registry frames delivered so far: (number of frames, total bytes). The bytes include
     /// length prefixes.
@@ -67,7 +66,6 @@ impl Cores {
             wire: VecDeque::new(),
             links: BTreeSet::new(),
             deaf: BTreeSet::new(),
-            answers: BTreeMap::new(),
             last_req: 0,
             traffic: (0, 0),
             decisions: BTreeMap::new(),
@@ -105,13 +103,13 @@ impl Cores {
     }
 
     /// The nests that weren't killed, with their numbers.
-    pub(super) fn living(&self) -> impl Iterator<Item = (usize, &Nest)> {
+    fn living(&self) -> impl Iterator<Item = (usize, &Nest)> {
         self.nests.iter().enumerate().filter_map(|(at, nest)| Some((at, nest.as_ref()?)))
     }
 
     /// Whether the flock is ready. Every nest must see all others as up, and must be allowed to
     /// start and stop the birds that it owns.
-    pub(super) fn are_up(&self) -> bool {
+    fn are_up(&self) -> bool {
         let count = self.living().count();
         self.living().all(|(_, nest)| {
             let view = nest.view();
@@ -137,7 +135,7 @@ impl Cores {
     }
 
     /// Hands an input to a nest, and executes the effects.
-    pub(super) fn feed(&mut self, at: usize, input: Input) {
+    fn feed(&mut self, at: usize, input: Input) {
         let Some(nest) = self.nests.get_mut(at).and_then(Option::as_mut) else { return };
         let (view, settled) = (nest.view().fingerprint(), nest.is_settled_everywhere());
         let begun = Instant::now();
@@ -154,7 +152,7 @@ impl Cores {
     }
 
     /// Asks a nest to start a bird.
-    pub(super) fn start(&mut self, at: usize, name: &BirdName, args: &[u8]) -> ReqId {
+    pub(super) fn start(&mut self, at: usize, name: &BirdName, args: &[u8]) {
         let (req, deadline) = (self.req(), self.now + Duration::from_secs(5));
         let (name, args) = (name.clone(), Bytes::copy_from_slice(args));
         self.feed(
@@ -168,14 +166,12 @@ impl Cores {
                 deadline,
             },
         );
-        req
     }
 
     /// Asks a nest to stop a bird.
-    pub(super) fn stop(&mut self, at: usize, name: &BirdName) -> ReqId {
+    pub(super) fn stop(&mut self, at: usize, name: &BirdName) {
         let (req, deadline) = (self.req(), self.now + Duration::from_secs(5));
         self.feed(at, Input::Stop { req, name: name.clone(), deadline });
-        req
     }
 
     fn req(&mut self) -> ReqId {
@@ -183,29 +179,19 @@ impl Cores {
         ReqId(self.last_req)
     }
 
-    /// The answer to a request, if there is one. Each answer is returned only once.
-    pub(super) fn answer(&mut self, at: usize, req: ReqId) -> Option<Answer> {
-        self.answers.remove(&(at, req))
-    }
-
     /// Opens a temporary link to a nest, sends these registry operations, and closes the link.
-    /// Returns how long the nest took to handle the operations.
-    pub(super) fn teach(&mut self, at: usize, deltas: &[Delta]) -> Duration {
+    pub(super) fn teach(&mut self, at: usize, deltas: &[Delta]) {
         let from = NestId(Hlc::at(self.now).0);
         let name = NestName::new("stranger").expect("a name");
         let peer = Peer { id: from, name, address: "stranger".into() };
         self.feed(at, Input::LinkOpened { peer, dialled: None });
-        let mut took = Duration::ZERO;
         for delta in deltas {
             let dest = self.nest(at).id();
             let header = Header { hops: 0, stamp: Hlc::at(self.now), author: from, dest };
             let frame = Frame::Ops(Ops { delta: delta.clone(), ack: false }).encode(header);
-            let begun = Instant::now();
             self.feed(at, Input::Frame { from, frame });
-            took += begun.elapsed();
         }
         self.feed(at, Input::LinkClosed { peer: from });
-        took
     }
 
     /// Kills a nest: its links are closed, and its address refuses connections.
@@ -293,7 +279,6 @@ impl Cores {
                         snapshot: None,
                     });
                 }
-                Effect::Answer { req, answer } => drop(self.answers.insert((at, req), answer)),
                 _ => {}
             }
         }
@@ -318,10 +303,5 @@ impl Cores {
         let (here, there) = (peer(at), peer(other));
         self.feed(other, Input::LinkOpened { peer: here, dialled: None });
         self.feed(at, Input::LinkOpened { peer: there, dialled: Some(address) });
-    }
-
-    /// The fencing token of the bird `name`, if the bird runs on nest number `at`.
-    pub(super) fn fence(&self, at: usize, name: &BirdName) -> Option<Fence> {
-        self.nest(at).lives().find(|(other, ..)| *other == name).map(|(.., fence)| fence)
     }
 }
