@@ -1,6 +1,5 @@
 //! Bad input causes a clear error or event. Nothing is lost and nothing hangs.
 
-use std::future::{Future, IntoFuture};
 use std::io::{Read, Write};
 use std::net::{Shutdown, TcpListener, TcpStream};
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -10,17 +9,9 @@ use crate::common::*;
 use actix::prelude::*;
 use flock_actix::testing::TestFlock;
 use flock_actix::{
-    Bird, BirdRef, Builder, CallError, Event, Flock, Hatching, RequestError, StartError, bird,
+    Bird, BirdRef, CallError, Event, Flock, Hatching, RequestError, StartError, bird,
 };
 use serde::{Deserialize, Serialize};
-
-fn lone(flock: &str) -> Builder {
-    Flock::builder(flock).form_after(Duration::ZERO).species::<Counter>()
-}
-
-async fn in_time<T>(future: impl Future<Output = T>) -> T {
-    tokio::time::timeout(PATIENCE, future).await.expect("it ends before the timeout")
-}
 
 /// Checks that a nest still starts, calls and stops birds.
 async fn is_well(nest: &Flock) {
@@ -108,7 +99,7 @@ async fn a_start_of_a_species_that_an_old_owner_does_not_know_fails_and_names_th
     let knows = knows.species::<Counter>().join().await.expect("up");
     let (mut here, mut there) = (0, 0);
     for name in names("picky", 24) {
-        match in_time(knows.start::<Picky>(&name, 1).into_future()).await {
+        match in_time(knows.start::<Picky>(&name, 1)).await {
             Ok(_) => here += 1,
             Err(RequestError::UnknownSpecies { nest }) => {
                 assert_eq!(nest.as_str(), "plain");
@@ -158,21 +149,11 @@ async fn args_that_do_not_decode_fail_the_start_with_the_reason() {
     for (i, name) in names("odd", 6).iter().enumerate() {
         // `OtherPicky` simulates another build of the same species. Its start argument is a string
         // instead of a number.
-        let start =
-            in_time(flock.nest(i % 2).start::<OtherPicky>(name, "one".into()).into_future());
+        let start = in_time(flock.nest(i % 2).start::<OtherPicky>(name, "one".into()));
         let Err(RequestError::HatchFailed(why)) = start.await else { panic!("it hatched") };
         assert!(why.contains("arguments") && why.contains("decodable"), "{why}");
         assert!(flock.nest(0).start::<Picky>(name, 1).await.is_ok(), "the name is free");
     }
-}
-
-#[tokio::test]
-async fn a_message_that_the_bird_does_not_handle_is_a_typed_error_and_does_no_harm() {
-    let flock = TestFlock::with(2, |nest| nest.species::<Picky>()).await;
-    let (name, here) = start_on::<Picky>(&flock, 0, || 1).await;
-    let other: BirdRef<OtherPicky> = flock.nest(1).bird(&name).expect("a name");
-    assert_eq!(other.send(Sing).await, Err(CallError::NotHeard));
-    assert_eq!(here.send(Peck).await, Ok(()));
 }
 
 #[tokio::test]
@@ -303,14 +284,14 @@ async fn a_nest_whose_clock_is_a_little_off_joins_and_loses_nothing() {
     for nest in [&right, &wrong] {
         assert!(counter(nest, "old").send(Add(1)).deadline(PATIENCE).await.is_ok());
         for name in names(&format!("by-{}", nest.name()), 12) {
-            in_time(nest.start::<Counter>(&name, 5).into_future()).await.expect("it starts");
+            in_time(nest.start::<Counter>(&name, 5)).await.expect("it starts");
             // Check only that the calls succeed, not what they return: a counter loses its count if
             // it moves to the other nest.
             assert!(counter(&right, &name).send(Add(1)).deadline(PATIENCE).await.is_ok());
             assert!(counter(&wrong, &name).send(Add(1)).deadline(PATIENCE).await.is_ok());
-            in_time(right.stop(&name).into_future()).await.expect("it stops");
+            in_time(right.stop(&name)).await.expect("it stops");
             assert_eq!(counter(&wrong, &name).send(Add(1)).await, Err(CallError::NoSuchBird));
-            in_time(right.start::<Counter>(&name, 5).into_future()).await.expect("it starts");
+            in_time(right.start::<Counter>(&name, 5)).await.expect("it starts");
         }
     }
     in_time(wrong.leave()).await.expect("it leaves");
@@ -357,13 +338,4 @@ impl Bird for OtherPicky {
     }
 }
 
-#[derive(Message, Serialize, Deserialize)]
-#[rtype(result = "()")]
-struct Sing;
-
-bird!(OtherPicky as "picky" { Sing });
-
-impl Handler<Sing> for OtherPicky {
-    type Result = ();
-    fn handle(&mut self, _: Sing, _: &mut Context<Self>) {}
-}
+bird!(OtherPicky as "picky" {});

@@ -8,8 +8,8 @@ use flock_actix::testing::MemoryStore;
 use flock_actix::{Bird, Builder, CallError, Flock, Hatching, OnDemand, bird};
 use serde::{Deserialize, Serialize};
 
-use crate::common::{PATIENCE, seed};
-use crate::directory::{eventually, refusal};
+use crate::common::{PATIENCE, eventually, seed, up};
+use crate::directory::refusal;
 
 /// Asks a bird whether it is of the durable build.
 #[derive(Debug, Message, Serialize, Deserialize)]
@@ -70,10 +70,6 @@ fn plain(name: &str, peer: Option<&Flock>) -> Builder {
 fn durable(name: &str, peer: Option<&Flock>, store: &MemoryStore) -> Builder {
     let nest = bare(name, peer).species::<Durable>().store(store.clone());
     nest.idle_after::<Durable>(Duration::from_millis(100))
-}
-
-async fn up(nest: Builder) -> Flock {
-    tokio::time::timeout(PATIENCE, nest.join()).await.expect("in time").expect("up")
 }
 
 async fn is_durable(nest: &Flock, room: usize) -> Result<bool, CallError> {

@@ -7,7 +7,7 @@ use flock_actix::store::{NestRow, Store};
 use flock_actix::testing::MemoryStore;
 use flock_actix::{Builder, Event, Flock, StartError};
 
-use crate::common::{Add, Counter, PATIENCE, counter, lone, seed, until};
+use crate::common::{Add, Counter, PATIENCE, counter, eventually, in_time, lone, seed, until, up};
 
 const FLOCK: &str = "shop";
 
@@ -16,23 +16,11 @@ fn nest(name: &str, store: &MemoryStore) -> Builder {
     lone(FLOCK).name(name).store(store.clone())
 }
 
-async fn up(nest: Builder) -> Flock {
-    tokio::time::timeout(PATIENCE, nest.join()).await.expect("in time").expect("up")
-}
-
 /// Returns the text of the error with which this nest fails to join.
 pub(crate) async fn refusal(nest: Builder) -> String {
-    match tokio::time::timeout(PATIENCE, nest.join()).await.expect("in time") {
+    match in_time(nest.join()).await {
         Err(error @ StartError::NotJoined { .. }) => error.to_string(),
         other => panic!("{other:?}"),
-    }
-}
-
-pub(crate) async fn eventually(what: &str, is_so: impl AsyncFn() -> bool) {
-    let end = Instant::now() + PATIENCE;
-    while !is_so().await {
-        assert!(Instant::now() < end, "never: {what}");
-        tokio::time::sleep(Duration::from_millis(20)).await;
     }
 }
 

@@ -1,15 +1,9 @@
 //! The names and addresses of nests.
 
 use std::net::TcpListener;
-use std::time::Duration;
 
 use crate::common::*;
-use flock_actix::{Builder, Flock, NameError, StartError};
-
-/// A nest that forms its own flock at once.
-fn lone(flock: &str) -> Builder {
-    Flock::builder(flock).form_after(Duration::ZERO)
-}
+use flock_actix::{Flock, NameError, StartError};
 
 fn free_port() -> u16 {
     let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
@@ -47,7 +41,6 @@ async fn peers_dial_what_a_nest_advertises() {
         .name("a")
         .bind(format!("127.0.0.1:{port}"))
         .advertise(&advertised)
-        .species::<Counter>()
         .join()
         .await
         .expect("up");
@@ -81,7 +74,7 @@ async fn listening_everywhere_advertises_the_only_address_that_others_could_dial
 }
 
 #[tokio::test]
-async fn listening_on_several_addresses_without_an_advertised_one_is_a_start_up_error() {
+async fn listening_on_several_addresses_or_none_without_an_advertised_one_is_a_start_up_error() {
     let machine = ["192.0.2.7", "198.51.100.7"].map(|it| it.parse().unwrap());
     for everywhere in ["0.0.0.0:0", "[::]:0"] {
         let nest = lone("everywhere").bind(everywhere).insecure().machine_addresses(machine);
@@ -91,6 +84,8 @@ async fn listening_on_several_addresses_without_an_advertised_one_is_a_start_up_
         let error = lone("everywhere").bind(everywhere).join().await.expect_err("no");
         assert!(matches!(error, StartError::NotLoopback { .. }), "{error}");
     }
+    let nowhere = lone("nowhere").bind("0.0.0.0:0").insecure().machine_addresses([]).join().await;
+    assert!(matches!(nowhere, Err(StartError::Unspecified { .. })), "{nowhere:?}");
 }
 
 #[tokio::test]
@@ -107,14 +102,6 @@ async fn listening_everywhere_with_an_advertised_address_works() {
     let second = Flock::builder("everywhere").seeds([seed]).join().await.expect("up");
     assert_eq!(second.nests().await.len(), 2);
     assert_eq!(nest.name(), format!("127.0.0.1:{port}"));
-}
-
-#[tokio::test]
-async fn an_address_that_others_can_reach_is_a_start_up_error_without_a_key() {
-    let error = lone("open").bind("192.0.2.1:0").join().await.expect_err("no");
-    assert!(matches!(error, StartError::NotLoopback { .. }), "{error}");
-    let text = error.to_string();
-    assert!(text.contains("may join") && text.contains("insecure"), "{text}");
 }
 
 #[tokio::test]
@@ -135,14 +122,14 @@ async fn names_of_nests_and_flocks_are_validated_like_bird_names() {
 
 #[tokio::test]
 async fn a_species_given_twice_and_a_weight_too_large_are_start_up_errors() {
-    let twice = lone("twice").species::<Counter>().species::<Counter>().local().await;
+    let twice = lone("twice").species::<Counter>().local().await;
     assert!(matches!(twice, Err(StartError::DuplicateSpecies("counter"))));
     assert!(matches!(lone("heavy").weight(u32::MAX).local().await, Err(StartError::BadWeight(_))));
 }
 
 #[tokio::test]
 async fn birds_are_shared_by_weight() {
-    let light = lone("weights").name("light").species::<Counter>().join().await.expect("up");
+    let light = lone("weights").name("light").join().await.expect("up");
     let seed = light.address().expect("an address").to_string();
     let heavy = Flock::builder("weights").name("heavy").weight(3).seeds([seed]);
     let heavy = heavy.species::<Counter>().join().await.expect("up");

@@ -172,6 +172,7 @@ async fn without_a_key_an_address_that_others_can_reach_is_an_error_with_two_rem
     let error = lone("open").bind("192.0.2.1:0").join().await.expect_err("no");
     assert!(matches!(error, StartError::NotLoopback { .. }), "{error}");
     let text = error.to_string();
+    assert!(text.contains("may join"), "{text}");
     assert!(text.contains(".key(") && text.contains(".insecure()"), "{text}");
 }
 

@@ -71,8 +71,26 @@ async fn have_begun(clerk: &flock_actix::BirdRef<Clerk>) {
     assert_eq!(clerk.send(Work(Duration::ZERO)).await, Ok(()));
 }
 
-async fn in_time<T>(wait: impl Future<Output = T>) -> T {
-    tokio::time::timeout(PATIENCE, wait).await.expect("it ends before the timeout")
+#[actix::test]
+async fn a_nest_that_has_left_refuses_requests_and_ends_its_events() {
+    let nest = up(lone("left")).await;
+    let nests = nest.nests().await;
+    assert!(matches!(&nests[..], [only] if only.me && only.state == flock_actix::NestState::Up));
+    let mut events = nest.events();
+    nest.leave().await.expect("it leaves");
+    assert_eq!(nest.stop("robin").await, Err(RequestError::Closed));
+    eventually("the router is closed", async || !nest.router().connected()).await;
+    in_time(async { while events.recv().await.is_some() {} }).await;
+}
+
+#[tokio::test]
+async fn dropping_the_last_handle_closes_the_port() {
+    let nest = up(lone("dropped")).await;
+    let address = nest.address().expect("an address");
+    drop(nest.clone());
+    assert!(std::net::TcpStream::connect(address).is_ok());
+    drop(nest);
+    eventually("the port is closed", async || std::net::TcpStream::connect(address).is_err()).await;
 }
 
 #[actix::test]

@@ -15,7 +15,6 @@ mod ending;
 mod identity;
 mod joining;
 mod journal;
-mod links_start;
 mod long_calls;
 mod looking;
 mod mailer;

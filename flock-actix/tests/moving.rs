@@ -3,12 +3,11 @@
 use std::collections::{BTreeMap, HashMap};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
-use std::time::Duration;
 
 use crate::common::*;
 use actix::prelude::*;
 use flock_actix::testing::TestFlock;
-use flock_actix::{Bird, BirdRef, Event, Flock, Hatching, NestState, bird};
+use flock_actix::{Bird, BirdRef, Event, Flock, Hatching, bird};
 use serde::{Deserialize, Serialize};
 
 /// Waits until each bird runs on the nest that owns its name, and returns the nest of each bird.
@@ -207,26 +206,6 @@ async fn a_nest_of_weight_0_owns_no_bird_and_calls_all() {
     flock.eventually(PATIENCE, || async { flock.nest(0).nests().await.len() == 2 }).await;
     flock.start_nest("another").await;
     assert_eq!(settled(&flock, &birds).await.len(), 60);
-}
-
-#[tokio::test]
-async fn nests_of_differently_named_flocks_refuse_each_other() {
-    let one = Flock::builder("one").name("a").form_after(Duration::ZERO).join().await.expect("up");
-    let mut told = one.events();
-    let seed = one.address().expect("an address").to_string();
-    let two = Flock::builder("two").name("b").seeds([seed]).form_after(Duration::ZERO);
-    let two = two.join().await.expect("it forms its own flock before a seed refuses it");
-    let why = until(&mut told, |event| match event {
-        Event::Refused { peer, why } => Some(format!("{peer}: {why}")),
-        _ => None,
-    });
-    let why = why.await;
-    assert!(why.contains('b') && why.contains("one"), "{why}");
-    for flock in [&one, &two] {
-        let nests = flock.nests().await;
-        assert_eq!(nests.len(), 1, "each nest sees only itself");
-        assert_eq!(nests[0].state, NestState::Up);
-    }
 }
 
 #[tokio::test]

@@ -34,6 +34,9 @@ async fn each_side_of_a_partition_runs_every_bird_once_and_one_instance_remains_
         }
     }
     assert!(both_sides().await, "calls don't change that");
+    for (nest, members) in [(0, 1), (1, 2)] {
+        flock.eventually(PATIENCE, async || flock.nest(nest).nests().await.len() == members).await;
+    }
     flock.heal();
     flock.agree().await;
     flock.one_life_each(60, PATIENCE).await;

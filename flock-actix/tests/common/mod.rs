@@ -7,7 +7,7 @@ use std::future::Future;
 use std::pin::pin;
 use std::sync::{Mutex, PoisonError};
 use std::task::{Context as TaskContext, Poll, Waker};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use actix::prelude::*;
 use flock_actix::testing::TestFlock;
@@ -308,5 +308,24 @@ pub(crate) fn why(event: &Event) -> Option<String> {
     match event {
         Event::Refused { why, .. } => Some(why.clone()),
         _ => None,
+    }
+}
+
+/// Awaits a future, and panics if it takes longer than [`PATIENCE`].
+pub(crate) async fn in_time<T>(future: impl IntoFuture<Output = T>) -> T {
+    tokio::time::timeout(PATIENCE, future).await.expect("it ends before the timeout")
+}
+
+/// Starts a nest, and waits until it has joined.
+pub(crate) async fn up(nest: Builder) -> Flock {
+    in_time(nest.join()).await.expect("up")
+}
+
+/// Repeats a check until it holds.
+pub(crate) async fn eventually(what: &str, is_so: impl AsyncFn() -> bool) {
+    let end = Instant::now() + PATIENCE;
+    while !is_so().await {
+        assert!(Instant::now() < end, "never: {what}");
+        tokio::time::sleep(Duration::from_millis(20)).await;
     }
 }

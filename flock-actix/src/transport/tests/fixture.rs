@@ -151,6 +151,31 @@ impl Body {
     }
 }
 
+/// Links two nests, and sends frames both ways. Two of the sizes lie on either side of `record`, the
+/// most bytes that are encrypted in one piece.
+#[cfg(any(feature = "noise", feature = "tls"))]
+pub(super) async fn pass_frames_of_all_sizes(a: &Body, b: &Body, record: usize) {
+    a.is_linked_to(b).await;
+    let large = control(&"x".repeat(3 << 20));
+    a.links.send(b.id, &large);
+    b.links.send(a.id, &control("to a"));
+    until(|| b.frames() == [large.clone()] && a.frames() == [control("to a")]).await;
+    a.knows(&[a, b]);
+    let link = a.links.data(b.id, None).unwrap();
+    for len in [1, 1000, 16 * 1024 + 1, record - 6, record - 5, 1 << 20, 16 << 20] {
+        let body: Vec<u8> = (0..len).map(|i| (i * 31 % 251) as u8).collect();
+        while link.append(&data("")[..], &body) == Err(crate::transport::interface::LinkError::Full)
+        {
+            link.drained().await;
+        }
+        until(|| lock(&b.heard.frames).last().is_some_and(|f| f[2..] == body)).await;
+    }
+    let back = lock(&b.heard.links)[0].clone();
+    back.append(&data("reply"), &[]).unwrap();
+    until(|| *lock(&a.heard.frames) == [data("reply")]).await;
+    assert_eq!(a.closed() + b.closed(), 0);
+}
+
 pub(super) fn control(text: &str) -> Vec<u8> {
     [&[1, 10], text.as_bytes()].concat()
 }

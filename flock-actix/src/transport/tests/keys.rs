@@ -18,7 +18,7 @@ use crate::transport::hello::{HandshakeFrame, LinkKind, Reason, Refusal};
 use crate::transport::interface::{LinkError, Links as _};
 use crate::transport::tests::fixture::{
     Body, FOREIGN, answered, body, body_with, control, data,
-    no_frame_is_both_delivered_and_returned, overheard, until,
+    no_frame_is_both_delivered_and_returned, overheard, pass_frames_of_all_sizes, until,
 };
 
 async fn locked_of(flock: &str, name: &str, id: u64, keys: &[u8]) -> Body {
@@ -95,24 +95,7 @@ fn hello(of: &Body) -> Vec<u8> {
 #[tokio::test]
 async fn nests_with_one_key_link_and_frames_of_all_sizes_pass_both_ways() {
     let (a, b) = (locked("a", 1, &[1]).await, locked("b", 2, &[1]).await);
-    a.is_linked_to(&b).await;
-    let large = control(&"x".repeat(3 << 20));
-    a.links.send(b.id, &large);
-    b.links.send(a.id, &control("to a"));
-    until(|| b.frames() == [large.clone()] && a.frames() == [control("to a")]).await;
-    a.knows(&[&a, &b]);
-    let link = a.links.data(b.id, None).unwrap();
-    for len in [1, 1000, 16 * 1024 + 1, 65_519 - 6, 65_520 - 6, 1 << 20, 16 << 20] {
-        let body: Vec<u8> = (0..len).map(|i| (i * 31 % 251) as u8).collect();
-        while link.append(&data("")[..], &body) == Err(LinkError::Full) {
-            link.drained().await;
-        }
-        until(|| lock(&b.heard.frames).last().is_some_and(|f| f[2..] == body)).await;
-    }
-    let back = lock(&b.heard.links)[0].clone();
-    back.append(&data("reply"), &[]).unwrap();
-    until(|| *lock(&a.heard.frames) == [data("reply")]).await;
-    assert_eq!(a.closed() + b.closed(), 0);
+    pass_frames_of_all_sizes(&a, &b, 65_519).await;
 }
 
 #[tokio::test]

@@ -17,14 +17,12 @@ use rustls::{
 };
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
-use crate::runtime::lock;
 use crate::security::certificates::Tls;
 use crate::transport::LinkConfig;
 use crate::transport::hello::{HandshakeFrame, Identity, LinkKind};
-use crate::transport::interface::{LinkError, Links as _};
 use crate::transport::tests::fixture::{
-    Body, FOREIGN, answered, body, body_with, control, data,
-    no_frame_is_both_delivered_and_returned, overheard, until,
+    Body, FOREIGN, answered, body, body_with, control, no_frame_is_both_delivered_and_returned,
+    overheard, pass_frames_of_all_sizes, until,
 };
 
 #[path = "../../../tests/common/authority.rs"]
@@ -160,24 +158,7 @@ async fn connect_as(
 async fn nests_of_one_authority_link_and_frames_of_all_sizes_pass_both_ways() {
     let authority = Authority::new();
     let (a, b) = (certified("a", 1, &authority).await, certified("b", 2, &authority).await);
-    a.is_linked_to(&b).await;
-    let large = control(&"x".repeat(3 << 20));
-    a.links.send(b.id, &large);
-    b.links.send(a.id, &control("to a"));
-    until(|| b.frames() == [large.clone()] && a.frames() == [control("to a")]).await;
-    a.knows(&[&a, &b]);
-    let link = a.links.data(b.id, None).unwrap();
-    for len in [1, 1000, 16 * 1024 + 1, 65_536 - 6, 65_537 - 6, 1 << 20, 16 << 20] {
-        let body: Vec<u8> = (0..len).map(|i| (i * 31 % 251) as u8).collect();
-        while link.append(&data("")[..], &body) == Err(LinkError::Full) {
-            link.drained().await;
-        }
-        until(|| lock(&b.heard.frames).last().is_some_and(|f| f[2..] == body)).await;
-    }
-    let back = lock(&b.heard.links)[0].clone();
-    back.append(&data("reply"), &[]).unwrap();
-    until(|| *lock(&a.heard.frames) == [data("reply")]).await;
-    assert_eq!(a.closed() + b.closed(), 0);
+    pass_frames_of_all_sizes(&a, &b, 65_536).await;
 }
 
 #[tokio::test]
