@@ -115,18 +115,18 @@ impl Birds {
             return;
         };
         if !self.instances.is_here(name) {
-            if self.owns_name(io, name) && self.registry.winner_birth(name).is_some() {
-                left.iter().for_each(|state| {
-                    self.merges.merge(
-                        io,
-                        &mut self.instances,
-                        &mut self.standby,
-                        name,
-                        state.clone(),
-                    )
-                });
-            }
+            self.merge_if_owner(io, name, &left);
             self.report_ended(io, instance, left, false);
+        }
+    }
+
+    /// Merges the states that a local instance has left into the bird that has its name now, if
+    /// this nest owns that bird.
+    pub(super) fn merge_if_owner(&mut self, io: &mut Io, name: &BirdName, left: &[Snapshot]) {
+        if self.owns_name(io, name) && self.registry.winner_birth(name).is_some() {
+            for state in left {
+                self.merges.merge(io, &mut self.instances, &mut self.standby, name, state.clone());
+            }
         }
     }
 

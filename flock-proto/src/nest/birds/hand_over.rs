@@ -178,17 +178,7 @@ impl Birds {
         let left: Vec<_> = carried.into_iter().flat_map(Carried::into_all).collect();
         self.drop_handover(io, name, route, left.clone());
         if !left.is_empty() {
-            if self.owns_name(io, name) {
-                left.iter().for_each(|state| {
-                    self.merges.merge(
-                        io,
-                        &mut self.instances,
-                        &mut self.standby,
-                        name,
-                        state.clone(),
-                    )
-                });
-            }
+            self.merge_if_owner(io, name, &left);
             self.fences.note_lost(io, &self.registry, &self.replication, instance, left);
         }
     }

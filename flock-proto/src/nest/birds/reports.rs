@@ -140,11 +140,7 @@ impl Birds {
         }
         let left: Vec<Snapshot> =
             self.merges.carried_by(io, &self.standby, name, bird, state).into_all().collect();
-        if self.owns_name(io, name) {
-            left.iter().for_each(|state| {
-                self.merges.merge(io, &mut self.instances, &mut self.standby, name, state.clone())
-            });
-        }
+        self.merge_if_owner(io, name, &left);
         left
     }
 
