@@ -33,7 +33,7 @@ impl Birds {
             bird().is_some_and(|bird| bird.birth == birth && bird.phase == InstancePhase::Running)
         };
         match stage {
-            Stage::New if mine && self.may_decide(io, name, hash) => {
+            Stage::New if mine && self.may_execute(io, name, hash, key) => {
                 self.decide_if_granted(io, name, key)
             }
             // This nest can't execute the request yet. Another nest may execute a retry meanwhile,
@@ -71,6 +71,24 @@ impl Birds {
             Stage::Ending(_) => {}
             Stage::Stopping(birth) => self.check_stop(io, name, hash, key, birth),
         }
+    }
+
+    /// Whether this nest, which owns the name, may execute this request now.
+    fn may_execute(&self, io: &Io, name: &BirdName, hash: u64, key: Key) -> bool {
+        self.may_decide(io, name, hash)
+            && (io.view().is_uniform() || !self.overtakes(io, name, key))
+    }
+
+    /// Whether this request could give the name a new owner while a more urgent request waits for
+    /// its permission. If nests differ in species or labels, any start or stop can do that. The
+    /// other request would have to ask again there, and over a slow link it could lose every time.
+    fn overtakes(&self, io: &Io, name: &BirdName, key: Key) -> bool {
+        let changes_record = |served: &Served| {
+            let is_start = matches!(served.request.action, Action::Start { .. });
+            is_start != self.registry.winner_birth(name).is_some()
+        };
+        self.requests.has_more_urgent_claim(io.now(), name, key)
+            && self.requests.served(name, key).is_some_and(changes_record)
     }
 
     /// Executes a request. If another nest may have a duplicate, first asks the requesting nest for
@@ -120,10 +138,12 @@ impl Birds {
             let hash = name.hash64();
             // Use the permission now or not at all. A later attempt must ask for permission again,
             // because another nest may own the name by then.
-            if self.owns(io, &name, hash) && self.may_decide(io, &name, hash) {
+            if self.owns(io, &name, hash) && self.may_execute(io, &name, hash, key) {
                 let is_traced = claimed.traced.contains(&id);
                 let grant = made.filter(|_| !is_behind).map(|made| Grant { made, is_traced });
                 self.decide(io, &name, key, grant);
+                // Other requests may have waited for this one.
+                self.dirty.insert(name);
             }
         }
         self.requests.drop_closed(from, &claimed.closed);

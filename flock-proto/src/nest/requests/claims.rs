@@ -11,15 +11,21 @@
 //! Most requests need no claim. If the first copy comes directly from the requesting nest and can
 //! be executed at once, no other nest can have executed the request.
 
+use std::time::Duration;
+
 use crate::nest::io::Io;
 use crate::nest::owners::owner_of;
 use crate::nest::replication::Replication;
 use crate::nest::requests::Requests;
 use crate::nest::requests::executed::lists_all;
-use crate::nest::requests::owner::Key;
+use crate::nest::requests::owner::{Key, Served, Stage};
 use crate::registry::Registry;
 use crate::wire::{Claimed, Claims, Frame};
-use crate::{BirdName, Hlc, NestId, View};
+use crate::{BirdName, Hlc, NestId, Time, View};
+
+/// How long other requests wait for the claim of a more urgent one. This covers two round trips
+/// over a very slow link, and limits the delay if the requesting nest is frozen.
+const PRECEDENCE_FOR: Duration = Duration::from_secs(2);
 
 /// The permission to execute a request.
 #[derive(Clone, Copy, Debug)]
@@ -110,6 +116,17 @@ impl Requests {
         if self.claimed.insert(key, name.clone()).is_none() {
             self.claim(io, registry, replication, key);
         }
+    }
+
+    /// Whether a retried request about this name, with an earlier deadline than the request `key`,
+    /// still waits for its permission.
+    pub(crate) fn has_more_urgent_claim(&self, now: Time, name: &BirdName, key: Key) -> bool {
+        let Some(deadline) = self.served(name, key).map(|it| it.deadline) else { return false };
+        let waits = |it: &Served| {
+            matches!(it.stage, Stage::New) && it.request.again && now < it.arrived + PRECEDENCE_FOR
+        };
+        let mut all = self.served.get(name).into_iter().flatten();
+        all.any(|(_, other)| other.deadline < deadline && waits(other))
     }
 
     /// Ends the wait for a permission, and returns the bird's name. Returns `None` if the

@@ -41,6 +41,8 @@ pub(crate) struct Served {
     pub(crate) request: Request,
     hops: u8,
     pub(crate) deadline: Time,
+    /// When the request came to this nest.
+    pub(super) arrived: Time,
     /// Whether executing the request needs the requesting nest's permission, because another nest
     /// may have a duplicate.
     pub(crate) needs_claim: bool,
@@ -208,6 +210,7 @@ impl Requests {
             request,
             hops: 0,
             deadline,
+            arrived: now,
             needs_claim: true,
             stage: Stage::New,
             delegated: false,
