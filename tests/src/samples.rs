@@ -193,6 +193,7 @@ pub fn control_frames() -> Vec<Frame> {
             closed: vec![9],
             made: vec![Hlc(7)],
             traced: Vec::new(),
+            regranted: Vec::new(),
             number: Some(3),
         }),
         Frame::SystemClock(SystemClock { micros: 1_800_000_000_000_000 }),

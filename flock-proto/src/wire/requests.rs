@@ -105,6 +105,9 @@ pub struct Claimed {
     /// [`Executed`].
     #[serde(default, deserialize_with = "sparing", skip_serializing_if = "Vec::is_empty")]
     pub traced: Vec<u64>,
+    /// The requests in `granted` that were granted before. Even their first copies count as retries.
+    #[serde(default, deserialize_with = "sparing", skip_serializing_if = "Vec::is_empty")]
+    pub regranted: Vec<u64>,
     /// The number of the `Claims` message that this message answers.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub number: Option<u64>,
@@ -294,6 +297,7 @@ mod tests {
                 closed: vec![9],
                 made,
                 traced: Vec::new(),
+                regranted: Vec::new(),
             });
             let bytes = encode(&frame);
             let golden = [map, &b"\xa7granted\x91\x08\xa6closed\x91\x09"[..], more].concat();

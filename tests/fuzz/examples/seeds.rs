@@ -201,6 +201,7 @@ fn frames() -> Vec<Frame> {
             closed: vec![9],
             made: vec![Hlc(7)],
             traced: vec![8],
+            regranted: vec![8],
             number: None,
         }),
         Frame::SystemClock(SystemClock { micros: 1_800_000_000_000_000 }),

@@ -95,7 +95,11 @@ impl Birds {
     /// permission, so that only one copy is executed.
     fn decide_if_granted(&mut self, io: &mut Io, name: &BirdName, key: Key) {
         if key.0 == io.id() {
-            match self.requests.grant(io.view(), key.1, io.id()) {
+            let grant = self.requests.grant(io.view(), key.1, io.id());
+            if self.requests.is_regranted(key.1) {
+                self.requests.count_as_retry(name, key);
+            }
+            match grant {
                 Some(grant) => self.decide(io, name, key, Some(grant)),
                 None => drop(self.requests.remove(name, key)),
             }
@@ -135,6 +139,9 @@ impl Birds {
         for (id, made) in claimed.granted.into_iter().zip(made) {
             let key = (from, id);
             let Some(name) = self.requests.take_claim(key, claimed.number) else { continue };
+            if claimed.regranted.contains(&id) {
+                self.requests.count_as_retry(&name, key);
+            }
             let hash = name.hash64();
             // Use the permission now or not at all. A later attempt must ask for permission again,
             // because another nest may own the name by then.

@@ -67,7 +67,7 @@ impl Requests {
         claims: Claims,
     ) {
         let (mut granted, mut closed, mut made) = (Vec::new(), Vec::new(), Vec::new());
-        let mut traced = Vec::new();
+        let (mut traced, mut regranted) = (Vec::new(), Vec::new());
         for id in claims.ids {
             // Ignore a late claim from a former owner of the name, which may have dropped the
             // request since. Granting the claim would make this nest ignore the new owner's answer.
@@ -85,13 +85,15 @@ impl Requests {
                     granted.push(id);
                     made.push(grant.made);
                     traced.extend(grant.is_traced.then_some(id));
+                    regranted.extend(self.is_regranted(id).then_some(id));
                 }
                 None => closed.push(id),
             }
         }
+        let number = claims.number;
         io.send(
             from,
-            &Frame::Claimed(Claimed { granted, closed, made, traced, number: claims.number }),
+            &Frame::Claimed(Claimed { granted, closed, made, traced, regranted, number }),
         );
     }
 
@@ -102,6 +104,19 @@ impl Requests {
         ask.decider = Some(to);
         ask.grants = ask.grants.saturating_add(1);
         Some(Grant { made: ask.made, is_traced: ask.is_traced && lists_all(view) })
+    }
+
+    /// Whether a local user's request was granted more than once. Another nest may then have
+    /// executed a retry before the first copy has arrived anywhere.
+    pub(crate) fn is_regranted(&self, id: u64) -> bool {
+        self.asks.get(id).is_some_and(|ask| ask.grants > 1)
+    }
+
+    /// Treats this copy of a request as a retry, because another copy may have been executed.
+    pub(crate) fn count_as_retry(&mut self, name: &BirdName, key: Key) {
+        if let Some(served) = self.served_mut(name, key) {
+            served.request.again = true;
+        }
     }
 
     /// Asks for permission to execute a request, unless this nest is waiting for it already.
