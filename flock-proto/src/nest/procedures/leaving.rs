@@ -114,10 +114,12 @@ impl Nest {
         if self.io.view().members().iter().any(|m| m.state == NestState::Joining) {
             return false;
         }
+        let all_agree = others.iter().all(|id| self.birds.agreement.has_sealed(*id));
         if self.io.view().ring().is_empty() {
-            // No nest can take the birds over, so this nest only waits until they have finished
-            // their calls.
-            return self.birds.instances.is_birdless();
+            // No nest can take the birds over, so this nest waits until they have finished their
+            // calls. It gives their states up only if no other leaver knows of a nest that stays.
+            let instances = &self.birds.instances;
+            return instances.is_birdless() && (all_agree || instances.is_empty());
         }
         let idle = self.birds.instances.is_empty()
             && self.birds.requests.is_idle()
@@ -125,7 +127,7 @@ impl Nest {
         if !idle || self.birds.registry.last_dot().seq > self.birds.replication.pushed() {
             return false;
         }
-        if !others.iter().all(|id| self.birds.agreement.has_sealed(*id)) {
+        if !all_agree {
             return false;
         }
         let known = self.birds.registry.vector();
