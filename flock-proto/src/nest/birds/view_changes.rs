@@ -66,12 +66,12 @@ impl Birds {
     }
 
     /// Makes this nest wait for new `Seal` messages if the nest `gone` disappeared before it had
-    /// handed over all its birds.
+    /// handed over all its birds, or before it has listed them as a new member.
     ///
     /// This nest already owns those birds, so it would otherwise hatch them at once. But their
     /// checkpoints may be on a third nest, which lists them in its next `Seal` message.
     pub(crate) fn await_checkpoints_of(&mut self, gone: NestId) {
-        if !self.elsewhere.listed_by(gone).is_empty() {
+        if self.agreement.is_newcomer(gone) || !self.elsewhere.listed_by(gone).is_empty() {
             self.agreement.confirm_again();
         }
     }
