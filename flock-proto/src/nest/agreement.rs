@@ -143,6 +143,12 @@ impl Agreement {
         self.gained.add_all();
     }
 
+    /// Makes all names wait for new confirmations, although the view is the same.
+    pub(super) fn discard_seals(&mut self) {
+        self.seals.iter_mut().for_each(|(_, seal)| seal.is_current = false);
+        self.confirm_again();
+    }
+
     /// Whether all members have reported if they run this bird. Assumes that this nest owns the
     /// name.
     pub(super) fn covers(&self, registry: &Registry, name: &BirdName, hash: u64) -> bool {

@@ -92,13 +92,6 @@ impl Birds {
         self.dirty.insert(name.clone());
     }
 
-    /// Raises the fencing tokens of all local birds after peers have wrongly declared this nest
-    /// dead, for example while it was frozen. The peers may have hatched the same birds.
-    pub(crate) fn on_declared_dead(&mut self, io: &mut Io) {
-        self.fences.raise_all(io, &mut self.instances);
-        self.report_lost(io, None);
-    }
-
     /// Reports instances that ended here to the owners of their names. If `to` is given, reports
     /// only to that owner. Repeated when a link opens, because earlier reports may have been lost.
     pub(super) fn report_lost(&mut self, io: &mut Io, to: Option<NestId>) {

@@ -47,6 +47,16 @@ impl Birds {
         self.requests.resend_asks(io, &self.registry, &mut self.replication, &mut self.dirty, None);
     }
 
+    /// Handles the news that peers have wrongly declared this nest dead, for example while it was
+    /// frozen. They may have hatched any bird that this nest owns. So local birds get greater
+    /// fencing tokens, and all other names wait until the members have listed their birds again.
+    pub(crate) fn on_declared_dead(&mut self, io: &mut Io) {
+        self.fences.raise_all(io, &mut self.instances);
+        self.report_lost(io, None);
+        self.agreement.discard_seals();
+        self.ask_missing_seals(io);
+    }
+
     /// Suspends or resumes birds if the quorum has changed, and checks the names that no missing
     /// nest can run any more.
     pub(super) fn check_reachable(&mut self, io: &mut Io) {
