@@ -174,9 +174,27 @@ impl Io {
         nests
     }
 
-    /// Whether a change of the hash ring is pending, because some nests are up but haven't been
-    /// added yet.
+    /// Whether nests may be about to enter the hash ring: they are up but haven't been added yet,
+    /// or they have just been linked and aren't in the view.
     pub(super) fn joins_wait(&self) -> bool {
-        self.timers.get(Timer::RingChange) != Time::NEVER
+        self.timers.get(Timer::RingChange).min(self.timers.get(Timer::Introduction)) != Time::NEVER
+    }
+
+    /// Begins to wait for the newly linked nest `id`, unless it is a member. It may belong to
+    /// another flock, and its records can arrive before the gossip that makes it a member.
+    pub(super) fn await_introduction(&mut self, id: NestId) {
+        if self.view().member(id).is_none() {
+            self.timers.advance(Timer::Introduction, self.now() + self.config.redial_every);
+        }
+    }
+
+    /// Ends the wait for newly linked nests if all of them are members, or the time is up.
+    #[inline]
+    pub(super) fn check_introductions(&mut self) {
+        let until = self.timers.get(Timer::Introduction);
+        let all_known = || self.peers().linked().all(|id| self.view().member(id).is_some());
+        if until != Time::NEVER && (until <= self.now() || all_known()) {
+            self.timers.stop(Timer::Introduction);
+        }
     }
 }

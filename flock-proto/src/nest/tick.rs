@@ -48,6 +48,7 @@ impl Nest {
             | Timer::Seeds
             | Timer::Refresh
             | Timer::RingChange
+            | Timer::Introduction
             | Timer::Join
             | Timer::Leave => self.io.timers.get(timer),
             // These follow from the state of a topic, so they can't be out of date.
@@ -90,6 +91,7 @@ impl Nest {
             // The round follows every tick, and its steps compare the time themselves.
             Timer::Refresh
             | Timer::RingChange
+            | Timer::Introduction
             | Timer::Join
             | Timer::Leave
             | Timer::CoolDown

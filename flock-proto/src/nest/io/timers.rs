@@ -68,6 +68,8 @@ timers! {
         Refresh,
         /// Nests that have come up enter the hash ring.
         RingChange,
+        /// This nest stops waiting for a newly linked nest to appear in the view.
+        Introduction,
         /// A joining nest checks again whether it may come up.
         Join,
         /// A phase of leaving times out.

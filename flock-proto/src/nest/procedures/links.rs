@@ -31,6 +31,7 @@ impl Nest {
         self.drop_earlier_incarnations(id, &name);
         let link = Link::new(peer, self.io.now());
         self.io.peers_mut().links.insert(id, link);
+        self.io.await_introduction(id);
         self.io.greet(id);
         if !self.io.peers().alive().contains(&id) {
             self.with_swim(|swim, now| swim.announce(now, id, name));

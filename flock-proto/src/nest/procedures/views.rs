@@ -21,12 +21,12 @@ impl Nest {
 
     pub(crate) fn refresh_view(&mut self) {
         let joins_waited = self.io.joins_wait();
-        let next = self.views.next_view(&mut self.io);
+        if let Some(next) = self.views.next_view(&mut self.io) {
+            self.enter(next);
+        }
+        self.io.check_introductions();
         if joins_waited && !self.io.joins_wait() {
             self.birds.check_on_hold();
-        }
-        if let Some(next) = next {
-            self.enter(next);
         }
     }
 
