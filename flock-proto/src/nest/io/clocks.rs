@@ -107,6 +107,10 @@ impl Clocks {
     /// A timestamp for a fencing token: see [`FlockTime`].
     pub(crate) fn fence_stamp(&mut self, now: Time, view: &View) -> Hlc {
         let own = self.stamp(now);
+        // A disputed system clock counts as this nest's vote, once a peer shows the same time.
+        let is_seconded = || self.dispute.sides.values().any(|(side, _)| *side == Side::System);
+        let system = self.wall.disputed().filter(|_| is_seconded());
+        self.flock.note(view.me(), system.map(|ahead| Hlc::at(now.shifted(ahead))), now);
         self.flock.tick(own, view, now)
     }
 
