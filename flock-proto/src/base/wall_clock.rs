@@ -71,14 +71,14 @@ impl WallClock {
         self.disputed.is_some_and(|system| self.is_near(peer.ahead_of(now), system))
     }
 
-    /// Returns which local clock agrees with the peer's time, or `None` if neither does. The system
-    /// clock is a candidate only after a large, unconfirmed jump.
+    /// Returns which local clock agrees with the peer's time, or `None` if neither or both do. The
+    /// system clock is a candidate only after a large, unconfirmed jump.
     pub(crate) fn side(&self, now: Time, peer: Time) -> Option<Side> {
-        let ahead = peer.ahead_of(now);
-        if self.is_near(ahead, self.ahead) {
-            return Some(Side::Ours);
+        match (self.is_near(peer.ahead_of(now), self.ahead), self.is_system(now, peer)) {
+            (true, false) => Some(Side::Ours),
+            (false, true) => Some(Side::System),
+            _ => None,
         }
-        self.is_system(now, peer).then_some(Side::System)
     }
 
     /// Adopts the time of the system clock as wall time, after a peer has confirmed it.
@@ -114,6 +114,11 @@ mod tests {
             assert_eq!(clock.at(NOW), NOW.shifted(seconds * SECOND));
             assert_eq!(clock.disputed(), None);
         }
+    }
+
+    #[test]
+    fn a_clock_that_is_near_both_times_takes_no_side() {
+        assert_eq!(read(15).side(NOW, NOW.shifted(7 * SECOND)), None);
     }
 
     #[test]
