@@ -308,10 +308,15 @@ impl Registry {
 
     /// Completes a comparison by merging the version vector and tombstones that the peer sent at
     /// the beginning.
+    ///
+    /// That includes the last operations of the nests that the peer has retired. Otherwise a third
+    /// nest could bring back one of their records, whose removal this nest has just skipped.
     fn finish_comparison(&mut self, comparison: &Comparison) {
         self.revision += 1;
         self.dead.extend(&comparison.dead);
-        self.adopt(comparison.vector.iter());
+        let me = self.me;
+        let finals = comparison.vector.finals().iter().copied().filter(|last| last.origin != me);
+        self.adopt(comparison.vector.iter().chain(finals));
     }
 
     /// Advances the version vector to include these operations, and drops the tombstones that
