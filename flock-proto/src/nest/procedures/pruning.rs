@@ -23,8 +23,8 @@ impl Nest {
         let retired =
             self.birds.replication.ready_to_retire(self.io.peers(), &self.birds.registry, due);
         if let Some(&last) = retired.iter().max() {
-            let finals =
-                self.birds.replication.finals_of(self.io.peers(), &self.birds.registry, &retired);
+            let all = self.birds.registry.vector().iter();
+            let finals: Vec<Dot> = all.filter(|it| retired.contains(&it.origin)).collect();
             self.retire(last, &retired, &finals);
         }
     }
