@@ -20,8 +20,8 @@ pub enum Standing {
     /// Each nest has operations that the other nest lacks.
     BothLack,
     /// The version vectors are equal, but the records differ. This can happen for a moment, when
-    /// operations arrive out of order. If the next `Status` message still shows a difference, the
-    /// nests compare their registries in both directions, which repairs them.
+    /// operations arrive out of order. If the difference lasts for some seconds, the nests
+    /// compare their registries in both directions, which repairs them.
     Diverged,
 }
 

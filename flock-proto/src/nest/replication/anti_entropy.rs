@@ -7,6 +7,7 @@
 //! enough, the nest compares its whole registry with the peer's instead, with one peer at a time.
 
 use std::collections::BTreeSet;
+use std::time::Duration;
 
 use crate::collections::nest_map::NestMap;
 use crate::nest::io::Io;
@@ -19,6 +20,10 @@ use crate::registry::{
 use crate::wire::{Acked, Frame, Ops, OpsWanted};
 use crate::{Config, Event, NestId, NestState, Time, View};
 
+/// How long the records of two nests with equal version vectors must differ before they are
+/// repaired. A delta or an unfinished comparison can bring records ahead of their operations.
+const REPAIR_AFTER: Duration = Duration::from_secs(4);
+
 /// Tracks this nest's requests for missing operations, and the peers whose records have diverged.
 #[derive(Debug, Default)]
 pub(crate) struct CatchUp {
@@ -27,9 +32,9 @@ pub(crate) struct CatchUp {
     /// When the running comparison of registries last made progress.
     last_progress: Time,
     /// Peers whose version vector matched this nest's at the last check, but whose records
-    /// differed. The value is `true` once the divergence was reported. Reporting takes two such
-    /// checks in a row, because reordered operations can cause a brief difference.
-    diverged: NestMap<bool>,
+    /// differed. The value is the time of the next check, and [`Time::NEVER`] once the divergence
+    /// was reported.
+    diverged: NestMap<Time>,
 }
 
 /// What one step of a comparison of registries has found.
@@ -114,7 +119,7 @@ impl Replication {
                 Self::go_on_comparing(io, registry, peer);
             }
         }
-        let suspect = self.catch_up.diverged.iter().find(|(_, ranges)| !**ranges);
+        let suspect = self.catch_up.diverged.iter().find(|(_, due)| **due <= io.now());
         let with = suspect.map(|(&id, _)| id).or_else(|| Self::next_partner(io))?;
         self.send_digests(io, registry, with);
         Some(with)
@@ -309,19 +314,18 @@ impl Replication {
     }
 
     /// Records that nest `with` has the same version vector as this nest, but different records.
-    /// Starts a repair if that happens at two checks in a row.
+    /// Starts a repair if that has lasted for [`REPAIR_AFTER`].
     fn on_divergence(&mut self, io: &mut Io, registry: &Registry, with: NestId) {
-        if self.catch_up.diverged.contains_key(&with) {
+        let due = *self.catch_up.diverged.entry(with).or_insert(io.now() + REPAIR_AFTER);
+        if due <= io.now() || due == Time::NEVER {
             self.report_divergence(io, with);
             // Send this at every check while the records differ, because the message may be lost.
             io.send(with, &Frame::Ranges(registry.opening(true, true)));
-        } else {
-            self.catch_up.diverged.insert(with, false);
         }
     }
 
     fn report_divergence(&mut self, io: &mut Io, with: NestId) {
-        if self.catch_up.diverged.insert(with, true) != Some(true) {
+        if self.catch_up.diverged.insert(with, Time::NEVER) != Some(Time::NEVER) {
             io.counters.repairs += 1;
             if let Some(nest) = io.peers().nest_name(with) {
                 io.report(Event::Diverged { nest });
