@@ -18,7 +18,7 @@ mod requests;
 mod trace;
 mod walk;
 
-pub use crate::wire::carried::{Carried, InstanceId, Moment, Snapshot};
+pub use crate::wire::carried::{Carried, InstanceId, Moment, Saved, Snapshot};
 pub(crate) use crate::wire::control::is_replication;
 pub use crate::wire::control::{
     Acked, Card, Checkpoint, Checkpointed, Depart, Ended, Forget, Frame, FrameError, HEADER,

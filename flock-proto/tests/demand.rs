@@ -216,6 +216,31 @@ fn a_state_that_meets_an_idle_end_is_merged_by_the_next_instance() {
 }
 
 #[test]
+fn a_state_that_an_idle_bird_has_saved_is_not_merged_again_on_another_nest() {
+    tell(|it| {
+        it.isolate(0);
+        it.world.run(12 * SECOND);
+        let calls = [0, 1].map(|from| it.world.call(from, &it.bird));
+        it.world.run(SECOND);
+        it.world.heal();
+        it.world.run(8 * SECOND);
+        let host = it.call(0)?;
+        it.remind(host, "keeps-the-record", 600 * SECOND, ONCE)?;
+        it.world.idle(host, &it.bird);
+        ensure!(calls.iter().all(|call| it.world.saved.remove(call)));
+        it.world.run(SECOND);
+        it.world.add_host();
+        it.world.run(SECOND);
+        it.world.leave(host);
+        it.world.run(2 * SECOND);
+        let next = it.call(4)?;
+        it.world.idle(next, &it.bird);
+        ensure!(!calls.iter().any(|call| it.world.saved.contains(call)));
+        Ok(())
+    });
+}
+
+#[test]
 fn an_idle_end_deletes_the_checkpoint_even_if_a_link_breaks() {
     tell(|it| {
         let holder = |it: &Scene| {

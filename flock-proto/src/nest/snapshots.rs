@@ -1,9 +1,11 @@
 //! Snapshots of birds' states: checkpoints, and the final states of ended instances.
 //!
 //! - `merge.rs`: which states an instance restores or merges.
+//! - `saved.rs`: which states an idle bird had merged.
 //! - `checkpoint_sender.rs`: copies of this nest's birds on other nests.
 //! - `checkpoint_store.rs`: copies of other nests' birds on this one.
 
 pub(super) mod checkpoint_sender;
 pub(super) mod checkpoint_store;
 pub(super) mod merge;
+mod saved;

@@ -1,10 +1,12 @@
 //! Snapshots of birds' states, as sent to other nests in hand-overs and checkpoints.
 
+use std::time::Duration;
+
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use crate::wire::walk::sparing;
-use crate::{Fence, NestId, SpeciesId};
+use crate::{BirdName, Fence, NestId, SpeciesId};
 
 /// Identifies one instance of a bird by the nest on which it hatched and its first fencing token.
 /// The fencing token alone isn't unique, because the two sides of a partition may assign the same
@@ -66,6 +68,18 @@ impl Snapshot {
     pub fn has(&self, moment: &Moment) -> bool {
         self.past.iter().chain([&self.moment()]).any(|known| known.covers(moment))
     }
+}
+
+/// The body of [`Frame::Saved`](super::Frame::Saved).
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Saved {
+    /// The bird that went idle.
+    pub name: BirdName,
+    /// Identifies the states that are part of what the bird has saved.
+    #[serde(deserialize_with = "sparing")]
+    pub past: Vec<Moment>,
+    /// How much longer a nest may send one of these states.
+    pub remaining: Duration,
 }
 
 /// The snapshots that are sent with a bird when it moves to another nest.

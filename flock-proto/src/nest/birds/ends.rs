@@ -94,7 +94,13 @@ impl Birds {
 
     /// Reports instances that ended here to the owners of their names. If `to` is given, reports
     /// only to that owner. Repeated when a link opens, because earlier reports may have been lost.
+    ///
+    /// The owners also learn which of the reported states their birds have already saved.
     pub(super) fn report_lost(&mut self, io: &mut Io, to: Option<NestId>) {
+        let owner = |io: &Io, name: &BirdName| {
+            self.owner(io, name).filter(|it| to.is_none_or(|to| to == *it))
+        };
+        self.merges.saved.repeat(io, owner);
         let is_due = |name: &&BirdName| to.is_none() || self.owner(io, name) == to;
         for name in self.fences.lost_names().filter(is_due).cloned().collect::<Vec<_>>() {
             self.report_lost_instance(io, &name);

@@ -45,6 +45,7 @@ impl Birds {
                 self.standby.on_checkpointed(io, &self.instances, from, answer)
             }
             Frame::Forget(forget) => self.copies.on_forget(from, &forget),
+            Frame::Saved(saved) => self.merges.on_saved(io, &saved),
             Frame::Requests(requests) => self.requests.on_requests(
                 io,
                 &self.registry,

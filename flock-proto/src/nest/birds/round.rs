@@ -99,7 +99,7 @@ impl Birds {
         self.standby.retry_checkpoints(io, &self.instances);
         self.copies.forget_given(io.now(), io.view());
         self.demand.expire(io.now(), &mut self.dirty);
-        self.merges.forget_merged(io.now());
+        self.merges.saved.expire(io.now());
         self.demand.maintain_sleepers(
             io.now(),
             io.peers(),

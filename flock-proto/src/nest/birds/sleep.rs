@@ -13,7 +13,7 @@ impl Birds {
     pub(crate) fn on_idled(&mut self, io: &mut Io, name: BirdName, fence: Fence, called: bool) {
         let Some(mut bird) = self.take_bird(io, &name, fence) else { return };
         io.counters.idle_ends += 1;
-        self.merges.keep_after_idle(io.now(), &io.config, &name, &mut bird.lineage);
+        self.merges.keep_after_idle(io, &name, &mut bird.lineage);
         self.standby.repeat_forgets(io.now(), &io.config, &name);
         if io.now() < self.demand.healed_at
             || Demand::is_cut(io.peers(), &self.registry, &self.replication)

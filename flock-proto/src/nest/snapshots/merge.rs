@@ -15,10 +15,11 @@ use crate::nest::instances::lineage::Lineage;
 use crate::nest::io::Io;
 use crate::nest::io::peers::Peers;
 use crate::nest::snapshots::checkpoint_sender::Standby;
+use crate::nest::snapshots::saved::SavedStates;
 use crate::registry::Record;
 #[cfg(feature = "sim")]
 use crate::registry::Registry;
-use crate::wire::{Carried, InstanceId, Moment, Snapshot};
+use crate::wire::{Carried, InstanceId, Saved, Snapshot};
 use crate::{BirdName, Config, Effect, Event, Fence, Time};
 
 /// The state of an instance that ended. This nest keeps it for the bird's next instance to merge.
@@ -33,9 +34,7 @@ struct Leftover {
 pub(crate) struct Merges {
     /// States of instances that ended, for the next instance of each name.
     leftovers: NameMap<Vec<Leftover>>,
-    /// Remembers which snapshots a bird had merged before it went to sleep, so that none is merged
-    /// twice. Each entry has the snapshots' IDs and an expiry time.
-    merged: NameMap<(Vec<Moment>, Time)>,
+    pub(crate) saved: SavedStates,
 }
 
 impl Merges {
@@ -122,7 +121,8 @@ impl Merges {
         name: &BirdName,
         snapshot: Snapshot,
     ) {
-        if self.was_merged_before_idle(name, &snapshot) {
+        self.saved.note_rival(io, name);
+        if self.saved.contains(name, &snapshot) {
             return;
         }
         let alive = instances.bird_mut(name).filter(|bird| bird.is_alive());
@@ -200,39 +200,29 @@ impl Merges {
 
     /// Keeps what the next instance of a bird must know about an instance that ended because it was
     /// idle.
-    pub(crate) fn keep_after_idle(
-        &mut self,
-        now: Time,
-        config: &Config,
-        name: &BirdName,
-        lineage: &mut Lineage,
-    ) {
+    pub(crate) fn keep_after_idle(&mut self, io: &mut Io, name: &BirdName, lineage: &mut Lineage) {
+        let mut past = lineage.past().to_vec();
         // These states were queued for merging after the instance had saved its own state. Store
         // them, which wakes the bird again to merge them.
         while let Some(state) = lineage.dequeue() {
-            self.add_leftover(now, config, name, state);
+            past.retain(|it| *it != state.moment());
+            self.add_leftover(io.now(), &io.config, name, state);
         }
-        if !lineage.past().is_empty() {
-            let (past, until) = self.merged.get_or_insert_with(name, Default::default);
-            past.extend(lineage.past());
-            *until = now + config.aftermath;
+        self.saved.on_idle(io, name, &past);
+    }
+
+    /// Handles the news that a bird has saved some states on another nest.
+    pub(crate) fn on_saved(&mut self, io: &Io, saved: &Saved) {
+        self.saved.on_frame(io, saved);
+        if let Some(leftovers) = self.leftovers.get_mut(&saved.name) {
+            leftovers.retain(|it| !self.saved.contains(&saved.name, &it.snapshot));
+            if leftovers.is_empty() {
+                self.leftovers.remove(&saved.name);
+            }
         }
     }
 
     pub(crate) fn has_leftovers(&self, name: &BirdName) -> bool {
         self.leftovers.contains_key(name)
-    }
-
-    /// Forgets what birds had merged before they went to sleep, once no peer resends it.
-    pub(crate) fn forget_merged(&mut self, now: Time) {
-        self.merged.retain(|_, (_, until)| now < *until);
-    }
-
-    /// Whether the bird had already merged this snapshot before it went to sleep. Peers may resend
-    /// a snapshot, and it must not be merged twice.
-    fn was_merged_before_idle(&self, name: &BirdName, state: &Snapshot) -> bool {
-        self.merged
-            .get(name)
-            .is_some_and(|(past, _)| past.iter().any(|it| it.covers(&state.moment())))
     }
 }

@@ -1,0 +1,83 @@
+//! Remembers which states an idle bird had merged, so that its next instance doesn't merge them
+//! again.
+//!
+//! A moving bird carries that knowledge in its snapshot, but an idle one saves its state by itself.
+//! Meanwhile the nest of a losing instance repeats its state for a minute, to each new owner of the
+//! name. So if a bird has had a rival, all members learn what it has saved.
+
+use crate::collections::name_map::NameMap;
+use crate::nest::io::Io;
+use crate::wire::{Frame, Moment, Saved, Snapshot};
+use crate::{BirdName, Features, NestId, Time};
+
+/// How many states are remembered for one bird. The oldest are dropped first.
+const MAX_STATES: usize = 8 * Snapshot::PAST;
+
+#[derive(Debug, Default)]
+struct SavedByBird {
+    past: Vec<Moment>,
+    until: Time,
+    /// Whether some nest may still send the state of another instance.
+    has_rival: bool,
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct SavedStates(NameMap<SavedByBird>);
+
+impl SavedStates {
+    /// Whether the bird has saved this state as part of its own.
+    pub(crate) fn contains(&self, name: &BirdName, state: &Snapshot) -> bool {
+        self.0.get(name).is_some_and(|it| it.past.iter().any(|it| it.covers(&state.moment())))
+    }
+
+    /// Notes that the state of another instance of this bird has arrived.
+    pub(super) fn note_rival(&mut self, io: &Io, name: &BirdName) {
+        self.add(name, &[], io.now() + io.config.aftermath).has_rival = true;
+    }
+
+    /// Records the states that a local bird has saved.
+    pub(super) fn on_idle(&mut self, io: &mut Io, name: &BirdName, past: &[Moment]) {
+        if !past.is_empty() {
+            self.add(name, past, io.now() + io.config.aftermath);
+            self.send(io, name, io.view().others().collect::<Vec<_>>());
+        }
+    }
+
+    pub(super) fn on_frame(&mut self, io: &Io, Saved { name, past, remaining }: &Saved) {
+        self.add(name, past, io.now() + io.config.aftermath.min(*remaining)).has_rival = true;
+    }
+
+    /// Repeats the saved states of each bird to the nest that `to` returns for its name.
+    pub(crate) fn repeat(&self, io: &mut Io, to: impl Fn(&Io, &BirdName) -> Option<NestId>) {
+        for (name, _) in self.0.iter().filter(|(_, it)| it.has_rival && !it.past.is_empty()) {
+            self.send(io, name, to(io, name).filter(|to| *to != io.id()));
+        }
+    }
+
+    /// Forgets the states that no nest sends any more.
+    pub(crate) fn expire(&mut self, now: Time) {
+        self.0.retain(|_, it| now < it.until);
+    }
+
+    fn add(&mut self, name: &BirdName, past: &[Moment], until: Time) -> &mut SavedByBird {
+        let saved = self.0.get_or_insert_with(name, SavedByBird::default);
+        for moment in past.iter().take(MAX_STATES) {
+            if !saved.past.contains(moment) {
+                saved.past.push(*moment);
+            }
+        }
+        saved.past.drain(..saved.past.len().saturating_sub(MAX_STATES));
+        saved.until = saved.until.max(until);
+        saved
+    }
+
+    fn send(&self, io: &mut Io, name: &BirdName, to: impl IntoIterator<Item = NestId>) {
+        if let Some(it) = self.0.get(name).filter(|it| it.has_rival)
+            && io.view().features().has(Features::EXECUTED_REQUESTS)
+        {
+            let remaining = it.until.since(io.now());
+            let saved = Saved { name: name.clone(), past: it.past.clone(), remaining };
+            io.send_to_all(to, &Frame::Saved(saved));
+        }
+    }
+}
