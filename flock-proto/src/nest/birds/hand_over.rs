@@ -180,6 +180,8 @@ impl Birds {
         if !left.is_empty() {
             self.merge_if_owner(io, name, &left);
             self.fences.note_lost(io, &self.registry, &self.replication, instance, left);
+        } else if outdone {
+            self.fences.note_lost_fence(io.now(), &io.config, instance);
         }
     }
 
