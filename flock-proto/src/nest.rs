@@ -19,7 +19,9 @@
 //!
 //! The topics about birds, which can't change who is a member:
 //!
-//! - `birds`: the rules that hatch, move and end birds. It holds the topics below.
+//! - `leave`: whether a leaving nest may go.
+//! - `birds`: the rules that hatch, move and end birds. It holds the topics below, and the code
+//!   above can only read them.
 //! - `demand`: pending first calls, and sleeping birds.
 //! - `reminders`: the timers of birds.
 //! - `requests`: sending, deduplicating and answering users' requests.
@@ -50,6 +52,7 @@ mod frames;
 mod inspect;
 mod instances;
 mod io;
+mod leave;
 mod membership;
 mod moves;
 mod new;
@@ -71,16 +74,13 @@ pub use crate::nest::instances::instance::Suspension;
 use crate::nest::io::Io;
 pub use crate::nest::io::counters::Counters;
 pub use crate::nest::io::peers::LostNest;
+use crate::nest::leave::Leave;
 use crate::nest::membership::card_gossip::Gossip;
 use crate::nest::membership::join::Joining;
 use crate::nest::membership::rebalance::Balance;
 use crate::nest::membership::views::Views;
 pub use crate::nest::moves::{Move, MoveReason};
-use crate::nest::procedures::leaving::Leave;
-use crate::nest::requests::requester::UserRequest;
-use crate::nest::snapshots::merge::Merges;
-use crate::wire::Action;
-use crate::{BirdName, Effect, Input, ReqId, Time};
+use crate::{Effect, Input, Time};
 
 /// The state machine of one nest. It has no sockets, threads or clock of its own: a driver passes
 /// in inputs and the time, and carries out the effects.
@@ -176,90 +176,23 @@ impl Nest {
             Input::NameTaken { soon_free, silent_for } => {
                 self.seeds.on_name_taken(&mut self.io, soon_free, silent_for)
             }
-            Input::Start { req, name, species, args, or_get, deadline } => {
-                self.submit(req, name, Action::Start { species, args, or_get }, deadline);
-            }
-            Input::Stop { req, name, deadline } => self.submit(req, name, Action::Stop, deadline),
-            Input::Revive { req, name, deadline } => {
-                self.submit(req, name, Action::Revive, deadline)
-            }
-            Input::Undo { req, start, name, deadline } => {
-                let token = self.birds.requests.token(start);
-                self.submit(req, name, Action::Undo { start: start.0, token }, deadline);
-            }
             Input::Leave { req } => self.on_leave(req),
             Input::Rebalance { req } => self.on_rebalance(req),
             Input::Weigh { req, weight } => self.on_weigh(req, weight),
             Input::Forget { req, nest } => Gossip::declare_gone(&mut self.io, req, &nest),
-            Input::Wanted { name } => self.birds.on_wanted(&self.io, name),
-            Input::FirstCall(call) => self.birds.on_first_call(&self.io, call),
-            Input::Idled { name, fence, called } => {
-                self.birds.on_idled(&mut self.io, name, fence, called)
-            }
-            Input::MergeReceived { name, fence } => {
-                Merges::on_merge_received(&mut self.birds.instances, &name, fence)
-            }
-            Input::Reminder(request) => self.birds.reminders.on_request(
-                &mut self.io,
-                &self.birds.registry,
-                &self.birds.instances,
-                &mut self.birds.dirty,
-                *request,
-            ),
-            Input::Reminded { fired, outcome } => self.birds.reminders.on_reminded(
-                &mut self.io,
-                &mut self.birds.dirty,
-                *fired,
-                outcome,
-            ),
-            Input::Hatched { name, fence } => self.birds.on_hatched(&mut self.io, name, fence),
-            Input::Displaced { name, fence, species } => {
-                self.birds.on_displaced(&mut self.io, name, fence, species)
-            }
-            Input::HatchFailed { name, fence, reason } => {
-                self.birds.on_hatch_failed(&mut self.io, name, fence, reason);
-            }
-            Input::Ended { name, fence, snapshot } => {
-                self.birds.on_ended(&mut self.io, name, fence, snapshot)
-            }
-            Input::Grounded { name, fence, reason, crashes } => {
-                self.birds.on_grounded(&mut self.io, name, fence, reason, crashes);
-            }
             Input::Departed { name, fence, crashes, snapshot } => {
                 if self.birds.on_departed(&mut self.io, name.clone(), fence, crashes, snapshot) {
-                    self.note_departed(&name);
+                    self.leave.iter_mut().for_each(|leave| leave.note_departed(&name));
                 }
-            }
-            Input::Lingers { name } => self.birds.on_lingers(&self.io, &name),
-            Input::Checkpoint { name, fence, number, snapshot } => {
-                self.birds.standby.on_checkpoint_taken(
-                    &mut self.io,
-                    &self.birds.instances,
-                    name,
-                    fence,
-                    number,
-                    snapshot,
-                );
             }
             Input::Observed { stamp } => self.io.observe(stamp),
             Input::SystemClock { ahead } => {
                 self.io.on_system_clock(ahead);
                 self.seeds.dial_refusers(&mut self.io);
             }
-            Input::Audience(audience) => self.birds.audience = audience,
             Input::Post { to, body } => self.io.send(to, &crate::wire::Frame::Post(body)),
             Input::Tick => self.on_tick(),
+            input => self.birds.on_input(&mut self.io, input),
         }
-    }
-
-    fn submit(&mut self, req: ReqId, name: BirdName, action: Action, deadline: Time) {
-        let Birds { requests, registry, replication, dirty, .. } = &mut self.birds;
-        requests.submit(
-            &mut self.io,
-            registry,
-            replication,
-            dirty,
-            UserRequest { req, name, action, deadline },
-        );
     }
 }

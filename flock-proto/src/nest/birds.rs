@@ -4,11 +4,11 @@
 //! An input or frame updates a table and marks the name as *dirty*. The round then decides about
 //! each dirty name. A file calls only files further down:
 //!
-//! - `round.rs`, `frames.rs`: the order of the steps, and the frames.
+//! - `round.rs`, `inputs.rs`, `frames.rs`: the order of the steps, the inputs, and the frames.
 //! - `lifecycle.rs`: the next step for one name, and the hatch.
 //! - `execution.rs`, `starts.rs`, `stops.rs`, `first_call.rs`: executing requests and first calls.
-//! - `view_changes.rs`: new views, new links, and the quorum.
-//! - `pruning.rs`: moving the records of dead nests to this nest.
+//! - `view_changes.rs`, `joining.rs`: new views, new links, the quorum, and this nest's own join.
+//! - `pruning.rs`: removing dead nests from the version vector.
 //! - `conflicts.rs`: whether a running instance stays, moves or ends.
 //! - `hand_over.rs`: moving a bird to the nest that owns its name.
 //! - `reports.rs`: the driver's reports that an instance has hatched, failed or ended.
@@ -27,6 +27,8 @@ mod execution;
 mod first_call;
 mod frames;
 mod hand_over;
+mod inputs;
+mod joining;
 mod lifecycle;
 mod owners;
 mod pruning;
@@ -51,6 +53,7 @@ use crate::nest::agreement::elsewhere::Elsewhere;
 use crate::nest::agreement::quorum::Quorum;
 use crate::nest::agreement::unreachable::Missing;
 use crate::nest::birds::durable_records::AwaitedAcks;
+pub(super) use crate::nest::birds::pruning::Horizon;
 use crate::nest::demand::Demand;
 use crate::nest::fencing::Fences;
 use crate::nest::instances::Instances;
@@ -70,36 +73,57 @@ use crate::{BirdName, Dot, NestId, Time};
 /// The registry, the birds of this nest, and the topics that their rules need.
 #[derive(Debug)]
 pub(crate) struct Birds {
-    pub(super) registry: Registry,
-    pub(super) replication: Replication,
+    registry: Registry,
+    replication: Replication,
     /// Names whose birds may have to hatch, end or move. They are checked after every input.
-    pub(super) dirty: NameList,
-    pub(super) instances: Instances,
-    pub(super) moves: Departures,
-    pub(super) fences: Fences,
-    pub(super) agreement: Agreement,
-    pub(super) elsewhere: Elsewhere,
-    pub(super) quorum: Quorum,
-    pub(super) missing: Missing,
-    pub(super) standby: Standby,
-    pub(super) copies: Copies,
-    pub(super) merges: Merges,
-    pub(super) reminders: Reminders,
-    pub(super) requests: Requests,
-    pub(super) demand: Demand,
+    dirty: NameList,
+    instances: Instances,
+    moves: Departures,
+    fences: Fences,
+    agreement: Agreement,
+    elsewhere: Elsewhere,
+    quorum: Quorum,
+    missing: Missing,
+    standby: Standby,
+    copies: Copies,
+    merges: Merges,
+    reminders: Reminders,
+    requests: Requests,
+    demand: Demand,
     /// Names that this nest owns, but whose birds it may not hatch or stop yet. They are checked
     /// again later.
-    pub(super) on_hold: NameSet,
+    on_hold: NameSet,
     awaited_acks: AwaitedAcks,
     /// Birds that this nest owns but can't run.
-    pub(super) unplaced: NameSet,
+    unplaced: NameSet,
     /// Whether anybody listens to start and hatch events. If not, these events aren't created.
-    pub(super) audience: bool,
+    audience: bool,
     /// Names that have received calls although the bird doesn't run here. `Some(peer)` means that
     /// the calls are forwarded: this nest owns the name, but `peer` still runs the bird.
-    pub(super) callers: NameMap<Option<NestId>>,
+    callers: NameMap<Option<NestId>>,
     /// Until this time, local birds may have a second instance from the last partition.
     duplicates_until: Time,
+}
+
+/// Read access to the topics in [`Birds`]. Only its own rules can change them.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Parts<'a> {
+    pub(super) registry: &'a Registry,
+    pub(super) replication: &'a Replication,
+    pub(super) instances: &'a Instances,
+    pub(super) moves: &'a Departures,
+    pub(super) agreement: &'a Agreement,
+    #[cfg(feature = "sim")]
+    pub(super) elsewhere: &'a Elsewhere,
+    pub(super) quorum: &'a Quorum,
+    pub(super) missing: &'a Missing,
+    pub(super) copies: &'a Copies,
+    #[cfg(feature = "sim")]
+    pub(super) merges: &'a Merges,
+    pub(super) reminders: &'a Reminders,
+    pub(super) requests: &'a Requests,
+    pub(super) demand: &'a Demand,
+    pub(super) unplaced: &'a NameSet,
 }
 
 impl Birds {
@@ -130,8 +154,49 @@ impl Birds {
         }
     }
 
+    pub(super) const fn registry(&self) -> &Registry {
+        &self.registry
+    }
+
+    pub(super) const fn parts(&self) -> Parts<'_> {
+        Parts {
+            registry: &self.registry,
+            replication: &self.replication,
+            instances: &self.instances,
+            moves: &self.moves,
+            agreement: &self.agreement,
+            #[cfg(feature = "sim")]
+            elsewhere: &self.elsewhere,
+            quorum: &self.quorum,
+            missing: &self.missing,
+            copies: &self.copies,
+            #[cfg(feature = "sim")]
+            merges: &self.merges,
+            reminders: &self.reminders,
+            requests: &self.requests,
+            demand: &self.demand,
+            unplaced: &self.unplaced,
+        }
+    }
+
+    /// The sizes of tables for work in progress: see [`Nest::sizes`](crate::Nest::sizes).
+    pub(super) fn sizes(&self) -> impl Iterator<Item = (&'static str, usize)> {
+        let in_transit = self.instances.suspended.keys().filter(|it| !self.unplaced.contains(it));
+        let own = [
+            ("registries being compared", self.registry.comparing_with().into_iter().count()),
+            ("wanted", self.callers.len()),
+            ("on hold", self.on_hold.len()),
+            ("in transit", in_transit.count()),
+            ("offered", self.instances.offers.len()),
+        ];
+        own.into_iter()
+            .chain(self.agreement.sizes())
+            .chain(self.elsewhere.sizes())
+            .chain(self.moves.sizes())
+    }
+
     /// Answers a request. If the result relies on a registry operation, `op` is that operation.
-    pub(super) fn answer(
+    fn answer(
         &mut self,
         io: &mut Io,
         name: &BirdName,

@@ -142,8 +142,8 @@ impl Nest {
             return None;
         }
         if let Some(first) = forecast.next {
-            let last = first.saturating_add(self.birds.registry.span_of(names));
-            for (hash, needs) in self.birds.registry.needs_in(first..=last) {
+            let last = first.saturating_add(self.birds.registry().span_of(names));
+            for (hash, needs) in self.birds.registry().needs_in(first..=last) {
                 let owners =
                     (forecast.now.owner_for(hash, needs), forecast.then.owner_for(hash, needs));
                 *forecast.birds.entry(owners).or_default() += 1;

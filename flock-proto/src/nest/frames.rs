@@ -25,13 +25,7 @@ impl Nest {
             Frame::Suspected(suspected) => self.on_suspected(suspected.incarnation),
             Frame::SystemClock(clock) => self.io.on_peers_system_clock(from, clock),
             Frame::Post(body) => self.io.emit(Effect::Posted { from, body }),
-            Frame::Held(held) => self.joining.on_held(
-                &mut self.io,
-                &self.birds.registry,
-                &mut self.birds.replication,
-                from,
-                held,
-            ),
+            Frame::Held(held) => self.on_held(from, held),
             Frame::KeptOut(kept_out) => self.joining.on_kept_out(&mut self.io, kept_out),
             Frame::Ranges(ranges) => {
                 self.birds.on_ranges(&mut self.io, from, &ranges, self.joining.held())
@@ -43,13 +37,7 @@ impl Nest {
 
     fn on_seal(&mut self, from: NestId, seal: Seal) {
         let is_old_nest = seal.rule == 0;
-        match self.birds.agreement.receive_seal(
-            self.io.peers(),
-            &self.birds.registry,
-            &mut self.birds.replication,
-            from,
-            seal,
-        ) {
+        match self.birds.receive_seal(&self.io, from, seal) {
             Received::Ignored => {}
             Received::LacksVector => self.birds.send_seal_and(&mut self.io, from, true),
             Received::Stored { is_first, confirmation } => {

@@ -67,7 +67,7 @@ impl Nest {
     /// The number of nest IDs in the registry's version vector, including those of dead nests that
     /// haven't been pruned yet. Each run of a nest has its own ID.
     pub fn incarnations(&self) -> usize {
-        self.birds.registry.vector().len()
+        self.birds.registry().vector().len()
     }
 
     /// The number of nests whose metadata this nest stores, including dead nests that it may still
@@ -89,18 +89,23 @@ impl Nest {
 
     /// The bird of this name, if there is one.
     pub fn find(&self, name: &BirdName) -> Option<BirdInfo> {
-        self.birds.registry.winner(name).map(|record| self.info(record))
+        self.birds.registry().winner(name).map(|record| self.info(record))
     }
 
     /// The registry, for the simulator's checks.
     #[cfg(feature = "sim")]
     pub(crate) const fn registry(&self) -> &crate::registry::Registry {
-        &self.birds.registry
+        self.birds.registry()
     }
 
     /// Up to `limit` birds, sorted by the hashes of their names, beginning after the bird `after`.
     pub fn page(&self, after: Option<&BirdName>, limit: usize) -> Vec<BirdInfo> {
-        self.birds.registry.page(after, limit).into_iter().map(|record| self.info(record)).collect()
+        self.birds
+            .registry()
+            .page(after, limit)
+            .into_iter()
+            .map(|record| self.info(record))
+            .collect()
     }
 
     /// Lists the next batch of about `limit` birds. `ranges` holds inclusive ranges of name hashes
@@ -109,7 +114,7 @@ impl Nest {
     pub fn scan(&self, ranges: &mut Vec<(u64, u64)>, limit: usize) -> Vec<BirdSummary> {
         let (mut birds, mut previous) = (Vec::new(), None);
         while let Some((from, to)) = ranges.pop() {
-            for (name, species, grounded) in self.birds.registry.summaries_in(from..=to) {
+            for (name, species, grounded) in self.birds.registry().summaries_in(from..=to) {
                 let hash = name.hash64();
                 // Never end a batch between two names with the same hash. The next batch resumes
                 // from a hash, and would list the first name again.
@@ -119,9 +124,9 @@ impl Nest {
                 }
                 let (owner, unplaced) = (
                     self.birds.owner_at(&self.io, &name, hash),
-                    self.birds.unplaced.contains(&name),
+                    self.birds.parts().unplaced.contains(&name),
                 );
-                let asleep = self.birds.demand.is_asleep(&name);
+                let asleep = self.birds.parts().demand.is_asleep(&name);
                 birds.push(BirdSummary { name, asleep, species, grounded, owner, unplaced });
             }
         }
@@ -130,7 +135,7 @@ impl Nest {
 
     /// How many operations the registry's log holds.
     pub fn log_length(&self) -> usize {
-        self.birds.registry.log_length()
+        self.birds.registry().log_length()
     }
 
     /// Whether this nest may be assigned birds of a species that it doesn't know. That is possible
@@ -138,25 +143,25 @@ impl Nest {
     pub fn lacks_species(&self) -> bool {
         !self.io.view().has_profiles()
             && self.io.view().member(self.io.id()).is_some_and(|me| me.weight > 0)
-            && self.birds.registry.species().any(|species| !self.io.me.species.contains(&species))
+            && self.birds.registry().species().any(|species| !self.io.me.species.contains(&species))
     }
 
     /// How many birds the flock has.
     pub fn count(&self) -> usize {
-        self.birds.registry.len()
+        self.birds.registry().len()
     }
 
     /// How many records the registry has. There can be more records than birds: if birds of the
     /// same name were started on several sides of a partition, the name has a record from each side
     /// at first.
     pub fn records(&self) -> usize {
-        self.birds.registry.records()
+        self.birds.registry().records()
     }
 
     /// How many birds each nest owns. Goes through all names, so it is slow in a large flock.
     pub fn shares(&self) -> BTreeMap<NestId, usize> {
         let mut shares: BTreeMap<_, _> = self.io.view().ids().map(|id| (id, 0)).collect();
-        let birds = self.birds.registry.needs_in(0..=u64::MAX);
+        let birds = self.birds.registry().needs_in(0..=u64::MAX);
         for owner in birds.filter_map(|(hash, needs)| self.io.view().owner_for(hash, needs)) {
             *shares.entry(owner).or_default() += 1;
         }
@@ -169,28 +174,29 @@ impl Nest {
     #[cfg(feature = "sim")]
     pub(crate) fn has_denied(&self, name: &BirdName) -> bool {
         let just_now =
-            |record: crate::registry::Record| record.dot == self.birds.registry.last_dot();
-        let mut listed = self.birds.elsewhere.listed(name);
+            |record: crate::registry::Record| record.dot == self.birds.registry().last_dot();
+        let mut listed = self.birds.parts().elsewhere.listed(name);
         // Check this first: it is cheap, and nearly always false.
-        listed.any(|(_, listed)| !self.birds.registry.covers(listed.birth))
-            && self.birds.registry.winner(name).is_some_and(just_now)
+        listed.any(|(_, listed)| !self.birds.registry().covers(listed.birth))
+            && self.birds.registry().winner(name).is_some_and(just_now)
     }
 
     /// Whether this nest may start and stop birds under every name that it owns. First, all other
     /// members must report which of those birds they are still running.
     pub fn is_settled_everywhere(&self) -> bool {
-        self.birds.agreement.is_complete()
+        self.birds.parts().agreement.is_complete()
     }
 
     /// Lists every bird instance on this nest: its name, the registry operation that started the
     /// bird, and its fencing token. Includes instances that are hatching, ending, or about to move.
     pub fn lives(&self) -> impl Iterator<Item = (&BirdName, Dot, crate::Fence)> {
-        self.birds.instances.birds().map(|(name, bird)| (name, bird.birth, bird.fence))
+        self.birds.parts().instances.birds().map(|(name, bird)| (name, bird.birth, bird.fence))
     }
 
     /// Birds that run here, as reported by the driver.
     pub fn running(&self) -> impl Iterator<Item = &BirdName> {
         self.birds
+            .parts()
             .instances
             .birds()
             .filter(|(_, b)| b.phase == InstancePhase::Running)
@@ -199,7 +205,7 @@ impl Nest {
 
     /// Returns `(digest of the registry, number of names)`, for comparing nests in tests.
     pub fn registry_digest(&self) -> (u64, usize) {
-        (self.birds.registry.digest(), self.birds.registry.len())
+        (self.birds.registry().digest(), self.birds.registry().len())
     }
 
     /// A digest of the gossiped metadata of all nests, for comparing nests in tests.
@@ -209,13 +215,13 @@ impl Nest {
 
     /// Counts pending requests: `(made by local users, executed here as the name's owner)`.
     pub fn open_questions(&self) -> (usize, usize) {
-        self.birds.requests.open()
+        self.birds.parts().requests.open()
     }
 
     /// How many answers to requests are kept after they were sent. If a late copy of the request
     /// arrives, the answer is sent again.
     pub fn remembered_answers(&self) -> usize {
-        self.birds.requests.remembered()
+        self.birds.parts().requests.remembered()
     }
 
     /// The other nests that SWIM counts as alive. Nests that are only suspected to be dead are
@@ -253,27 +259,11 @@ impl Nest {
     /// The sizes of the internal tables that track work in progress, keyed by a description of each
     /// table. All sizes are 0 when nothing is in progress.
     pub fn sizes(&self) -> BTreeMap<&'static str, usize> {
-        let inbound = self.birds.registry.comparing_with().into_iter().count();
-        let sizes = [
-            ("registries being compared", inbound),
+        let own = [
             ("broken links", self.probes.count()),
             ("nests that hold this one", self.joining.held().len()),
-        ]
-        .into_iter();
-        let in_transit =
-            self.birds.instances.suspended.keys().filter(|it| !self.birds.unplaced.contains(it));
-        let birds = [
-            ("wanted", self.birds.callers.len()),
-            ("on hold", self.birds.on_hold.len()),
-            ("in transit", in_transit.count()),
-            ("offered", self.birds.instances.offers.len()),
         ];
-        sizes
-            .chain(self.birds.agreement.sizes())
-            .chain(self.birds.elsewhere.sizes())
-            .chain(birds)
-            .chain(self.birds.moves.sizes())
-            .collect()
+        own.into_iter().chain(self.birds.sizes()).collect()
     }
 
     /// True if this nest is leaving and no other nest can own its birds. The birds then stop
@@ -295,7 +285,7 @@ impl Nest {
 
     /// The former members that were declared dead and haven't been forgotten yet.
     pub fn lost_nests(&self) -> Vec<LostNest> {
-        self.io.peers().lost(self.birds.registry.vector())
+        self.io.peers().lost(self.birds.registry().vector())
     }
 
     /// The greatest timestamp that this nest has issued or received. The driver must put it into
@@ -306,12 +296,12 @@ impl Nest {
 
     /// How many birds this nest owns although it can't run them.
     pub fn unplaced(&self) -> usize {
-        self.birds.unplaced.len()
+        self.birds.parts().unplaced.len()
     }
 
     /// The birds that this nest owns although it can't run them.
     pub fn unplaced_birds(&self) -> impl Iterator<Item = &BirdName> {
-        self.birds.unplaced.iter()
+        self.birds.parts().unplaced.iter()
     }
 
     /// The owner of a name, as far as this nest knows. `None` if the ring is empty.
@@ -321,35 +311,35 @@ impl Nest {
 
     /// Why this bird was told to depart. `None` unless it has an instance here that is departing.
     pub fn suspension_of(&self, name: &BirdName) -> Option<Suspension> {
-        self.birds.instances.suspension_of(name)
+        self.birds.parts().instances.suspension_of(name)
     }
 
     /// The birds that are moving away from this nest.
     pub fn moves(&self) -> impl Iterator<Item = Move> {
-        self.birds.moves.moves(self.io.now(), self.io.view(), &self.birds.registry)
+        self.birds.parts().moves.moves(self.io.now(), self.io.view(), self.birds.registry())
     }
 
     /// The move of this bird, if the bird is moving away from this nest.
     pub fn move_of(&self, name: &BirdName) -> Option<Move> {
-        self.birds.moves.move_of(self.io.now(), self.io.view(), &self.birds.registry, name)
+        self.birds.parts().moves.move_of(self.io.now(), self.io.view(), self.birds.registry(), name)
     }
 
     /// How many birds are moving away from this nest, and how many more wait for the rate limit.
     pub fn move_counts(&self) -> (usize, usize) {
-        self.birds.moves.move_counts()
+        self.birds.parts().moves.move_counts()
     }
 
     /// The number of birds whose checkpoints this nest stores for other nests, and the total size
     /// of these checkpoints in bytes.
     pub fn copies(&self) -> (usize, usize) {
-        self.birds.copies.copies()
+        self.birds.parts().copies.copies()
     }
 
     /// The stored checkpoints of birds that ran on a nest outside `alive`. Each is paired with the
     /// registry operation that started its bird.
     #[cfg(feature = "sim")]
     pub(crate) fn copies_of_lost(&self, alive: &BTreeSet<NestId>) -> Vec<(Dot, Bytes)> {
-        self.birds.copies.copies_of_lost(alive)
+        self.birds.parts().copies.copies_of_lost(alive)
     }
 
     /// The states on this nest that are waiting for an instance to hatch. Each is paired with the
@@ -360,32 +350,36 @@ impl Nest {
         &self,
         dead: Option<crate::NestId>,
     ) -> Vec<(crate::Dot, Bytes)> {
-        self.birds.merges.states_on_the_way(&self.birds.registry, &self.birds.instances, dead)
+        self.birds.parts().merges.states_on_the_way(
+            self.birds.registry(),
+            self.birds.parts().instances,
+            dead,
+        )
     }
 
     #[cfg(feature = "sim")]
     pub(crate) fn quorum_lost_since(&self) -> Option<Time> {
-        self.birds.quorum.quorum_lost_since()
+        self.birds.parts().quorum.quorum_lost_since()
     }
 
     /// True if this nest has no quorum, so that it must not start any birds.
     pub fn lacks_quorum(&self) -> bool {
-        self.birds.quorum.lacks_quorum()
+        self.birds.parts().quorum.lacks_quorum()
     }
 
     /// True if this nest has suspended its birds because it has no quorum.
     pub fn is_stopped(&self) -> bool {
-        self.birds.quorum.is_stopped()
+        self.birds.parts().quorum.is_stopped()
     }
 
     /// The number of reminders in the flock.
     pub fn reminder_count(&self) -> usize {
-        self.birds.reminders.reminder_count()
+        self.birds.parts().reminders.reminder_count()
     }
 
     /// The reminders of a bird, the earliest first.
     pub fn reminders_of(&self, name: &BirdName) -> Vec<ReminderEntry> {
-        self.birds.reminders.reminders_of(name)
+        self.birds.parts().reminders.reminders_of(name)
     }
 
     /// Lists the seeds that lead to other nests, each with the result of its last dial.
@@ -395,6 +389,6 @@ impl Nest {
 
     /// Whether this nest owns the bird, and the bird is asleep.
     pub fn is_asleep(&self, name: &BirdName) -> bool {
-        self.birds.demand.is_asleep(name)
+        self.birds.parts().demand.is_asleep(name)
     }
 }

@@ -12,7 +12,7 @@
 mod cards;
 mod confirming;
 mod joining;
-pub(super) mod leaving;
+mod leaving;
 mod links;
 mod pruning;
 mod rejoining;

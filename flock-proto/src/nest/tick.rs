@@ -15,7 +15,7 @@ impl Nest {
         if self.io.peers().has_left {
             return Time::NEVER;
         }
-        if self.birds.agreement.has_unchecked() {
+        if self.birds.parts().agreement.has_unchecked() {
             // The last round has left work, so that inputs get a turn between its batches.
             return self.io.now();
         }
@@ -36,6 +36,7 @@ impl Nest {
 
     #[inline(always)]
     fn due_at(&self, timer: Timer) -> Time {
+        let birds = self.birds.parts();
         match timer {
             Timer::Redial
             | Timer::Heartbeat
@@ -53,16 +54,14 @@ impl Nest {
             | Timer::Leave => self.io.timers.get(timer),
             // These follow from the state of a topic, so they can't be out of date.
             Timer::Swim => self.io.peers().swim.deadline(),
-            Timer::Requests => self.birds.requests.deadline(),
+            Timer::Requests => birds.requests.deadline(),
             Timer::CoolDown => self.balance.share_at(self.io.peers(), &self.io.config),
-            Timer::Move => self.birds.moves.next_queued_move(&self.io),
+            Timer::Move => birds.moves.next_queued_move(&self.io),
             // A joining nest has no birds to suspend or take over.
             Timer::Quorum if self.io.state() == NestState::Joining => Time::NEVER,
-            Timer::Quorum => {
-                self.birds.quorum.deadline(&self.io.config).min(self.birds.missing.deadline())
-            }
-            Timer::Barrier => self.birds.replication.barrier_deadline(),
-            Timer::Reminders => self.birds.reminders.deadline(&self.io),
+            Timer::Quorum => birds.quorum.deadline(&self.io.config).min(birds.missing.deadline()),
+            Timer::Barrier => birds.replication.barrier_deadline(),
+            Timer::Reminders => birds.reminders.deadline(&self.io),
         }
     }
 
@@ -73,21 +72,12 @@ impl Nest {
             Timer::Heartbeat => self.heartbeat(),
             Timer::Gossip => Gossip::pass_news_on(&mut self.io),
             Timer::Sync => self.sync(),
-            Timer::Flush => self.birds.replication.flush(&mut self.io, &self.birds.registry),
-            Timer::Ack => self.birds.requests.on_ack_timer(
-                &mut self.io,
-                &self.birds.registry,
-                &mut self.birds.replication,
-            ),
+            Timer::Flush => self.birds.push_operations(&mut self.io),
+            Timer::Ack => self.birds.ask_for_acks(&mut self.io),
             Timer::Probe => self.probes.redial_dead(&mut self.io),
             Timer::NameRetry => self.seeds.ask_for_name(&mut self.io),
             Timer::Seeds => self.seeds.retry_seeds(&mut self.io),
-            Timer::Requests => self.birds.requests.on_ask_times(
-                &mut self.io,
-                &self.birds.registry,
-                &mut self.birds.replication,
-                &mut self.birds.dirty,
-            ),
+            Timer::Requests => self.birds.repeat_requests(&mut self.io),
             // The round follows every tick, and its steps compare the time themselves.
             Timer::Refresh
             | Timer::RingChange

@@ -16,7 +16,7 @@ use crate::nest::instances::in_transit::Handover;
 use crate::nest::instances::instance::Instance;
 use crate::nest::io::Io;
 use crate::wire::{Carried, Depart, Frame, InstanceId, InstanceKey, Refused, Snapshot};
-use crate::{BirdName, Dot, Effect, Event, Fence, Hlc, NestId, Route};
+use crate::{BirdName, Dot, Effect, EndWhy, Event, Fence, Hlc, NestId, Route};
 
 impl Birds {
     /// Whether this nest may hand birds over to nest `owner` now. The owner must have sent `Ready`,
@@ -313,8 +313,15 @@ impl Birds {
         self.standby.note_givers(io, &self.instances, name, givers);
     }
 
+    /// Ends all local birds, because no nest has taken them over in time. Returns their names.
+    pub(crate) fn end_all(&mut self, io: &mut Io) -> BTreeSet<BirdName> {
+        let names: BTreeSet<_> = self.instances.birds().map(|(name, _)| name.clone()).collect();
+        names.iter().for_each(|name| self.instances.end(io, name, EndWhy::LeftBehind));
+        names
+    }
+
     /// Refuses all hand-over offers.
-    pub(crate) fn refuse_all_offers(&mut self, io: &mut Io) {
+    pub(super) fn refuse_all_offers(&mut self, io: &mut Io) {
         for name in self.instances.offers.keys().cloned().collect::<Vec<_>>() {
             self.refuse_offers(io, &name);
         }

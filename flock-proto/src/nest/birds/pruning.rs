@@ -1,14 +1,97 @@
-//! Moves the records of dead nests to this nest, so that those nests can be pruned.
+//! Prunes dead nests from the version vector, after moving their records to live nests.
+//! `replication/retirement.rs` has the rules.
 
-use crate::NestId;
 use crate::nest::birds::Birds;
 use crate::nest::io::Io;
 use crate::registry::Vector;
+use crate::{Dot, NestId, NestState};
+
+/// How far the peers are in pruning dead nests.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Horizon {
+    /// No peer has pruned more than this nest.
+    Reached,
+    /// A peer has pruned nests that this nest still lists.
+    Ahead,
+    /// A peer has pruned this nest, which needs an ID greater than the given one.
+    BeyondThisNest(NestId),
+}
 
 impl Birds {
+    /// Prunes dead nests when they are due, and returns whether it has pruned any. Rewrites their
+    /// remaining records first, which may take several calls.
+    pub(crate) fn retire_dead(&mut self, io: &mut Io) -> bool {
+        // Never prune without a quorum. The majority is computed without pruned nests, so a
+        // minority could turn itself into a majority.
+        if io.state() != NestState::Up || self.quorum.lacks_quorum() {
+            return false;
+        }
+        let due = self.replication.due_to_retire(io, &self.registry);
+        if due.is_empty() {
+            return false;
+        }
+        if due.iter().any(|&id| self.registry.live_of(id) > 0) {
+            self.rewrite_records_of(io, &due);
+        }
+        let retired = self.replication.ready_to_retire(io.peers(), &self.registry, due);
+        let all = self.registry.vector().iter();
+        let finals: Vec<Dot> = all.filter(|it| retired.contains(&it.origin)).collect();
+        retired.iter().max().is_some_and(|&last| self.retire(io, last, &retired, &finals))
+    }
+
+    #[inline]
+    pub(crate) fn check_horizon(&mut self, io: &Io) -> Horizon {
+        let Some(theirs) = self.replication.vector_ahead(io.peers()) else {
+            return Horizon::Reached;
+        };
+        let mine = self.registry.vector();
+        if theirs.is_retired(io.id()) {
+            Horizon::BeyondThisNest(theirs.horizon().max(mine.horizon()))
+        } else if theirs.horizon() > mine.horizon() || theirs.retires_of(mine) {
+            Horizon::Ahead
+        } else {
+            self.replication.note_caught_up();
+            Horizon::Reached
+        }
+    }
+
+    /// Prunes the nests that a peer has pruned. Returns `false` if that isn't possible yet, for
+    /// example because operations are missing here.
+    pub(crate) fn try_follow(&mut self, io: &mut Io) -> bool {
+        let Some(theirs) = self.replication.vector_ahead(io.peers()) else { return true };
+        let mine = self.registry.vector();
+        if !mine.covers_all(theirs) {
+            return false;
+        }
+        let retired = mine.iter().map(|dot| dot.origin).filter(|&id| theirs.is_retired(id));
+        let retired: Vec<NestId> = retired.collect();
+        // Don't prune a nest that is still a member. It will notice that peers have pruned its ID,
+        // and rewrite its records under a new ID.
+        if retired.iter().any(|&id| io.view().member(id).is_some()) {
+            return false;
+        }
+        let theirs = theirs.clone();
+        self.adopt_records(io, &retired, &theirs);
+        self.retire(io, theirs.horizon(), &retired, theirs.finals());
+        self.replication.note_caught_up();
+        true
+    }
+
+    fn retire(&mut self, io: &mut Io, horizon: NestId, gone: &[NestId], finals: &[Dot]) -> bool {
+        self.registry.remove_anew(gone);
+        if !self.registry.retire(horizon, gone) {
+            return false;
+        }
+        self.registry.note_finals(finals);
+        io.counters.retired += gone.len() as u64;
+        self.replication.note_retired(gone);
+        self.retry_hand_overs(io);
+        true
+    }
+
     /// Rewrites a batch of the records that the `dead` nests wrote, with this nest as the author.
     /// Covers only names that this nest owns. The batch is limited because this is background work.
-    pub(crate) fn rewrite_records_of(&mut self, io: &mut Io, dead: &[NestId]) {
+    fn rewrite_records_of(&mut self, io: &mut Io, dead: &[NestId]) {
         for (name, dot) in self.replication.next_records_of(&io.config, &self.registry, dead) {
             let hash = name.hash64();
             if self.owns(io, &name, hash) && self.is_settled(&name, hash) {
@@ -20,7 +103,7 @@ impl Birds {
 
     /// Rewrites or drops all records of the nests that a peer has pruned. `theirs` is its version
     /// vector.
-    pub(crate) fn adopt_records(&mut self, io: &mut Io, retired: &[NestId], theirs: &Vector) {
+    fn adopt_records(&mut self, io: &mut Io, retired: &[NestId], theirs: &Vector) {
         let (orphans, _) = self.registry.written_by(|id| retired.contains(&id), 0, usize::MAX);
         for (name, dot) in orphans {
             if theirs.has_seen(dot) {
@@ -36,7 +119,7 @@ impl Birds {
 
     /// Call this after pruning. A hand-over stalls while the receiver has pruned more dead nests
     /// than the sender, and this nest may now have caught up.
-    pub(crate) fn retry_hand_overs(&mut self, io: &mut Io) {
+    fn retry_hand_overs(&mut self, io: &mut Io) {
         self.dirty.extend(self.instances.names().cloned());
         for to in self.instances.offered_to() {
             self.send_seal(io, to);

@@ -1,4 +1,4 @@
-//! The birds' part of the round, and their periodic work.
+//! The birds' part of the round, and what their timers do.
 
 use crate::BirdName;
 use crate::nest::birds::Birds;
@@ -85,6 +85,18 @@ impl Birds {
         self.reminders.fire(io, &self.instances, name);
         self.serve_name(io, name, hash);
         self.route_name(io, name, hash);
+    }
+
+    pub(crate) fn push_operations(&mut self, io: &mut Io) {
+        self.replication.flush(io, &self.registry);
+    }
+
+    pub(crate) fn ask_for_acks(&mut self, io: &mut Io) {
+        self.requests.on_ack_timer(io, &self.registry, &mut self.replication);
+    }
+
+    pub(crate) fn repeat_requests(&mut self, io: &mut Io) {
+        self.requests.on_ask_times(io, &self.registry, &mut self.replication, &mut self.dirty);
     }
 
     /// Compares the registry and the reminders with those of one member.

@@ -1,9 +1,9 @@
 //! Sends and receives seals with the birds that they list. `agreement/seals.rs` explains seals.
 
-use crate::nest::agreement::seals::Confirmation;
+use crate::nest::agreement::seals::{Confirmation, Received};
 use crate::nest::birds::Birds;
 use crate::nest::io::Io;
-use crate::wire::{Listing, Ready};
+use crate::wire::{Listing, Ready, Seal};
 use crate::{NestId, NestState};
 
 impl Birds {
@@ -26,6 +26,10 @@ impl Birds {
             }
         }
         self.agreement.on_listing(io.peers(), from, part);
+    }
+
+    pub(crate) fn receive_seal(&mut self, io: &Io, from: NestId, seal: Seal) -> Received {
+        self.agreement.receive_seal(io.peers(), &self.registry, &mut self.replication, from, seal)
     }
 
     pub(crate) fn on_confirmation(

@@ -6,7 +6,9 @@ use crate::nest::agreement::Agreement;
 use crate::nest::agreement::quorum::QuorumChange;
 use crate::nest::birds::Birds;
 use crate::nest::io::Io;
-use crate::{NestId, NestState, View};
+use crate::nest::replication::Replication;
+use crate::wire::KeptOut;
+use crate::{Member, NestId, NestState, View};
 
 impl Birds {
     /// Call this before the hash ring changes. A member stops counting as new once it has confirmed
@@ -75,15 +77,27 @@ impl Birds {
         }
     }
 
-    /// Makes this nest wait for new `Seal` messages if the nest `gone` disappeared before it had
-    /// handed over all its birds, or before it has listed them as a new member.
+    /// Notes that a member has died or left.
     ///
-    /// This nest already owns those birds, so it would otherwise hatch them at once. But their
-    /// checkpoints may be on a third nest, which lists them in its next `Seal` message.
-    pub(crate) fn await_checkpoints_of(&mut self, gone: NestId) {
-        if self.agreement.is_newcomer(gone) || !self.elsewhere.listed_by(gone).is_empty() {
+    /// If it hadn't handed over all its birds, or was new and hadn't listed them, this nest waits
+    /// for new `Seal` messages. It already owns those birds, so it would otherwise hatch them at
+    /// once. But their checkpoints may be on a third nest, which lists them in its next `Seal`.
+    pub(crate) fn note_gone(&mut self, io: &Io, gone: &Member) {
+        self.replication.note_gone(io.now(), gone.id, &gone.name);
+        if self.agreement.is_newcomer(gone.id) || !self.elsewhere.listed_by(gone.id).is_empty() {
             self.agreement.confirm_again();
         }
+    }
+
+    /// The refusal for the joining nest `id`, if the quorum policy keeps it out.
+    pub(crate) fn keeps_out(&mut self, io: &Io, id: NestId) -> Option<KeptOut> {
+        let may_admit = self.quorum.may_admit(io.peers(), &io.config, &self.registry, id);
+        (!may_admit).then(|| self.quorum.kept_out(io.view()))
+    }
+
+    /// Notes that a new member comes from the other side of a partition.
+    pub(crate) fn note_stranger(&mut self, id: NestId) {
+        self.agreement.note_stranger(id);
     }
 
     /// Recomputes which local birds must move after a change of the hash ring, and refuses offers
@@ -120,6 +134,21 @@ impl Birds {
         self.replication.forget_peer(io, &mut self.registry, id);
         self.unlist_all(io, id);
         self.withdraw_offers_to(id);
+    }
+
+    /// Call this before anything is sent over the new link to nest `id`.
+    pub(crate) fn on_link_opened(&mut self, id: NestId) {
+        self.replication.on_link_opened(id);
+    }
+
+    pub(crate) fn send_digests(&mut self, io: &mut Io, to: NestId) {
+        self.replication.send_digests(io, &self.registry, to);
+    }
+
+    /// Begins or resumes the comparison of this nest's registry with that of nest `id`.
+    pub(crate) fn compare_with(&mut self, io: &mut Io, id: NestId) {
+        self.send_digests(io, id);
+        Replication::go_on_comparing(io, &mut self.registry, id);
     }
 
     /// Repeats what nest `id` may have missed. Call it when a link to that nest has opened.

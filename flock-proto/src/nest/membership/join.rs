@@ -5,7 +5,6 @@ use crate::collections::nest_map::{NestMap, without};
 use crate::nest::connections::Seeds;
 use crate::nest::io::Io;
 use crate::nest::io::timers::Timer;
-use crate::nest::replication::Replication;
 use crate::registry::Registry;
 use crate::wire::{Card, Held, KeptOut};
 use crate::{Config, Effect, Event, NestId, NestState, Time};
@@ -59,22 +58,9 @@ impl Joining {
         (waited || seeds.have_seeds_answered(io)) && without(links, alive).next().is_none()
     }
 
-    pub(crate) fn on_held(
-        &mut self,
-        io: &mut Io,
-        registry: &Registry,
-        replication: &mut Replication,
-        from: NestId,
-        held: Held,
-    ) {
-        if io.state() == NestState::Joining {
-            self.kept_out_since = None;
-            if !registry.vector().covers_all(&held.vector) {
-                replication.request_ops(io, registry, from);
-            }
-            replication.note_known(io.peers(), registry, from, Some(&held.vector));
-            self.held.insert(from, held);
-        }
+    pub(crate) fn on_held(&mut self, from: NestId, held: Held) {
+        self.kept_out_since = None;
+        self.held.insert(from, held);
     }
 
     /// Whether nest `id` has acknowledged this nest's join, and this nest has caught up with the
@@ -258,8 +244,7 @@ mod tests {
         fn on_held(&mut self, from: u64, theirs: &Registry, up: &[u64]) {
             let up = up.iter().copied().map(NestId).collect();
             let held = Held { vector: theirs.vector().clone(), up };
-            let replication = &mut Replication::default();
-            self.joining.on_held(&mut self.io, &self.registry, replication, NestId(from), held);
+            self.joining.on_held(NestId(from), held);
         }
 
         fn may_be_up(&mut self) -> bool {

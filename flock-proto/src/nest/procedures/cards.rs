@@ -45,11 +45,10 @@ impl Nest {
                 self.balance.on_called(&mut self.io);
             }
             self.io.peers_mut().changed |= is_new;
-            of_lost |= is_new && self.birds.registry.vector().is_retired(id);
+            of_lost |= is_new && self.birds.registry().vector().is_retired(id);
         }
         if of_lost {
-            let kept = self.io.config.lost_nests;
-            self.io.peers_mut().forget_lost_cards(self.birds.registry.vector(), kept);
+            self.forget_lost_cards();
         }
     }
 
@@ -106,7 +105,7 @@ impl Nest {
         if self.io.peers().admitted.contains(&peer) {
             return true;
         }
-        match judge(&mut self.io, &self.birds.registry, card) {
+        match judge(&mut self.io, self.birds.registry(), card) {
             Verdict::Open => false,
             Verdict::Excluded(why) => {
                 self.io.emit(Effect::Exclude { peer, why });

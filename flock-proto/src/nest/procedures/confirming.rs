@@ -25,12 +25,10 @@ impl Nest {
         if self.awaits_admission(to) {
             return;
         }
-        if !self.birds.quorum.may_admit(self.io.peers(), &self.io.config, &self.birds.registry, to)
-        {
-            let kept_out = self.birds.quorum.kept_out(self.io.view());
+        if let Some(kept_out) = self.birds.keeps_out(&self.io, to) {
             return self.io.send(to, &Frame::KeptOut(kept_out));
         }
-        let vector = self.birds.registry.vector().clone();
+        let vector = self.birds.registry().vector().clone();
         // Find the `Up` nests in the gossiped metadata, because the view lags behind. The view may
         // still show any nest, even this one, as joining after it has come up.
         let is_up = |id: &NestId| {

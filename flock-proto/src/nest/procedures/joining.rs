@@ -1,9 +1,18 @@
 //! Takes this nest from `Joining` to `Up`.
 
-use crate::NestState;
 use crate::nest::Nest;
+use crate::wire::Held;
+use crate::{NestId, NestState};
 
 impl Nest {
+    /// Handles a member's confirmation of this nest's join.
+    pub(crate) fn on_held(&mut self, from: NestId, held: Held) {
+        if self.io.state() == NestState::Joining {
+            self.birds.catch_up_with(&mut self.io, from, &held.vector);
+            self.joining.on_held(from, held);
+        }
+    }
+
     /// Changes the state from `Joining` to `Up` as soon as that is safe.
     pub(crate) fn try_up(&mut self) {
         if !self.joining.is_check_due(&mut self.io) {
@@ -12,15 +21,14 @@ impl Nest {
         if self.joining.may_newly_form(&self.io, &self.seeds) {
             self.send_held_to_joiners();
         }
-        if self.joining.may_be_up(&mut self.io, &self.birds.registry, &mut self.seeds)
+        if self.joining.may_be_up(&mut self.io, self.birds.registry(), &mut self.seeds)
             && self.try_follow()
         {
-            self.birds.registry.arrive();
-            self.birds.missing.note_absent(&self.io);
+            self.birds.come_up(&self.io);
             self.io.peers_mut().state =
                 if self.io.peers().is_leaving { NestState::Leaving } else { NestState::Up };
             self.joining.forget_held();
-            self.balance.begin_to_wait(&mut self.io, &self.birds.registry);
+            self.balance.begin_to_wait(&mut self.io, self.birds.registry());
             self.gossip.write_card(&mut self.io, &self.balance);
             self.send_held_to_joiners();
         }

@@ -5,7 +5,6 @@ use crate::collections::nest_map::without;
 use crate::membership::Swim;
 use crate::nest::Nest;
 use crate::nest::io::links::Link;
-use crate::nest::replication::Replication;
 use crate::{DialFailure, Effect, NestId, NestName, NestState, Peer, Time, wire};
 
 impl Nest {
@@ -26,7 +25,7 @@ impl Nest {
         self.seeds.note_contact(&mut self.io);
         self.io.peers_mut().note_change();
         self.probes.end(id);
-        self.birds.replication.on_link_opened(id);
+        self.birds.on_link_opened(id);
         self.probes.answer_probers(&mut self.io, id, false);
         self.drop_earlier_incarnations(id, &name);
         let link = Link::new(peer, self.io.now());
@@ -39,8 +38,7 @@ impl Nest {
         // If the nest is suspected to be dead, inform it at once. It may have been out of contact
         // for a while, and has little time left to refute the suspicion.
         self.io.notify_suspects(|suspect| suspect == id);
-        self.birds.replication.send_digests(&mut self.io, &self.birds.registry, id);
-        Replication::go_on_comparing(&mut self.io, &mut self.birds.registry, id);
+        self.birds.compare_with(&mut self.io, id);
         self.send_held(id);
         self.birds.repeat_to(&mut self.io, id);
     }

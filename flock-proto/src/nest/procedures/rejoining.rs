@@ -11,7 +11,7 @@ impl Nest {
     /// A joining nest just replaces its ID, because it owns nothing and has written nothing yet.
     /// Any other nest must rejoin, and keeps its birds ([`Nest::renew`]).
     pub(crate) fn on_outdated(&mut self, above: NestId) {
-        if self.io.state() != NestState::Joining || self.birds.registry.last_dot().seq > 0 {
+        if self.io.state() != NestState::Joining || self.birds.registry().last_dot().seq > 0 {
             // Peers know a greater ID for this nest's name, and would ignore the current one. IDs
             // contain a timestamp, so this happens if the clock was set back before a restart.
             if above >= self.io.id() && !self.io.peers().is_leaving {
@@ -20,7 +20,7 @@ impl Nest {
             return;
         }
         let id = self.draw_above(above);
-        self.birds.registry.rename(id);
+        self.birds.rename(id);
         self.adopt_incarnation(id);
     }
 
@@ -28,18 +28,15 @@ impl Nest {
     /// their version vectors. The birds keep running. Their records are rewritten under the new ID
     /// when this nest becomes `Up`.
     pub(crate) fn renew(&mut self, above: NestId) {
-        if self.io.state() == NestState::Joining && self.birds.registry.last_dot().seq == 0 {
+        if self.io.state() == NestState::Joining && self.birds.registry().last_dot().seq == 0 {
             return self.on_outdated(above);
         }
         let id = self.draw_above(above);
-        if !self.birds.registry.renew(id) {
+        if !self.birds.renew(&mut self.io, id) {
             return;
         }
-        self.birds.refuse_all_offers(&mut self.io);
-        self.birds.replication.give_up_own_id(&self.io);
         self.io.report(Event::Renewed);
         self.forget_view();
-        self.birds.requests.forget_requests(&mut self.io);
         self.io.peers_mut().state = NestState::Joining;
         self.io.peers_mut().is_renewed = true;
         self.seeds.begin_again(self.io.now());
@@ -86,12 +83,7 @@ impl Nest {
         for id in members {
             self.forget_member(id);
         }
-        self.birds.agreement.forget_view();
-        self.birds.elsewhere.clear();
-        self.birds.instances.forget_owners();
-        self.birds.moves.clear();
-        self.birds.standby.forget_lanes();
-        self.birds.replication.forget_sent();
+        self.birds.forget_view(&mut self.io);
         self.probes = Probes::default();
         self.io.peers_mut().note_change();
     }

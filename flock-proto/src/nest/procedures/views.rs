@@ -10,7 +10,7 @@ impl Nest {
     /// Takes this nest's share of the birds, or changes the placement rule, if the wait for that is
     /// over.
     pub(crate) fn rebalance_if_due(&mut self) {
-        let taken = self.balance.take_share(&mut self.io, &self.birds.registry);
+        let taken = self.balance.take_share(&mut self.io, self.birds.registry());
         if taken.share {
             self.gossip.write_card(&mut self.io, &self.balance);
         }
@@ -42,8 +42,7 @@ impl Nest {
         self.balance.note_shares(&mut self.io, &before, &view);
         self.io.emit(Effect::Publish(view.clone()));
         for gone in before.members().iter().filter(|m| view.member(m.id).is_none()) {
-            self.birds.replication.note_gone(self.io.now(), gone.id, &gone.name);
-            self.birds.await_checkpoints_of(gone.id);
+            self.birds.note_gone(&self.io, gone);
             self.forget_member(gone.id);
         }
         for new in view.members().iter().filter(|m| before.member(m.id).is_none()) {
@@ -56,7 +55,7 @@ impl Nest {
             let comes_back = self.io.peers().is_renewed && self.io.state() == NestState::Joining;
             let lived = |card: &Card| card.state != NestState::Joining || card.renewed;
             if comes_back || self.io.peers().roster.card(new.id).is_some_and(lived) {
-                self.birds.agreement.note_stranger(new.id);
+                self.birds.note_stranger(new.id);
             }
         }
         if new_ring {

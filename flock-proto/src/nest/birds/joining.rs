@@ -1,0 +1,47 @@
+//! What it means for the registry and the birds that this nest joins, or joins again under a new ID.
+
+use crate::NestId;
+use crate::nest::birds::Birds;
+use crate::nest::io::Io;
+use crate::registry::Vector;
+
+impl Birds {
+    /// Requests the operations that the member `with` has. `vector` is its version vector.
+    pub(crate) fn catch_up_with(&mut self, io: &mut Io, with: NestId, vector: &Vector) {
+        if !self.registry.vector().covers_all(vector) {
+            self.replication.request_ops(io, &self.registry, with);
+        }
+        self.replication.note_known(io.peers(), &self.registry, with, Some(vector));
+    }
+
+    pub(crate) fn come_up(&mut self, io: &Io) {
+        self.registry.arrive();
+        self.missing.note_absent(io);
+    }
+
+    /// Replaces the ID of a nest that has issued no operation yet.
+    pub(crate) fn rename(&mut self, id: NestId) {
+        self.registry.rename(id);
+    }
+
+    /// Issues all further operations under the new `id`. Returns `false` if that ID is taken.
+    pub(crate) fn renew(&mut self, io: &mut Io, id: NestId) -> bool {
+        let is_free = self.registry.renew(id);
+        if is_free {
+            self.refuse_all_offers(io);
+            self.replication.give_up_own_id(io);
+        }
+        is_free
+    }
+
+    /// Clears all state that depends on the view. The birds keep running.
+    pub(crate) fn forget_view(&mut self, io: &mut Io) {
+        self.agreement.forget_view();
+        self.elsewhere.clear();
+        self.instances.forget_owners();
+        self.moves.clear();
+        self.standby.forget_lanes();
+        self.replication.forget_sent();
+        self.requests.forget_requests(io);
+    }
+}
