@@ -5,19 +5,49 @@
 //! crate sees [`Record`](crate::Record), [`Arguments`](crate::Arguments) and
 //! [`Profile`](crate::Profile). No store holds them.
 //!
-//! The rules for a flock of several releases are these:
+//! A rule that older nests would break is a variant of [`Newer`]. Besides, two files exist for flocks
+//! of several builds:
 //!
-//! | while a member is older than | rule | where |
-//! |---|---|---|
-//! | 0.1.1 | Placement ignores species and labels. Labels, reminders, starts on demand and two-step stops are off. | the callers of `View::has_profiles` |
-//! | 0.1.1 | The ring uses `Rule::Plain`. | `nest/membership/plain_ring.rs` |
-//! | 0.1.2 | Reminders with a value are sent as placeholders. | the users of `Features::REMINDER_VALUES` |
-//! | 0.1.2 | A retried stop is judged by timestamps alone. | the users of `Features::EXECUTED_REQUESTS` |
-//! | 0.1.2 | Nests that would run durable birds without their store are kept out. | `placement/plain_hosts.rs` |
+//! - `nest/membership/plain_ring.rs` keeps the placement of version 0.1.0 after its nests are gone,
+//!   until birds may move.
+//! - `placement/plain_hosts.rs` keeps out nests that would run durable birds without their store.
 
 use bytes::Bytes;
 
-use crate::SpeciesId;
+use crate::{Features, SpeciesId};
+
+/// What a flock does only while all its members support it: see `View::supports`.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Newer {
+    /// Since 0.1.1. Without it, placement ignores species and labels, and a start with labels fails.
+    Eligibility,
+    /// Since 0.1.1. Without it, no call starts a bird, and idle birds stay in the registry.
+    OnDemand,
+    /// Since 0.1.1. Without it, no reminder can be set.
+    Reminders,
+    /// Since 0.1.1. Without it, a stop removes the record at once, and the name is free before the
+    /// instance has ended.
+    TwoStepStops,
+    /// Since 0.1.2. Without it, no reminder with a value can be set, and older nests get
+    /// placeholders for the existing ones (`nest/reminders/sync.rs`).
+    ReminderValues,
+    /// Since 0.1.2. Without it, a retried stop is judged by timestamps alone.
+    ExecutedRequests,
+    /// Since 0.1.2. Without it, only its own nest knows which states an idle bird has merged.
+    SavedStates,
+}
+
+impl Newer {
+    /// The feature that all members must have announced. `None` if their profiles are enough, which
+    /// all nests since version 0.1.1 send.
+    pub(crate) const fn feature(self) -> Option<Features> {
+        match self {
+            Self::Eligibility | Self::OnDemand | Self::Reminders | Self::TwoStepStops => None,
+            Self::ReminderValues => Some(Features::REMINDER_VALUES),
+            Self::ExecutedRequests | Self::SavedStates => Some(Features::EXECUTED_REQUESTS),
+        }
+    }
+}
 
 /// A bird that is being stopped is sent as grounded, with this reason and crash count. Real counts
 /// are at least 1.

@@ -13,6 +13,7 @@ use crate::nest::instances::instance::{InstancePhase, Suspension};
 use crate::nest::io::counters::Counters;
 use crate::nest::io::peers::LostNest;
 use crate::nest::moves::Move;
+use crate::older::Newer;
 use crate::registry::{Halt, Record};
 use crate::wire::ReminderEntry;
 use crate::{BirdName, Dot, Features, Hlc, NestId, NestName, NestState, SpeciesId, View};
@@ -141,7 +142,7 @@ impl Nest {
     /// Whether this nest may be assigned birds of a species that it doesn't know. That is possible
     /// while a member runs version 0.1.0, because placement then ignores species.
     pub fn lacks_species(&self) -> bool {
-        !self.io.view().has_profiles()
+        !self.io.view().supports(Newer::Eligibility)
             && self.io.view().member(self.io.id()).is_some_and(|me| me.weight > 0)
             && self.birds.registry().species().any(|species| !self.io.me.species.contains(&species))
     }

@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::Xxh3;
 
 use crate::bugs::{Bug, planted};
+use crate::older::Newer;
 use crate::placement::eligibility::{Placement, agreed_rule};
 use crate::placement::profile::{Needs, Profile};
 use crate::{Features, Fingerprint, NestId, NestName, Ring};
@@ -143,6 +144,12 @@ impl View {
     /// as in version 0.1.0: it ignores species and labels, and uses `Rule::Plain`.
     pub fn has_profiles(&self) -> bool {
         self.placement.has_profiles()
+    }
+
+    /// Whether all members support something that older releases lack.
+    #[inline]
+    pub(crate) fn supports(&self, newer: Newer) -> bool {
+        newer.feature().map_or_else(|| self.has_profiles(), |it| self.features().has(it))
     }
 
     /// Whether placement depends only on a name's hash. True if all nests can run the same birds,

@@ -12,6 +12,7 @@ use crate::nest::instances::in_transit::Handover;
 use crate::nest::instances::instance::{Instance, InstancePhase, Suspension};
 use crate::nest::io::Io;
 use crate::nest::snapshots::merge::Merges;
+use crate::older::Newer;
 use crate::registry::{Halt, Record};
 use crate::wire::{Carried, InstanceKey};
 use crate::{BirdName, Effect, EndWhy, Event, Fence, Why};
@@ -288,7 +289,7 @@ impl Birds {
             self.instances.suspended.insert(name.clone(), handover);
         }
         if self.unplaced.insert(name.clone()) {
-            let event = if io.view().has_profiles() {
+            let event = if io.view().supports(Newer::Eligibility) {
                 Event::NoEligibleNest
             } else {
                 Event::UnknownSpecies

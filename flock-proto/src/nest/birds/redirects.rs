@@ -2,6 +2,7 @@
 
 use crate::nest::birds::Birds;
 use crate::nest::io::Io;
+use crate::older::Newer;
 use crate::{BirdName, Effect, Route};
 
 impl Birds {
@@ -68,7 +69,11 @@ impl Birds {
             && !Self::can_run(io, needs)
         {
             let unknown = Route::UnknownSpecies(needs.species);
-            return Some(if io.view().has_profiles() { Route::NoEligibleNest } else { unknown });
+            return Some(if io.view().supports(Newer::Eligibility) {
+                Route::NoEligibleNest
+            } else {
+                unknown
+            });
         }
         if !settled
             || self.instances.offers.contains_key(name)

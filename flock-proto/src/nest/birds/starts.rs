@@ -3,6 +3,7 @@
 use crate::nest::birds::Birds;
 use crate::nest::io::Io;
 use crate::nest::requests::owner::{Key, Kin, Stage, hatch_failed};
+use crate::older::Newer;
 use crate::registry::StartedBy;
 use crate::wire::{Action, Outcome};
 use crate::{BirdName, Dot, Needs, NestId};
@@ -117,7 +118,7 @@ impl Birds {
     /// Chooses the nest that will run a new bird, preferring this nest. If no nest can run the
     /// bird, `Err` contains the answer to the start request.
     fn find_runner(io: &Io, hash: u64, needs: Needs<'_>) -> Result<NestId, Outcome> {
-        if needs.has_labels() && !io.view().has_profiles() {
+        if needs.has_labels() && !io.view().supports(Newer::Eligibility) {
             return Err(Outcome::OldNests);
         }
         if Self::can_run(io, needs) {

@@ -7,6 +7,7 @@ use crate::nest::agreement::quorum::QuorumChange;
 use crate::nest::birds::Birds;
 use crate::nest::io::Io;
 use crate::nest::replication::Replication;
+use crate::older::Newer;
 use crate::wire::KeptOut;
 use crate::{Member, NestId, NestState, View};
 
@@ -121,7 +122,7 @@ impl Birds {
     fn check_unplaced_after(&mut self, before: &View, view: &View) {
         let are_equal = before.is_uniform()
             && view.is_uniform()
-            && before.has_profiles() == view.has_profiles();
+            && before.supports(Newer::Eligibility) == view.supports(Newer::Eligibility);
         let me = Some(view.me());
         let stays = |hash| are_equal && before.owner(hash) == me && view.owner(hash) == me;
         self.dirty.extend(self.unplaced.iter().filter(|it| !stays(it.hash64())).cloned());

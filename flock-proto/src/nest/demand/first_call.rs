@@ -14,6 +14,7 @@ use crate::nest::demand::Demand;
 use crate::nest::io::Io;
 use crate::nest::reminders::Reminders;
 use crate::nest::requests::Requests;
+use crate::older::Newer;
 use crate::registry::{Record, Registry, StartedBy};
 use crate::{BirdName, Config, FirstCall, Hlc, Me, Origin, Route, Time, View};
 
@@ -34,7 +35,7 @@ impl Demand {
     /// Queues a request to start a bird on demand, from this nest or from a peer.
     pub(crate) fn note_first_call(&mut self, io: &Io, dirty: &mut NameList, call: FirstCall) {
         let calls = &mut self.first_calls;
-        if calls.len() < io.config.wanted_cap && io.view().has_profiles() {
+        if calls.len() < io.config.wanted_cap && io.view().supports(Newer::OnDemand) {
             let made = calls.get(&call.name).map_or(call.made, |(it, _)| it.made.max(call.made));
             dirty.insert(call.name.clone());
             calls.insert(call.name.clone(), (FirstCall { made, ..call }, io.now() + KEPT_FOR));

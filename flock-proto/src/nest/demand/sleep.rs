@@ -16,6 +16,7 @@ use crate::nest::io::peers::Peers;
 use crate::nest::owners::owner_in;
 use crate::nest::reminders::Reminders;
 use crate::nest::replication::Replication;
+use crate::older::Newer;
 use crate::registry::{Record, Registry};
 use crate::{BirdName, Time};
 
@@ -53,7 +54,7 @@ impl Demand {
         reminders: &Reminders,
     ) -> bool {
         let is_healing = now < self.healed_at;
-        peers.view.has_profiles()
+        peers.view.supports(Newer::OnDemand)
             && reminders.knows_all_reminders(&peers.view)
             && !is_healing
             && !Self::is_cut(peers, registry, replication)

@@ -11,11 +11,12 @@ use crate::nest::io::peers::Peers;
 use crate::nest::reminders::Reminders;
 use crate::nest::reminders::pages::{PAGE, fitting};
 use crate::nest::replication::Replication;
+use crate::older::Newer;
 use crate::registry::Registry;
 use crate::wire::{Frame, ReminderEntry, ReminderValue};
 use crate::{
-    Answer, BirdName, Dot, Effect, Features, Firing, Hlc, NestId, NestState, ReminderAction,
-    ReminderRequest, ReqId, SpeciesId, Time, reminder_backoff, wire,
+    Answer, BirdName, Dot, Effect, Firing, Hlc, NestId, NestState, ReminderAction, ReminderRequest,
+    ReqId, SpeciesId, Time, reminder_backoff, wire,
 };
 
 /// The maximum number of reminders that one bird can set.
@@ -125,7 +126,7 @@ impl Reminders {
         let bird = instances.bird(&name).filter(|bird| fence >= bird.first_fence());
         let bird = bird.filter(|bird| !bird.ends_here && registry.is_alive(&name, bird.birth));
         let (birth, species) = bird.map(|it| (it.birth, it.species)).ok_or(Answer::NoSuchBird)?;
-        let has_values = io.view().features().has(Features::REMINDER_VALUES);
+        let has_values = io.view().supports(Newer::ReminderValues);
         let (key, due, every, value) = match action {
             ReminderAction::List => {
                 // A placeholder never fires. If it were listed, its bird wouldn't set it again.
@@ -134,7 +135,7 @@ impl Reminders {
                 return Err(Answer::Reminders(all));
             }
             ReminderAction::Cancel { key } => (key, ReminderEntry::DELETED, 0, None),
-            ReminderAction::Set { .. } if !io.view().has_profiles() => {
+            ReminderAction::Set { .. } if !io.view().supports(Newer::Reminders) => {
                 return Err(Answer::OldNests);
             }
             ReminderAction::Set { value: Some(_), .. } if !has_values => {

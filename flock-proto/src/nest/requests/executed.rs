@@ -9,9 +9,10 @@ use crate::collections::name_map::NameMap;
 use crate::nest::owners::owner_of;
 use crate::nest::requests::Requests;
 use crate::nest::requests::owner::{Key, Kin, LATE_FOR, MAX_SERVED, Served, Stage};
+use crate::older::Newer;
 use crate::registry::Registry;
 use crate::wire::Executed;
-use crate::{BirdName, Dot, Features, NestId, NestState, Time, View};
+use crate::{BirdName, Dot, NestId, NestState, Time, View};
 
 /// Requests that were executed, but that this nest isn't working on and hasn't answered. Each has
 /// its expiry time.
@@ -117,5 +118,5 @@ impl Requests {
 /// Whether each new owner in this view learns which requests were executed. If nests differ in
 /// species or labels, names also change owners without a `Seal` message.
 pub(super) fn lists_all(view: &View) -> bool {
-    view.is_uniform() && view.features().has(Features::EXECUTED_REQUESTS)
+    view.is_uniform() && view.supports(Newer::ExecutedRequests)
 }

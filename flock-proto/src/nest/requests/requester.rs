@@ -10,6 +10,7 @@ use crate::nest::owners::{owner_in, owner_of};
 use crate::nest::replication::Replication;
 use crate::nest::requests::Requests;
 use crate::nest::requests::owner::Way;
+use crate::older::Newer;
 use crate::registry::Registry;
 use crate::wire::{Action, Outcome, Request, Response};
 use crate::{Answer, BirdName, Hlc, NestId, NestState, ReqId, Rng, Time};
@@ -81,7 +82,7 @@ impl Requests {
             return io.answer(req, Answer::Leaving);
         }
         if let Action::Start { species, args, .. } = &action
-            && !io.view().has_profiles()
+            && !io.view().supports(Newer::Eligibility)
             && args.needs(*species).has_labels()
         {
             return io.answer(req, Answer::OldNests);

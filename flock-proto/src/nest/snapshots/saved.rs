@@ -7,8 +7,9 @@
 
 use crate::collections::name_map::NameMap;
 use crate::nest::io::Io;
+use crate::older::Newer;
 use crate::wire::{Frame, Moment, Saved, Snapshot};
-use crate::{BirdName, Features, NestId, Time};
+use crate::{BirdName, NestId, Time};
 
 /// How many states are remembered for one bird. The oldest are dropped first.
 const MAX_STATES: usize = 8 * Snapshot::PAST;
@@ -73,7 +74,7 @@ impl SavedStates {
 
     fn send(&self, io: &mut Io, name: &BirdName, to: impl IntoIterator<Item = NestId>) {
         if let Some(it) = self.0.get(name).filter(|it| it.has_rival)
-            && io.view().features().has(Features::EXECUTED_REQUESTS)
+            && io.view().supports(Newer::SavedStates)
         {
             let remaining = it.until.since(io.now());
             let saved = Saved { name: name.clone(), past: it.past.clone(), remaining };
