@@ -35,7 +35,8 @@ impl Demand {
     /// Queues a request to start a bird on demand, from this nest or from a peer.
     pub(crate) fn note_first_call(&mut self, io: &Io, dirty: &mut NameList, call: FirstCall) {
         let calls = &mut self.first_calls;
-        if calls.len() < io.config.wanted_cap && io.view().supports(Newer::OnDemand) {
+        let has_room = calls.len() < io.config.wanted_cap || calls.contains_key(&call.name);
+        if has_room && io.view().supports(Newer::OnDemand) {
             let made = calls.get(&call.name).map_or(call.made, |(it, _)| it.made.max(call.made));
             dirty.insert(call.name.clone());
             calls.insert(call.name.clone(), (FirstCall { made, ..call }, io.now() + KEPT_FOR));
@@ -164,6 +165,9 @@ mod tests {
         };
         assert!(is_taken(&mut demand, "a"));
         assert!(!is_taken(&mut demand, "b"));
+        let mut repeated = NameList::default();
+        demand.note_first_call(&io, &mut repeated, call("a", 2));
+        assert!(!repeated.is_empty(), "a pending name needs no room");
         demand.note_awake(&bird("a"));
         assert!(is_taken(&mut demand, "b"));
     }
