@@ -127,3 +127,28 @@ impl Birds {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use crate::Config;
+    use crate::nest::birds::pruning::*;
+    use crate::nest::requests::Requests;
+    use crate::registry::Registry;
+
+    #[test]
+    fn the_last_operation_of_a_nest_is_remembered_even_if_it_has_just_disappeared() {
+        let mut io =
+            Io::with_peers(0, Config { retire_after: Duration::ZERO, ..Config::default() });
+        let (mut birds, mut dead) = (
+            Birds::new(io.registry(), Requests::new(1)),
+            Registry::new(NestId(1), io.config.registry),
+        );
+        birds.come_up(&io);
+        dead.arrive();
+        assert!(birds.join(&mut io, NestId(1), &dead.take_delta().expect("an operation")));
+        assert!(birds.retire_dead(&mut io));
+        assert_eq!(birds.registry.vector().finals(), [dead.last_dot()]);
+    }
+}

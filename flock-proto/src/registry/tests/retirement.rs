@@ -169,3 +169,15 @@ fn a_comparison_removes_a_record_whose_writer_the_peer_has_retired_after_seeing_
         assert_eq!(three.winner(&name("robin")).is_some(), stays);
     }
 }
+
+#[test]
+fn a_replaced_record_of_a_retired_nest_does_not_return_after_a_comparison() {
+    let [mut one, lagging, _] = after_a_death();
+    let copied = write_anew(&mut one);
+    assert!(one.retire(NestId(2), &[NestId(2)]));
+    one.note_finals(&[copied.birth]);
+    let mut joiner = registry(5);
+    copy(&one, &mut joiner);
+    copy(&lagging, &mut joiner);
+    assert_eq!(joiner.siblings(&name("robin")), [copied]);
+}
