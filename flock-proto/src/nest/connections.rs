@@ -17,6 +17,7 @@ use std::time::Duration;
 
 use crate::nest::connections::hints::Hints;
 use crate::nest::connections::name_claim::NameWait;
+use crate::nest::io::Io;
 use crate::{NestName, Time};
 
 /// The addresses at which this nest looks for its flock, and how that search is going.
@@ -25,6 +26,9 @@ pub(crate) struct Seeds {
     /// When this nest began to join.
     since: Time,
     first_contact: Option<Time>,
+    /// Until when this nest must not form a flock, because the link to a nest that may belong to
+    /// one has closed too early to tell.
+    cut_off_until: Time,
     name_wait: Option<Box<NameWait>>,
 
     /// The nest that answered at each seed's address. It may advertise itself under another
@@ -52,6 +56,15 @@ impl Seeds {
     /// When the first link opened.
     pub(super) const fn first_contact(&self) -> Option<Time> {
         self.first_contact
+    }
+
+    pub(super) const fn cut_off_until(&self) -> Time {
+        self.cut_off_until
+    }
+
+    /// Notes that a link has closed before its nest became a member.
+    pub(super) fn note_cut_off(&mut self, io: &Io) {
+        self.cut_off_until = io.now() + io.config.form_after;
     }
 
     /// Restarts the search, for a nest that was already up.

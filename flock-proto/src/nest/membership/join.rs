@@ -156,7 +156,7 @@ impl Joining {
     fn is_time_to_form(io: &mut Io, seeds: &Seeds, at: Time) -> bool {
         let at =
             at.max(seeds.refused_until()).max(seeds.awaits_hints_until(io.peers(), &io.config));
-        let at = at.max(seeds.awaits_names_until(io));
+        let at = at.max(seeds.awaits_names_until(io)).max(seeds.cut_off_until());
         if io.now() < at {
             io.timers.set(Timer::Join, at);
         }

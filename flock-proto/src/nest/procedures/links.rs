@@ -49,6 +49,8 @@ impl Nest {
         self.io.peers_mut().forget_features(id);
         if self.io.peers().alive().contains(&id) {
             self.probes.begin(&mut self.io, id, &link.peer.address);
+        } else {
+            self.seeds.note_cut_off(&self.io);
         }
     }
 
