@@ -11,7 +11,7 @@ use std::time::Duration;
 use flock_proto::{DataFrame, MessageId, NestId, Step, Time, View, pass_on};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-use tokio::sync::watch;
+use tokio::sync::Notify;
 use tokio::time::sleep;
 
 use crate::delivery::DataPlane;
@@ -40,13 +40,17 @@ pub(super) struct Line {
     /// By tap. `None` once the line has ended.
     mirrors: Mutex<Option<BTreeMap<u64, Arc<Mirror>>>>,
     ended_followers: Arc<EndedFollowers>,
-    has_ended: watch::Sender<bool>,
+    /// Not a `watch` channel: that wakes its waiters in a random order, so a simulation wouldn't repeat.
+    ending: Notify,
 }
 
 impl Line {
     pub(super) async fn ended(&self) {
-        // `wait_for` can't fail, because `self` owns the sender.
-        let _ = self.has_ended.subscribe().wait_for(|it| *it).await;
+        // Created first, so that it also sees an end between the check and the wait.
+        let ending = self.ending.notified();
+        if lock(&self.mirrors).is_some() {
+            ending.await;
+        }
     }
 
     async fn run(self: Arc<Self>, plane: Arc<DataPlane>) {
@@ -117,7 +121,7 @@ impl Line {
     fn end(self: &Arc<Self>, plane: &Arc<DataPlane>) {
         let Some(mirrors) = lock(&self.mirrors).take() else { return };
         lock(&plane.feeds.lines.by_session).remove(&self.session);
-        self.has_ended.send_replace(true);
+        self.ending.notify_waiters();
         mirrors.values().for_each(|mirror| mirror.apply(plane, [Item::Closed]));
     }
 }
@@ -142,7 +146,7 @@ impl Lines {
             partner: Mutex::new(Partner::new(session.0, plane.now())),
             mirrors: Mutex::new(Some(BTreeMap::new())),
             ended_followers: Arc::default(),
-            has_ended: watch::Sender::new(false),
+            ending: Notify::new(),
         });
         lines.insert(session, line.clone());
         drop(lines);
