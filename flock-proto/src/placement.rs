@@ -7,15 +7,19 @@
 //! - `plain_hosts`: which nests may join a flock that has durable species.
 //! - `eligibility`: finds the first nest on the ring that can run a bird.
 //!
-//! To add a rule about which nests may run a bird:
+//! Most rules about which nests may run a bird need no new mechanism. A rule for a whole species
+//! belongs in `own_profile` (`nest/io/peers.rs`), which leaves out the species that a nest can't
+//! run. A rule for single birds is best spelled as a label, as `older.rs` does for durable species:
+//! labels reach released nests, the store, and the bird after a sleep. Otherwise:
 //!
-//! 1. Add the nest's property to `Profile` (filled by `own_profile` in `nest/io/peers.rs`), and the
-//!    bird's to `Needs`. Test it in `Profile::meets`. The property travels in `WireProfile`, and
-//!    the need in the bird's `Arguments`, from which `Needs` is read.
-//! 2. Add the property to `Profile::hash_into`, because views with equal fingerprints must place
+//! 1. Add the nest's property to `Profile` and, as an `Option`, to `WireProfile`. Add the bird's to
+//!    `Needs`, which is read from `Arguments`, and test it in `Profile::meets`. `Arguments::with_store`,
+//!    `Origin` and the store's row rebuild the arguments, so they must keep it.
+//! 2. In `eligibility.rs`, add the property to `differ`, and make `runner` ask for such birds. It asks
+//!    only for those with labels. Without this step the ring alone picks the owner, which then can't
+//!    run the bird.
+//! 3. Add the property to `Profile::hash_into`, because views with equal fingerprints must place
 //!    all birds alike.
-//! 3. In `eligibility.rs`, add it to `differ`. Otherwise the view counts as uniform, and the rule
-//!    is never asked. `runner` asks only for birds for which `Needs::has_labels` is true.
 //!
 //! To add a way to spread names over nests, add a `Rule` in `ring.rs`, and choose it in
 //! `agreed_rule` in `eligibility.rs`. `nest/membership/plain_ring.rs` delays the switch.
@@ -23,9 +27,8 @@
 //! Everything else asks [`View`](crate::View), so hand-overs, checkpoints, the routes of calls and
 //! forecasts follow a new rule without a change. A rule decides where birds run; it can't make a
 //! bird run twice, provided that it reads only what the fingerprint covers. Released nests must
-//! compute the same owners, so apply it only while all members support it, or spell it as a label,
-//! as `older.rs` does for durable species. Placement can't see `Features`, so announce that support
-//! in `Profile`. A view that isn't uniform also changes how requests, seals and hand-overs work: see
+//! compute the same owners and fingerprints. So announce support in `Profile`, and let `Placement::new`
+//! and `fingerprint` in `view.rs` ignore the property unless all members do. A view that isn't uniform also changes how requests, seals and hand-overs work: see
 //! the callers of `View::is_uniform`.
 
 pub(crate) mod eligibility;

@@ -6,16 +6,21 @@
 //!    `Instance::record` in `nest/instances/instance.rs`, which rebuilds a removed record. Copy
 //!    the field into `Instance` in `nest/birds/lifecycle.rs`, or a restored record loses it.
 //! 2. Add it to `Entry` in `codec.rs`, and write and read it in `put_details` and
-//!    `Reader::details`. Messages and the records in memory (`packed.rs`) share those two. A
-//!    record's byte of flags is full, so an optional field needs a flag of the whole message.
+//!    `Reader::details`. Messages and the records in memory (`packed.rs`) share those two, and a
+//!    record's byte of flags is full. So both need a new way to say that the field is there; for
+//!    messages, that is a flag that `Writer` sets and `Blob::parse` accepts.
 //! 3. Set it in `Registry::start_at`, which `nest/birds/starts.rs` and `nest/birds/first_call.rs`
-//!    call. A value from the user also travels in `Input::Start` and `wire/requests.rs`.
+//!    call. A value from the user also travels in `Input::Start` and `wire/requests.rs`, and
+//!    `BirdInfo` shows it.
+//! 4. An idle bird's record is removed, and a `FirstCall` writes a new one. The field survives that
+//!    only if `FirstCall` carries it, and for a durable bird the store's row.
 //!
 //! Released nests reject a message with unknown flags, and drop what they don't know when they copy
-//! a record. So either write the field only while all members have a new bit of
-//! [`Features`](crate::Features), or spell it in an old field, as `older.rs` does. A field changes
-//! neither the digests, which cover only a record's name and `dot`, nor which of two records wins.
-//! Records are never stored on disk.
+//! a record. One may join at any time, and the registry doesn't know to whom it sends. So while
+//! such nests are supported, spell the field in an old one instead of step 2, as `older.rs` does.
+//!
+//! A field changes neither which of two records wins, nor the digests, which cover only a record's
+//! name and `dot`. `Change` doesn't report it.
 
 use bytes::Bytes;
 

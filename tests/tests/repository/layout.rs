@@ -244,6 +244,41 @@ fn the_folders_of_the_protocol_import_each_other_one_way() {
     assert_eq!(on_circles(&edges), [""; 0]);
 }
 
+#[test]
+fn a_topic_of_the_core_imports_only_those_below_it_in_the_drawing() {
+    let about_nests = ["membership", "connections", "io"];
+    let about_birds = [
+        "leave",
+        "birds",
+        "demand",
+        "reminders",
+        "requests",
+        "agreement",
+        "snapshots",
+        "fencing",
+        "moves",
+        "instances",
+        "replication",
+        "owners",
+        "io",
+    ];
+    let files = source_of("flock-proto");
+    let topic = |module: &Module| module.get(1).filter(|_| module[0] == "nest").cloned();
+    let mut checked = 0;
+    for side in [&about_nests[..], &about_birds] {
+        for module in files.modules.keys() {
+            let Some(at) = side.iter().position(|it| topic(module).as_deref() == Some(it)) else {
+                continue;
+            };
+            for used in files.used_by(module).iter().filter_map(topic) {
+                assert!(side[at..].contains(&used.as_str()), "{module:?} imports {used}");
+                checked += 1;
+            }
+        }
+    }
+    assert!(checked > 100, "few imports were found");
+}
+
 /// A method needs no import, so the test above can't see these calls.
 #[test]
 fn the_files_of_nest_and_birds_call_each_other_one_way() {
