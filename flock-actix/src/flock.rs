@@ -65,7 +65,8 @@ impl Drop for Keeper {
 }
 
 impl Flock {
-    /// Makes the first handle to a nest. The nest runs until this handle and its clones are dropped.
+    /// Makes the first handle to a nest. The nest runs until this handle and its clones are
+    /// dropped.
     pub(crate) fn new(parts: NestParts) -> Self {
         let parts = Arc::new(parts);
         Self { keeper: Some(Arc::new(Keeper(parts.clone()))), parts }
@@ -100,8 +101,8 @@ impl Flock {
         self.ended().await;
     }
 
-    /// Waits for the nest's threads to end. Returns at once if the caller is a bird, or runs on one of
-    /// these threads, because it would be waiting for itself.
+    /// Waits for the nest's threads to end. Returns at once if the caller is a bird, or runs on one
+    /// of these threads, because it would be waiting for itself.
     pub(crate) async fn ended(&self) {
         if self.keeper.is_some() && !self.parts.threads.are_here() {
             self.parts.ended().await;

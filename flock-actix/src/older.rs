@@ -1,7 +1,7 @@
 //! What this crate has only for older releases. `older.rs` in `flock-proto` has the rest.
 //!
-//! Only the codecs use the spellings below: the rest of the crate sees typed values. The rules for a
-//! flock of several releases are these:
+//! Only the codecs use the spellings below: the rest of the crate sees typed values. The rules for
+//! a flock of several releases are these:
 //!
 //! | release | rule | where |
 //! |---|---|---|

@@ -5,8 +5,8 @@
 //! crate sees [`Record`](crate::Record), [`Arguments`](crate::Arguments) and
 //! [`Profile`](crate::Profile). No store holds them.
 //!
-//! A rule that older nests would break is a variant of [`Newer`]. Besides, two files exist for flocks
-//! of several builds:
+//! A rule that older nests would break is a variant of [`Newer`]. Besides, two files exist for
+//! flocks of several builds:
 //!
 //! - `nest/membership/plain_ring.rs` keeps the placement of version 0.1.0 after its nests are gone,
 //!   until birds may move.
@@ -19,7 +19,8 @@ use crate::{Features, SpeciesId};
 /// What a flock does only while all its members support it: see `View::supports`.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Newer {
-    /// Since 0.1.1. Without it, placement ignores species and labels, and a start with labels fails.
+    /// Since 0.1.1. Without it, placement ignores species and labels, and a start with labels
+    /// fails.
     Eligibility,
     /// Since 0.1.1. Without it, no call starts a bird, and idle birds stay in the registry.
     OnDemand,

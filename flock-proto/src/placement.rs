@@ -13,11 +13,12 @@
 //! labels reach released nests, the store, and the bird after a sleep. Otherwise:
 //!
 //! 1. Add the nest's property to `Profile` and, as an `Option`, to `WireProfile`. Add the bird's to
-//!    `Needs`, which is read from `Arguments`, and test it in `Profile::meets`. `Arguments::with_store`,
-//!    `Origin` and the store's row rebuild the arguments, so they must keep it.
-//! 2. In `eligibility.rs`, add the property to `differ`, and make `runner` ask for such birds. It asks
-//!    only for those with labels. Without this step the ring alone picks the owner, which then can't
-//!    run the bird.
+//!    `Needs`, which is read from `Arguments`, and test it in `Profile::meets`.
+//!    `Arguments::with_store`, `Origin` and the store's row rebuild the arguments, so they must
+//!    keep it.
+//! 2. In `eligibility.rs`, add the property to `differ`, and make `runner` ask for such birds. It
+//!    asks only for those with labels. Without this step the ring alone picks the owner, which then
+//!    can't run the bird.
 //! 3. Add the property to `Profile::hash_into`, because views with equal fingerprints must place
 //!    all birds alike.
 //!
@@ -27,9 +28,10 @@
 //! Everything else asks [`View`](crate::View), so hand-overs, checkpoints, the routes of calls and
 //! forecasts follow a new rule without a change. A rule decides where birds run; it can't make a
 //! bird run twice, provided that it reads only what the fingerprint covers. Released nests must
-//! compute the same owners and fingerprints. So announce support in `Profile`, and let `Placement::new`
-//! and `fingerprint` in `view.rs` ignore the property unless all members do. A view that isn't uniform also changes how requests, seals and hand-overs work: see
-//! the callers of `View::is_uniform`.
+//! compute the same owners and fingerprints. So announce support in `Profile`, and let
+//! `Placement::new` and `fingerprint` in `view.rs` ignore the property unless all members do. A
+//! view that isn't uniform also changes how requests, seals and hand-overs work: see the callers of
+//! `View::is_uniform`.
 
 pub(crate) mod eligibility;
 pub(crate) mod plain_hosts;

@@ -177,8 +177,8 @@ impl Answers {
     }
 }
 
-/// Sends every bird one request, either to start it or to call it (`action` says which). The requests
-/// are spread evenly over the given nests.
+/// Sends every bird one request, either to start it or to call it (`action` says which). The
+/// requests are spread evenly over the given nests.
 pub async fn each(nests: &[&Nest], names: &[String], action: Action) -> anyhow::Result<Answers> {
     let part = |nth: usize| names.iter().skip(nth).step_by(nests.len()).cloned().collect();
     let parts = nests.iter().enumerate().map(|(nth, nest)| nest.each(part(nth), action));

@@ -31,13 +31,14 @@ impl Flock {
         self.plane().name.as_str()
     }
 
-    /// Returns the address that this nest listens on. `None` if the nest is [local](Builder::local).
+    /// Returns the address that this nest listens on. `None` if the nest is
+    /// [local](Builder::local).
     pub fn address(&self) -> Option<SocketAddr> {
         self.parts().address
     }
 
-    /// Returns the threads that run the birds of this nest (see [`Builder::workers`]). They accept no
-    /// tasks once the nest is shut down.
+    /// Returns the threads that run the birds of this nest (see [`Builder::workers`]). They accept
+    /// no tasks once the nest is shut down.
     ///
     /// Calls are faster from these threads, because each answer arrives directly on the calling
     /// thread. Don't block these threads, or you block the birds too.

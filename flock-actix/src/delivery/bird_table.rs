@@ -56,8 +56,8 @@ impl BirdTable {
     }
 
     /// Sets an entry's phase, then drains the inbox and returns its messages. Two phases are
-    /// special: `BirdPhase::Gone` also removes the entry, and `BirdPhase::Departed` leaves the messages
-    /// queued.
+    /// special: `BirdPhase::Gone` also removes the entry, and `BirdPhase::Departed` leaves the
+    /// messages queued.
     ///
     /// First calls `applies` with the shard and the entry locked. If it returns `false`, this
     /// function makes no further change and returns no messages.

@@ -32,8 +32,9 @@ pub(crate) struct NestParts {
     pub(crate) server: watch::Sender<()>,
 }
 
-/// What the methods of `Flock` need from the nest's probes, API and live page. The handlers of those
-/// use a `Flock` themselves, so the module `http` lies above this one and implements the trait.
+/// What the methods of `Flock` need from the nest's probes, API and live page. The handlers of
+/// those use a `Flock` themselves, so the module `http` lies above this one and implements the
+/// trait.
 #[cfg(feature = "http")]
 pub(crate) trait HttpSite: Send + Sync {
     /// The address of the nest's own server.

@@ -27,8 +27,8 @@ use crate::supervision::bird_task;
 /// Roughly how many bytes a worker thread allocates for an idle bird.
 const BYTES_PER_BIRD: usize = 1000;
 
-/// Starts a task on the current thread that runs one bird. The task hatches the bird, and restarts it
-/// after crashes until the bird ends.
+/// Starts a task on the current thread that runs one bird. The task hatches the bird, and restarts
+/// it after crashes until the bird ends.
 pub(crate) type Launch = fn(InstanceOrder, Arc<Flock>);
 
 /// How the birds of each species are started.

@@ -105,7 +105,8 @@ impl IdleTimer {
 
     /// Whether the idle time has passed. It begins anew if the bird is busy now.
     fn is_idle(&mut self, entry: &BirdEntry, in_flight: &LazyInFlight) -> bool {
-        // Calls can't start birds beside a nest of version 0.1.0, so an idle bird must keep running.
+        // Calls can't start birds beside a nest of version 0.1.0, so an idle bird must keep
+        // running.
         let has_work = in_flight.get().is_some_and(|it| it.has_work());
         if !entry.may_sleep() || has_work || older::may_include_0_1_0(&entry.home.view()) {
             self.quiet_ticks = 0;

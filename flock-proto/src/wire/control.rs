@@ -203,7 +203,8 @@ frames! {
     53 RemindersDigest(super::RemindersDigest),
     /// Sends digests of the sender's reminders, and requests the reminders that differ.
     54 RemindersWanted(super::RemindersWanted),
-    /// Lists the states that a bird had merged when it went idle, so that no nest merges them again.
+    /// Lists the states that a bird had merged when it went idle, so that no nest merges them
+    /// again.
     55 Saved(super::Saved),
 }
 

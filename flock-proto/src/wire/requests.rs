@@ -105,7 +105,8 @@ pub struct Claimed {
     /// [`Executed`].
     #[serde(default, deserialize_with = "sparing", skip_serializing_if = "Vec::is_empty")]
     pub traced: Vec<u64>,
-    /// The requests in `granted` that were granted before. Even their first copies count as retries.
+    /// The requests in `granted` that were granted before. Even their first copies count as
+    /// retries.
     #[serde(default, deserialize_with = "sparing", skip_serializing_if = "Vec::is_empty")]
     pub regranted: Vec<u64>,
     /// The number of the `Claims` message that this message answers.

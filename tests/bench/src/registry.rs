@@ -2,8 +2,8 @@
 //!
 //! - `replica`: memory, bytes on the wire and speed of a single replica.
 //! - `nests`: the cost of repairing diverged registries, and of hash ring changes.
-//! - `cores`: the simulated nests for that. Unlike those of `flock_proto::sim`, they can be handed a
-//!   million names at once, and their CPU time is measured.
+//! - `cores`: the simulated nests for that. Unlike those of `flock_proto::sim`, they can be handed
+//!   a million names at once, and their CPU time is measured.
 //! - `fresh`: how long a new nest takes to fetch all names. Uses real processes.
 //! - `stranger`: fills the registry of a real nest, by imitating another nest.
 

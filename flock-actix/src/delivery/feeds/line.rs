@@ -40,7 +40,8 @@ pub(super) struct Line {
     /// By tap. `None` once the line has ended.
     mirrors: Mutex<Option<BTreeMap<u64, Arc<Mirror>>>>,
     ended_followers: Arc<EndedFollowers>,
-    /// Not a `watch` channel: that wakes its waiters in a random order, so a simulation wouldn't repeat.
+    /// Not a `watch` channel: that wakes its waiters in a random order, so a simulation wouldn't
+    /// repeat.
     ending: Notify,
 }
 

@@ -151,8 +151,8 @@ impl Body {
     }
 }
 
-/// Links two nests, and sends frames both ways. Two of the sizes lie on either side of `record`, the
-/// most bytes that are encrypted in one piece.
+/// Links two nests, and sends frames both ways. Two of the sizes lie on either side of `record`,
+/// the most bytes that are encrypted in one piece.
 #[cfg(any(feature = "noise", feature = "tls"))]
 pub(super) async fn pass_frames_of_all_sizes(a: &Body, b: &Body, record: usize) {
     a.is_linked_to(b).await;

@@ -1,4 +1,5 @@
-//! What it means for the registry and the birds that this nest joins, or joins again under a new ID.
+//! What it means for the registry and the birds that this nest joins, or joins again under a new
+//! ID.
 
 use crate::NestId;
 use crate::nest::birds::Birds;

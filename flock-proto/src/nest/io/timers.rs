@@ -11,9 +11,9 @@
 //!
 //! [`Nest::deadline`](crate::Nest::deadline) covers every variant, so the driver and the simulator
 //! need no change. An arm of `fire` that is given `Io` and one topic can change only those, and can
-//! tell users something with `Io::report`. The arm is empty if a step of the round compares the time
-//! itself; the timer then affects what that step does. The round follows every tick, so an extra
-//! tick may send a waiting frame sooner, which shifts the runs of simulator seeds.
+//! tell users something with `Io::report`. The arm is empty if a step of the round compares the
+//! time itself; the timer then affects what that step does. The round follows every tick, so an
+//! extra tick may send a waiting frame sooner, which shifts the runs of simulator seeds.
 //!
 //! Work that is due at least once a second, and may run more often, needs no timer: see
 //! `Birds::maintain`. The timers of users' birds are `nest/reminders.rs`.
