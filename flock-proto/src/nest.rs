@@ -31,7 +31,8 @@
 //! - `moves`: the limits on moves.
 //! - `instances`: the table of the birds that are here.
 //! - `replication`: keeps the registries of all nests equal.
-//! - `owners`: which nest owns a name.
+//! - `owners`: which nest owns a name. This follows from the view and the registry, so it has no
+//!   state.
 //!
 //! Below all topics, `io` has the time, the timers, the peers and the effects.
 //!

@@ -7,23 +7,26 @@
 //! - `plain_hosts`: which nests may join a flock that has durable species.
 //! - `eligibility`: finds the first nest on the ring that can run a bird.
 //!
-//! Most rules about which nests may run a bird need no new mechanism. A rule for a whole species
-//! belongs in `own_profile` (`nest/io/peers.rs`), which leaves out the species that a nest can't
-//! run. A rule for single birds is best spelled as a label, as `older.rs` does for durable species:
-//! labels reach released nests, the store, and the bird after a sleep. Otherwise:
+//! Most rules about which nests may run a bird need no new mechanism. A rule for single birds is
+//! best an ordinary label, which reaches released nests, the store, and the bird after a sleep. A
+//! rule for a whole species belongs in `own_profile` (`nest/io/peers.rs`), which leaves out the
+//! species that a nest can't run. Placement ignores both beside version 0.1.0, so a rule that must
+//! hold even then also belongs in `Birds::can_run`. For any other rule:
 //!
-//! 1. Add the nest's property to `Profile` and, as an `Option`, to `WireProfile`. Add the bird's to
-//!    `Needs`, which is read from `Arguments`, and test it in `Profile::meets`.
-//!    `Arguments::with_store`, `Origin` and the store's row rebuild the arguments, so they must
-//!    keep it.
-//! 2. In `eligibility.rs`, add the property to `differ`, and make `runner` ask for such birds. It
-//!    asks only for those with labels. Without this step the ring alone picks the owner, which then
-//!    can't run the bird.
-//! 3. Add the property to `Profile::hash_into`, because views with equal fingerprints must place
+//! 1. Add the nest's property to `Hosting`, to `Profile` and, as an `Option`, to `WireProfile`.
+//!    Fill it in `own_profile`.
+//! 2. Add the bird's need to `Needs`, which is read from `Arguments`, and test it in
+//!    `Profile::meets`. `Arguments::with_store`, `Origin` and the store's row rebuild the
+//!    arguments, so they must keep it. Each caller of `Needs::has_labels` must ask for the new
+//!    need, too.
+//! 3. Add the property to `differ` in `eligibility.rs`. Otherwise the ring alone picks the owner,
+//!    which then can't run the bird.
+//! 4. Add the property to `Profile::hash_into`, because views with equal fingerprints must place
 //!    all birds alike.
 //!
 //! To add a way to spread names over nests, add a `Rule` in `ring.rs`, and choose it in
-//! `agreed_rule` in `eligibility.rs`. `nest/membership/plain_ring.rs` delays the switch.
+//! `agreed_rule` in `eligibility.rs`. The switch moves most birds at once, unless it is delayed as
+//! `nest/membership/plain_ring.rs` delays the one to `Rule::Balanced`.
 //!
 //! Everything else asks [`View`](crate::View), so hand-overs, checkpoints, the routes of calls and
 //! forecasts follow a new rule without a change. A rule decides where birds run; it can't make a

@@ -8,8 +8,8 @@ use crate::nest::Nest;
 use crate::nest::membership::card_gossip::Gossip;
 
 impl Nest {
-    /// Runs after every input. Each step checks the current state, not what the input changed, so
-    /// no input handler can forget to trigger a step.
+    /// Runs after every input. Each step checks the current state, not what the input changed. Of
+    /// the birds, it checks only those whose names an input or step has marked as dirty.
     pub(super) fn round(&mut self) {
         // This nest's ID and state come first, because the view shows both.
         self.follow_horizon();

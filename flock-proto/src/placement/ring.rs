@@ -78,7 +78,11 @@ impl Ring {
     /// Returns the same ring under another rule. A new ring has [`Rule::Plain`].
     #[must_use]
     pub fn with_rule(self, rule: Rule) -> Self {
-        let slots = (rule == Rule::Balanced && self.weights.len() > 1).then(|| {
+        let has_slots = match rule {
+            Rule::Plain => false,
+            Rule::Balanced => self.weights.len() > 1,
+        };
+        let slots = has_slots.then(|| {
             let index = |nest| self.weights.find_index(&nest).unwrap_or_default() as u16;
             Slots::new(&self.points.iter().map(|it| (it.at, index(it.nest))).collect::<Vec<_>>())
         });
@@ -128,8 +132,11 @@ impl Ring {
             return Some(owner);
         }
         self.weights.keys().find(|&&nest| accepts(nest))?;
-        if self.rule == Rule::Plain {
-            return self.points_from(hash).map(|point| point.nest).find(|&nest| accepts(nest));
+        match self.rule {
+            Rule::Plain => {
+                return self.points_from(hash).map(|point| point.nest).find(|&nest| accepts(nest));
+            }
+            Rule::Balanced => {}
         }
         let (mut best, mut distance) = (None, u64::MAX);
         for probe in probes(hash) {

@@ -12,12 +12,15 @@
 //! 3. Set it in `Registry::start_at`, which `nest/birds/starts.rs` and `nest/birds/first_call.rs`
 //!    call. A value from the user also travels in `Input::Start` and `wire/requests.rs`, and
 //!    `BirdInfo` shows it.
-//! 4. An idle bird's record is removed, and a `FirstCall` writes a new one. The field survives that
-//!    only if `FirstCall` carries it, and for a durable bird the store's row.
+//! 4. The record of an idle bird that is durable or on demand may be removed, and a `FirstCall`
+//!    writes a new one. The field survives that only if `FirstCall` carries it, and for a durable
+//!    bird `Origin` and the store's row.
 //!
 //! Released nests reject a message with unknown flags, and drop what they don't know when they copy
-//! a record. One may join at any time, and the registry doesn't know to whom it sends. So while
-//! such nests are supported, spell the field in an old one instead of step 2, as `older.rs` does.
+//! a record. One may join at any time, and the registry doesn't know to whom it sends. The old
+//! fields have no room either: `older.rs` spells only facts that those nests may act on, and a
+//! label is a need. So a field that merely informs requires a new release that refuses the old
+//! ones, or belongs in the bird's own arguments.
 //!
 //! A field changes neither which of two records wins, nor the digests, which cover only a record's
 //! name and `dot`. `Change` doesn't report it.
