@@ -307,6 +307,12 @@ impl Standby {
                 kept.holder = Some(from);
                 outdated = std::mem::replace(&mut kept.holders, BTreeSet::from([from]));
                 outdated.remove(&from);
+                // A nest that was declared dead may return with its copy, and must be told then.
+                let may_return = |id: &NestId| {
+                    let card = io.peers().roster.card(*id);
+                    io.view().member(*id).is_none() && card.is_some_and(|card| !card.left)
+                };
+                kept.holders.extend(outdated.extract_if(.., may_return));
             }
             let instance = kept.instance.clone();
             let by = io.peers().nest_name(from).filter(|_| !refused).ok_or(CheckpointFailure::Full);
