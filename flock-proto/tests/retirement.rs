@@ -149,6 +149,7 @@ fn birds_started_on_both_sides_survive_a_partition_longer_than_retire_after() {
         assert_eq!(world.nest(0).map(flock_proto::Nest::incarnations), Some(2), "seed {seed}");
         world.heal();
         world.run(Duration::from_secs(20));
+        assert_eq!(world.events.get("stopped"), None, "seed {seed}: nobody has stopped a bird");
         assert!(world.events.get("renewed").is_some_and(|&count| count > 0), "seed {seed}");
         for host in 0..5 {
             assert_eq!(here(&world, host), Some(90), "seed {seed}: host {host}");

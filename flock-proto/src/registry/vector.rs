@@ -23,8 +23,8 @@ pub struct Vector {
     seqs: NestMap<u64>,
     #[serde(default)]
     horizon: NestId,
-    /// The last operations of the incarnations that were most recently retired. They tell a peer
-    /// that lags behind which of its records are gone rather than unknown.
+    /// The last operations of the incarnations that were most recently retired after an orderly
+    /// end. They tell a peer that lags behind which of its records are gone rather than unknown.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     finals: Vec<Dot>,
 }

@@ -194,6 +194,7 @@ impl World {
                 return self.checks.on_request(name);
             }
             Event::Started(name) => return self.check_denied(host, name),
+            Event::Ended(_, crate::Cause::Stopped) => "stopped",
             Event::Renewed => {
                 self.checks.on_renewed();
                 self.facts.on_renewed();

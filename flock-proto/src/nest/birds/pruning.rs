@@ -34,8 +34,7 @@ impl Birds {
             self.rewrite_records_of(io, &due);
         }
         let retired = self.replication.ready_to_retire(io.peers(), &self.registry, due);
-        let all = self.registry.vector().iter();
-        let finals: Vec<Dot> = all.filter(|it| retired.contains(&it.origin)).collect();
+        let finals = self.replication.finals_of(io.peers(), &self.registry, &retired);
         retired.iter().max().is_some_and(|&last| self.retire(io, last, &retired, &finals))
     }
 
@@ -106,8 +105,9 @@ impl Birds {
     fn adopt_records(&mut self, io: &mut Io, retired: &[NestId], theirs: &Vector) {
         let (orphans, _) = self.registry.written_by(|id| retired.contains(&id), 0, usize::MAX);
         for (name, dot) in orphans {
-            if theirs.has_seen(dot) {
-                // The peer has no record of a pruned nest, so a copy would revive the bird.
+            // The peer has no record of a pruned nest, so a copy would revive a bird that it has
+            // seen. A new nest leaves the decision to the member from which it has the record.
+            if theirs.has_seen(dot) || io.peers().is_first_join() {
                 let change = self.registry.drop_removed(&name, dot);
                 self.on_changes(io, change);
             } else {
@@ -130,25 +130,23 @@ impl Birds {
 
 #[cfg(test)]
 mod tests {
-    use std::time::Duration;
-
-    use crate::Config;
     use crate::nest::birds::pruning::*;
+    use crate::nest::io::testing::bird;
     use crate::nest::requests::Requests;
     use crate::registry::Registry;
+    use crate::{Config, Hlc, SpeciesId};
 
     #[test]
-    fn the_last_operation_of_a_nest_is_remembered_even_if_it_has_just_disappeared() {
-        let mut io =
-            Io::with_peers(0, Config { retire_after: Duration::ZERO, ..Config::default() });
-        let (mut birds, mut dead) = (
-            Birds::new(io.registry(), Requests::new(1)),
-            Registry::new(NestId(1), io.config.registry),
-        );
-        birds.come_up(&io);
-        dead.arrive();
-        assert!(birds.join(&mut io, NestId(1), &dead.take_delta().expect("an operation")));
-        assert!(birds.retire_dead(&mut io));
-        assert_eq!(birds.registry.vector().finals(), [dead.last_dot()]);
+    fn a_member_copies_the_record_of_a_nest_that_a_peer_has_pruned_but_a_new_nest_drops_it() {
+        for (state, records) in [(NestState::Up, 1), (NestState::Joining, 0)] {
+            let mut io = Io::with_peers(0, Config::default());
+            io.peers_mut().state = state;
+            let mut birds = Birds::new(io.registry(), Requests::new(1));
+            let mut dead = Registry::new(NestId(1), io.config.registry);
+            dead.start(&bird("a"), SpeciesId(1), b"", 1, Hlc(1));
+            assert!(birds.join(&mut io, NestId(1), &dead.take_delta().expect("an operation")));
+            birds.adopt_records(&mut io, &[NestId(1)], &Vector::new());
+            assert_eq!((birds.registry.len(), birds.registry.live_of(NestId(1))), (records, 0));
+        }
     }
 }

@@ -175,6 +175,20 @@ impl Replication {
         due.into_iter().filter(ready).collect()
     }
 
+    /// The last operations of the `retired` nests, unless a missing nest may come back.
+    pub(crate) fn finals_of(
+        &self,
+        peers: &Peers,
+        registry: &Registry,
+        retired: &[NestId],
+    ) -> Vec<Dot> {
+        // A nest that is merely unreachable must keep the records of its birds when it returns.
+        // It may have retired this nest meanwhile, and then ignores the records that replace them.
+        let is_whole = !self.may_any_come_back(peers);
+        let is_final = |dot: &Dot| is_whole && retired.contains(&dot.origin);
+        registry.vector().iter().filter(is_final).collect()
+    }
+
     /// Notes that this nest has pruned all IDs that its peers have pruned.
     pub(crate) const fn note_caught_up(&mut self) {
         self.retirement.ahead = None;
