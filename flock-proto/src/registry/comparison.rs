@@ -32,6 +32,7 @@ use crate::registry::changes::{RecordEvent, Touched};
 use crate::registry::codec::{Blob, Item, Items, MAX_SEQ, Writer};
 use crate::registry::digest::Sum;
 use crate::registry::ranges::{Opening, Ranges, RangesWanted, parts};
+use crate::registry::vector::FINALS;
 use crate::registry::{Change, DecodeError, Registry, Vector};
 use crate::{Dot, NestId};
 
@@ -336,7 +337,8 @@ impl Registry {
             if vector.seq(self.me) > self.last_dot().seq {
                 return Err(DecodeError::Forged);
             }
-            if vector.iter().any(|dot| dot.seq > MAX_SEQ) {
+            let mut dots = vector.iter().chain(vector.finals().iter().copied());
+            if vector.finals().len() > FINALS || dots.any(|dot| dot.seq > MAX_SEQ) {
                 return Err(DecodeError::Number);
             }
         }

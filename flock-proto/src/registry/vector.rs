@@ -30,7 +30,7 @@ pub struct Vector {
 }
 
 /// How many entries [`Vector::finals`] keeps.
-const FINALS: usize = 16;
+pub(super) const FINALS: usize = 16;
 
 // Replicas with the same operations may remember different finals.
 impl PartialEq for Vector {

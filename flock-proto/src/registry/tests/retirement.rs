@@ -181,3 +181,11 @@ fn a_replaced_record_of_a_retired_nest_does_not_return_after_a_comparison() {
     copy(&lagging, &mut joiner);
     assert_eq!(joiner.siblings(&name("robin")), [copied]);
 }
+
+#[test]
+fn a_comparison_refuses_an_impossible_last_operation_of_a_retired_nest() {
+    let mut peer = registry(1);
+    peer.note_finals(&[Dot { origin: NestId(2), seq: u64::MAX }]);
+    let compared = registry(3).compare(NestId(1), &peer.opening(false, false));
+    assert_eq!(compared, Compared::Bad(DecodeError::Number));
+}
