@@ -87,8 +87,8 @@ impl Birds {
             let is_start = matches!(served.request.action, Action::Start { .. });
             is_start != self.registry.winner_birth(name).is_some()
         };
-        self.requests.has_more_urgent_claim(io.now(), name, key)
-            && self.requests.served(name, key).is_some_and(changes_record)
+        self.requests.served(name, key).is_some_and(changes_record)
+            && self.requests.has_more_urgent_claim(io.now(), name, key)
     }
 
     /// Executes a request. If another nest may have a duplicate, first asks the requesting nest for

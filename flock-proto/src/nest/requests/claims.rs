@@ -134,14 +134,14 @@ impl Requests {
     }
 
     /// Whether a retried request about this name, with an earlier deadline than the request `key`,
-    /// still waits for its permission.
+    /// still waits for its permission. Both must have arrived within [`PRECEDENCE_FOR`].
     pub(crate) fn has_more_urgent_claim(&self, now: Time, name: &BirdName, key: Key) -> bool {
-        let Some(deadline) = self.served(name, key).map(|it| it.deadline) else { return false };
-        let waits = |it: &Served| {
-            matches!(it.stage, Stage::New) && it.request.again && now < it.arrived + PRECEDENCE_FOR
-        };
+        let is_recent = |it: &&Served| now < it.arrived + PRECEDENCE_FOR;
+        let Some(own) = self.served(name, key).filter(is_recent) else { return false };
+        let waits =
+            |it: &Served| matches!(it.stage, Stage::New) && it.request.again && is_recent(&it);
         let mut all = self.served.get(name).into_iter().flatten();
-        all.any(|(_, other)| other.deadline < deadline && waits(other))
+        all.any(|(_, other)| other.deadline < own.deadline && waits(other))
     }
 
     /// Ends the wait for a permission, and returns the bird's name. Returns `None` if the
