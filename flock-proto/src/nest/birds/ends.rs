@@ -72,6 +72,7 @@ impl Birds {
             && (self.owns_name(io, &name) || !io.view().is_uniform())
             && self.registry.winner_birth(&name).is_some()
         {
+            self.merges.saved.note_rival(io, &name);
             self.merges.merge(io, &mut self.instances, &mut self.standby, &name, left);
             self.dirty.insert(name);
         }
@@ -110,9 +111,10 @@ impl Birds {
     /// If an instance of this name ended here, reports it to the owner of the name. A new bird of
     /// this name needs a greater fencing token than that instance had.
     pub(super) fn report_lost_instance(&mut self, io: &mut Io, name: &BirdName) {
-        let Some(Lost { instance, left, .. }) = self.fences.lost_instance(name).cloned() else {
+        let Some(Lost { instance, mut left, .. }) = self.fences.lost_instance(name).cloned() else {
             return;
         };
+        left.retain(|state| !self.merges.saved.contains(name, state));
         if !self.instances.is_here(name) {
             self.merge_if_owner(io, name, &left);
             self.report_ended(io, instance, left, false);
@@ -124,6 +126,7 @@ impl Birds {
     pub(super) fn merge_if_owner(&mut self, io: &mut Io, name: &BirdName, left: &[Snapshot]) {
         if self.owns_name(io, name) && self.registry.winner_birth(name).is_some() {
             for state in left {
+                self.merges.saved.note_rival(io, name);
                 self.merges.merge(io, &mut self.instances, &mut self.standby, name, state.clone());
             }
         }

@@ -121,7 +121,6 @@ impl Merges {
         name: &BirdName,
         snapshot: Snapshot,
     ) {
-        self.saved.note_rival(io, name);
         if self.saved.contains(name, &snapshot) {
             return;
         }

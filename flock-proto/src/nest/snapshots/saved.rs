@@ -18,7 +18,7 @@ const MAX_STATES: usize = 8 * Snapshot::PAST;
 struct SavedByBird {
     past: Vec<Moment>,
     until: Time,
-    /// Whether some nest may still send the state of another instance.
+    /// Whether this nest has received a state that another nest repeats.
     has_rival: bool,
 }
 
@@ -31,8 +31,8 @@ impl SavedStates {
         self.0.get(name).is_some_and(|it| it.past.iter().any(|it| it.covers(&state.moment())))
     }
 
-    /// Notes that the state of another instance of this bird has arrived.
-    pub(super) fn note_rival(&mut self, io: &Io, name: &BirdName) {
+    /// Notes that a losing instance of this bird has left a state, which its nest will repeat.
+    pub(crate) fn note_rival(&mut self, io: &Io, name: &BirdName) {
         self.add(name, &[], io.now() + io.config.aftermath).has_rival = true;
     }
 
@@ -45,10 +45,11 @@ impl SavedStates {
     }
 
     pub(super) fn on_frame(&mut self, io: &Io, Saved { name, past, remaining }: &Saved) {
-        self.add(name, past, io.now() + io.config.aftermath.min(*remaining)).has_rival = true;
+        self.add(name, past, io.now() + io.config.aftermath.min(*remaining));
     }
 
-    /// Repeats the saved states of each bird to the nest that `to` returns for its name.
+    /// Repeats what each bird that has had a rival here has saved, to the nest that `to` returns
+    /// for its name.
     pub(crate) fn repeat(&self, io: &mut Io, to: impl Fn(&Io, &BirdName) -> Option<NestId>) {
         for (name, _) in self.0.iter().filter(|(_, it)| it.has_rival && !it.past.is_empty()) {
             self.send(io, name, to(io, name).filter(|to| *to != io.id()));
