@@ -36,6 +36,14 @@ pub(crate) struct Retirement {
 struct Gone {
     since: Time,
     name: Option<NestName>,
+    /// This nest's version vector when the last record of the gone nest had been replaced.
+    cleared_at: Option<Vector>,
+}
+
+impl Gone {
+    const fn new(since: Time, name: Option<NestName>) -> Self {
+        Self { since, name, cleared_at: None }
+    }
 }
 
 impl Replication {
@@ -106,7 +114,7 @@ impl Replication {
     /// Records when a member disappeared from the view, so that its ID can be pruned later.
     pub(crate) fn note_gone(&mut self, now: Time, id: NestId, name: &NestName) {
         self.known.remove(&id);
-        let gone = Gone { since: now, name: Some(name.clone()) };
+        let gone = Gone::new(now, Some(name.clone()));
         self.retirement.gone.entry(id).or_insert(gone);
     }
 
@@ -120,7 +128,7 @@ impl Replication {
         let origins = vector.iter().map(|dot| dot.origin);
         for id in without(origins, alive.iter().copied()).filter(|&id| !is_here(id)) {
             let name = || peers.roster.card(id).map(|card| card.name.clone());
-            let gone = || Gone { since: now, name: name() };
+            let gone = || Gone::new(now, name());
             retirement.gone.entry(id).or_insert_with(gone);
         }
     }
@@ -153,25 +161,39 @@ impl Replication {
     }
 
     /// Those of the `due` nests whose records are gone, and whose operations all members have.
+    ///
+    /// Without [`finals_of`](Self::finals_of), a member that still held such a record would copy
+    /// it, although its bird may have been stopped. So the records must then be gone on all
+    /// members.
     pub(crate) fn ready_to_retire(
-        &self,
+        &mut self,
         peers: &Peers,
         registry: &Registry,
-        due: Vec<NestId>,
+        mut due: Vec<NestId>,
     ) -> Vec<NestId> {
         let vector = registry.vector();
+        let has_finals = !self.may_any_come_back(peers);
+        due.retain(|id| {
+            let Some(gone) = self.retirement.gone.get_mut(id) else { return false };
+            let cleared_at = gone.cleared_at.take();
+            gone.cleared_at =
+                (registry.live_of(*id) == 0).then(|| cleared_at.unwrap_or_else(|| vector.clone()));
+            gone.cleared_at.is_some()
+        });
         let members = || peers.view.ids().chain(peers.alive().iter().copied());
         // Pruning an ID implicitly prunes every smaller ID that has no entry in the version vector.
         // A live member has no entry until its first operation, so it could be pruned by accident.
         // To prevent that, prune only IDs below `unheard`, the smallest member ID without an entry.
         let unheard = members().filter(|&id| vector.seq(id) == 0).min();
         let agree = |id: NestId| {
-            let knows = |theirs: &Vector| theirs.seq(id) == vector.seq(id) || theirs.is_retired(id);
+            let cleared_at = self.retirement.gone.get(&id).and_then(|it| it.cleared_at.as_ref());
+            let knows = |theirs: &Vector| {
+                let is_clear = has_finals || cleared_at.is_some_and(|it| theirs.covers_all(it));
+                (theirs.seq(id) == vector.seq(id) && is_clear) || theirs.is_retired(id)
+            };
             members().all(|it| it == peers.id || self.known.get(&it).is_some_and(knows))
         };
-        let ready = |&id: &NestId| {
-            unheard.is_none_or(|unheard| id < unheard) && registry.live_of(id) == 0 && agree(id)
-        };
+        let ready = |&id: &NestId| unheard.is_none_or(|unheard| id < unheard) && agree(id);
         due.into_iter().filter(ready).collect()
     }
 
@@ -200,7 +222,7 @@ impl Replication {
 
     /// Counts this nest's own ID as gone, before it takes a new one.
     pub(crate) fn give_up_own_id(&mut self, io: &Io) {
-        let gone = Gone { since: io.now(), name: Some(io.me.name.clone()) };
+        let gone = Gone::new(io.now(), Some(io.me.name.clone()));
         self.retirement.gone.insert(io.id(), gone);
         self.known.clear();
     }
