@@ -371,3 +371,23 @@ impl Birds {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use crate::nest::birds::hand_over::*;
+    use crate::nest::io::testing::bird;
+    use crate::nest::requests::Requests;
+    use crate::{Config, SpeciesId};
+
+    #[test]
+    fn the_token_of_a_loser_that_was_moving_without_a_state_is_reported_again() {
+        let mut io = Io::with_peers(1, Config::default());
+        let (mut birds, name) = (Birds::new(io.registry(), Requests::new(1)), bird("a"));
+        birds.registry.start(&name, SpeciesId(1), b"", 1, Hlc(1));
+        let loser = Handover::new(Dot { origin: NestId(1), seq: 1 }, Fence(7), Carried::default());
+        let key = loser.key(&name);
+        birds.instances.suspended.insert(name.clone(), loser);
+        birds.abandon_handover(&mut io, &name, Route::Outdated);
+        assert_eq!(birds.fences.lost_instance(&name).map(|it| &it.instance), Some(&key));
+    }
+}
