@@ -154,8 +154,8 @@ impl Birds {
     }
 
     /// Restores a bird's record if the bird still runs here, although another instance of it has
-    /// ended itself. For example, the bird may have shut down as idle on one side of a partition
-    /// while it was busy on the other. Returns whether the record was restored.
+    /// ended itself or failed to hatch. For example, the bird may have shut down as idle on one
+    /// side of a partition while it was busy on the other. Returns whether the record was restored.
     fn restore_if_running(
         &mut self,
         io: &mut Io,
@@ -164,7 +164,10 @@ impl Birds {
         fence: Fence,
     ) -> bool {
         let bird = self.instances.bird(name).filter(|bird| bird.is_alive());
-        let bird = bird.filter(|_| matches!(cause, Cause::Ended | Cause::Idle));
+        let bird = bird.filter(|bird| match cause {
+            Cause::HatchFailed => bird.born,
+            cause => matches!(cause, Cause::Ended | Cause::Idle),
+        });
         let Some(record) = bird.map(|bird| bird.record(name)) else { return false };
         let nest = io.peers().nest_name(record.birth.origin);
         let stamp = io.stamp();
