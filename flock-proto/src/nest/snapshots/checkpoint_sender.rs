@@ -541,6 +541,8 @@ mod tests {
     #[test]
     fn the_previous_nest_keeps_its_backup_until_the_standby_nest_has_a_checkpoint() {
         let mut it = Runner::new(Config::default());
+        it.io.change_card(2, |card| card.weight = 0);
+        it.io.see(2);
         let givers = BTreeSet::from([NestId(2)]);
         assert_eq!(it.act(|it, io, all| it.note_givers(io, all, &bird("a"), givers)), [Did::Ask]);
         assert_eq!(it.on_taken("a", 1), [Did::Send { to: 1, number: 1 }]);
@@ -549,6 +551,18 @@ mod tests {
             it.act(|it, io, all| it.stop_keeping(io, all, &bird("a"))),
             [Did::Forget { to: 1, number: u64::MAX }]
         );
+    }
+
+    #[test]
+    fn a_holder_that_is_away_is_told_to_drop_its_copy_when_it_is_back() {
+        let mut it = Runner::new(Config::default());
+        it.act(|it, io, all| it.note_givers(io, all, &bird("a"), BTreeSet::from([NestId(2)])));
+        it.on_taken("a", 1);
+        assert_eq!(it.on_answer("a", 1, false), [stored()]);
+        it.io.change_card(2, |card| card.weight = 0);
+        it.io.see(2);
+        it.on_taken("a", 2);
+        assert_eq!(it.on_answer("a", 2, false), [stored(), Did::Forget { to: 2, number: 2 }]);
     }
 
     #[test]
