@@ -220,6 +220,11 @@ pub fn control_frames() -> Vec<Frame> {
             resume: Some((7, 8)),
         }),
         Frame::RemindersStored(1),
+        Frame::Saved(flock_proto::wire::Saved {
+            name: bird(),
+            past: vec![snapshot().moment()],
+            remaining: Duration::from_secs(9),
+        }),
         Frame::RemindersDigest(RemindersDigest { digest: 7, with_values: Some(8), urgent: true }),
         Frame::RemindersWanted(RemindersWanted {
             from: 1,

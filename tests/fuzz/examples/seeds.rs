@@ -193,6 +193,11 @@ fn frames() -> Vec<Frame> {
         Frame::Checkpoint(Checkpoint { instance: instance(), number: 4, snapshot: snapshot() }),
         Frame::Checkpointed(Checkpointed { name: bird(), number: 4, refused: true }),
         Frame::Forget(Forget { instance: instance(), number: 4 }),
+        Frame::Saved(Saved {
+            name: instance().name,
+            past: vec![snapshot().moment()],
+            remaining: Duration::from_secs(9),
+        }),
         Frame::Requests(Requests { origin: AT.origin, hops: 0, known: 1, oldest: 1, requests }),
         Frame::Responses(Responses { responses, delta: Some(delta) }),
         Frame::Claims(Claims { ids: vec![8] }),
