@@ -136,7 +136,8 @@ fn frames() -> Vec<Frame> {
         Outcome::HatchFailed { reason: "ow".into() },
         Outcome::Stopped,
     ];
-    let responses = outcomes.map(|outcome| Response { id: 8, outcome, op: Some(AT) }).into();
+    let responses =
+        outcomes.map(|outcome| Response { id: 8, outcome, op: Some(AT), delegated: false }).into();
     let delta = full().delta_since(&Vector::new()).expect("the registry has operations");
     let carried =
         Carried { snapshot: Some(snapshot()), others: vec![snapshot()], standby: true, copy: true };
@@ -200,7 +201,7 @@ fn frames() -> Vec<Frame> {
         }),
         Frame::Requests(Requests { origin: AT.origin, hops: 0, known: 1, oldest: 1, requests }),
         Frame::Responses(Responses { responses, delta: Some(delta) }),
-        Frame::Claims(Claims { ids: vec![8] }),
+        Frame::Claims(Claims { ids: vec![8], number: Some(3) }),
         Frame::Claimed(Claimed {
             granted: vec![8],
             closed: vec![9],
