@@ -145,8 +145,12 @@ impl Agreement {
 
     /// Makes all names wait for new confirmations, although the view is the same.
     pub(super) fn discard_seals(&mut self) {
-        self.seals.iter_mut().for_each(|(_, seal)| seal.is_current = false);
+        self.mark_seals_outdated();
         self.confirm_again();
+    }
+
+    fn mark_seals_outdated(&mut self) {
+        self.seals.iter_mut().for_each(|(_, seal)| seal.is_current = false);
     }
 
     /// Whether all members have reported if they run this bird. Assumes that this nest owns the

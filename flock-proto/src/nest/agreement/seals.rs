@@ -365,9 +365,7 @@ impl Agreement {
                 || self.newcomers.contains(id)
         };
         self.newcomers = Self::sealing(peers).filter(is_new).collect();
-        for (_, seal) in &mut self.seals {
-            seal.is_current = false;
-        }
+        self.mark_seals_outdated();
         // Forget which nests are ready to take over birds. They may not be ready in this view, even
         // if it has the same members as an earlier one.
         //

@@ -72,8 +72,7 @@ impl Birds {
             && (self.owns_name(io, &name) || !io.view().is_uniform())
             && self.registry.winner_birth(&name).is_some()
         {
-            self.merges.saved.note_rival(io, &name);
-            self.merges.merge(io, &mut self.instances, &mut self.standby, &name, left);
+            self.merge_left(io, &name, left);
             self.dirty.insert(name);
         }
     }
@@ -125,11 +124,14 @@ impl Birds {
     /// this nest owns that bird.
     pub(super) fn merge_if_owner(&mut self, io: &mut Io, name: &BirdName, left: &[Snapshot]) {
         if self.owns_name(io, name) && self.registry.winner_birth(name).is_some() {
-            for state in left {
-                self.merges.saved.note_rival(io, name);
-                self.merges.merge(io, &mut self.instances, &mut self.standby, name, state.clone());
-            }
+            left.iter().for_each(|state| self.merge_left(io, name, state.clone()));
         }
+    }
+
+    /// Merges the state of an instance that has lost a conflict. Its nest may send the state again.
+    fn merge_left(&mut self, io: &mut Io, name: &BirdName, state: Snapshot) {
+        self.merges.saved.note_rival(io, name);
+        self.merges.merge(io, &mut self.instances, &mut self.standby, name, state);
     }
 
     /// Handles the buffered `Ended` messages that are ready. A message is ready once this nest has

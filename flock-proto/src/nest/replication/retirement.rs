@@ -44,6 +44,16 @@ impl Gone {
     const fn new(since: Time, name: Option<NestName>) -> Self {
         Self { since, name, cleared_at: None }
     }
+
+    /// Returns whether the registry has no record of the gone nest `id`, and updates `cleared_at`.
+    fn check_cleared(&mut self, id: NestId, registry: &Registry) -> bool {
+        if registry.live_of(id) > 0 {
+            self.cleared_at = None;
+            return false;
+        }
+        self.cleared_at.get_or_insert_with(|| registry.vector().clone());
+        true
+    }
 }
 
 impl Replication {
@@ -162,9 +172,9 @@ impl Replication {
 
     /// Those of the `due` nests whose records are gone, and whose operations all members have.
     ///
-    /// Without [`finals_of`](Self::finals_of), a member that still held such a record would copy
-    /// it, although its bird may have been stopped. So the records must then be gone on all
-    /// members.
+    /// If a missing nest may come back, no member may still hold such a record either. The version
+    /// vector then gets no [finals](Self::finals_of), so that member would copy the record, even if
+    /// its bird has been stopped.
     pub(crate) fn ready_to_retire(
         &mut self,
         peers: &Peers,
@@ -173,12 +183,8 @@ impl Replication {
     ) -> Vec<NestId> {
         let vector = registry.vector();
         let has_finals = !self.may_any_come_back(peers);
-        due.retain(|id| {
-            let Some(gone) = self.retirement.gone.get_mut(id) else { return false };
-            let cleared_at = gone.cleared_at.take();
-            gone.cleared_at =
-                (registry.live_of(*id) == 0).then(|| cleared_at.unwrap_or_else(|| vector.clone()));
-            gone.cleared_at.is_some()
+        due.retain(|&id| {
+            self.retirement.gone.get_mut(&id).is_some_and(|it| it.check_cleared(id, registry))
         });
         let members = || peers.view.ids().chain(peers.alive().iter().copied());
         // Pruning an ID implicitly prunes every smaller ID that has no entry in the version vector.

@@ -1,9 +1,9 @@
 //! Remembers which states an idle bird had merged, so that its next instance doesn't merge them
 //! again.
 //!
-//! A moving bird carries that knowledge in its snapshot, but an idle one saves its state by itself.
-//! Meanwhile the nest of a losing instance repeats its state for a minute, to each new owner of the
-//! name. So if a bird has had a rival, all members learn what it has saved.
+//! A snapshot lists the states that it includes, but the state that an idle bird saves has no such
+//! list. The nest of an instance that has lost a conflict resends its state for a minute, to each
+//! new owner of the name. So when the winner goes idle, its nest sends the list to all members.
 
 use crate::collections::name_map::NameMap;
 use crate::nest::io::Io;
@@ -40,7 +40,8 @@ impl SavedStates {
     pub(super) fn on_idle(&mut self, io: &mut Io, name: &BirdName, past: &[Moment]) {
         if !past.is_empty() {
             self.add(name, past, io.now() + io.config.aftermath);
-            self.send(io, name, io.view().others().collect::<Vec<_>>());
+            let view = io.view().clone();
+            self.send(io, name, view.others());
         }
     }
 
@@ -48,8 +49,8 @@ impl SavedStates {
         self.add(name, past, io.now() + io.config.aftermath.min(*remaining));
     }
 
-    /// Repeats what each bird that has had a rival here has saved, to the nest that `to` returns
-    /// for its name.
+    /// Resends the lists of the birds that have won a conflict on this nest. `to` returns the
+    /// receiver for a bird's name.
     pub(crate) fn repeat(&self, io: &mut Io, to: impl Fn(&Io, &BirdName) -> Option<NestId>) {
         for (name, _) in self.0.iter().filter(|(_, it)| it.has_rival && !it.past.is_empty()) {
             self.send(io, name, to(io, name).filter(|to| *to != io.id()));
