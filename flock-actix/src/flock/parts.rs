@@ -32,9 +32,8 @@ pub(crate) struct NestParts {
     pub(crate) server: watch::Sender<()>,
 }
 
-/// What the methods of `Flock` need from the nest's probes, API and live page. The handlers of
-/// those use a `Flock` themselves, so the module `http` lies above this one and implements the
-/// trait.
+/// The nest's HTTP site: its probes, API and live page. The module `http` implements this trait. It
+/// imports `Flock` for its handlers, so this module can't import it in turn.
 #[cfg(feature = "http")]
 pub(crate) trait HttpSite: Send + Sync {
     /// The address of the nest's own server.

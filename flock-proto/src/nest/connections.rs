@@ -26,8 +26,8 @@ pub(crate) struct Seeds {
     /// When this nest began to join.
     since: Time,
     first_contact: Option<Time>,
-    /// Until when this nest must not form a flock, because the link to a nest that may belong to
-    /// one has closed too early to tell.
+    /// Until when this nest must not form a flock. Set when a link closes before its peer has
+    /// become a member, because that peer may belong to an existing flock.
     cut_off_until: Time,
     name_wait: Option<Box<NameWait>>,
 

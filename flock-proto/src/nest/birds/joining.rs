@@ -1,5 +1,4 @@
-//! What it means for the registry and the birds that this nest joins, or joins again under a new
-//! ID.
+//! Updates the registry and the birds when this nest joins, or joins again under a new ID.
 
 use crate::NestId;
 use crate::nest::birds::Birds;

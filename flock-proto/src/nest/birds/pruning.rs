@@ -105,8 +105,9 @@ impl Birds {
     fn adopt_records(&mut self, io: &mut Io, retired: &[NestId], theirs: &Vector) {
         let (orphans, _) = self.registry.written_by(|id| retired.contains(&id), 0, usize::MAX);
         for (name, dot) in orphans {
-            // The peer has no record of a pruned nest, so a copy would revive a bird that it has
-            // seen. A new nest leaves the decision to the member from which it has the record.
+            // If the peer has seen this record, it has removed or replaced it, and a copy could
+            // revive a stopped bird. A new nest never copies: the member that sent it the record
+            // decides.
             if theirs.has_seen(dot) || io.peers().is_first_join() {
                 let change = self.registry.drop_removed(&name, dot);
                 self.on_changes(io, change);
