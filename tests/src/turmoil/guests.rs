@@ -121,12 +121,9 @@ impl ScenarioRunner<'_> {
         let host = self.posts[user].name().to_owned();
         ledger::note(&host, format_args!("Stop diary-{diary}"));
         ledger::diary_may_stop(diary, ledger::now() + LATE);
-        self.posts[user].with_nest(move |nest| {
-            let stop = nest.stop(&format!("diary-{diary}"));
-            spawn_local(async move {
-                let outcome = stop.await;
-                ledger::note(&host, format_args!("Stop diary-{diary}: {outcome:?}"));
-            });
+        self.posts[user].with_handle(async move |nest| {
+            let outcome = nest.stop(&format!("diary-{diary}")).await;
+            ledger::note(&host, format_args!("Stop diary-{diary}: {outcome:?}"));
         });
     }
 }

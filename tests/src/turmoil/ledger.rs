@@ -241,10 +241,13 @@ pub(super) fn nest_leaves() {
 
 /// Stops expecting results for a crashed host's pending calls and requests.
 pub(super) fn users_gone(host: &str) {
-    with(|ledger| {
-        ledger.callers_gone(host);
-        ledger.requests.askers_gone(host);
-    });
+    with(|ledger| ledger.callers_gone(host));
+    askers_gone(host);
+}
+
+/// Records that nobody waits for the answers to this host's requests any more.
+pub(super) fn askers_gone(host: &str) {
+    with(|ledger| ledger.requests.askers_gone(host));
 }
 
 pub(super) fn requested(host: &str, bird: &str, wish: Wish) -> u64 {

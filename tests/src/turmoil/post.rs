@@ -61,6 +61,8 @@ struct State {
     orders: Option<UnboundedSender<Order>>,
     looked: Option<Look>,
     host: Option<Host>,
+    /// The users' tasks that hold a handle of the nest.
+    holders: Vec<JoinHandle<()>>,
 }
 
 /// The state of the host's nest.
@@ -195,6 +197,19 @@ impl Post {
         self.order(Order::Do(Box::new(act)));
     }
 
+    /// Like [`Self::with_nest`], for a task that holds a handle of the nest. The handle would keep
+    /// the nest alive, so a kill ends the task.
+    pub(super) fn with_handle(&self, act: impl AsyncFnOnce(Flock) + 'static) {
+        let post = self.clone();
+        self.with_nest(move |nest| {
+            let nest = nest.clone();
+            let task = spawn_local(async move { act(nest).await });
+            let holders = &mut post.0.state.borrow_mut().holders;
+            holders.retain(|it| !it.is_finished());
+            holders.push(task);
+        });
+    }
+
     /// Silently drops one of the host's connections, like a firewall that has lost its state.
     /// Returns `false` if the host has no connection.
     pub(super) fn forget_connection(&self) -> bool {
@@ -206,12 +221,9 @@ impl Post {
     pub(super) fn look(&self) {
         let post = self.clone();
         self.0.state.borrow_mut().looked = None;
-        self.with_nest(|nest| {
-            let nest = nest.clone();
-            spawn_local(async move {
-                let look = look(&nest).await;
-                post.0.state.borrow_mut().looked = Some(look);
-            });
+        self.with_handle(async move |nest| {
+            let look = look(&nest).await;
+            post.0.state.borrow_mut().looked = Some(look);
         });
     }
 
@@ -277,7 +289,9 @@ impl Users {
                 }
                 Order::Leave => self.leave(),
                 Order::Kill => {
-                    self.task.take().inspect(JoinHandle::abort);
+                    let holders = std::mem::take(&mut self.post.0.state.borrow_mut().holders);
+                    holders.iter().chain(&self.task.take()).for_each(JoinHandle::abort);
+                    ledger::askers_gone(self.post.name());
                     // Dropping the nest makes its pending calls fail, so their callers get errors.
                     let nest = self.nest.take();
                     drop(nest);

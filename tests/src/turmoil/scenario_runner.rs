@@ -289,12 +289,9 @@ impl<'a> ScenarioRunner<'a> {
     pub(super) fn request_of(&mut self, user: usize, bird: String, wish: Wish) {
         let host = self.posts[user].name().to_owned();
         let number = ledger::requested(&host, &bird, wish);
-        self.posts[user].with_nest(move |nest| {
-            let nest = nest.clone();
-            spawn_local(async move {
-                let outcome = ask(&nest, &bird, wish, number).await;
-                ledger::request_ended(number, &host, outcome);
-            });
+        self.posts[user].with_handle(async move |nest| {
+            let outcome = ask(&nest, &bird, wish, number).await;
+            ledger::request_ended(number, &host, outcome);
         });
     }
 
