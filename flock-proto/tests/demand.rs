@@ -7,9 +7,14 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use flock_proto::sim::{Build, CallEnd, World};
-use flock_proto::{Answer, BirdName, MAX_REMINDERS, ReminderAction, Rng};
+use flock_proto::wire::Frame;
+use flock_proto::{
+    Answer, BirdName, FirstCall, Hlc, Input, MAX_REMINDERS, ReminderAction, ReminderRequest, Rng,
+    SpeciesRules,
+};
 
 use crate::common::{SECOND, answer, flock_on, name, names, nests};
+use crate::direct::{Direct, SPECIES};
 
 const MS: Duration = Duration::from_millis(1);
 const ONCE: Duration = Duration::ZERO;
@@ -406,6 +411,62 @@ fn an_idle_end_across_a_cut_deletes_no_reminder() {
         ensure!(it.fired_in(30 * SECOND) == 1);
         Ok(())
     });
+}
+
+/// The other side may have reminders for the bird, and sends them only after the heal.
+#[test]
+fn an_idle_bird_stays_registered_after_a_cut_that_heals_as_soon_as_it_is_noticed() {
+    tell(|it| {
+        let host = it.call(0)?;
+        it.world.run(SECOND);
+        it.isolate((host + 1) % 4);
+        let sees = |world: &World, count| {
+            world.nest(host).is_some_and(|nest| nest.view().members().len() == count)
+        };
+        ensure!(it.world.run_until(20 * SECOND, |world| sees(world, 3)));
+        it.world.idle(host, &it.bird);
+        it.world.heal();
+        it.world.run(5 * SECOND);
+        ensure!(sees(&it.world, 4) && nests(&it.world).all(|nest| nest.count() == 1));
+        Ok(())
+    });
+}
+
+#[test]
+fn an_instance_that_is_ending_keeps_its_reminder_if_another_one_goes_idle() {
+    let mut flock = Direct::none();
+    let bird = name("room");
+    // Two nests that have never met start the bird. The first one's record wins.
+    for _ in 0..2 {
+        let at = flock.add(Duration::ZERO, |me, _| {
+            let rules =
+                SpeciesRules { on_demand: true, idle_after: Some(SECOND), ..Default::default() };
+            me.hosting.species.insert(SPECIES, rules);
+            me.seeds.clear();
+        });
+        flock.pass(2 * SECOND);
+        let (name, args, made) = (bird.clone(), Default::default(), Hlc::at(flock.now));
+        flock.feed(at, Input::FirstCall(FirstCall { name, species: SPECIES, args, made }));
+    }
+    let [(_, _, winner), (_, _, fence)] = flock.hatching[..] else { panic!("two must hatch") };
+    flock.hatch();
+    let (req, deadline) = (flock.req(), flock.now + 60 * SECOND);
+    let action =
+        ReminderAction::Set { key: name("rent"), due: deadline.as_micros(), every: 0, value: None };
+    let request = ReminderRequest { req, name: bird.clone(), fence, action, deadline };
+    flock.feed(1, Input::Reminder(Box::new(request)));
+
+    // The registries merge before the views do.
+    flock.meet(0, 1);
+    while flock.bring_one_but(|frame| !matches!(frame, Frame::Status(_) | Frame::Ops(_))) {}
+    assert_eq!(flock.ending, [(1, bird.clone(), fence)]);
+    flock.feed(0, Input::Idled { name: bird.clone(), fence: winner, called: false });
+    assert_eq!(flock.nest(0).count(), 0);
+
+    flock.pass(SECOND);
+    flock.end();
+    flock.pass(5 * SECOND);
+    assert_eq!([0, 1].map(|at| flock.nest(at).reminder_count()), [1, 1]);
 }
 
 #[test]

@@ -1,13 +1,13 @@
 //! Reports the net effect of registry operations on each name.
 
 use std::borrow::Cow;
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 
 use foldhash::fast::RandomState;
 use indexmap::IndexMap;
 
 use crate::registry::Registry;
-use crate::registry::codec::{Entry, Removal};
+use crate::registry::codec::{Entry, Item, Op, Removal};
 use crate::{BirdName, Cause, Dot, Fence, Hlc};
 
 /// The net change to one name. It results from either one local operation or a whole batch of
@@ -50,12 +50,36 @@ impl<Name> Change<Name> {
             conflict: None,
         }
     }
+
+    fn set_cause(&mut self, removal: Removal) {
+        self.cause = Some(removal.cause());
+        (self.fence, self.stopped_at) = (removal.fence(), removal.stopped_at());
+    }
 }
 
 /// An iterator over the changes from a batch of operations. It allocates each name lazily, because
 /// allocating thousands of names up front would take longer than applying the operations.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Changes<'a>(VecDeque<Change<Cow<'a, str>>>);
+
+impl Changes<'_> {
+    /// Finds the causes for records that the batch has overwritten and then removed. The overwrite
+    /// arrives without its record, so the removal has found none, but it names the bird's start.
+    pub(super) fn find_causes<'a>(&mut self, batch: impl Iterator<Item = Item<'a>>) {
+        let unexplained = self.0.iter_mut().filter(|it| it.after.is_none() && it.cause.is_none());
+        let mut by_birth: BTreeMap<Dot, _> =
+            unexplained.filter_map(|change| Some((change.before?.0, change))).collect();
+        if by_birth.is_empty() {
+            return;
+        }
+        for item in batch {
+            let Item::Op { covers, op: Op::Remove(removal), .. } = item else { continue };
+            for change in covers.iter().filter_map(|birth| by_birth.remove(birth)) {
+                change.set_cause(removal);
+            }
+        }
+    }
+}
 
 impl Iterator for Changes<'_> {
     type Item = Change;
@@ -169,10 +193,7 @@ impl Registry {
             && !is_in(&after, old)
         {
             match (end, change.after) {
-                (RecordEvent::Removed(removal), _) => {
-                    change.cause = Some(removal.cause());
-                    (change.fence, change.stopped_at) = (removal.fence(), removal.stopped_at());
-                }
+                (RecordEvent::Removed(removal), _) => change.set_cause(removal),
                 // Another bird of the same name overwrote the record. So the name was started twice
                 // concurrently, and another nest has already chosen the winner.
                 (RecordEvent::Overwritten, Some((new, _))) => change.conflict = Some((new, old)),

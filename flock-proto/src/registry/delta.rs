@@ -147,7 +147,7 @@ impl Registry {
             Err(error) => return Joined::Bad(error),
         };
         let mut touched = Touched::with_capacity_and_hasher(hashes.len(), RandomState::default());
-        for (item, at) in blob.items.flatten().zip(0..) {
+        for (item, at) in blob.items.clone().flatten().zip(0..) {
             if at % PREFETCHED == 0 {
                 self.live.prefetch(hashes.iter().skip(at).take(PREFETCHED).copied());
             }
@@ -162,7 +162,9 @@ impl Registry {
                 _ => {}
             }
         }
-        Joined::Applied(self.finish(touched))
+        let mut changes = self.finish(touched);
+        changes.find_causes(blob.items.flatten());
+        Joined::Applied(changes)
     }
 
     /// Validates the whole delta before anything is applied. All items must be readable, and the

@@ -163,10 +163,14 @@ impl Birds {
         cause: &Cause,
         fence: Fence,
     ) -> bool {
-        let bird = self.instances.bird(name).filter(|bird| bird.is_alive());
-        let bird = bird.filter(|bird| match cause {
-            Cause::HatchFailed => bird.born,
-            cause => matches!(cause, Cause::Ended | Cause::Idle),
+        let bird = self.instances.bird(name).filter(|bird| match cause {
+            Cause::HatchFailed => bird.is_alive() && bird.born,
+            Cause::Ended => bird.is_alive(),
+            // An instance that ends or departs may have set reminders that the other nest lacked.
+            Cause::Idle => {
+                bird.is_alive() || (!bird.ends_here && self.reminders.has_reminders(name))
+            }
+            _ => false,
         });
         let Some(record) = bird.map(|bird| bird.record(name)) else { return false };
         let nest = io.peers().nest_name(record.birth.origin);

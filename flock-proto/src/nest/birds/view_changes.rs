@@ -41,6 +41,7 @@ impl Birds {
         if arrivals.any {
             self.fences.on_reunion(io, &mut self.instances, arrivals.from_partition);
         }
+        self.demand.note_cut(io.now(), io.peers(), &self.registry, &self.replication);
         self.report_lost(io, None);
         self.elsewhere.retain_owned(io.view(), &self.registry);
         self.on_new_owners(io, before);

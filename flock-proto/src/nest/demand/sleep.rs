@@ -71,6 +71,20 @@ impl Demand {
             && peers.lost(registry.vector()).iter().any(|it| !it.has_ended)
     }
 
+    /// Postpones the end of the heal if the flock is split. Call this with each new ring, too: a
+    /// partition may be over within a second of being noticed.
+    pub(crate) fn note_cut(
+        &mut self,
+        now: Time,
+        peers: &Peers,
+        registry: &Registry,
+        replication: &Replication,
+    ) {
+        if Self::is_cut(peers, registry, replication) {
+            self.healed_at = now + HEALS_WITHIN;
+        }
+    }
+
     /// Updates the entry of a sleeping bird. Called when the bird's record or owner may have
     /// changed.
     #[inline]
@@ -110,9 +124,7 @@ impl Demand {
             }
             now < sleeper.until
         });
-        if Self::is_cut(peers, registry, replication) {
-            self.healed_at = now + HEALS_WITHIN;
-        }
+        self.note_cut(now, peers, registry, replication);
         let may_remove = self.may_remove_sleepers(now, peers, registry, replication, reminders)
             && !peers.has_plain_hosts();
         if may_remove && std::mem::take(&mut self.removals_wait) {
