@@ -330,3 +330,20 @@ fn a_retried_stop_ends_a_bird_that_was_started_before_it_by_a_faster_clock() {
         assert!(birds.iter().all(|name| flock.nest(0).find(name).is_none()), "{changes_owner}");
     }
 }
+
+#[test]
+fn a_retried_stop_of_a_free_name_finds_no_bird() {
+    for changes_owner in [false, true] {
+        let mut flock = Direct::of(3);
+        let names = flock.names_of(1, "bird", 20);
+        flock.muted.insert(0);
+        let stops = stop(&mut flock, 0, &names);
+        flock.break_link(0, 1);
+        if changes_owner {
+            flock.weigh(1, 0);
+        }
+        flock.muted.clear();
+        flock.pass(Duration::from_secs(2));
+        assert_eq!(answers(&flock, &stops), [Some(&Answer::NoSuchBird); 20]);
+    }
+}

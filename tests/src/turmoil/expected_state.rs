@@ -23,9 +23,6 @@ const SPREAD: u64 = 2_000;
 /// sent. The value is twice the request's deadline, to allow for delayed duplicates.
 pub(super) const LATE: u64 = 20_000;
 
-/// Flock sends a request again if it has no answer after this many milliseconds.
-const RETRY_EVERY: u64 = 500;
-
 /// The kind of a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Wish {
@@ -105,13 +102,11 @@ impl Request {
     }
 
     fn asked(&self, number: u64) -> Asked {
-        let is_quick = self.ended.is_some_and(|at| at < self.sent + RETRY_EVERY);
         Asked {
             number,
             wish: self.wish,
             sent: self.sent_as,
             answer: self.answer.filter(|(_, outcome)| *outcome != Err(Refusal::Unknown)),
-            may_be_retried: !(is_quick && self.was_calm() && self.steady.is_some()),
         }
     }
 

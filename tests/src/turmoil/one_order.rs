@@ -23,8 +23,6 @@ pub(super) struct Asked {
     pub(super) sent: u64,
     /// `None` if the request may still take effect.
     pub(super) answer: Option<(u64, Result<(), Refusal>)>,
-    /// Whether Flock may have sent the request more than once.
-    pub(super) may_be_retried: bool,
 }
 
 /// Whether the requests fit one order that leads from `before` to `after`. Both are the start
@@ -62,7 +60,7 @@ impl Asked {
             }
             (Wish::Start, _) => vec![Step::TakeIfFree(number), Step::GiveBackIfHeld(number)],
             (Wish::Stop, Some(Err(Refusal::NoSuchBird))) => vec![Step::FindFree],
-            (Wish::Stop, Some(Ok(()))) if !self.may_be_retried => vec![Step::Free],
+            (Wish::Stop, Some(Ok(()))) => vec![Step::Free],
             (Wish::Stop, _) => vec![Step::FreeIfTaken],
         }
     }
@@ -129,7 +127,7 @@ mod tests {
 
     /// The request's number is the moment at which it was sent.
     const fn asked(wish: Wish, (sent, at): (u64, u64), outcome: Result<(), Refusal>) -> Asked {
-        Asked { number: sent, wish, sent, answer: Some((at, outcome)), may_be_retried: false }
+        Asked { number: sent, wish, sent, answer: Some((at, outcome)) }
     }
 
     #[test]

@@ -95,7 +95,7 @@ impl Birds {
     /// permission, so that only one copy is executed.
     fn decide_if_granted(&mut self, io: &mut Io, name: &BirdName, key: Key) {
         if key.0 == io.id() {
-            let grant = self.requests.grant(io.view(), key.1, io.id());
+            let grant = self.requests.grant(io, key.1, io.id());
             if self.requests.is_regranted(key.1) {
                 self.requests.count_as_retry(name, key);
             }
@@ -119,10 +119,10 @@ impl Birds {
             _ if self.quorum.lacks_quorum() => self.answer(io, name, key, Outcome::NoQuorum, None),
             Action::Start { .. } => self.decide_start(io, name, key),
             Action::Stop => {
-                // Timestamps alone may take an older bird for a younger one, so they decide only if
-                // an earlier attempt may have been executed.
-                let was_executed = self.requests.executed.get(name, key).is_some();
-                let grant = grant.filter(|grant| was_executed || !grant.is_traced);
+                // A retry counts as the first attempt if no earlier one can have been executed.
+                let is_untouched = grant.is_some_and(|grant| grant.is_traced)
+                    && self.requests.executed.get(name, key).is_none();
+                let again = again && !is_untouched;
                 let spares = again && grant.is_some_and(|it| self.is_younger(io, name, it.made));
                 self.decide_stop(io, name, key, !spares, again);
             }

@@ -26,7 +26,7 @@ impl Birds {
         let is_settled = self.agreement.is_complete();
         let owes = |id| !is_settled || !self.elsewhere.listed_by(id).is_empty();
         self.missing.note_disappeared(io, before, owes);
-        self.requests.note_view(before, io.view());
+        self.requests.note_view(io, before);
     }
 
     /// Handles a new hash ring: finds the birds that must move, and lists them in new seals.

@@ -17,11 +17,11 @@ use crate::nest::io::Io;
 use crate::nest::owners::owner_of;
 use crate::nest::replication::Replication;
 use crate::nest::requests::Requests;
-use crate::nest::requests::executed::lists_all;
+use crate::nest::requests::executed::{lists, lists_all};
 use crate::nest::requests::owner::{Key, Served, Stage};
 use crate::registry::Registry;
 use crate::wire::{Claimed, Claims, Frame};
-use crate::{BirdName, Hlc, NestId, Time, View};
+use crate::{BirdName, Hlc, NestId, Time};
 
 /// How long other requests wait for the claim of a more urgent one. This covers two round trips
 /// over a very slow link, and limits the delay if the requesting nest is frozen.
@@ -80,7 +80,7 @@ impl Requests {
             if is_late {
                 continue;
             }
-            match self.grant(io.view(), id, from) {
+            match self.grant(io, id, from) {
                 Some(grant) => {
                     granted.push(id);
                     made.push(grant.made);
@@ -99,11 +99,12 @@ impl Requests {
 
     /// Gives nest `to` the exclusive permission to execute a local user's request. Returns `None`
     /// if the request isn't open any more, or if this nest has executed it and holds the answer.
-    pub(crate) fn grant(&mut self, view: &View, id: u64, to: NestId) -> Option<Grant> {
+    pub(crate) fn grant(&mut self, io: &Io, id: u64, to: NestId) -> Option<Grant> {
         let ask = self.asks.get_mut(id).filter(|ask| !ask.is_held)?;
         ask.decider = Some(to);
         ask.grants = ask.grants.saturating_add(1);
-        Some(Grant { made: ask.made, is_traced: ask.is_traced && lists_all(view) })
+        ask.is_traced &= lists(io, to);
+        Some(Grant { made: ask.made, is_traced: ask.is_traced && lists_all(io, io.view()) })
     }
 
     /// Whether a local user's request was granted more than once. Another nest may then have

@@ -6,13 +6,14 @@
 //! new owner executes no request before it has that message.
 
 use crate::collections::name_map::NameMap;
+use crate::nest::io::Io;
 use crate::nest::owners::owner_of;
 use crate::nest::requests::Requests;
 use crate::nest::requests::owner::{Key, Kin, LATE_FOR, MAX_SERVED, Served, Stage};
 use crate::older::Newer;
 use crate::registry::Registry;
 use crate::wire::Executed;
-use crate::{BirdName, Dot, NestId, NestState, Time, View};
+use crate::{BirdName, Dot, Features, NestId, NestState, Time, View};
 
 /// Requests that were executed, but that this nest isn't working on and hasn't answered. Each has
 /// its expiry time.
@@ -106,10 +107,10 @@ impl Requests {
     }
 
     /// Notes which open requests of local users may have been executed without the next owner
-    /// learning of it, as this nest goes from the view `before` to the view `after`.
-    pub(crate) fn note_view(&mut self, before: &View, after: &View) {
-        let mut gone = before.members().iter().filter(|it| after.member(it.id).is_none());
-        if gone.any(|it| it.state != NestState::Leaving) || !lists_all(before) {
+    /// learning of it, as this nest goes from the view `before` to its current one.
+    pub(crate) fn note_view(&mut self, io: &Io, before: &View) {
+        let mut gone = before.members().iter().filter(|it| io.view().member(it.id).is_none());
+        if gone.any(|it| it.state != NestState::Leaving) || !lists_all(io, before) {
             self.asks.values_mut().for_each(|ask| ask.is_traced = false);
         }
     }
@@ -117,6 +118,16 @@ impl Requests {
 
 /// Whether each new owner in this view learns which requests were executed. If nests differ in
 /// species or labels, names also change owners without a `Seal` message.
-pub(super) fn lists_all(view: &View) -> bool {
-    view.is_uniform() && view.supports(Newer::ExecutedRequests)
+///
+/// Joining members don't count. They own no names, and may not have announced their features yet.
+pub(super) fn lists_all(io: &Io, view: &View) -> bool {
+    let mut joined = view.members().iter().filter(|it| it.state != NestState::Joining);
+    view.is_uniform()
+        && (view.supports(Newer::ExecutedRequests) || joined.all(|it| lists(io, it.id)))
+}
+
+/// Whether this nest lists the requests that it has executed.
+pub(super) fn lists(io: &Io, nest: NestId) -> bool {
+    let features = if nest == io.id() { io.config.features } else { io.peers().features_of(nest) };
+    features.has(Features::EXECUTED_REQUESTS)
 }
