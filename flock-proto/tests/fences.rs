@@ -66,3 +66,31 @@ fn without_the_setting_a_bird_may_get_a_lower_fence() {
     let (before, after) = fences_before_and_after_a_crash(false);
     assert!(after < before, "{after:?} after {before:?}");
 }
+
+#[test]
+fn the_next_owner_of_a_free_name_exceeds_a_fence_from_a_clock_that_was_ahead() {
+    const HOUR: Duration = Duration::from_secs(3600);
+    let mut flock = Direct::of(3);
+    let ahead = flock.add(HOUR, |_, _| {});
+    flock.come_up();
+    // The clock is corrected, but the nest's timestamps stay ahead.
+    flock.feed(ahead, Input::SystemClock { ahead: -(HOUR.as_micros() as i64) });
+    flock.pass(Duration::from_secs(10));
+    let name = flock.names_of(ahead, "bird", 1).remove(0);
+    let start = |flock: &mut Direct| {
+        flock.start_from(0, &name, 1);
+        flock.pass(Duration::from_millis(100));
+        let (_, _, fence) = *flock.hatching.first().expect("the bird hatches");
+        flock.hatch();
+        fence
+    };
+    let before = start(&mut flock);
+    let (req, deadline) = (flock.req(), flock.now + Duration::from_secs(5));
+    flock.feed(0, Input::Stop { req, name: name.clone(), deadline });
+    flock.pass(Duration::from_millis(100));
+    flock.end();
+    // The report of the instance's end is repeated only for a while.
+    flock.pass(2 * Config::default().aftermath);
+    flock.weigh(ahead, 0);
+    assert!(start(&mut flock) > before);
+}

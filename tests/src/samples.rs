@@ -143,7 +143,7 @@ pub fn control_frames() -> Vec<Frame> {
             seal: 5,
             part: 1,
             listing: listing.clone(),
-            executed: Vec::new(),
+            ..Listing::default()
         }),
         Frame::Seal(Seal {
             rule: 0,

@@ -18,7 +18,7 @@ use crate::nest::io::peers::Peers;
 use crate::nest::replication::Replication;
 use crate::registry::Registry;
 use crate::wire::{InstanceId, InstanceKey, Snapshot};
-use crate::{BirdName, Config, Dot, Effect, Fence, NestId, Time};
+use crate::{BirdName, Config, Dot, Effect, Fence, Hlc, NestId, Time};
 
 /// An instance that ended on this nest, while another instance of the same name may still run on
 /// another nest.
@@ -54,7 +54,7 @@ impl HeardEnds {
 #[derive(Debug, Default)]
 pub(crate) struct Fences {
     /// The greatest known fencing token of each bird. The bird's next instance must get a greater
-    /// one. Tokens are timestamps, so only tokens ahead of this nest's clock need to be stored.
+    /// one. Only tokens above [`passed`] need to be stored.
     floors: NameMap<Fence>,
     heard_ends: HeardEnds,
     /// Instances that ended here, kept because another instance of the same name may still be
@@ -173,12 +173,12 @@ impl Fences {
 
     /// Forgets ended instances and tokens that can no longer matter.
     pub(super) fn expire(&mut self, io: &Io) {
-        let (now, passed) = (io.now(), io.last_stamp().0);
+        let (now, passed) = (io.now(), passed(io));
         self.lost.retain(|_, lost| now < lost.until);
 
         self.heard_ends.forget_older_than(io.config.aftermath * 2, now);
 
-        self.floors.retain(|_, fence| fence.0 > passed);
+        self.floors.retain(|_, fence| *fence > passed);
     }
 
     /// Handles the end of an instance with this fencing token on nest `from`.
@@ -203,7 +203,7 @@ impl Fences {
     /// Raises the local instance's fencing token if it is below `fence`, the token of an ended
     /// instance of the same name. If no instance runs here, ensures that the next instance gets a
     /// token above `fence`.
-    fn ensure_fence_above(
+    pub(super) fn ensure_fence_above(
         &mut self,
         io: &mut Io,
         instances: &mut Instances,
@@ -247,13 +247,18 @@ impl Fences {
     }
 
     /// Makes sure that the next instance of this name gets a greater fencing token than `fence`.
-    /// Tokens are timestamps, so nothing needs to be stored if this nest's clock is already past
-    /// `fence`.
     pub(super) fn note_floor(&mut self, io: &Io, name: &BirdName, fence: Fence) {
-        if fence.0 > io.last_stamp().0 {
+        if fence > passed(io) {
             let floor = self.floors.get_or_insert_with(name, Fence::default);
             *floor = fence.max(*floor);
         }
+    }
+
+    /// The tokens that a timestamp may not exceed yet. A name's next owner needs them, even if the
+    /// bird is asleep or gone.
+    pub(super) fn floors(&self, io: &Io) -> impl Iterator<Item = (BirdName, Fence)> {
+        let ahead = self.floors.iter().filter(|(_, fence)| **fence > passed(io));
+        ahead.map(|(name, fence)| (name.clone(), *fence))
     }
 
     /// The names of the instances that ended here and must still be reported.
@@ -264,6 +269,12 @@ impl Fences {
     pub(super) fn lost_instance(&self, name: &BirdName) -> Option<&Lost> {
         self.lost.get(name)
     }
+}
+
+/// The greatest token that any new timestamp exceeds, here and on the peers that hear from this
+/// nest. They ignore its timestamps while those are far ahead, as after a clock was set back.
+fn passed(io: &Io) -> Fence {
+    Fence(io.last_stamp().min(Hlc::at(io.wall_time() + io.config.max_clock_skew)).0)
 }
 
 #[cfg(test)]

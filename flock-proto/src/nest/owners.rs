@@ -31,3 +31,8 @@ pub(crate) fn owner_in(
 pub(crate) fn owner_of(view: &View, registry: &Registry, name: &BirdName) -> Option<NestId> {
     owner_in(view, registry, name, name.hash64())
 }
+
+/// Whether `nest` owns the name now, or will own it once the name's record is gone.
+pub(super) fn may_own(view: &View, registry: &Registry, nest: NestId, name: &BirdName) -> bool {
+    owner_of(view, registry, name) == Some(nest) || view.owner(name.hash64()) == Some(nest)
+}

@@ -471,9 +471,9 @@ pub struct Seal {
     pub rule: u8,
 }
 
-/// The body of [`Frame::Listing`]: birds to hand over that didn't fit into `Seal::listing`, or
-/// executed requests.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+/// The body of [`Frame::Listing`]: birds to hand over that didn't fit into `Seal::listing`,
+/// executed requests, or fencing tokens.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Listing {
     /// The sequence number of the [`Seal`] frame that this part belongs to.
     pub seal: u64,
@@ -485,6 +485,9 @@ pub struct Listing {
     /// Requests that the sender knows to be executed, and whose retries may reach the receiver.
     #[serde(default, deserialize_with = "sparing", skip_serializing_if = "Vec::is_empty")]
     pub executed: Vec<super::Executed>,
+    /// Fencing tokens of the receiver's names that are ahead of the sender's clock.
+    #[serde(default, deserialize_with = "sparing", skip_serializing_if = "Vec::is_empty")]
+    pub floors: Vec<(BirdName, Fence)>,
 }
 
 /// The body of [`Frame::Ready`], which asks the receiver to begin handing over birds.

@@ -162,7 +162,7 @@ fn frames() -> Vec<Frame> {
         Frame::Ranges(full().opening(false, true)),
         Frame::RangesWanted(wanted()),
         Frame::OpsWanted(OpsWanted { after: [(AT.origin, 2)].into() }),
-        Frame::Listing(Listing { seal: 1, part: 0, listing: listed.clone(), executed: Vec::new() }),
+        Frame::Listing(Listing { seal: 1, part: 0, listing: listed.clone(), ..Listing::default() }),
         Frame::Seal(Seal {
             view,
             seq: 1,

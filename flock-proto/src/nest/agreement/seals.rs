@@ -26,7 +26,7 @@ use crate::nest::owners::owner_of;
 use crate::nest::replication::Replication;
 use crate::registry::{Registry, Vector};
 use crate::wire::{Executed, Frame, Listed, Listing, Ready, Seal};
-use crate::{BirdName, Config, NestId, NestState, View};
+use crate::{BirdName, Config, Fence, NestId, NestState, View};
 
 /// Maximum number of `Listing` messages that may precede one `Seal` message. That is enough for 16
 /// million bird names. Further messages are ignored, to limit memory.
@@ -38,6 +38,13 @@ pub(crate) struct Parts {
     seal: u64,
     parts: u32,
     listing: Vec<Listed>,
+}
+
+/// What the new owner of names must know about them, and can't read from the registry.
+#[derive(Debug)]
+pub(crate) struct Past {
+    pub(crate) executed: Vec<Executed>,
+    pub(crate) floors: Vec<(BirdName, Fence)>,
 }
 
 /// What this nest remembers of a peer's last `Seal` message (the message that confirms a view).
@@ -322,7 +329,7 @@ impl Agreement {
         to: NestId,
         wanted: bool,
         listing: Vec<Listed>,
-        executed: &[Executed],
+        past: &Past,
     ) {
         self.seal_seq += 1;
         let known = registry.vector_digest();
@@ -331,16 +338,18 @@ impl Agreement {
         // joined, it may own the names of half a million birds that run here.
         let most = io.config.listed_at_once.max(1);
         let (mut rest, mut parts) = (listing.into_iter(), 0);
-        for executed in executed.chunks(most).map(<[_]>::to_vec) {
-            let part = Listing { seal: self.seal_seq, part: parts, listing: Vec::new(), executed };
-            io.send(to, &Frame::Listing(part));
+        let mut send = |part: Listing| {
+            io.send(to, &Frame::Listing(Listing { seal: self.seal_seq, part: parts, ..part }));
             parts += 1;
+        };
+        for executed in past.executed.chunks(most).map(<[_]>::to_vec) {
+            send(Listing { executed, ..Listing::default() });
+        }
+        for floors in past.floors.chunks(most).map(<[_]>::to_vec) {
+            send(Listing { floors, ..Listing::default() });
         }
         while rest.len() > most {
-            let listing = rest.by_ref().take(most).collect();
-            let part = Listing { seal: self.seal_seq, part: parts, listing, executed: Vec::new() };
-            io.send(to, &Frame::Listing(part));
-            parts += 1;
+            send(Listing { listing: rest.by_ref().take(most).collect(), ..Listing::default() });
         }
         let view_rule = io.view().ring().rule() as u8;
         let seal = Seal {

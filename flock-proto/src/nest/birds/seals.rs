@@ -1,10 +1,11 @@
 //! Sends and receives seals with the birds that they list. `agreement/seals.rs` explains seals.
 
-use crate::nest::agreement::seals::{Confirmation, Received};
+use crate::nest::agreement::seals::{Confirmation, Past, Received};
 use crate::nest::birds::Birds;
 use crate::nest::io::Io;
+use crate::nest::owners::may_own;
 use crate::wire::{Listing, Ready, Seal};
-use crate::{NestId, NestState};
+use crate::{BirdName, NestId, NestState};
 
 impl Birds {
     pub(crate) fn send_seal_and(&mut self, io: &mut Io, to: NestId, wanted: bool) {
@@ -13,11 +14,18 @@ impl Birds {
         }
         self.reminders.send_digest(io, to, true);
         let listing = self.instances.listing_for(to);
-        let executed = self.requests.executed_for(io.view(), &self.registry, to);
-        self.agreement.write_seal(io, &self.registry, to, wanted, listing, &executed);
+        let is_theirs = |name: &BirdName| may_own(io.view(), &self.registry, to, name);
+        let past = Past {
+            executed: self.requests.all_executed().filter(|it| is_theirs(&it.name)).collect(),
+            floors: self.fences.floors(io).filter(|(name, _)| is_theirs(name)).collect(),
+        };
+        self.agreement.write_seal(io, &self.registry, to, wanted, listing, &past);
     }
 
-    pub(super) fn on_listing(&mut self, io: &Io, from: NestId, mut part: Listing) {
+    pub(super) fn on_listing(&mut self, io: &mut Io, from: NestId, mut part: Listing) {
+        for (name, fence) in std::mem::take(&mut part.floors) {
+            self.fences.ensure_fence_above(io, &mut self.instances, &name, fence);
+        }
         // Birds from the other side of a partition may already have lost their conflicts.
         let is_stranger = io.view().member(from).is_none() || self.agreement.is_newcomer(from);
         for request in std::mem::take(&mut part.executed) {
@@ -41,9 +49,9 @@ impl Birds {
         let Confirmation { mut listing, after, wants_reply } = confirmation;
         // If nests have different species or labels, also keep birds that this nest doesn't own. A
         // registry record still in transit may make this nest their owner.
-        let may_own = !io.view().is_uniform();
+        let keeps_all = !io.view().is_uniform();
         listing.retain(|entry| {
-            (may_own || self.owns_name(io, &entry.name))
+            (keeps_all || self.owns_name(io, &entry.name))
                 && !self.instances.was_accepted(&entry.name, from, entry.fence)
         });
         self.dirty.extend(listing.iter().map(|entry| entry.name.clone()));

@@ -7,11 +7,9 @@
 
 use crate::collections::name_map::NameMap;
 use crate::nest::io::Io;
-use crate::nest::owners::owner_of;
 use crate::nest::requests::Requests;
 use crate::nest::requests::owner::{Key, Kin, LATE_FOR, MAX_SERVED, Served, Stage};
 use crate::older::Newer;
-use crate::registry::Registry;
 use crate::wire::Executed;
 use crate::{BirdName, Dot, Features, NestId, NestState, Time, View};
 
@@ -88,22 +86,13 @@ impl Requests {
         }
     }
 
-    /// The executed requests whose retries may reach nest `to`.
-    pub(crate) fn executed_for(
-        &self,
-        view: &View,
-        registry: &Registry,
-        to: NestId,
-    ) -> Vec<Executed> {
+    /// The executed requests that may still be retried.
+    pub(crate) fn all_executed(&self) -> impl Iterator<Item = Executed> {
         let left = self.executed.by_name.values().flatten().map(|(request, _)| request.clone());
         let open = self.served.values().flatten().filter_map(|(key, it)| it.executed(*key));
         let answered = self.askers.values().flat_map(|asker| asker.answered.values());
         let answered = answered.filter_map(|answered| answered.executed.clone());
-        // Once a record is gone, its name returns to the owner on the ring.
-        let may_own = |Executed { name, .. }: &Executed| {
-            owner_of(view, registry, name) == Some(to) || view.owner(name.hash64()) == Some(to)
-        };
-        left.chain(open).chain(answered).filter(may_own).collect()
+        left.chain(open).chain(answered)
     }
 
     /// Notes which open requests of local users may have been executed without the next owner
