@@ -227,7 +227,8 @@ impl Gate {
         }
         if state.flight.is_none() {
             let (version, since) = state.next.take()?;
-            let ((wake_at, record), number) = (version.columns(), version.number);
+            let (wake_at, record) = version.columns(|| self.storage.earliest_time());
+            let number = version.number;
             let (name, species, stamp) =
                 (self.name.clone(), state.species.clone(), self.stamp_of(number)?);
             let row = Row::new(name, species, stamp, version.status, wake_at, record);

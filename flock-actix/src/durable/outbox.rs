@@ -125,9 +125,11 @@ impl Outbox {
         self.letters.values().filter_map(|letters| Some(letters.0.front()?.sent_at)).min()
     }
 
-    /// Rounded, so that most commits of a busy sender leave the store's index of due rows alone.
-    pub(super) fn wake_at(&self) -> Option<i64> {
-        self.oldest().map(|at| (at / WAKE_AFTER).saturating_add(2).saturating_mul(WAKE_AFTER))
+    /// Rounded, so that most commits of a busy sender leave the store's index of due rows alone. No
+    /// letter counts as sent after `now`, whichever clock gave it its time.
+    pub(super) fn wake_at(&self, now: i64) -> Option<i64> {
+        let sent_at = self.oldest()?.min(now);
+        Some((sent_at / WAKE_AFTER).saturating_add(2).saturating_mul(WAKE_AFTER))
     }
 
     /// The outbox of a deleted bird. No letter may return to a later bird of that name.

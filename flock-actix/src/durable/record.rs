@@ -71,9 +71,9 @@ impl Record {
         Some(Self { outbox: Some(outbox), ..Self::new(self.birth, Bytes::new(), Vec::new()) })
     }
 
-    pub(super) fn wake_at(&self, status: Status) -> Option<i64> {
+    pub(super) fn wake_at(&self, status: Status, now: impl FnOnce() -> i64) -> Option<i64> {
         let reminder = self.reminders.wake_at().filter(|_| status == Status::Live);
-        reminder.into_iter().chain(self.outbox.as_ref().and_then(|it| it.wake_at())).min()
+        reminder.into_iter().chain(self.outbox.as_ref().and_then(|it| it.wake_at(now()))).min()
     }
 
     pub(crate) fn encode(&self) -> Bytes {

@@ -124,6 +124,13 @@ impl Storage {
         since_1970(self.system_clock.read())
     }
 
+    /// The time for work that is due at once. Unlike [`Self::system_time`], it ignores a clock that
+    /// was set ahead, because the work would otherwise wait for that time once the clock is
+    /// corrected.
+    pub(crate) fn earliest_time(&self) -> i64 {
+        self.system_time().min(since_1970(self.now()))
+    }
+
     pub(crate) fn random(&self) -> u64 {
         self.system_clock.host.seed(&self.flock)
     }

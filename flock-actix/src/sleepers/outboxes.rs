@@ -61,7 +61,7 @@ async fn deliver(plane: &Arc<DataPlane>, storage: &Arc<Storage>, name: &BirdName
         if ended.is_empty() {
             continue;
         }
-        let now = storage.system_time();
+        let now = storage.earliest_time();
         storage.replace(name, |row| Ok(settle(row, id, &ended, now))).await.ok()??;
         for Attempt { to, letters, round } in ended {
             if let (Round::GivenUp(failure), Some(letter)) = (round, letters.first()) {

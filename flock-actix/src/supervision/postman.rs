@@ -46,7 +46,7 @@ async fn deliver(turns: &Turns, plane: &Arc<DataPlane>, to: &BirdName) {
                 (window, pause) = (WINDOW, FIRST_PAUSE);
             }
             (Round::GivenUp(failure), Some(letter)) => {
-                let back = letter.returned(to, &failure, storage.system_time());
+                let back = letter.returned(to, &failure, storage.earliest_time());
                 if !turns.give_up(to, letter.number, back).await {
                     return;
                 }

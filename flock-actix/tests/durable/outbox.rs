@@ -219,6 +219,21 @@ async fn the_outbox_of_a_bird_that_has_ended_or_cannot_hatch_is_delivered_after_
 }
 
 #[actix::test]
+async fn a_message_that_was_sent_by_a_clock_far_ahead_is_not_late_after_the_correction() {
+    let clock = TestClock::default();
+    let shared = clock.clone();
+    let mut bench = Bench::with(1, move |nest| nest.clock(&shared)).await;
+    bench.diary.note("2 is ill");
+    clock.set_ahead(Duration::from_secs(3600));
+    tell(&bench.clerk(0, 1), pushes(2, 1..2)).await;
+    clock.set_ahead(Duration::ZERO);
+    bench.flock.restart_all().await;
+    bench.diary.note("2 is ill no more");
+    is_tidy(&bench, 1).await;
+    assert_eq!(numbers(&bench, 2).await, [1]);
+}
+
+#[actix::test]
 async fn a_stopped_sender_keeps_its_returns_and_a_deleted_one_passes_on_only_its_outbox() {
     let bench = Bench::new(1).await;
     let mut events = bench.nest(0).events();
