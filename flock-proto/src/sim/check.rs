@@ -22,6 +22,7 @@ mod requests;
 mod rest;
 mod shares;
 mod states;
+mod stops;
 mod views;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -31,6 +32,7 @@ pub(super) use crate::sim::check::calls::Made;
 use crate::sim::check::lives::Life;
 use crate::sim::check::shares::Due;
 use crate::sim::check::states::Remembered;
+use crate::sim::check::stops::MayBeFreed;
 
 use crate::sim::world::START;
 use crate::{BirdName, Dot, Fence, Fingerprint, NestId, NestName, Time};
@@ -108,6 +110,7 @@ pub(super) struct Checks {
     /// The birds that existed when the flock last converged, by their start operations. A later
     /// request to start or stop a bird removes its entry.
     at_rest: BTreeMap<BirdName, Dot>,
+    pub(super) may_be_freed: MayBeFreed,
     /// When each host's nest was told to leave.
     leaving: BTreeMap<usize, Time>,
 
@@ -173,6 +176,7 @@ impl Default for Checks {
             buried: BTreeSet::new(),
             ended: BTreeSet::new(),
             at_rest: BTreeMap::new(),
+            may_be_freed: MayBeFreed::default(),
             leaving: BTreeMap::new(),
             made: BTreeMap::new(),
             due: BTreeSet::new(),

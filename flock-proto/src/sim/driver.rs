@@ -26,6 +26,7 @@ impl World {
         let now = self.local(host);
         if !matches!(input, Input::Frame { .. }) {
             self.note(host, "<-", &input);
+            self.checks.may_be_freed.note(&input);
         }
         let few = self.hosts.len() <= FEW;
         let ticks = few && matches!(input, Input::Tick);
@@ -92,8 +93,10 @@ impl World {
                 self.on_checkpointed(host, &name, number, &by);
             }
             Effect::End { name, why, .. } => {
-                if why == EndWhy::LeftBehind {
-                    self.checks.on_left_behind(name.clone());
+                match why {
+                    EndWhy::LeftBehind => self.checks.on_left_behind(name.clone()),
+                    EndWhy::Stopped => self.checks.on_told_stopped(&name, host),
+                    _ => {}
                 }
                 if let Some(fence) = self.turn(host, &name, State::Ending) {
                     let delay = Duration::from_millis(1 + self.rng.below(20));

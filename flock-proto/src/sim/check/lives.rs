@@ -289,8 +289,8 @@ impl Checks {
     /// Records that an idle bird shut down. Its next instance has no state and no crash history.
     pub(in crate::sim) fn on_idle_end(&mut self, name: &BirdName) {
         self.crashes.remove(name);
-        // No nest hands the fencing token of a sleeping bird over. To `last_fence` it is therefore
-        // like that of an earlier bird.
+        // A nest doesn't know that its own clock is wrong, so it doesn't pass its tokens on. To
+        // `last_fence`, that of a sleeping bird is therefore like that of an earlier bird.
         self.fences.entry(name.clone()).and_modify(|(birth, ..)| birth.seq = 0);
         self.left_behind.insert(name.clone());
     }
@@ -323,6 +323,7 @@ impl Checks {
     /// Records which bird has each name. To be called when the flock has converged.
     pub(super) fn note_births(&mut self, births: impl Iterator<Item = (BirdName, Dot)>) {
         self.at_rest = births.collect();
+        self.may_be_freed = Default::default();
     }
 
     /// Records a request to start or stop a bird. After the request, another bird may have this
