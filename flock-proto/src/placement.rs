@@ -17,10 +17,11 @@
 //!    Fill it in `own_profile`.
 //! 2. Add the bird's need to `Needs`, which is read from `Arguments`, and test it in
 //!    `Profile::meets`. `Arguments::with_store`, `Origin` and the store's row rebuild the
-//!    arguments, so they must keep it. Each caller of `Needs::has_labels` must ask for the new
-//!    need, too.
-//! 3. Add the property to `differ` in `eligibility.rs`. Otherwise the ring alone picks the owner,
-//!    which then can't run the bird.
+//!    arguments, so they must keep it. `Needs` doesn't know the bird's name. For a rule about
+//!    names, derive a need from the name where its record is written (`nest/birds/starts.rs` and
+//!    `nest/birds/first_call.rs`).
+//! 3. In `eligibility.rs`, add the property to `differ`, and the need to the shortcut in
+//!    `Placement::runner`. Otherwise the ring alone picks the owner, which then can't run the bird.
 //! 4. Add the property to `Profile::hash_into`, because views with equal fingerprints must place
 //!    all birds alike.
 //!
@@ -28,8 +29,9 @@
 //! `agreed_rule` in `eligibility.rs`. The switch moves most birds at once, unless it is delayed as
 //! `nest/membership/plain_ring.rs` delays the one to `Rule::Balanced`.
 //!
-//! Everything else asks [`View`](crate::View), so hand-overs, checkpoints, the routes of calls and
-//! forecasts follow a new rule without a change. A rule decides where birds run; it can't make a
+//! Everything else asks [`View`](crate::View), so hand-overs, checkpoints and forecasts follow such
+//! a rule without a change. Calls are routed by name and species alone (`calls/call_route.rs`), and
+//! the core corrects a wrong guess. A rule decides where birds run; it can't make a
 //! bird run twice, provided that it reads only what the fingerprint covers. Released nests must
 //! compute the same owners and fingerprints. So announce support in `Profile`, and let
 //! `Placement::new` and `fingerprint` in `view.rs` ignore the property unless all members do. A

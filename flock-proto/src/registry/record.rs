@@ -6,15 +6,17 @@
 //!    `Instance::record` in `nest/instances/instance.rs`, which rebuilds a removed record. Copy
 //!    the field into `Instance` in `nest/birds/lifecycle.rs`, or a restored record loses it.
 //! 2. Add it to `Entry` in `codec.rs`, and write and read it in `put_details` and
-//!    `Reader::details`. Messages and the records in memory (`packed.rs`) share those two, and a
-//!    record's byte of flags is full. So both need a new way to say that the field is there; for
-//!    messages, that is a flag that `Writer` sets and `Blob::parse` accepts.
+//!    `Reader::details` (`codec/read.rs`). Messages and the records in memory (`packed.rs`) share
+//!    those two, and a record's byte of flags is full. So both need a new way to say that the field
+//!    is there; for messages, that is a flag that `Writer` sets and `Blob::parse` accepts.
 //! 3. Set it in `Registry::start_at`, which `nest/birds/starts.rs` and `nest/birds/first_call.rs`
-//!    call. A value from the user also travels in `Input::Start` and `wire/requests.rs`, and
-//!    `BirdInfo` shows it.
+//!    call. A value from the user also travels from the `api` of `flock-actix` through
+//!    `Input::Start`, `nest/birds/inputs.rs` and `wire/requests.rs`. `BirdInfo` shows it.
 //! 4. The record of an idle bird that is durable or on demand may be removed, and a `FirstCall`
-//!    writes a new one. The field survives that only if `FirstCall` carries it, and for a durable
-//!    bird `Origin` and the store's row.
+//!    writes a new one. The field survives that only if `FirstCall` (`wire/requests.rs`) carries
+//!    it. For a durable bird, so must `Origin` (built in `nest/demand/first_call.rs`) and the
+//!    store's row. In `flock-actix`, see `durable/record.rs`, `supervision/stored_bird.rs`,
+//!    `delivery/first_calls.rs` and `delivery/stored_names.rs`.
 //!
 //! Released nests reject a message with unknown flags, and drop what they don't know when they copy
 //! a record. One may join at any time, and the registry doesn't know to whom it sends. The old

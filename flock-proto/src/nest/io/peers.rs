@@ -1,6 +1,6 @@
 //! What this nest knows about the nests of its flock, including itself.
 //!
-//! `connections`, `membership` and `Nest` write this. All other topics only read it.
+//! Only `connections`, `membership` and `Nest` can change who is a member. `io` updates the links.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

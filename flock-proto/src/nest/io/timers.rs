@@ -5,18 +5,20 @@
 //! 1. Add a variant to [`Timer`].
 //! 2. In `nest/tick.rs`, the compiler then asks when the timer is due (`due_at`) and what it does
 //!    (`fire`). Work on birds goes through a method in `nest/birds/round.rs`.
-//! 3. Set it with `io.timers.set` or `advance`. If it is periodic, start it in [`Timers::new`]. Its
-//!    task must set or stop it, or it fires again at once. Instead, `due_at` may compute the time
-//!    from a topic's state.
+//! 3. Set it with `io.timers.set` or `advance`. If it is periodic, start it in [`Timers::new`].
+//!    Periodic or not, its task must set or stop it, or it fires again at once. Instead, `due_at`
+//!    may compute the time from a topic's state.
 //!
 //! [`Nest::deadline`](crate::Nest::deadline) covers every variant, so the driver and the simulator
-//! need no change. An arm of `fire` can change what it is given: a topic about nests can't reach a
-//! bird, and `Birds` can't change the members. The arm is empty if a step of the round compares the
-//! time itself. The round follows every tick, so an extra tick may send a waiting frame sooner,
-//! which shifts the runs of simulator seeds. Timers also fire while the nest joins, or joins again.
+//! need no change. The method that `fire` calls can change only what it is given: a topic about
+//! nests can't reach a bird, and `Birds` can't change the members. The arm is empty if a step of
+//! the round compares the time itself. The round follows every tick, so an extra tick may send a
+//! waiting frame sooner, which shifts the runs of simulator seeds. Timers also fire while the nest
+//! joins, or joins again.
 //!
-//! A timer can tell users something with `Io::report`. `flock-actix` logs a new `Event` at the
-//! level `INFO`, unless `control/events/log.rs` says otherwise.
+//! A timer can tell users something with `Io::report`. A new `Event` needs a text in
+//! `interface/event.rs` and a row in `docs/logging.md`. `flock-actix` logs it at the level `INFO`,
+//! unless `control/events/log.rs` says otherwise.
 //!
 //! Work that is due at least once a second, and may run more often, needs no timer: see
 //! `Birds::maintain`. The timers of users' birds are `nest/reminders.rs`.
