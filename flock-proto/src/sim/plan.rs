@@ -26,8 +26,6 @@ pub enum Kind {
     Demand,
     /// Like `Demand`, but nests of older releases come and go.
     Releases,
-    /// Only user requests, and links that stall or break. For measurements.
-    Steady,
 }
 
 /// The parameters of a random scenario.
@@ -95,24 +93,23 @@ struct Planner {
 impl Planner {
     fn new(story: Story) -> Self {
         let mut rng = Rng::new(story.seed ^ 0x5eed_5eed_5eed_5eed);
-        let steady = story.kind == Kind::Steady;
         let log_len = match rng.below(6) {
-            0 if !steady => 8,
-            1 if !steady => 64,
+            0 => 8,
+            1 => 64,
             _ => 4096,
         };
-        let retire_ms = if rng.one_in(3) && !steady { 12_000 } else { 0 };
-        let quick = steady || story.kind == Kind::Thawing || story.seed % 4 != 3;
+        let retire_ms = if rng.one_in(3) { 12_000 } else { 0 };
+        let quick = story.kind == Kind::Thawing || story.seed % 4 != 3;
         let slow_hatches = if quick { 0 } else { 8 };
         // Derive these options from the seed's value. Drawing them from `rng` would change all
         // later random choices.
-        let balance = !steady && story.kind != Kind::Thawing;
+        let balance = story.kind != Kind::Thawing;
         let one_in = |n: u64, of: u64| balance && story.seed % n == of;
         let passive = if one_in(5, 0) { 1 + (story.seed / 5 % 2) as u32 } else { 0 };
         // Combine slow hatches with checkpoints only in `Rough` scenarios. Together they can make
         // requests time out, and most other kinds of scenario treat a timeout as a failure.
         let forgiving = slow_hatches == 0 || story.kind == Kind::Rough;
-        let standby = if !steady && story.seed % 3 == 1 && forgiving { 2 } else { 0 };
+        let standby = if story.seed % 3 == 1 && forgiving { 2 } else { 0 };
         let script = Script {
             seed: story.seed,
             log_len,
@@ -123,7 +120,7 @@ impl Planner {
             pace: if one_in(6, 1) { 20 } else { 0 },
             majority: story.kind == Kind::Rough && story.seed % 5 == 2,
             standby,
-            mixed: !steady && story.seed % 11 >= 7,
+            mixed: story.seed % 11 >= 7,
             demand: false,
             releases: false,
             names: story.names,
@@ -206,13 +203,11 @@ impl Planner {
     }
 
     fn random_steps(&mut self) {
-        let tally = self.story.nests * (2 + self.below(12));
-        for _ in 0..tally {
+        let steps = self.story.nests * (2 + self.below(12));
+        for _ in 0..steps {
             self.random_step();
         }
-        if self.story.kind != Kind::Steady || self.rng.one_in(4) {
-            self.then(Action::Rest {}, 100);
-        }
+        self.then(Action::Rest {}, 100);
     }
 
     /// Sometimes adds a request to rebalance the flock, or a change of a nest's weight. Only for
@@ -235,7 +230,7 @@ impl Planner {
     /// `Restless` scenarios never do: they already have so many delays that requests would time out
     /// before the dead link is detected.
     fn deafen_some_link(&mut self) {
-        let forgets = self.story.seed % 5 == 3 && self.story.kind != Kind::Steady;
+        let forgets = self.story.seed % 5 == 3;
         if forgets && self.firewalls.one_in(20) {
             let [a, b] = [0; 2].map(|_| self.firewalls.below(self.hosts.into()) as u32);
             self.script.lines.push(Line { action: Action::Deafen { a, b }, then: Duration::ZERO });
@@ -279,15 +274,6 @@ impl Planner {
         let (other, third) = (self.host(), self.below(100));
         let (a, b) = (host, other);
         match (self.story.kind, third) {
-            (Kind::Steady, 0..=10) => {
-                let ms = self.below(800);
-                self.then(Action::Stall { a, b, ms }, pause);
-            }
-            (Kind::Steady, 11) => self.then(Action::Break { a, b }, pause),
-            (Kind::Steady, _) => {
-                let name = self.name();
-                self.then(Action::Call { host, name }, pause);
-            }
             (_, 0..=17) => self.boot_some(pause),
             (_, 18..=29) => self.then(Action::Leave { host }, pause),
             (_, 30..=36) => {
@@ -342,8 +328,8 @@ impl Planner {
             let (host, ms) = (self.host(), self.below(1_000));
             self.then(Action::Freeze { host, ms }, 1);
         }
-        let (tally, haste) = (20 + self.below(40), 5 + self.below(60));
-        for _ in 0..tally {
+        let (steps, haste) = (20 + self.below(40), 5 + self.below(60));
+        for _ in 0..steps {
             let pause = self.below(haste);
             match self.below(12) {
                 0 => self.boot_some(pause),

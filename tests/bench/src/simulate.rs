@@ -64,9 +64,8 @@ impl Plot {
             "thawing" => Some(Kind::Thawing),
             "demand" => Some(Kind::Demand),
             "releases" => Some(Kind::Releases),
-            "steady" => Some(Kind::Steady),
             other => {
-                let kinds = "mixed, smooth, rough, restless, thawing, demand, releases or steady";
+                let kinds = "mixed, smooth, rough, restless, thawing, demand or releases";
                 return Err(Misuse(format!("--kind {other}: {kinds}")));
             }
         };
@@ -100,7 +99,6 @@ impl Plot {
                     .contains(&action)
             }
             Some(Kind::Thawing) => ["starts", "freezes"].contains(&action),
-            Some(Kind::Steady) => ["starts", "stops", "calls"].contains(&action),
         }
     }
 }
@@ -206,7 +204,6 @@ const fn name_of(kind: Kind) -> &'static str {
         Kind::Thawing => "thawing",
         Kind::Demand => "demand",
         Kind::Releases => "releases",
-        Kind::Steady => "steady",
     }
 }
 
