@@ -83,7 +83,6 @@ pub struct Registry {
     comparison: Option<Comparison>,
     /// The sequence number of this nest's last operation that [`Registry::take_delta`] returned.
     taken: u64,
-    diverged: u64,
     /// Rewritten records whose birds may have been removed concurrently. `remove_outdone` checks
     /// each of them.
     outdone: Vec<Outdone>,
@@ -104,7 +103,6 @@ impl Registry {
             log: VecDeque::new(),
             comparison: None,
             taken: 0,
-            diverged: 0,
             outdone: Vec::new(),
             revision: 0,
         }

@@ -4,6 +4,7 @@
 //! - `control`: the frames for membership, registry, ownership and users' requests.
 //! - `carried`: snapshots of birds' states, sent in hand-overs and checkpoints.
 //! - `requests`: requests to start, stop or revive birds, and their answers.
+//! - `reminders`: reminders, and the frames that replicate them.
 //! - `decode`: reads MessagePack, and decodes the bodies of control frames.
 //! - `walk`: checks MessagePack before it is decoded.
 //! - `data`: the headers of calls, casts and replies.

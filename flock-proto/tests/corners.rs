@@ -124,16 +124,3 @@ fn a_nest_leaves_quickly_though_others_keep_writing() {
         assert!(waited < 400, "seed {seed}: the leave took {waited} writes");
     }
 }
-
-#[test]
-fn fences_grow_though_the_previous_nests_clock_was_far_ahead() {
-    let birds = names(20);
-    for seed in 1..=5 {
-        let mut world = flock(seed, 2, &birds);
-        let late = world.add_host_with_skew(3_600_000_000);
-        world.run(Duration::from_secs(10));
-        world.leave(late);
-        world.run(Duration::from_secs(10));
-        assert_eq!(world.broken(), None, "seed {seed}");
-    }
-}

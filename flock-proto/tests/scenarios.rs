@@ -262,6 +262,9 @@ fn a_clock_an_hour_ahead_does_no_harm() {
             world.run(Duration::from_secs(6));
             assert!(world.answers.contains_key(&req), "seed {seed}");
         }
+        // The birds' next nests must exceed the fencing tokens from this clock.
+        world.leave(late);
+        world.run(Duration::from_secs(10));
         assert_eq!(world.broken(), None, "seed {seed}");
     }
 }

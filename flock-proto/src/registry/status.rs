@@ -54,15 +54,11 @@ const FINALS: u8 = 8;
 
 impl Registry {
     /// Compares a peer's registry with this nest's. Returns `None` if that needs the peer's version
-    /// vector, but `peer.vector` is omitted. Each `Diverged` result is counted in
-    /// [`Registry::diverged`].
-    pub fn standing(&mut self, peer: &Status) -> Option<Standing> {
+    /// vector, but `peer.vector` is omitted.
+    pub fn standing(&self, peer: &Status) -> Option<Standing> {
         if peer.known == self.vector_digest() {
-            if peer.digest == self.digest() {
-                return Some(Standing::Equal);
-            }
-            self.diverged += 1;
-            return Some(Standing::Diverged);
+            let is_equal = peer.digest == self.digest();
+            return Some(if is_equal { Standing::Equal } else { Standing::Diverged });
         }
         let vector = peer.vector.as_ref()?;
         Some(match (self.vector().covers_all(vector), vector.covers_all(self.vector())) {
@@ -70,11 +66,6 @@ impl Registry {
             (false, true) => Standing::WeLack,
             (false, false) => Standing::BothLack,
         })
-    }
-
-    /// Returns how often [`Registry::standing`] found equal version vectors but different records.
-    pub const fn diverged(&self) -> u64 {
-        self.diverged
     }
 }
 

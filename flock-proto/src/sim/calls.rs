@@ -138,7 +138,7 @@ impl World {
         let first = self.first_call(host, &envelope, Hlc(0));
         let name = envelope.name.clone();
         let table = &mut self.hosts[host].body.table;
-        let entry = table.entry(name.clone()).or_insert_with(HostedBird::waiting);
+        let entry = table.entry(name.clone()).or_insert_with(HostedBird::default);
         entry.state = State::Waiting;
         entry.queue.push_back(envelope);
         self.feed(host, first.map_or(Input::Wanted { name }, Input::FirstCall));

@@ -51,7 +51,7 @@ pub struct Broken {
 /// How long the checks allow temporary violations after a fault or a change of membership.
 const SETTLING: Duration = Duration::from_secs(12);
 
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(super) struct Checks {
     broken: Option<Broken>,
     now: Time,
@@ -145,58 +145,11 @@ pub(super) struct Checks {
     called_at: Option<Time>,
 }
 
-impl Default for Checks {
-    fn default() -> Self {
-        Self {
-            broken: None,
-            now: START,
-            rough: false,
-            disturbed: START,
-            died: Time::default(),
-            wakes: START,
-            resumed: BTreeMap::new(),
-            thawed: BTreeMap::new(),
-            muted: Time::default(),
-            slowest: Duration::ZERO,
-            hatches_slowly: BTreeMap::new(),
-            skewed: false,
-            torn: false,
-            renewed: false,
-            lives: BTreeMap::new(),
-            doubled: BTreeSet::new(),
-            fences: BTreeMap::new(),
-            crashes: BTreeMap::new(),
-            minorities_at: START,
-            remembered: Remembered::default(),
-            reminders: reminders::Expected::default(),
-            births: BTreeMap::new(),
-            births_of: BTreeMap::new(),
-            last_births: BTreeMap::new(),
-            left_behind: BTreeSet::new(),
-            buried: BTreeSet::new(),
-            ended: BTreeSet::new(),
-            at_rest: BTreeMap::new(),
-            may_be_freed: MayBeFreed::default(),
-            leaving: BTreeMap::new(),
-            made: BTreeMap::new(),
-            due: BTreeSet::new(),
-            handled: BTreeSet::new(),
-            in_order: BTreeMap::new(),
-            owners: BTreeMap::new(),
-            entered: BTreeMap::new(),
-            sees: BTreeMap::new(),
-            met: BTreeMap::new(),
-            up: BTreeMap::new(),
-            settled: BTreeMap::new(),
-            settled_now: Vec::new(),
-            refused: BTreeMap::new(),
-            shares: BTreeMap::new(),
-            called_at: None,
-        }
-    }
-}
-
 impl Checks {
+    pub(super) fn new() -> Self {
+        Self { now: START, disturbed: START, wakes: START, minorities_at: START, ..Self::default() }
+    }
+
     pub(super) const fn broken(&self) -> Option<&Broken> {
         self.broken.as_ref()
     }

@@ -103,7 +103,7 @@ impl World {
             let kept = super::host::HostedBird {
                 queue,
                 state: State::Kept,
-                ..super::host::HostedBird::waiting()
+                ..super::host::HostedBird::default()
             };
             self.hosts[host].body.table.insert(name.clone(), kept);
         }

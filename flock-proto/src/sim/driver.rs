@@ -331,7 +331,7 @@ impl World {
         self.checks.on_life(&name, birth, fence, host, whole);
         let now = self.now;
         let entry =
-            self.hosts[host].body.table.entry(name.clone()).or_insert_with(HostedBird::waiting);
+            self.hosts[host].body.table.entry(name.clone()).or_insert_with(HostedBird::default);
         entry.state = State::Hatching;
         entry.birth = Some(birth);
         entry.fence = fence;

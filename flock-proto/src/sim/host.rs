@@ -196,8 +196,9 @@ pub(super) enum Later {
 }
 
 /// The state of a bird on one host.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) enum State {
+    #[default]
     Waiting,
     Hatching,
     Running,
@@ -217,7 +218,7 @@ impl State {
 }
 
 /// An entry in a host's bird table.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(super) struct HostedBird {
     pub(super) state: State,
     pub(super) birth: Option<Dot>,
@@ -236,24 +237,6 @@ pub(super) struct HostedBird {
     pub(super) checkpoints: u64,
     /// Maps the number of each recent checkpoint to the calls that the checkpoint contains.
     pub(super) taken: BTreeMap<u64, BTreeSet<u64>>,
-}
-
-impl HostedBird {
-    pub(super) fn waiting() -> Self {
-        Self {
-            state: State::Waiting,
-            birth: None,
-            fence: Fence(0),
-            first_fence: Fence(0),
-            crashes: Vec::new(),
-            queue: VecDeque::new(),
-            memory: Memory::default(),
-            ran: false,
-            is_idle: false,
-            checkpoints: 0,
-            taken: BTreeMap::new(),
-        }
-    }
 }
 
 /// The restart limit of simulated birds. A bird is grounded after more than `MAX_CRASHES` crashes

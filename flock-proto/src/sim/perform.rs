@@ -178,8 +178,7 @@ struct ScriptRunner<'a> {
 impl<'a> ScriptRunner<'a> {
     fn new(script: &'a Script) -> Self {
         let mut world = World::with(script.seed, config(script));
-        world.set_slow_hatches(script.slow_hatches);
-        world.set_passive_by_halves(script.passive == 2);
+        (world.slow_hatches, world.passive_by_halves) = (script.slow_hatches, script.passive == 2);
         world.set_standby(script.standby);
         world.variety.random = script.mixed;
         (world.variety.on_demand, world.variety.releases) = (script.demand, script.releases);

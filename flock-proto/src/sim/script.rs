@@ -13,7 +13,7 @@ pub struct ScriptError {
     why: String,
 }
 
-macro_rules! tally {
+macro_rules! actions {
     ($($(#[$doc:meta])* $name:ident = $word:literal ($($arg:ident),*),)*) => {
         /// A step of a scenario: something that users, machines or networks do. Hosts and names are
         /// numbers. A step that isn't possible at the moment is skipped, so any part of a script is
@@ -64,7 +64,7 @@ fn number<'a>(words: &mut impl Iterator<Item = &'a str>, what: &str) -> Result<u
     word.parse().map_err(|e| format!("{what} {word:?}: {e}"))
 }
 
-tally! {
+actions! {
     /// Starts a nest on a host that has none. A number beyond the last host adds a new host.
     Boot = "boot" (host),
     /// Starts a nest on a new host with a wrong clock. The clock is `seconds` ahead if `early` is
@@ -158,7 +158,7 @@ pub struct Line {
 }
 
 /// A complete scenario: settings and steps.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Script {
     /// The random seed for everything that the steps don't determine, such as the latency of frames
     /// and the targets of SWIM's pings.
@@ -275,16 +275,7 @@ fn head(text: &str) -> Result<Script, String> {
         log_len: value("log")? as usize,
         retire_ms: value("retire")?,
         names: value("names")? as u32,
-        slow_hatches: 0,
-        passive: 0,
-        cool_ms: 0,
-        pace: 0,
-        majority: false,
-        standby: 0,
-        mixed: false,
-        demand: false,
-        releases: false,
-        lines: Vec::new(),
+        ..Script::default()
     };
     while let Some(word) = words.next() {
         let value = number(&mut words, word)?;

@@ -112,7 +112,7 @@ impl World {
             facts: Facts::default(),
             answers: BTreeMap::new(),
             ended: BTreeMap::new(),
-            checks: Checks::default(),
+            checks: Checks::new(),
             events: BTreeMap::new(),
             downs: Vec::new(),
             reminded: Vec::new(),
@@ -244,16 +244,6 @@ impl World {
     /// fail meanwhile. Birds that move to another nest hatch there after the outage.
     pub fn take_store_away(&mut self, span: Duration) {
         self.store_back = self.now + span;
-    }
-
-    /// From now on, delays one in `one_in` hatches by up to two seconds. 0 disables slow hatches.
-    pub const fn set_slow_hatches(&mut self, one_in: u64) {
-        self.slow_hatches = one_in;
-    }
-
-    /// With `true`, `Rebalancing::Passive` applies only to every second host.
-    pub const fn set_passive_by_halves(&mut self, halves: bool) {
-        self.passive_by_halves = halves;
     }
 
     /// Makes the nest on a host leave the flock gracefully.

@@ -15,6 +15,7 @@ use crate::common::name;
 pub(crate) const SPECIES: SpeciesId = SpeciesId::of("sparrow");
 
 /// Nests with perfect links.
+#[derive(Default)]
 pub(crate) struct Direct {
     pub(crate) now: Time,
     nests: Vec<Nest>,
@@ -73,32 +74,7 @@ impl Direct {
 
     /// An empty flock.
     pub(crate) fn none() -> Self {
-        let now = Time::from_micros(1_700_000_000_000_000);
-        Self {
-            now,
-            nests: Vec::new(),
-            wire: VecDeque::new(),
-            hatching: Vec::new(),
-            ending: Vec::new(),
-            answers: BTreeMap::new(),
-            last_req: 0,
-            links: BTreeSet::new(),
-            comparisons: 0,
-            started: Vec::new(),
-            why: BTreeMap::new(),
-            restored: BTreeMap::new(),
-            departing: Vec::new(),
-            hurried: Vec::new(),
-            rivalled: Vec::new(),
-            merged: Vec::new(),
-            clocks: BTreeMap::new(),
-            skews: Vec::new(),
-            ahead: Vec::new(),
-            dead: BTreeSet::new(),
-            muted: BTreeSet::new(),
-            gone: Vec::new(),
-            excluded: BTreeMap::new(),
-        }
+        Self { now: Time::from_micros(1_700_000_000_000_000), ..Self::default() }
     }
 
     /// Adds a nest whose clock is this far ahead. `tune` changes its settings.

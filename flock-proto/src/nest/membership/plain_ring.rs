@@ -7,13 +7,13 @@
 use std::sync::Arc;
 
 use crate::nest::io::Io;
-use crate::nest::membership::rebalance::Balance;
+use crate::nest::membership::rebalance::{Balance, delays_rebalancing};
 use crate::{Event, NestId};
 
 impl Balance {
     /// Handles a member that runs an old Flock release, without `Features::PROFILES`.
     pub(crate) fn on_old_nest(io: &mut Io, nest: NestId, is_first: bool) {
-        Self::keep_plain_ring(io, Self::delays_rebalancing(&io.config));
+        Self::keep_plain_ring(io, delays_rebalancing(&io.config));
         if is_first
             && io.peers().profile.is_some()
             && let Some(name) = io.peers().nest_name(nest)
@@ -27,7 +27,7 @@ impl Balance {
     /// switch, which moves most birds.
     pub(super) fn inherit_rule(io: &mut Io) {
         if io.peers().profiles.values().any(|it| it.keeps_plain_ring) {
-            Self::keep_plain_ring(io, Self::delays_rebalancing(&io.config));
+            Self::keep_plain_ring(io, delays_rebalancing(&io.config));
         }
     }
 

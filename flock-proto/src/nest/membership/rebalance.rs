@@ -39,7 +39,7 @@ impl Balance {
     pub(crate) const fn new(weight: u32, config: &Config) -> Self {
         Self {
             weight,
-            waits: weight > 0 && waits(config),
+            waits: weight > 0 && delays_rebalancing(config),
             called: false,
             calls: 0,
             changed: Time::NEVER,
@@ -55,7 +55,7 @@ impl Balance {
 }
 
 /// Whether the configuration keeps a new nest out of the hash ring at first.
-const fn waits(config: &Config) -> bool {
+pub(super) const fn delays_rebalancing(config: &Config) -> bool {
     matches!(config.rebalancing, Rebalancing::Passive) || !config.cool_down.is_zero()
 }
 
@@ -78,10 +78,6 @@ impl Balance {
         Taken { share: takes, rule: kept != io.peers().keeps_plain_ring() }
     }
 
-    pub(super) fn delays_rebalancing(config: &Config) -> bool {
-        waits(config)
-    }
-
     fn has_cooled_down(&self, now: Time, config: &Config) -> bool {
         config.rebalancing == Rebalancing::Active && now >= self.cooled_at(config)
     }
@@ -92,7 +88,7 @@ impl Balance {
         self.called = false;
         Self::inherit_rule(io);
         self.waits = self.weight > 0
-            && waits(&io.config)
+            && delays_rebalancing(&io.config)
             && !planted(Bug::HastyShares)
             && !self.may_take_share(io, registry);
     }

@@ -256,7 +256,6 @@ fn equal_vectors_with_different_digests_are_detected_and_repaired() {
         lose(&mut a, "bird-1");
         lose(&mut b, "bird-2");
         assert_eq!(look(&a, &mut b), Some(Standing::Diverged));
-        assert_eq!(b.diverged(), 1);
         go_on(&a, &mut b, vec![a.opening(true, false)]);
         go_on(&b, &mut a, vec![b.opening(true, false)]);
         assert_eq!(look(&a, &mut b), Some(Standing::Equal));

@@ -70,26 +70,6 @@ fn a_delta_after_a_gap_is_not_joined() {
     assert_eq!(state(&a), state(&b));
 }
 
-/// Shows why `join` rejects a delta if operations before it are missing. Suppose that it accepted
-/// the second start without the first. The version vector would then claim that the first start is
-/// known, no peer would ever send that start, and the replicas would stay different.
-#[test]
-fn joining_after_a_gap_would_lose_the_missing_operations() {
-    let (mut a, mut b) = (registry(1), registry(2));
-    start(&mut a, "robin", 1);
-    a.take_delta().unwrap();
-    start(&mut a, "wren", 2);
-    let second = a.take_delta().unwrap();
-    let mut unguarded = b.clone();
-    unguarded.adopt([Dot { origin: a.me, seq: 1 }].into_iter());
-    applied(unguarded.join(&second));
-    assert!(unguarded.covers(a.last_dot()) && unguarded.len() == 1);
-    assert_eq!(sync(&a, &mut unguarded), [], "robin's start is never sent again");
-    assert_eq!(b.join(&second), Joined::Gap);
-    sync(&a, &mut b);
-    assert_eq!(b.len(), 2);
-}
-
 #[test]
 fn a_stopped_bird_stays_stopped_if_its_start_arrives_late_and_twice() {
     let (mut a, mut b, mut c) = (registry(1), registry(2), registry(3));
