@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use flock_proto::wire::Frame;
+use flock_proto::wire::{Frame, Header};
 use flock_proto::{Answer, BirdName, Input, ReqId, Why};
 
 use crate::direct::{Direct, SPECIES};
@@ -346,4 +346,32 @@ fn a_retried_stop_of_a_free_name_finds_no_bird() {
         flock.pass(Duration::from_secs(2));
         assert_eq!(answers(&flock, &stops), [Some(&Answer::NoSuchBird); 20]);
     }
+}
+
+#[test]
+fn a_stop_executed_by_a_nest_that_leaves_succeeds_though_its_answer_and_seals_are_lost() {
+    let (mut flock, birds) = flock_with_birds();
+    let stops = stop(&mut flock, 0, &birds);
+    flock.end();
+    let req = flock.req();
+    flock.feed(1, Input::Leave { req });
+    let leaver = flock.nest(1).id();
+    for _ in 0..30 {
+        while !flock.wire.is_empty() {
+            flock.wire.retain(|(_, _, frame)| {
+                let is_its = Header::decode(frame).is_ok_and(|it| it.author == leaver);
+                let is_lost = matches!(
+                    Frame::decode(frame),
+                    Ok(Frame::Responses(_) | Frame::Listing(_) | Frame::Seal(_))
+                );
+                !(is_its && is_lost)
+            });
+            flock.bring_one();
+        }
+        flock.now += Duration::from_millis(10);
+        (0..3).for_each(|at| flock.feed(at, Input::Tick));
+    }
+    flock.pass(Duration::from_secs(3));
+    assert!(matches!(flock.answers.get(&(1, req)), Some(Answer::Left { .. })));
+    assert_eq!(answers(&flock, &stops), [Some(&Answer::Stopped); 40]);
 }

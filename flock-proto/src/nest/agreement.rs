@@ -63,6 +63,11 @@ impl Agreement {
         self.seals.get(&id).is_some_and(|seal| seal.is_current)
     }
 
+    /// Whether nest `id` is known to have this nest's `Seal` message for the current view.
+    pub(super) fn has_our_seal(&self, id: NestId) -> bool {
+        self.seals.get(&id).is_some_and(|seal| seal.is_current && !seal.wants_ours)
+    }
+
     /// Whether nest `owner` has sent a `Ready` message in this view, and so can take over birds.
     pub(super) fn is_ready(&self, owner: NestId) -> bool {
         self.ready.contains(&owner)

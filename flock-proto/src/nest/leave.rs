@@ -1,5 +1,5 @@
 //! Decides when a leaving nest may go: it has handed its birds over, and the other nests have its
-//! registry operations.
+//! registry operations and its last seal.
 //!
 //! If no nest takes a bird over in time, this nest ends the bird before it goes. Otherwise another
 //! nest would hatch the bird while it still runs here. The last nest of a flock has nowhere to move
@@ -11,7 +11,7 @@ use crate::nest::birds::Birds;
 use crate::nest::io::Io;
 use crate::nest::io::timers::Timer;
 use crate::registry::Vector;
-use crate::{BirdName, NestId, NestState, ReqId};
+use crate::{BirdName, NestId, NestState, ReqId, Time};
 
 /// The state of this nest while it is leaving the flock.
 ///
@@ -26,12 +26,14 @@ pub(super) struct Leave {
     /// after this nest's last operation. The live vector would be a moving target, because other
     /// nests keep writing.
     required: Option<Vector>,
+    /// When this nest may next ask its peers whether they have its seal.
+    asks_at: Time,
 }
 
 impl Leave {
     pub(super) fn begin(io: &mut Io, req: ReqId) -> Self {
         io.timers.set(Timer::Leave, io.now() + io.config.leave_for);
-        Self { req, cut_short: None, required: None }
+        Self { req, cut_short: None, required: None, asks_at: io.now() }
     }
 
     /// Whether this nest may go now. Ends the remaining birds if the time for hand-overs is up.
@@ -86,7 +88,23 @@ impl Leave {
             && parts.reminders.lacking_reminders(io.peers()).is_empty()
             && parts.registry.last_dot().seq <= parts.replication.pushed()
             && all_agree
-            && self.have_peers_caught_up(io, birds)
+            // Ask both questions at once.
+            && (self.have_peers_our_seal(io, birds) & self.have_peers_caught_up(io, birds))
+    }
+
+    /// Whether the nests that stay have this nest's seal. They learn from nothing else which
+    /// requests it has executed, and which fencing tokens they must exceed.
+    fn have_peers_our_seal(&mut self, io: &mut Io, birds: &mut Birds) -> bool {
+        let staying = io.view().members().iter().filter(|it| it.state == NestState::Up);
+        let agreement = birds.parts().agreement;
+        let lacking: Vec<NestId> =
+            staying.map(|it| it.id).filter(|id| !agreement.has_our_seal(*id)).collect();
+        if !lacking.is_empty() && self.asks_at <= io.now() {
+            lacking.iter().for_each(|id| birds.send_seal_and(io, *id, true));
+            self.asks_at = io.now() + io.config.ask_every;
+            io.timers.advance(Timer::Sync, self.asks_at);
+        }
+        lacking.is_empty()
     }
 
     fn have_peers_caught_up(&mut self, io: &mut Io, birds: &mut Birds) -> bool {

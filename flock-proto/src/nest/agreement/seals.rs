@@ -61,6 +61,8 @@ pub(crate) struct Sealed {
     /// True if the peer has birds to hand over to this nest, and is waiting for this nest's `Ready`
     /// message.
     awaits_ready: bool,
+    /// True if the peer has asked for this nest's confirmation, so it may lack it.
+    pub(super) wants_ours: bool,
     /// Whether the peer had caught up with the version vector `LateOps::required` when it confirmed
     /// the view.
     pub(super) is_informed: bool,
@@ -313,8 +315,8 @@ impl Agreement {
         let is_current = view == peers.view.fingerprint() && !is_mistaken;
         let required = self.late_ops.required.as_ref();
         let is_informed = required.is_none_or(|required| replication.has_all(from, required));
-        let sealed =
-            Sealed { is_current, is_informed, seq, vector, awaits_ready: !listing.is_empty() };
+        let (awaits_ready, wants_ours) = (!listing.is_empty(), wanted);
+        let sealed = Sealed { is_current, is_informed, seq, vector, awaits_ready, wants_ours };
         self.seals.insert(from, sealed);
         let confirmation =
             is_current.then_some(Confirmation { listing, after, wants_reply: wanted });
