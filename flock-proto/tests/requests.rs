@@ -375,3 +375,20 @@ fn a_stop_executed_by_a_nest_that_leaves_succeeds_though_its_answer_and_seals_ar
     assert!(matches!(flock.answers.get(&(1, req)), Some(Answer::Left { .. })));
     assert_eq!(answers(&flock, &stops), [Some(&Answer::Stopped); 40]);
 }
+
+#[test]
+fn a_stop_succeeds_if_its_nest_is_declared_dead_while_the_bird_ends() {
+    let (mut flock, birds) = flock_with_birds();
+    let (req, deadline) = (flock.req(), flock.now + Duration::from_secs(60));
+    flock.feed(0, Input::Stop { req, name: birds[0].clone(), deadline });
+    flock.bring();
+    flock.frozen.insert(0);
+    flock.pass(Duration::from_secs(8));
+    assert_eq!(flock.nest(1).view().members().len(), 2);
+    flock.end();
+    flock.frozen.clear();
+    flock.break_link(0, 1);
+    flock.break_link(0, 2);
+    flock.pass(Duration::from_secs(5));
+    assert_eq!(flock.answers.get(&(0, req)), Some(&Answer::Stopped));
+}

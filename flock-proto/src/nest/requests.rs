@@ -13,7 +13,7 @@
 mod batching;
 pub(super) mod claims;
 mod delegation;
-mod executed;
+pub(super) mod executed;
 pub(super) mod owner;
 mod replicated_ack;
 pub(super) mod requester;

@@ -54,6 +54,8 @@ pub(crate) struct Direct {
     dead: BTreeSet<usize>,
     /// Frames to and from these nests are held back. They stay in transit.
     pub(crate) muted: BTreeSet<usize>,
+    /// Like `muted`, and their timers don't fire.
+    pub(crate) frozen: BTreeSet<usize>,
     /// The events `NestLeft` and `NestDown`, each with the nest that reported it.
     pub(crate) gone: Vec<(usize, Event)>,
     /// Which nest has excluded which, and why. The two get no link again.
@@ -207,7 +209,7 @@ impl Direct {
     /// nothing was delivered.
     pub(crate) fn bring_one_but(&mut self, is_held: impl Fn(&Frame) -> bool) -> bool {
         let decode = |bytes: &Bytes| Frame::decode(bytes).expect("nests send valid frames");
-        let muted = &self.muted;
+        let muted = &self.muted | &self.frozen;
         let next = self.wire.iter().position(|(from, to, bytes)| {
             !muted.contains(from) && !muted.contains(to) && !is_held(&decode(bytes))
         });
@@ -227,7 +229,8 @@ impl Direct {
         let end = self.now + span;
         loop {
             self.bring();
-            let living = (0..self.nests.len()).filter(|n| !self.dead.contains(n));
+            let living = (0..self.nests.len())
+                .filter(|n| !self.dead.contains(n) && !self.frozen.contains(n));
             let due = living.map(|n| (self.nests[n].deadline(), n));
             let here = |at: Time, n: usize| {
                 if at == Time::NEVER {

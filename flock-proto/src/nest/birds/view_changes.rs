@@ -7,6 +7,7 @@ use crate::nest::agreement::quorum::QuorumChange;
 use crate::nest::birds::Birds;
 use crate::nest::io::Io;
 use crate::nest::replication::Replication;
+use crate::nest::requests::executed::lists_all;
 use crate::older::Newer;
 use crate::wire::KeptOut;
 use crate::{Member, NestId, NestState, View};
@@ -26,7 +27,15 @@ impl Birds {
         let is_settled = self.agreement.is_complete();
         let owes = |id| !is_settled || !self.elsewhere.listed_by(id).is_empty();
         self.missing.note_disappeared(io, before, owes);
-        self.requests.note_view(io, before);
+        // A leaving nest may die, too. Its last card can come later than the news that it is gone.
+        let has_left = |it: &Member| {
+            io.peers().roster.card(it.id).is_some_and(|card| card.left)
+                || (it.state == NestState::Leaving && self.agreement.has_sealed(it.id))
+        };
+        let mut gone = before.members().iter().filter(|it| io.view().member(it.id).is_none());
+        if !gone.all(has_left) || !lists_all(io, before) {
+            self.requests.lose_trace();
+        }
     }
 
     /// Handles a new hash ring: finds the birds that must move, and lists them in new seals.
@@ -57,6 +66,7 @@ impl Birds {
     pub(crate) fn on_declared_dead(&mut self, io: &mut Io) {
         self.fences.raise_all(io, &mut self.instances);
         self.report_lost(io, None);
+        self.requests.lose_trace();
         self.agreement.discard_seals();
         self.ask_missing_seals(io);
     }

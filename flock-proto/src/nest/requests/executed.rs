@@ -95,13 +95,10 @@ impl Requests {
         left.chain(open).chain(answered)
     }
 
-    /// Notes which open requests of local users may have been executed without the next owner
-    /// learning of it, as this nest goes from the view `before` to its current one.
-    pub(crate) fn note_view(&mut self, io: &Io, before: &View) {
-        let mut gone = before.members().iter().filter(|it| io.view().member(it.id).is_none());
-        if gone.any(|it| it.state != NestState::Leaving) || !lists_all(io, before) {
-            self.asks.values_mut().for_each(|ask| ask.is_traced = false);
-        }
+    /// Notes that the open requests of local users may have been executed without the next owner
+    /// learning of it.
+    pub(crate) fn lose_trace(&mut self) {
+        self.asks.values_mut().for_each(|ask| ask.is_traced = false);
     }
 }
 
@@ -109,7 +106,7 @@ impl Requests {
 /// species or labels, names also change owners without a `Seal` message.
 ///
 /// Joining members don't count. They own no names, and may not have announced their features yet.
-pub(super) fn lists_all(io: &Io, view: &View) -> bool {
+pub(crate) fn lists_all(io: &Io, view: &View) -> bool {
     let mut joined = view.members().iter().filter(|it| it.state != NestState::Joining);
     view.is_uniform()
         && (view.supports(Newer::ExecutedRequests) || joined.all(|it| lists(io, it.id)))
