@@ -433,40 +433,52 @@ fn an_idle_bird_stays_registered_after_a_cut_that_heals_as_soon_as_it_is_noticed
 }
 
 #[test]
-fn an_instance_that_is_ending_keeps_its_reminder_if_another_one_goes_idle() {
-    let mut flock = Direct::none();
-    let bird = name("room");
-    // Two nests that have never met start the bird. The first one's record wins.
-    for _ in 0..2 {
-        let at = flock.add(Duration::ZERO, |me, _| {
-            let rules =
-                SpeciesRules { on_demand: true, idle_after: Some(SECOND), ..Default::default() };
-            me.hosting.species.insert(SPECIES, rules);
-            me.seeds.clear();
-        });
-        flock.pass(2 * SECOND);
-        let (name, args, made) = (bird.clone(), Default::default(), Hlc::at(flock.now));
-        flock.feed(at, Input::FirstCall(FirstCall { name, species: SPECIES, args, made }));
+fn the_loser_of_a_name_keeps_its_reminder_if_the_winner_goes_idle_without_it() {
+    for has_ended in [false, true] {
+        let mut flock = Direct::none();
+        let bird = name("room");
+        // Two nests that have never met start the bird. The first one's record wins.
+        for _ in 0..2 {
+            let at = flock.add(Duration::ZERO, |me, _| {
+                let rules = SpeciesRules {
+                    on_demand: true,
+                    idle_after: Some(SECOND),
+                    ..Default::default()
+                };
+                me.hosting.species.insert(SPECIES, rules);
+                me.seeds.clear();
+            });
+            flock.pass(2 * SECOND);
+            let (name, args, made) = (bird.clone(), Default::default(), Hlc::at(flock.now));
+            flock.feed(at, Input::FirstCall(FirstCall { name, species: SPECIES, args, made }));
+        }
+        let [(_, _, winner), (_, _, fence)] = flock.hatching[..] else { panic!("two must hatch") };
+        flock.hatch();
+        let (req, deadline) = (flock.req(), flock.now + 60 * SECOND);
+        let action = ReminderAction::Set {
+            key: name("rent"),
+            due: deadline.as_micros(),
+            every: 0,
+            value: None,
+        };
+        let request = ReminderRequest { req, name: bird.clone(), fence, action, deadline };
+        flock.feed(1, Input::Reminder(Box::new(request)));
+
+        // The registries merge before the views do.
+        flock.meet(0, 1);
+        while flock.bring_one_but(|frame| !matches!(frame, Frame::Status(_) | Frame::Ops(_))) {}
+        assert_eq!(flock.ending, [(1, bird.clone(), fence)]);
+        if has_ended {
+            flock.end();
+        }
+        flock.feed(0, Input::Idled { name: bird.clone(), fence: winner, called: false });
+        assert_eq!(flock.nest(0).count(), 0);
+
+        flock.pass(SECOND);
+        flock.end();
+        flock.pass(5 * SECOND);
+        assert_eq!([0, 1].map(|at| flock.nest(at).reminder_count()), [1, 1], "{has_ended}");
     }
-    let [(_, _, winner), (_, _, fence)] = flock.hatching[..] else { panic!("two must hatch") };
-    flock.hatch();
-    let (req, deadline) = (flock.req(), flock.now + 60 * SECOND);
-    let action =
-        ReminderAction::Set { key: name("rent"), due: deadline.as_micros(), every: 0, value: None };
-    let request = ReminderRequest { req, name: bird.clone(), fence, action, deadline };
-    flock.feed(1, Input::Reminder(Box::new(request)));
-
-    // The registries merge before the views do.
-    flock.meet(0, 1);
-    while flock.bring_one_but(|frame| !matches!(frame, Frame::Status(_) | Frame::Ops(_))) {}
-    assert_eq!(flock.ending, [(1, bird.clone(), fence)]);
-    flock.feed(0, Input::Idled { name: bird.clone(), fence: winner, called: false });
-    assert_eq!(flock.nest(0).count(), 0);
-
-    flock.pass(SECOND);
-    flock.end();
-    flock.pass(5 * SECOND);
-    assert_eq!([0, 1].map(|at| flock.nest(at).reminder_count()), [1, 1]);
 }
 
 #[test]

@@ -74,8 +74,12 @@ impl Changes<'_> {
         }
         for item in batch {
             let Item::Op { covers, op: Op::Remove(removal), .. } = item else { continue };
-            for change in covers.iter().filter_map(|birth| by_birth.remove(birth)) {
-                change.set_cause(removal);
+            for birth in &covers {
+                // The bird may have been restored in between. A stop is final.
+                let change = by_birth.get_mut(birth);
+                if let Some(change) = change.filter(|it| it.cause != Some(Cause::Stopped)) {
+                    change.set_cause(removal);
+                }
             }
         }
     }

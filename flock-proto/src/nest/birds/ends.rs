@@ -148,6 +148,9 @@ impl Birds {
         self.instances.bird(name).filter(|bird| fence >= bird.first_fence())?;
         let bird = self.instances.birds.remove(name)?;
         self.fences.note_floor(io, name, bird.fence);
+        if !bird.ends_here && self.reminders.has_reminders(name) {
+            self.demand.backups.keep(bird.record(name), io.now() + io.config.aftermath);
+        }
         Some(*bird)
     }
 

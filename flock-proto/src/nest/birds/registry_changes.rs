@@ -86,13 +86,7 @@ impl Birds {
                 let cause = cause.unwrap_or(Cause::Stopped);
                 let is_restored = !own
                     && (self.restore_if_running(io, &name, &cause, fence)
-                        || (is_idle
-                            && self.demand.restore_sleeper(
-                                io,
-                                &mut self.registry,
-                                &self.reminders,
-                                &name,
-                            )));
+                        || (is_idle && self.restore_for_reminders(io, &name)));
                 if is_restored {
                     self.reminders.announce(io, &name);
                 } else {
@@ -116,6 +110,7 @@ impl Birds {
             self.report_lost_instance(io, &name);
         }
         self.reminders.prune(io.now(), &self.registry, &name, ended.map(|(birth, _)| birth));
+        self.demand.backups.drop_unneeded(&self.reminders, &name);
         if let Some((winner, loser)) = conflict {
             self.fences.on_conflict(io, &mut self.instances, &name, winner);
             let (winner, loser) =
@@ -163,14 +158,10 @@ impl Birds {
         cause: &Cause,
         fence: Fence,
     ) -> bool {
-        let bird = self.instances.bird(name).filter(|bird| match cause {
-            Cause::HatchFailed => bird.is_alive() && bird.born,
-            Cause::Ended => bird.is_alive(),
-            // An instance that ends or departs may have set reminders that the other nest lacked.
-            Cause::Idle => {
-                bird.is_alive() || (!bird.ends_here && self.reminders.has_reminders(name))
-            }
-            _ => false,
+        let bird = self.instances.bird(name).filter(|bird| bird.is_alive());
+        let bird = bird.filter(|bird| match cause {
+            Cause::HatchFailed => bird.born,
+            cause => matches!(cause, Cause::Ended | Cause::Idle),
         });
         let Some(record) = bird.map(|bird| bird.record(name)) else { return false };
         let nest = io.peers().nest_name(record.birth.origin);
@@ -185,6 +176,21 @@ impl Birds {
         self.standby.renew_checkpoint(io, &self.instances, name);
         self.fences.raise(io, &mut self.instances, name, fence);
         self.dirty.insert(change.name);
+        true
+    }
+
+    /// Restores the record of a bird that another nest has removed as idle, because that nest
+    /// didn't know of the reminders that the bird has here. Returns whether the record was
+    /// restored.
+    fn restore_for_reminders(&mut self, io: &mut Io, name: &BirdName) -> bool {
+        if !self.reminders.has_reminders(name) {
+            return false;
+        }
+        let ending = self.instances.bird(name).filter(|bird| !bird.ends_here);
+        let record = ending.map(|bird| bird.record(name)).or_else(|| self.demand.backup_of(name));
+        let Some(record) = record else { return false };
+        // The bird doesn't run, so it yields to any that has got the name meanwhile.
+        self.registry.re_add(&record, io.stamp().yielding());
         true
     }
 

@@ -132,20 +132,9 @@ impl Demand {
         }
     }
 
-    /// Restores a sleeping bird's record after another nest removed it as idle, but only if the
-    /// bird has reminders. Returns whether the record was restored.
-    pub(crate) fn restore_sleeper(
-        &self,
-        io: &mut Io,
-        registry: &mut Registry,
-        reminders: &Reminders,
-        name: &BirdName,
-    ) -> bool {
-        let sleeper = self.asleep.get(name).filter(|_| reminders.has_reminders(name));
-        let Some(record) = sleeper.map(|it| it.record.clone()) else { return false };
-        let stamp = io.stamp().yielding();
-        registry.re_add(&record, stamp);
-        true
+    /// The record of a bird that is asleep here, or whose instance here has ended lately.
+    pub(crate) fn backup_of(&self, name: &BirdName) -> Option<Record> {
+        self.asleep.get(name).map(|it| &it.record).or_else(|| self.backups.get(name)).cloned()
     }
 
     /// Whether this nest owns the bird, and the bird is asleep.
