@@ -275,7 +275,10 @@ impl NestActor {
             }
             Effect::Remind(fired) => self.remind(fired),
             Effect::Publish(view) => self.publish(view),
-            Effect::WallClock { ahead, system } => self.links.set_clock(ahead, system),
+            Effect::WallClock { ahead, system } => {
+                self.links.set_clock(ahead, system);
+                self.plane.storage.get().inspect(|storage| storage.set_agreed_time(ahead));
+            }
             other => tracing::error!(?other, "this driver doesn't know how to carry out an effect"),
         }
     }

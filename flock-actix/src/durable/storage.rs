@@ -1,7 +1,7 @@
 //! The store of one nest, with everything that the nest's durable birds share.
 
 use std::fmt;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::task::Poll;
 use std::time::Duration;
@@ -53,6 +53,7 @@ pub(crate) struct Storage {
     outage: Mutex<Outage>,
     clock: Clock,
     system_clock: SystemClock,
+    agreed_ahead: AtomicI64,
     report: Box<dyn Fn(Event) + Send + Sync>,
 }
 
@@ -92,6 +93,7 @@ impl Storage {
             outage: Mutex::default(),
             clock,
             system_clock,
+            agreed_ahead: AtomicI64::new(0),
             report: Box::new(report),
         })
     }
@@ -124,11 +126,16 @@ impl Storage {
         since_1970(self.system_clock.read())
     }
 
-    /// The time for work that is due at once. Unlike [`Self::system_time`], it ignores a clock that
-    /// was set ahead, because the work would otherwise wait for that time once the clock is
-    /// corrected.
+    /// The time for work that is due at once. It ignores that the system clock was set ahead until
+    /// a peer confirms it. The work would otherwise wait for that time once the clock is corrected.
     pub(crate) fn earliest_time(&self) -> i64 {
-        self.system_time().min(since_1970(self.now()))
+        let agreed = self.now().shifted(self.agreed_ahead.load(Ordering::Relaxed));
+        self.system_time().min(since_1970(agreed))
+    }
+
+    /// Notes how many microseconds the time that the nests agree on is ahead of [`Self::now`].
+    pub(crate) fn set_agreed_time(&self, ahead: i64) {
+        self.agreed_ahead.store(ahead, Ordering::Relaxed);
     }
 
     pub(crate) fn random(&self) -> u64 {
