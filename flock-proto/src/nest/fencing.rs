@@ -20,6 +20,10 @@ use crate::registry::Registry;
 use crate::wire::{InstanceId, InstanceKey, Snapshot};
 use crate::{BirdName, Config, Dot, Effect, Fence, Hlc, NestId, Time};
 
+/// How many tokens a nest keeps only for the next owners of their names, and how many it sends to
+/// one of them. After a clock was set back, each bird that ends would otherwise add one.
+const MAX_HANDED_ON: usize = 16_384;
+
 /// An instance that ended on this nest, while another instance of the same name may still run on
 /// another nest.
 #[derive(Clone, Debug)]
@@ -248,7 +252,8 @@ impl Fences {
 
     /// Makes sure that the next instance of this name gets a greater fencing token than `fence`.
     pub(super) fn note_floor(&mut self, io: &Io, name: &BirdName, fence: Fence) {
-        if fence > passed(io) {
+        let has_room = self.floors.len() < MAX_HANDED_ON || self.floors.contains_key(name);
+        if fence.0 > io.last_stamp().0 || (has_room && fence > passed(io)) {
             let floor = self.floors.get_or_insert_with(name, Fence::default);
             *floor = fence.max(*floor);
         }
@@ -256,9 +261,14 @@ impl Fences {
 
     /// The tokens that a timestamp may not exceed yet. A name's next owner needs them, even if the
     /// bird is asleep or gone.
-    pub(super) fn floors(&self, io: &Io) -> impl Iterator<Item = (BirdName, Fence)> {
-        let ahead = self.floors.iter().filter(|(_, fence)| **fence > passed(io));
-        ahead.map(|(name, fence)| (name.clone(), *fence))
+    pub(super) fn floors(
+        &self,
+        io: &Io,
+        is_wanted: impl Fn(&BirdName) -> bool,
+    ) -> Vec<(BirdName, Fence)> {
+        let passed = passed(io);
+        let ahead = self.floors.iter().filter(|(name, fence)| **fence > passed && is_wanted(name));
+        ahead.take(MAX_HANDED_ON).map(|(name, fence)| (name.clone(), *fence)).collect()
     }
 
     /// The names of the instances that ended here and must still be reported.
@@ -274,7 +284,9 @@ impl Fences {
 /// The greatest token that any new timestamp exceeds, here and on the peers that hear from this
 /// nest. They ignore its timestamps while those are far ahead, as after a clock was set back.
 fn passed(io: &Io) -> Fence {
-    Fence(io.last_stamp().min(Hlc::at(io.wall_time() + io.config.max_clock_skew)).0)
+    let (last, wall) = (io.last_stamp(), io.wall_time());
+    let is_ignored = last.time() > wall + io.config.max_clock_skew;
+    Fence(if is_ignored { Hlc::at(wall).0 } else { last.0 })
 }
 
 #[cfg(test)]
@@ -290,5 +302,13 @@ mod tests {
         fences.note_floor(&io, &bird("a"), ahead);
         assert!(fences.issue(&mut io, &bird("b"), Fence(0)) < ahead);
         assert!(fences.issue(&mut io, &bird("a"), Fence(0)) > ahead);
+    }
+
+    #[test]
+    fn the_tokens_for_a_next_owner_are_limited() {
+        let (mut io, mut fences) = (Io::with_peers(0, Config::default()), Fences::default());
+        let ahead = Fence(io.stamp().0 + (1 << 50));
+        (0..=MAX_HANDED_ON).for_each(|n| fences.note_floor(&io, &bird(&n.to_string()), ahead));
+        assert_eq!(fences.floors(&io, |_| true).len(), MAX_HANDED_ON);
     }
 }

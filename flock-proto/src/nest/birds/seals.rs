@@ -17,7 +17,7 @@ impl Birds {
         let is_theirs = |name: &BirdName| may_own(io.view(), &self.registry, to, name);
         let past = Past {
             executed: self.requests.all_executed().filter(|it| is_theirs(&it.name)).collect(),
-            floors: self.fences.floors(io).filter(|(name, _)| is_theirs(name)).collect(),
+            floors: self.fences.floors(io, is_theirs),
         };
         self.agreement.write_seal(io, &self.registry, to, wanted, listing, &past);
     }
