@@ -119,8 +119,9 @@ impl Joining {
         }
         if !cards.is_empty() {
             // All other members are leaving. They wait until this nest is up, so that they can hand
-            // their birds over to it.
-            return is_held_by_all;
+            // their birds over to it. But they may know of nests that stay.
+            let held = cards.iter().filter_map(|card| self.held.get(&card.id));
+            return is_held_by_all && held.flat_map(|held| &held.up).all(|id| *id == io.id());
         }
         let Config { listen_for, form_after, .. } = io.config;
         let patience = if io.me.seeds.is_empty() { listen_for } else { form_after };
@@ -266,6 +267,15 @@ mod tests {
         it.on_held(3, &ahead, &[1, 2, 3]);
         assert!(!it.may_be_up(), "that nest has an operation which this one lacks");
         it.registry = ahead;
+        assert!(it.may_be_up());
+    }
+
+    #[test]
+    fn a_nest_that_has_met_only_a_leaving_one_waits_for_the_nests_that_stay() {
+        let mut it = Joiner::among(1, NestState::Leaving);
+        it.on_held(1, &it.io.registry(), &[2]);
+        assert!(!it.may_be_up());
+        it.on_held(1, &it.io.registry(), &[]);
         assert!(it.may_be_up());
     }
 
