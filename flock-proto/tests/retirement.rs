@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use flock_proto::sim::World;
-use flock_proto::{Answer, BirdName, Config, ReqId};
+use flock_proto::{Answer, BirdName, Config, RegistryConfig, ReqId};
 
 use crate::common::{ROSTER, assert_left_with_all, flock_on, frames, names, nests};
 
@@ -158,6 +158,34 @@ fn birds_started_on_both_sides_survive_a_partition_longer_than_retire_after() {
         let hosts_by_bird = world.hosts_by_bird();
         assert_eq!(hosts_by_bird.len(), 90, "seed {seed}");
         assert!(hosts_by_bird.values().all(|at| at.len() == 1), "seed {seed}: {hosts_by_bird:?}");
+        assert_eq!(world.broken(), None, "seed {seed}");
+    }
+}
+
+#[test]
+fn no_bird_is_lost_if_a_new_nest_meets_both_sides_after_they_have_retired_each_other() {
+    let birds = names(20);
+    // With a short log, nests compare their registries instead of exchanging operations.
+    for (seed, log_len) in
+        (1..=24).map(|seed| (seed, 4096)).chain((251..=260).map(|seed| (seed, 8)))
+    {
+        let registry = RegistryConfig { log_len, ..RegistryConfig::default() };
+        let config = Config { retire_after: AFTER, registry, ..Config::default() };
+        let mut world = flock_on(World::with(seed, config), 3, &[]);
+        start_all(&mut world, 0, &birds);
+        world.run(Duration::from_secs(2));
+        // The sides get to different steps of retiring each other.
+        world.cut(&[0], &[1, 2]);
+        world.run(AFTER - Duration::from_secs(seed % 4));
+        world.cut(&[1], &[2]);
+        world.run(AFTER);
+        world.set_seeds(vec![2]);
+        world.add_host();
+        world.run(Duration::from_secs(1));
+        world.heal();
+        world.run(Duration::from_secs(20));
+        assert_eq!(world.events.get("stopped"), None, "seed {seed}: nobody has stopped a bird");
+        assert!(nests(&world).all(|nest| nest.count() == 20), "seed {seed}");
         assert_eq!(world.broken(), None, "seed {seed}");
     }
 }

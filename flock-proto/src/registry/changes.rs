@@ -113,6 +113,13 @@ pub(super) struct Touch {
     past: Option<Box<Past>>,
 }
 
+impl Touch {
+    /// Whether the bird of this start operation had a record before the batch.
+    pub(super) fn had(&self, birth: Dot) -> bool {
+        self.past.as_ref().is_some_and(|past| past.before.iter().any(|life| life.0 == birth))
+    }
+}
+
 /// A name's state before a batch of operations, and how the batch changed it.
 #[derive(Debug, Default)]
 struct Past {

@@ -300,8 +300,7 @@ impl Registry {
                 self.kill(hash, dot, RecordEvent::Missing, touched);
             }
             for entry in theirs.iter().filter(|entry| open.contains(&entry.hash())) {
-                self.note_late(entry.hash(), entry);
-                self.put(entry.hash(), entry, touched);
+                self.put_peers(entry, touched);
             }
         }
         comparison.close(range);

@@ -155,10 +155,7 @@ impl Registry {
                 Item::Op { dot, hash, covers, op } if !self.covers(dot) => {
                     self.apply(dot, hash, covers, op, &mut touched);
                 }
-                Item::Slot(entry) => {
-                    self.note_late(entry.hash(), &entry);
-                    self.put(entry.hash(), &entry, &mut touched);
-                }
+                Item::Slot(entry) => self.put_peers(&entry, &mut touched),
                 _ => {}
             }
         }

@@ -84,6 +84,24 @@ impl Registry {
         self.issue(name.hash64(), vec![dot], Op::Add(entry))
     }
 
+    /// Adds a record that a peer holds, and has sent without its operation.
+    ///
+    /// A record by a nest that is retired here can't be added. But it may have replaced the record
+    /// that this nest has just given up. The bird then lives on in a copy.
+    pub(super) fn put_peers<'a>(&mut self, entry: &Entry<'a>, touched: &mut Touched<'a>) {
+        let hash = entry.hash();
+        if !self.vector.is_retired(entry.dot.origin) {
+            self.note_late(hash, entry);
+            self.put(hash, entry, touched);
+        } else if touched.get(entry.name).is_some_and(|touch| touch.had(entry.birth))
+            && !self.live.group(hash).any(|other| other.birth == entry.birth)
+        {
+            let anew = entry.anew || entry.dot == entry.birth;
+            let copy = Entry { dot: self.next_dot(), anew, ..*entry };
+            self.apply(copy.dot, hash, Vec::new(), Op::Add(copy), touched);
+        }
+    }
+
     /// Drops a dead nest's record that a peer has seen and no longer holds. This needs no
     /// operation, because the one that removed the record is already part of the version vector.
     pub(crate) fn drop_removed(&mut self, name: &BirdName, dot: Dot) -> Option<Change> {
