@@ -364,7 +364,9 @@ mod later {
         ) -> anyhow::Result<Self> {
             match snapshot {
                 Err(error) if bird.name().as_str().starts_with("old") => {
-                    Ok(Self(format!("from {} bytes", error.bytes().len())))
+                    let (heard, _): <super::Tally as Migrate>::Snapshot =
+                        rmp_serde::from_slice(error.bytes())?;
+                    Ok(Self(format!("heard {}", heard.values().sum::<u64>())))
                 }
                 other => Ok(Self(other?)),
             }
@@ -386,24 +388,30 @@ mod later {
 async fn the_state_of_another_build_is_restored_if_the_new_one_can_read_it() {
     let old = Flock::builder("test").name("old").species::<Tally>();
     let old = old.form_after(Duration::from_millis(20)).join().await.expect("it joins");
-    old.start::<Tally>("old-bird", ()).await.expect("it starts");
+    let bird = old.start::<Tally>("old-bird", ()).await.expect("it starts");
+    assert_eq!((bird.send(One).await, bird.send(One).await), (Ok(1), Ok(2)));
     old.start::<Tally>("bird", ()).await.expect("it starts");
-    let seed = old.address().expect("an address").to_string();
     let new = Flock::builder("test").name("new").species::<later::Tally>();
-    let new = new.seeds([seed]).form_after(PATIENCE).join().await.expect("it joins");
     let mut events = new.events();
+    let new = new.seeds([seed(&old)]).form_after(PATIENCE).join().await.expect("it joins");
     old.leave().await.expect("it leaves");
     let say = |name: &str| {
         let bird: BirdRef<later::Tally> = new.bird(name).expect("a name");
         async move { bird.send(later::Say).deadline(PATIENCE).await.expect("an answer") }
     };
     assert_eq!(say("bird").await, "afresh");
-    assert!(say("old-bird").await.starts_with("from "));
-    let lost = |event: &Event| match event {
-        Event::StateLost { bird, why } => Some((bird.to_string(), why.clone())),
-        _ => None,
-    };
-    let (bird, why) = until(&mut events, lost).await;
+    assert_eq!(say("old-bird").await, "heard 2");
+    // The event of this start follows those of both moves.
+    new.start::<later::Tally>("last", ()).await.expect("it starts");
+    let mut lost = Vec::new();
+    until(&mut events, |event| {
+        if let Event::StateLost { bird, why } = event {
+            lost.push((bird.to_string(), why.clone()));
+        }
+        matches!(event, Event::Started(bird) if bird.as_str() == "last").then_some(())
+    })
+    .await;
+    let [(bird, why)] = &lost[..] else { panic!("exactly one state should be lost: {lost:?}") };
     assert_eq!(bird, "bird");
     assert!(why.contains("not decodable"), "{why}");
 }
