@@ -94,8 +94,7 @@ async fn a_nest_whose_seeds_are_all_down_reports_that_and_joins_when_one_is_up()
 #[tokio::test]
 async fn a_start_of_a_species_that_an_old_owner_does_not_know_fails_and_names_the_owner() {
     let plain = lone("species").name("plain").as_first_release().join().await.expect("up");
-    let seed = plain.address().expect("an address").to_string();
-    let knows = Flock::builder("species").name("knows").seeds([seed]).species::<Picky>();
+    let knows = Flock::builder("species").name("knows").seeds([seed(&plain)]).species::<Picky>();
     let knows = knows.species::<Counter>().join().await.expect("up");
     let (mut here, mut there) = (0, 0);
     for name in names("picky", 24) {
@@ -119,9 +118,11 @@ async fn a_bird_that_moves_to_an_old_nest_without_its_species_is_an_event_and_a_
     for name in names("picky", 24) {
         knows.start::<Picky>(&name, 1).await.expect("it starts");
     }
-    let seed = knows.address().expect("an address").to_string();
-    let plain =
-        Flock::builder("moved").name("plain").as_first_release().seeds([seed]).species::<Counter>();
+    let plain = Flock::builder("moved")
+        .name("plain")
+        .as_first_release()
+        .seeds([seed(&knows)])
+        .species::<Counter>();
     let mut events = plain.events();
     let plain = in_time(plain.join()).await.expect("up");
     until(&mut events, |e| matches!(e, Event::UnknownSpecies(_)).then_some(())).await;
@@ -225,20 +226,15 @@ async fn many_silent_connections_do_not_keep_nests_out() {
 async fn a_seed_of_another_flock_is_reported_on_both_nests_and_changes_neither() {
     let other = lone("other").name("other").join().await.expect("up");
     let mut told = other.events();
-    let seed = other.address().expect("an address").to_string();
-    let mine = in_time(lone("mine").name("mine").seeds([&seed]).join())
+    let mine = in_time(lone("mine").name("mine").seeds([seed(&other)]).join())
         .await
         .expect("it forms its own flock");
     let mut events = mine.events();
-    let refused = |event: &Event| match event {
-        Event::Refused { why, .. } => Some(why.clone()),
-        _ => None,
-    };
     assert!(
-        until(&mut events, refused).await.contains("flock other"),
+        until(&mut events, why).await.contains("flock other"),
         "the reason names the other flock"
     );
-    assert!(until(&mut told, refused).await.contains("flock other"));
+    assert!(until(&mut told, why).await.contains("flock other"));
     for nest in [&other, &mine] {
         assert_eq!(nest.nests().await.len(), 1);
         is_well(nest).await;
@@ -251,8 +247,7 @@ async fn a_nest_whose_clock_is_far_off_is_refused_and_both_nests_report_it() {
         let right = lone("clock").name("right").join().await.expect("up");
         let mut told = right.events();
         right.start::<Counter>("old", 1).await.expect("it starts");
-        let seed = right.address().expect("an address").to_string();
-        let wrong = lone("clock").name("wrong").clock_ahead(ahead).seeds([seed]);
+        let wrong = lone("clock").name("wrong").clock_ahead(ahead).seeds([seed(&right)]);
         let mut heard = wrong.events();
         let wrong = in_time(wrong.join()).await.expect("it forms its own flock");
         let off = until(&mut told, |event| match event {
@@ -261,11 +256,7 @@ async fn a_nest_whose_clock_is_far_off_is_refused_and_both_nests_report_it() {
         });
         let truly = i64::try_from(ahead.as_millis()).expect("it fits");
         assert!((off.await - truly).abs() < 30_000);
-        let why = until(&mut heard, |event| match event {
-            Event::Refused { why, .. } => Some(why.clone()),
-            _ => None,
-        });
-        assert!(why.await.contains("clock"));
+        assert!(until(&mut heard, why).await.contains("clock"));
         for nest in [&right, &wrong] {
             assert_eq!(nest.nests().await.len(), 1);
             is_well(nest).await;
@@ -278,8 +269,8 @@ async fn a_nest_whose_clock_is_far_off_is_refused_and_both_nests_report_it() {
 async fn a_nest_whose_clock_is_a_little_off_joins_and_loses_nothing() {
     let right = lone("clock").name("right").join().await.expect("up");
     right.start::<Counter>("old", 1).await.expect("it starts");
-    let seed = right.address().expect("an address").to_string();
-    let wrong = lone("clock").name("wrong").clock_ahead(Duration::from_secs(6)).seeds([seed]);
+    let wrong =
+        lone("clock").name("wrong").clock_ahead(Duration::from_secs(6)).seeds([seed(&right)]);
     let wrong = in_time(wrong.form_after(PATIENCE).join()).await.expect("the nest joins");
     for nest in [&right, &wrong] {
         assert!(counter(nest, "old").send(Add(1)).deadline(PATIENCE).await.is_ok());

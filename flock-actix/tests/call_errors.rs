@@ -1,14 +1,13 @@
 //! Tests every way a call can fail, for both local and remote callers.
 
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use crate::common::*;
+use crate::gated::{Atomic, Gated, Now, open, reached};
 use actix::prelude::*;
 use flock_actix::testing::TestFlock;
 use flock_actix::{Bird, BirdRef, CallError, Flock, Hatching, bird};
-use serde::{Deserialize, Deserializer, Serialize, Serializer};
-use tokio::sync::Semaphore;
+use serde::{Deserialize, Serialize};
 
 /// Starts a bird on nest 0, and returns one `BirdRef` to it from each nest.
 async fn seen_from_both(flock: &TestFlock) -> [BirdRef<Counter>; 2] {
@@ -116,18 +115,18 @@ async fn a_stop_interrupts_answers_that_never_come() {
 
 #[tokio::test]
 async fn a_call_times_out_at_its_deadline_and_is_not_handled_later() {
-    let flock = TestFlock::with(2, |nest| nest.species::<Gate>()).await;
-    let (name, here) = start_on::<Gate>(&flock, 0, || ()).await;
-    let there: BirdRef<Gate> = flock.nest(1).bird(&name).expect("a name");
-    let shut = here.send(Shut(0)).deadline(PATIENCE).at_once();
-    flock.eventually(PATIENCE, || async { IS_SHUT[0].load(Ordering::SeqCst) }).await;
+    let flock = TestFlock::with(2, |nest| nest.species::<Gated>()).await;
+    let (name, here) = start_on::<Gated>(&flock, 0, || ()).await;
+    let there: BirdRef<Gated> = flock.nest(1).bird(&name).expect("a name");
+    let shut = here.send(Atomic("overdue".into())).deadline(PATIENCE).at_once();
+    reached("overdue").await;
     let soon = Duration::from_millis(100);
-    let calls = (here.send(Count).deadline(soon), there.send(Count).deadline(soon));
+    let calls = (here.send(Now).deadline(soon), there.send(Now).deadline(soon));
     let (a, b) = tokio::join!(calls.0, calls.1);
     assert_eq!((a, b), (Err(CallError::TimedOut), Err(CallError::TimedOut)));
-    OPEN[0].add_permits(1);
-    assert_eq!(shut.await, Ok(()));
-    assert_eq!(there.send(Count).await, Ok(1), "the two overdue calls were not handled");
+    open("overdue");
+    assert_eq!(shut.await, Ok(1000));
+    assert_eq!(there.send(Now).await, Ok(1001), "the two overdue calls were not handled");
 }
 
 #[tokio::test]
@@ -148,22 +147,22 @@ async fn the_outcome_of_a_call_is_unknown_when_its_link_breaks() {
 
 #[tokio::test]
 async fn a_full_inbox_rejects_calls_unless_the_caller_waits() {
-    let flock = TestFlock::with(2, |nest| nest.species::<Gate>()).await;
-    let (name, here) = start_on::<Gate>(&flock, 0, || ()).await;
-    let there: BirdRef<Gate> = flock.nest(1).bird(&name).expect("a name");
-    let shut = here.send(Shut(1)).deadline(PATIENCE).at_once();
-    flock.eventually(PATIENCE, || async { IS_SHUT[1].load(Ordering::SeqCst) }).await;
-    let send = |_| here.send(Count).deadline(PATIENCE).at_once();
+    let flock = TestFlock::with(2, |nest| nest.species::<Gated>()).await;
+    let (name, here) = start_on::<Gated>(&flock, 0, || ()).await;
+    let there: BirdRef<Gated> = flock.nest(1).bird(&name).expect("a name");
+    let shut = here.send(Atomic("full".into())).deadline(PATIENCE).at_once();
+    reached("full").await;
+    let send = |_| here.send(Now).deadline(PATIENCE).at_once();
     let mut calls: Vec<_> = (0..1200).map(send).collect();
     let full = calls.split_off(1100);
     for call in full {
         assert_eq!(call.await, Err(CallError::Overloaded));
     }
-    let afar = there.send(Count).await;
+    let afar = there.send(Now).await;
     assert_eq!(afar, Err(CallError::Overloaded));
-    let patient = here.send(Count).wait_when_full().deadline(PATIENCE).at_once();
-    OPEN[1].add_permits(1);
-    assert_eq!(shut.await, Ok(()));
+    let patient = here.send(Now).wait_when_full().deadline(PATIENCE).at_once();
+    open("full");
+    assert_eq!(shut.await, Ok(1000));
     assert!(patient.await.is_ok(), "the call waits for room");
     let mut handled = 0;
     for call in calls {
@@ -182,28 +181,6 @@ async fn calls_from_a_nest_that_has_left_fail_with_leaving() {
     flock.nest(1).leave().await.expect("it leaves");
     assert_eq!(there.send(Add(1)).await, Err(CallError::Leaving));
     assert_eq!(here.send(Add(1)).await, Ok(1));
-}
-
-#[tokio::test]
-async fn a_value_that_cannot_be_encoded_or_decoded_fails_only_its_own_call() {
-    let flock = TestFlock::with(2, |nest| nest.species::<Scribe>()).await;
-    let (name, _) = start_on::<Scribe>(&flock, 0, || ()).await;
-    let there: BirdRef<Scribe> = flock.nest(1).bird(&name).expect("a name");
-    assert_eq!(there.send(Copy(Ink::Good, Ink::Good)).await, Ok(Ok(Ink::Good)));
-    for bad in [Ink::WriteFails, Ink::WritePanics] {
-        for message in [Copy(bad, Ink::Good), Copy(Ink::Good, bad)] {
-            let call = there.send(message).await;
-            assert!(matches!(call, Err(CallError::NotEncodable(_))), "{bad:?}: {call:?}");
-        }
-    }
-    for bad in [Ink::ReadFails, Ink::ReadPanics] {
-        for message in [Copy(bad, Ink::Good), Copy(Ink::Good, bad)] {
-            let call = there.send(message).await;
-            assert!(matches!(call, Err(CallError::NotDecodable(_))), "{bad:?}: {call:?}");
-        }
-    }
-    let lives = there.send(Copy(Ink::Good, Ink::Good)).await;
-    assert_eq!(lives, Ok(Ok(Ink::Good)), "the bird isn't affected");
 }
 
 #[tokio::test]
@@ -251,127 +228,4 @@ impl Handler<Novelty> for Newer {
 impl Handler<AddText> for Newer {
     type Result = ();
     fn handle(&mut self, _: AddText, _: &mut Context<Self>) {}
-}
-
-/// A bird that can be blocked by a message.
-struct Gate(u64);
-
-/// One flag for each gate. A bird sets the flag when it starts waiting at that gate.
-static IS_SHUT: [AtomicBool; 2] = [const { AtomicBool::new(false) }; 2];
-
-/// One semaphore for each gate. The test adds a permit to open the gate.
-static OPEN: [Semaphore; 2] = [const { Semaphore::const_new(0) }; 2];
-
-impl Actor for Gate {
-    type Context = Context<Self>;
-}
-
-impl Bird for Gate {
-    type Args = ();
-    async fn hatch((): (), _: &Hatching) -> anyhow::Result<Self> {
-        Ok(Self(0))
-    }
-}
-
-/// A message that keeps the bird busy until the gate with this index opens.
-#[derive(Message, Serialize, Deserialize)]
-#[rtype(result = "()")]
-struct Shut(usize);
-
-#[derive(Message, Serialize, Deserialize)]
-#[rtype(result = "u64")]
-struct Count;
-
-bird!(Gate as "gate" { Shut, Count });
-
-impl Handler<Shut> for Gate {
-    type Result = AtomicResponse<Self, ()>;
-    fn handle(&mut self, Shut(number): Shut, _: &mut Context<Self>) -> Self::Result {
-        IS_SHUT[number].store(true, Ordering::SeqCst);
-        let busy = async move { OPEN[number].acquire().await.map_or((), drop) };
-        AtomicResponse::new(Box::pin(busy.into_actor(self)))
-    }
-}
-
-impl Handler<Count> for Gate {
-    type Result = u64;
-    fn handle(&mut self, _: Count, _: &mut Context<Self>) -> u64 {
-        self.0 += 1;
-        self.0
-    }
-}
-
-struct Scribe;
-
-impl Actor for Scribe {
-    type Context = Context<Self>;
-}
-
-impl Bird for Scribe {
-    type Args = ();
-    async fn hatch((): (), _: &Hatching) -> anyhow::Result<Self> {
-        Ok(Self)
-    }
-}
-
-/// A value that can fail to encode or decode, depending on the variant.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Ink {
-    Good,
-    WriteFails,
-    WritePanics,
-    ReadFails,
-    ReadPanics,
-}
-
-impl Serialize for Ink {
-    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        match self {
-            Self::WriteFails => Err(serde::ser::Error::custom("no ink")),
-            Self::WritePanics => panic!("no ink"),
-            other => serializer.serialize_u8(*other as u8),
-        }
-    }
-}
-
-impl<'de> Deserialize<'de> for Ink {
-    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        let number = u8::deserialize(deserializer)?;
-        if number == Self::ReadFails as u8 {
-            return Err(serde::de::Error::custom("illegible"));
-        }
-        assert_ne!(number, Self::ReadPanics as u8, "illegible");
-        let all = [Self::Good, Self::WriteFails, Self::WritePanics];
-        Ok(all[usize::from(number)])
-    }
-}
-
-/// `Copy(request, reply)` asks the bird to answer with `reply`. A bad first field causes a codec
-/// error on the way to the bird, and a bad second field causes one on the way back. To reach the
-/// bird safely, the second field is encoded as a plain number in the request.
-#[derive(Message)]
-#[rtype(result = "Result<Ink, ()>")]
-struct Copy(Ink, Ink);
-
-impl Serialize for Copy {
-    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        (self.0, self.1 as u8).serialize(serializer)
-    }
-}
-
-impl<'de> Deserialize<'de> for Copy {
-    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        let (own, answer) = <(Ink, u8)>::deserialize(deserializer)?;
-        let all = [Ink::Good, Ink::WriteFails, Ink::WritePanics, Ink::ReadFails, Ink::ReadPanics];
-        Ok(Self(own, all[usize::from(answer)]))
-    }
-}
-
-bird!(Scribe as "scribe" { Copy });
-
-impl Handler<Copy> for Scribe {
-    type Result = Result<Ink, ()>;
-    fn handle(&mut self, Copy(_, answer): Copy, _: &mut Context<Self>) -> Result<Ink, ()> {
-        Ok(answer)
-    }
 }

@@ -3,10 +3,9 @@
 use std::time::{Duration, Instant};
 
 use crate::common::*;
-use actix::prelude::*;
+use crate::gated::{Atomic, Gated, Now, open};
 use flock_actix::testing::TestFlock;
-use flock_actix::{Bird, BirdRef, Call, CallError, Cast, Flock, Hatching, bird};
-use tokio::sync::Notify;
+use flock_actix::{BirdRef, Call, CallError, Cast, Flock};
 use tokio::task::JoinSet;
 
 const SHORT: Duration = Duration::from_millis(150);
@@ -43,60 +42,18 @@ async fn a_call_that_was_dropped_before_it_was_handled_is_not_handled_on_another
     let there = flock.nest(0).bird::<Gated>(&name).expect("a name");
     let other =
         flock.nest(0).bird::<Gated>(&start_on::<Gated>(&flock, 1, || ()).await.0).expect("a name");
-    for bird in [here, there] {
-        let before = bird.send(Begun).await.expect("an answer");
-        let busy = bird.send(Work).at_once();
-        let given_up: Vec<_> = (0..10).map(|_| bird.send(Work).at_once()).collect();
+    for (bird, gate) in [(here, "dropped here"), (there, "dropped there")] {
+        let before = bird.send(Now).await.expect("an answer");
+        let busy = bird.send(Atomic(gate.into())).at_once();
+        let given_up: Vec<_> = (0..10).map(|_| bird.send(Now).at_once()).collect();
         drop(given_up);
-        let last = bird.send(Begun).at_once();
+        let last = bird.send(Now).at_once();
         // Wait for the cancellations to arrive. This call follows them to the same nest, so they
         // have arrived once it is answered.
-        other.send(Begun).await.expect("an answer");
-        GATE.notify_one();
-        assert_eq!(busy.await, Ok(()));
-        assert_eq!(last.await, Ok(before + 1));
-    }
-}
-
-static GATE: Notify = Notify::const_new();
-
-/// A bird that stays busy with one message until the test opens the gate. Other messages must wait.
-struct Gated(u64);
-
-impl Actor for Gated {
-    type Context = Context<Self>;
-}
-
-impl Bird for Gated {
-    type Args = ();
-    async fn hatch((): (), _: &Hatching) -> anyhow::Result<Self> {
-        Ok(Self(0))
-    }
-}
-
-#[derive(Message, serde::Serialize, serde::Deserialize)]
-#[rtype(result = "()")]
-struct Work;
-
-/// A message that asks how many `Work` messages the bird has started to handle.
-#[derive(Message, serde::Serialize, serde::Deserialize)]
-#[rtype(result = "u64")]
-struct Begun;
-
-bird!(Gated as "gated" { Work, Begun });
-
-impl Handler<Work> for Gated {
-    type Result = AtomicResponse<Self, ()>;
-    fn handle(&mut self, _: Work, _: &mut Context<Self>) -> Self::Result {
-        self.0 += 1;
-        AtomicResponse::new(Box::pin(GATE.notified().into_actor(self)))
-    }
-}
-
-impl Handler<Begun> for Gated {
-    type Result = u64;
-    fn handle(&mut self, _: Begun, _: &mut Context<Self>) -> u64 {
-        self.0
+        other.send(Now).await.expect("an answer");
+        open(gate);
+        assert_eq!(busy.await, Ok(before + 1000));
+        assert_eq!(last.await, Ok(before + 1001));
     }
 }
 

@@ -8,14 +8,14 @@ mod common;
 
 use std::fs;
 use std::process::Command;
-use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
-use std::time::{Duration, Instant};
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::time::Duration;
 
 use authority::{Authority, Papers};
+use common::caller::Caller;
 use common::*;
 use flock_actix::testing::TestFlock;
-use flock_actix::{Builder, Flock, StartError, Tls, TlsError};
+use flock_actix::{Builder, StartError, Tls, TlsError};
 
 /// Starts nests that each have a certificate of their own.
 async fn certified(nests: usize) -> TestFlock {
@@ -179,48 +179,6 @@ fn a_private_key_that_others_can_read_is_refused() {
     let error = read.expect_err("no");
     assert!(matches!(error, TlsError::OpenToOthers { mode: 0o644, .. }), "{error}");
     assert!(error.to_string().contains("chmod 600"), "{error}");
-}
-
-/// A task that keeps calling the birds of a flock from one of its nests.
-struct Caller {
-    answered: Arc<AtomicU64>,
-    failed: Arc<Mutex<Vec<String>>>,
-    task: tokio::task::JoinHandle<()>,
-}
-
-impl Caller {
-    fn of(nest: Flock, birds: Vec<String>) -> Self {
-        let (answered, failed) = (Arc::new(AtomicU64::new(0)), Arc::new(Mutex::new(Vec::new())));
-        let (count, errors) = (answered.clone(), failed.clone());
-        let task = tokio::spawn(async move {
-            for bird in birds.iter().cycle() {
-                match counter(&nest, bird).send(Add(1)).deadline(PATIENCE).await {
-                    Ok(_) => drop(count.fetch_add(1, Ordering::Relaxed)),
-                    Err(e) => errors
-                        .lock()
-                        .unwrap_or_else(PoisonError::into_inner)
-                        .push(format!("{bird}: {e}")),
-                }
-            }
-        });
-        Self { answered, failed, task }
-    }
-
-    async fn wait_for_answers(&self, more: u64) {
-        let (start, from) = (Instant::now(), self.answered.load(Ordering::Relaxed));
-        while self.answered.load(Ordering::Relaxed) < from + more {
-            assert!(start.elapsed() < PATIENCE, "no more calls are answered");
-            tokio::time::sleep(Duration::from_millis(5)).await;
-        }
-        let failed = self.failed.lock().unwrap_or_else(PoisonError::into_inner);
-        assert!(failed.is_empty(), "{failed:?}");
-    }
-}
-
-impl Drop for Caller {
-    fn drop(&mut self) {
-        self.task.abort();
-    }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -6,8 +6,6 @@ use crate::common::*;
 use flock_actix::testing::TestClock;
 use flock_actix::{Event, Events, Flock};
 
-const HOUR: Duration = Duration::from_secs(3600);
-
 /// A clock that is an hour behind until the test corrects it.
 fn late() -> TestClock {
     let clock = TestClock::default();

@@ -5,9 +5,11 @@ use std::time::{Duration, Instant};
 
 use flock_actix::store::{NestRow, Store};
 use flock_actix::testing::MemoryStore;
-use flock_actix::{Builder, Event, Flock, StartError};
+use flock_actix::{Builder, Flock, StartError};
 
-use crate::common::{Add, Counter, PATIENCE, counter, eventually, in_time, lone, seed, until, up};
+use crate::common::{
+    Add, Counter, PATIENCE, counter, eventually, in_time, lone, seed, until, up, why,
+};
 
 const FLOCK: &str = "shop";
 
@@ -155,11 +157,7 @@ async fn a_store_that_is_away_postpones_the_check_which_later_parts_the_nests() 
     assert_eq!(two.nests().await.len(), 2);
     let mut events = one.events();
     store.set_away(false);
-    let why = until(&mut events, |event| match event {
-        Event::Refused { why, .. } => Some(why.clone()),
-        _ => None,
-    });
-    assert!(why.await.contains("copies of one file"));
+    assert!(until(&mut events, why).await.contains("copies of one file"));
     let sizes = async || (one.nests().await.len(), two.nests().await.len());
     eventually("two flocks", async || sizes().await == (1, 1)).await;
 }

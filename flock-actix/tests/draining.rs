@@ -189,10 +189,6 @@ where
 
 type Called = actix_rt::task::JoinHandle<Result<(), CallError>>;
 
-async fn outcome(call: Called) -> Result<(), CallError> {
-    tokio::time::timeout(PATIENCE, call).await.expect("it ends").expect("no panic")
-}
-
 #[actix::test]
 async fn a_bird_that_is_done_soon_moves_before_a_slow_one_has_finished() {
     let flock = two(2 * LONG, 6 * LONG).await;

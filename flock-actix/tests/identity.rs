@@ -51,7 +51,7 @@ async fn peers_dial_what_a_nest_advertises() {
     let second = join("b", format!("127.0.0.1:{port}")).await;
     // The third nest's only seed is the second nest, which passes on the first nest's advertised
     // address.
-    let third = join("c", second.address().expect("an address").to_string()).await;
+    let third = join("c", seed(&second)).await;
     let a = third.nests().await.into_iter().find(|nest| nest.name.as_str() == "a").expect("a nest");
     assert_eq!(a.address, advertised);
     for n in 0..12 {
@@ -130,8 +130,7 @@ async fn a_species_given_twice_and_a_weight_too_large_are_start_up_errors() {
 #[tokio::test]
 async fn birds_are_shared_by_weight() {
     let light = lone("weights").name("light").join().await.expect("up");
-    let seed = light.address().expect("an address").to_string();
-    let heavy = Flock::builder("weights").name("heavy").weight(3).seeds([seed]);
+    let heavy = Flock::builder("weights").name("heavy").weight(3).seeds([seed(&light)]);
     let heavy = heavy.species::<Counter>().join().await.expect("up");
     start_all(&heavy, &names("bird", 200)).await;
     let nests = heavy.nests().await;

@@ -8,9 +8,6 @@ use tokio::sync::watch;
 
 use crate::common::PATIENCE;
 
-/// A time that is longer than any test. As a timeout, it turns a wait into a hang that the test sees.
-pub(crate) const HOUR: Duration = Duration::from_secs(3600);
-
 #[derive(Clone, Default)]
 pub(crate) struct Journal {
     lines: Arc<Mutex<Vec<String>>>,

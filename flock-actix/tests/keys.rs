@@ -4,10 +4,9 @@
 mod common;
 
 use std::process::Command;
-use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
+use common::caller::Caller;
 use common::*;
 use flock_actix::testing::TestFlock;
 use flock_actix::{Builder, ClusterKey, Flock, KeyError, StartError};
@@ -75,11 +74,7 @@ async fn a_nest_with_a_key_does_not_join_a_flock_without_one() {
 /// A flock whose nests are restarted one after the other while a task keeps calling its birds.
 struct House {
     nests: Vec<Flock>,
-    /// The nest that makes the calls.
-    calls_from: Arc<Mutex<Flock>>,
-    answered: Arc<AtomicU64>,
-    failed: Arc<Mutex<Vec<String>>>,
-    caller: tokio::task::JoinHandle<()>,
+    caller: Caller,
 }
 
 impl House {
@@ -90,23 +85,7 @@ impl House {
         }
         let birds = names("bird", 24);
         start_all(&up[0], &birds).await;
-        let calls_from = Arc::new(Mutex::new(up[0].clone()));
-        let (answered, failed) = (Arc::new(AtomicU64::new(0)), Arc::new(Mutex::new(Vec::new())));
-        let (from, count, errors) = (calls_from.clone(), answered.clone(), failed.clone());
-        let caller = tokio::spawn(async move {
-            for bird in birds.iter().cycle() {
-                let nest = from.lock().unwrap_or_else(PoisonError::into_inner).clone();
-                match counter(&nest, bird).send(Tell).deadline(PATIENCE).await {
-                    Ok(_) => count.fetch_add(1, Ordering::Relaxed),
-                    Err(e) => {
-                        let error = format!("{bird} called from {}: {e}", nest.name());
-                        errors.lock().unwrap_or_else(PoisonError::into_inner).push(error);
-                        continue;
-                    }
-                };
-            }
-        });
-        Self { nests: up, calls_from, answered, failed, caller }
+        Self { caller: Caller::of(up[0].clone(), birds), nests: up }
     }
 
     async fn nest(n: usize, keys: Vec<ClusterKey>, seeds: Vec<String>) -> Flock {
@@ -115,40 +94,22 @@ impl House {
         nest.species::<Counter>().form_after(form_after).join().await.expect("up")
     }
 
-    /// Waits until this many more calls have been answered.
-    async fn wait_for_answers(&self, more: u64) {
-        let (start, from) = (Instant::now(), self.answered.load(Ordering::Relaxed));
-        while self.answered.load(Ordering::Relaxed) < from + more {
-            assert!(start.elapsed() < PATIENCE, "no more calls are answered");
-            tokio::time::sleep(Duration::from_millis(5)).await;
-        }
-    }
-
     /// Restarts one nest after the other with these keys.
     async fn restart(&mut self, keys: &[&ClusterKey]) {
         for n in 0..self.nests.len() {
-            let other = self.nests[(n + 1) % self.nests.len()].clone();
-            *self.calls_from.lock().unwrap_or_else(PoisonError::into_inner) = other;
-            self.wait_for_answers(2).await;
+            self.caller.move_to(self.nests[(n + 1) % self.nests.len()].clone());
+            self.caller.wait_for_answers(2).await;
             self.nests[n].leave().await.expect("it leaves");
             let others = self.nests.iter().enumerate().filter(|(i, _)| *i != n);
             let seeds = others.map(|(_, nest)| seed(nest)).collect();
             self.nests[n] =
                 Self::nest(n, keys.iter().map(|&key| key.clone()).collect(), seeds).await;
-            self.wait_for_answers(48).await;
-            let failed = self.failed.lock().unwrap_or_else(PoisonError::into_inner);
-            assert!(failed.is_empty(), "{failed:?}");
+            self.caller.wait_for_answers(48).await;
         }
         for nest in &self.nests {
             let seen = nest.nests().await;
             assert_eq!(seen.len(), self.nests.len(), "{seen:?}");
         }
-    }
-}
-
-impl Drop for House {
-    fn drop(&mut self) {
-        self.caller.abort();
     }
 }
 

@@ -4,71 +4,19 @@
 
 mod common;
 
-use std::fmt::Write as _;
 use std::io::{Read, Write};
 use std::net::{TcpListener, TcpStream};
-use std::sync::{Arc, Mutex};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use actix::{Actor, Context};
-use common::PATIENCE;
+use common::log::Log;
+use common::{PATIENCE, seed};
 use flock_actix::{Bird, ClusterKey, Flock, Hatching, Migrate, SnapshotError, bird};
 use serde::Serialize;
-use tracing::field::{Field, Visit};
-use tracing::span::{Attributes, Id, Record};
-use tracing::{Event, Metadata, Subscriber};
 
-/// Keeps each logged line of any level, with all its fields.
-#[derive(Clone, Default)]
-struct Log(Arc<Mutex<Vec<String>>>);
-
-impl Log {
-    fn lines(&self) -> Vec<String> {
-        self.0.lock().expect("the lock isn't poisoned").clone()
-    }
-
-    fn wait_for(&self, words: &str) {
-        let begun = Instant::now();
-        while !self.lines().iter().any(|line| line.contains(words)) {
-            assert!(begun.elapsed() < PATIENCE, "no {words} in {:#?}", self.lines());
-            std::thread::sleep(Duration::from_millis(5));
-        }
-    }
-}
-
-struct Line(String);
-
-impl Visit for Line {
-    fn record_debug(&mut self, field: &Field, value: &dyn std::fmt::Debug) {
-        let _ = write!(self.0, "{}={value:?} ", field.name());
-    }
-}
-
-impl Subscriber for Log {
-    fn enabled(&self, _: &Metadata<'_>) -> bool {
-        true
-    }
-
-    fn new_span(&self, _: &Attributes<'_>) -> Id {
-        Id::from_u64(1)
-    }
-
-    fn record(&self, _: &Id, _: &Record<'_>) {}
-
-    fn record_follows_from(&self, _: &Id, _: &Id) {}
-
-    fn event(&self, event: &Event<'_>) {
-        // Ignores lines of other crates.
-        if event.metadata().target().starts_with("flock") {
-            let mut line = Line(String::new());
-            event.record(&mut line);
-            self.0.lock().expect("the lock isn't poisoned").push(line.0);
-        }
-    }
-
-    fn enter(&self, _: &Id) {}
-
-    fn exit(&self, _: &Id) {}
+/// Flock's own lines, of any level.
+fn flock_log() -> Log {
+    Log::of(|line| line.target().starts_with("flock"))
 }
 
 #[derive(Serialize)]
@@ -124,14 +72,13 @@ fn say(at: &str, bytes: &[u8]) {
 
 #[tokio::test]
 async fn text_from_unknown_peers_is_escaped_and_truncated_in_the_log_and_keys_are_not_logged() {
-    let log = Log::default();
-    tracing::subscriber::set_global_default(log.clone()).expect("no other subscriber is installed");
+    let log = flock_log().installed();
 
     let refuser = refuser(format!("go away {NASTY}{}", "x".repeat(700)));
     let open = Flock::builder("open").seeds([refuser]).form_after(Duration::ZERO);
     let open = open.join().await.expect("up");
     log.wait_for("go away");
-    let address = open.address().expect("an address").to_string();
+    let address = seed(&open);
     let good = Hello {
         magic: "flock",
         flock: "open",
@@ -157,7 +104,7 @@ async fn text_from_unknown_peers_is_escaped_and_truncated_in_the_log_and_keys_ar
     let key = ClusterKey::generate().expect("randomness");
     let keyed = Flock::builder("keyed").key(key.clone()).form_after(Duration::ZERO);
     let keyed = keyed.join().await.expect("up");
-    let address = keyed.address().expect("an address").to_string();
+    let address = seed(&keyed);
     say(&address, &[&[50, 0, 0, 0, 1, 4][..], &[7; 48]].concat());
     log.wait_for("another key");
 
@@ -204,7 +151,7 @@ bird!(Forgetful as "forgetful" {});
 
 #[test]
 fn a_species_that_loses_its_state_because_of_a_missing_word_is_reported_with_the_remedy() {
-    let log = Log::default();
+    let log = flock_log();
     tracing::subscriber::with_default(log.clone(), || {
         drop(Flock::builder("shop").species::<common::Counter>().species::<Forgetful>());
     });

@@ -12,8 +12,8 @@ use flock_actix::{
 use serde::{Deserialize, Serialize};
 use tokio::sync::oneshot;
 
-use crate::common::{PATIENCE, until};
-use crate::journal::{HOUR, Journal};
+use crate::common::{HOUR, PATIENCE, outcome, until};
+use crate::journal::Journal;
 
 struct Board {
     total: u64,
@@ -222,10 +222,6 @@ impl Scene {
             self.flock.eventually(PATIENCE, is_over).await;
         }
     }
-}
-
-async fn outcome<T>(task: JoinHandle<T>) -> T {
-    tokio::time::timeout(PATIENCE, task).await.expect("it ends in time").expect("no panic")
 }
 
 fn on(nest: usize, total: u64) -> Result<Answer, CallError> {

@@ -181,25 +181,3 @@ async fn a_crash_is_an_event_on_the_birds_nest_with_the_text_of_the_panic() {
     });
     assert!(reason.await.contains("boom"));
 }
-
-#[tokio::test]
-async fn events_are_bounded_and_a_slow_reader_learns_how_many_it_lost() {
-    let flock = Flock::builder("events").species::<Counter>().local().await.expect("a nest");
-    let (mut slow, mut quick) = (flock.events(), flock.events());
-    for n in 0..1000u64 {
-        let name = format!("bird-{n}");
-        flock.start::<Counter>(&name, n).await.expect("it starts");
-        until(&mut quick, |event| match event {
-            Event::Started(bird) if bird.as_str() == name => Some(()),
-            _ => None,
-        })
-        .await;
-    }
-    assert_eq!(quick.lost(), 0);
-    let last = until(&mut slow, |event| match event {
-        Event::Started(bird) if bird.as_str() == "bird-999" => Some(()),
-        _ => None,
-    });
-    last.await;
-    assert!(slow.lost() > 500, "there are two events per bird, and 1024 are kept: {}", slow.lost());
-}

@@ -12,6 +12,7 @@ mod directory;
 mod draining;
 mod due;
 mod ending;
+mod gated;
 mod identity;
 mod joining;
 mod journal;

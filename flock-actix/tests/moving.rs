@@ -134,15 +134,6 @@ async fn call_on(nest: Flock, birds: Vec<String>, stop: Arc<AtomicBool>) -> u64 
 }
 
 #[tokio::test]
-async fn the_last_nest_can_leave_too() {
-    let flock = counters(2).await;
-    start_all(flock.nest(0), &names("bird", 20)).await;
-    flock.nest(0).leave().await.expect("it leaves");
-    flock.eventually(PATIENCE, || async { flock.nest(1).local_birds().await.len() == 20 }).await;
-    flock.nest(1).leave().await.expect("it leaves");
-}
-
-#[tokio::test]
 async fn birds_of_a_dead_nest_hatch_on_their_new_owners() {
     let mut flock = counters(3).await;
     let birds = names("bird", 120);
@@ -193,8 +184,8 @@ async fn a_nest_that_comes_back_under_its_name_gets_its_birds_back() {
 #[tokio::test]
 async fn a_nest_of_weight_0_owns_no_bird_and_calls_all() {
     let mut flock = counters(2).await;
-    let seed = flock.nest(0).address().expect("an address").to_string();
-    let guest = Flock::builder("test").name("guest").weight(0).seeds([seed]).join().await;
+    let guest =
+        Flock::builder("test").name("guest").weight(0).seeds([seed(flock.nest(0))]).join().await;
     let guest = guest.expect("it joins");
     let birds = names("bird", 60);
     start_all(&guest, &birds).await;

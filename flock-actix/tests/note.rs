@@ -11,8 +11,8 @@ use flock_actix::{
 };
 use serde::{Deserialize, Serialize};
 
-use crate::common::Add;
-use crate::journal::{HOUR, Journal};
+use crate::common::{Add, HOUR};
+use crate::journal::Journal;
 
 #[derive(Clone, Default)]
 pub(crate) struct Db {

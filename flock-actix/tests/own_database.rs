@@ -4,8 +4,7 @@ use std::time::Duration;
 
 use flock_actix::{Event, Policy};
 
-use crate::common::{Add, PATIENCE, until};
-use crate::journal::HOUR;
+use crate::common::{Add, HOUR, PATIENCE, until};
 use crate::note::*;
 
 const SOON: Duration = Duration::from_millis(200);

@@ -56,8 +56,7 @@ async fn the_minority_stops_during_a_partition_and_continues_afterwards() {
         let call = counter(flock.nest(0), name).send(Add(1)).deadline(PATIENCE).await;
         assert!(call.is_ok(), "{name}: {call:?}");
     }
-    let each_once = || live_once(&flock, 31);
-    flock.eventually(PATIENCE, each_once).await;
+    flock.one_life_each(31, PATIENCE).await;
 }
 
 #[tokio::test]
@@ -99,8 +98,7 @@ async fn a_forgotten_nest_that_is_alive_joins_again() {
     flock.heal();
     until(&mut events, |event| (*event == Event::Renewed).then_some(())).await;
     flock.agree().await;
-    let each_once = || live_once(&flock, 30);
-    flock.eventually(PATIENCE, each_once).await;
+    flock.one_life_each(30, PATIENCE).await;
 }
 
 #[tokio::test]
@@ -137,7 +135,7 @@ async fn a_new_nest_learns_why_it_cannot_join_a_minority() {
         nest.expect(3)
     };
     let one = nest("pod-1", Vec::new()).join().await.expect("up");
-    let seeds = || vec![one.address().expect("an address").to_string()];
+    let seeds = || vec![seed(&one)];
     let mut events = one.events();
     let two = nest("pod-2", seeds()).join().await.expect("up");
     let three = nest("pod-3", seeds()).join().await.expect("up");

@@ -304,7 +304,6 @@ async fn birds_that_wait_to_move_can_be_called_and_a_leave_is_not_delayed() {
 
 #[tokio::test]
 async fn nests_that_join_during_a_cool_down_take_their_shares_together() {
-    const HOUR: Duration = Duration::from_secs(3600);
     let mut flock = TestFlock::with(2, |nest| nest.species::<Counter>().cool_down(HOUR)).await;
     let birds = names("bird", 60);
     start_all(flock.nest(0), &birds).await;

@@ -5,10 +5,8 @@ use std::time::{Duration, SystemTime};
 use flock_actix::testing::TestClock;
 use flock_actix::{Event, Flock};
 
-use crate::common::{PATIENCE, seed, until};
+use crate::common::{HOUR, PATIENCE, seed, until};
 use crate::mailer::{Office, mailers, remind};
-
-const HOUR: Duration = Duration::from_secs(3600);
 
 #[tokio::test]
 async fn a_reminder_fires_when_the_clocks_of_all_nests_are_set_past_it() {

@@ -5,11 +5,9 @@ use std::time::{Duration, SystemTime};
 use flock_actix::testing::TestClock;
 use flock_actix::{CallError, Chirp, Event, HatchWhy};
 
-use crate::common::{PATIENCE, until};
+use crate::common::{HOUR, PATIENCE, until};
 use crate::mailer::{CUSTOMER, Mailer, Panic, chirp, mailers, remind};
 use crate::room::SOON;
-
-const HOUR: Duration = Duration::from_secs(3600);
 
 #[tokio::test]
 async fn reminders_that_panic_in_an_outage_do_not_ground_their_bird_but_calls_still_do() {

@@ -14,8 +14,7 @@ use serde::{Deserialize, Serialize};
 async fn program() {
     let nest = |name: &str| Flock::builder("any").name(name).species::<Counter>();
     let one = nest("one").form_after(Duration::ZERO).join().await.expect("up");
-    let seed = one.address().expect("an address").to_string();
-    let two = nest("two").seeds([seed]).form_after(PATIENCE).join().await.expect("up");
+    let two = nest("two").seeds([seed(&one)]).form_after(PATIENCE).join().await.expect("up");
     // Waits until both nests are up. Before that, birds may still move, and birds of this species
     // lose their state when they move.
     for nest in [&one, &two] {

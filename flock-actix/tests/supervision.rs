@@ -8,7 +8,7 @@ use actix::prelude::*;
 use common::*;
 use flock_actix::testing::TestFlock;
 use flock_actix::{Bird, BirdRef, CallError, Event, HatchWhy, Hatching, RequestError, bird};
-use serde::{Deserialize, Deserializer, Serialize, Serializer};
+use serde::{Deserialize, Deserializer, Serialize};
 
 async fn mad_birds(nests: usize) -> TestFlock {
     let describe = |nest: flock_actix::Builder| {
@@ -108,16 +108,6 @@ async fn a_panic_in_stopped_or_drop_affects_neither_a_restart_nor_an_end() {
             assert_eq!(gone.send(Count).await, Err(CallError::NoSuchBird), "{fault:?}");
         }
     }
-}
-
-#[tokio::test]
-async fn a_panic_in_serialize_or_deserialize_fails_only_the_call() {
-    let flock = mad_birds(2).await;
-    let (_, [here, there]) = mad(&flock, Fault::None).await;
-    assert!(matches!(there.send(Cursed(Curse::Write)).await, Err(CallError::NotEncodable(_))));
-    assert!(matches!(there.send(Cursed(Curse::Read)).await, Err(CallError::NotDecodable(_))));
-    assert_eq!(here.send(Count).await, Ok(1));
-    assert_eq!(there.send(Count).await, Ok(2));
 }
 
 #[tokio::test]
@@ -410,30 +400,8 @@ struct InAct;
 #[derive(Message, Serialize, Deserialize)]
 #[rtype(result = "()")]
 struct InAtomic;
-#[derive(Message, Serialize, Deserialize)]
-#[rtype(result = "()")]
-struct Cursed(Curse);
 
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Curse {
-    Write,
-    Read,
-}
-
-impl Serialize for Curse {
-    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        assert!(*self != Self::Write, "mad writing");
-        serializer.serialize_unit()
-    }
-}
-
-impl<'de> Deserialize<'de> for Curse {
-    fn deserialize<D: Deserializer<'de>>(_: D) -> Result<Self, D::Error> {
-        panic!("mad reading")
-    }
-}
-
-bird!(Mad as "mad" { Count, Which, InHandler, InPayload, InFuture, InAct, InAtomic, Cursed });
+bird!(Mad as "mad" { Count, Which, InHandler, InPayload, InFuture, InAct, InAtomic });
 
 impl Handler<Count> for Mad {
     type Result = u64;
@@ -500,9 +468,4 @@ impl Handler<InAtomic> for Mad {
         let later = in_a_moment().into_actor(self);
         AtomicResponse::new(Box::pin(later.map(|(), _, _| panic!("mad answer"))))
     }
-}
-
-impl Handler<Cursed> for Mad {
-    type Result = ();
-    fn handle(&mut self, _: Cursed, _: &mut Context<Self>) {}
 }

@@ -348,17 +348,3 @@ impl<B: Bird> fmt::Debug for StartMany<B> {
         f.debug_struct("StartMany").field("names", &self.birds.names.len()).finish_non_exhaustive()
     }
 }
-
-#[cfg(test)]
-mod tests {
-    use crate::api::bulk::*;
-
-    #[test]
-    fn a_name_that_was_given_before_gets_the_outcome_of_its_first_request() {
-        let names = ["robin", "wren", "crow", "wren", "robin", "crow"];
-        let list = List::new(names.into_iter().map(|name| (name.into(), Ok(()))));
-        let requests: Vec<_> = list.names.iter().map(|(_, request)| request.clone()).collect();
-        assert_eq!(requests, [0, 1, 2, 1, 0, 2].map(Ok));
-        assert_eq!(list.requests.len(), 3);
-    }
-}

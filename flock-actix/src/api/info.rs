@@ -283,26 +283,3 @@ fn nests(nest: &Nest) -> Vec<NestInfo> {
     nests.sort_by(|a, b| a.name.cmp(&b.name));
     nests
 }
-
-#[cfg(test)]
-mod tests {
-    use crate::api::info::*;
-
-    #[test]
-    fn a_nest_shows_its_share_of_the_load() {
-        let info = NestInfo {
-            name: NestName::new("nest-3").unwrap(),
-            address: "127.0.0.1:7103".into(),
-            state: NestState::Up,
-            suspected: false,
-            weight: 1,
-            due: 0,
-            birds: 331,
-            share: 0.331,
-            me: false,
-            labels: Vec::new(),
-            zone: None,
-        };
-        assert_eq!(info.to_string(), "nest-3 has 33.1 % of the load, 331 of 1000");
-    }
-}

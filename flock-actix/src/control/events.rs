@@ -227,12 +227,13 @@ mod tests {
     #[tokio::test]
     async fn a_slow_reader_learns_how_many_events_it_lost() {
         let hub = Arc::new(Hub::default());
-        let mut events = hub.listen();
+        let (mut slow, mut quick) = (hub.listen(), hub.listen());
         for _ in 0..MAX_UNREAD + 10 {
             hub.report(NOW, Event::NestUp(NestName::new("a").unwrap()));
+            assert!(quick.recv().await.is_some());
         }
-        assert!(events.recv().await.is_some());
-        assert_eq!(events.lost(), 10);
+        assert!(slow.recv().await.is_some());
+        assert_eq!((slow.lost(), quick.lost()), (10, 0));
     }
 
     #[tokio::test]

@@ -201,11 +201,4 @@ pub(crate) mod tests {
         let (call, _) = ring.initiate("canaries").unwrap();
         assert!(is_other_key(call.finish(&old)));
     }
-
-    #[test]
-    fn a_keyring_has_one_to_eight_keys() {
-        assert!(Keyring::new(Vec::new()).is_none());
-        assert!(Keyring::new((0..8).map(key).collect()).is_some());
-        assert!(Keyring::new((0..9).map(key).collect()).is_none());
-    }
 }

@@ -174,9 +174,6 @@ pub(super) enum Boom {
 }
 #[derive(Debug, Message, Serialize, Deserialize)]
 #[rtype(result = "u64")]
-pub(super) struct FutureBoom;
-#[derive(Debug, Message, Serialize, Deserialize)]
-#[rtype(result = "u64")]
 pub(super) struct ActBoom;
 #[derive(Debug, Message, Serialize, Deserialize)]
 #[rtype(result = "u64")]
@@ -251,7 +248,7 @@ impl Drop for Flawed {
 }
 
 bird!(Probe as "probe" {
-    Add, Later, ActLater, Atomic, Boom, FutureBoom, ActBoom, AtomicBoom, Stop, ReadFence, Note, Echo, Flawed,
+    Add, Later, ActLater, Atomic, Boom, ActBoom, AtomicBoom, Stop, ReadFence, Note, Echo, Flawed,
 });
 
 impl Handler<Add> for Probe {
@@ -312,16 +309,6 @@ async fn soon() {
     tokio::task::yield_now().await;
 }
 
-impl Handler<FutureBoom> for Probe {
-    type Result = ResponseFuture<u64>;
-    fn handle(&mut self, _: FutureBoom, _: &mut Context<Self>) -> Self::Result {
-        Box::pin(async {
-            soon().await;
-            panic!("boom")
-        })
-    }
-}
-
 impl Handler<ActBoom> for Probe {
     type Result = ResponseActFuture<Self, u64>;
     fn handle(&mut self, _: ActBoom, _: &mut Context<Self>) -> Self::Result {
@@ -371,41 +358,6 @@ impl Handler<Flawed> for Probe {
         Ok([Flaw::None, Flaw::Write, Flaw::WritePanic, Flaw::Read, Flaw::ReadPanic]
             [usize::from(flawed.1)])
     }
-}
-
-/// [`Probe`] as a newer build might define it: with an extra message and a different type for
-/// `Add`.
-pub(super) struct Newer;
-
-impl Actor for Newer {
-    type Context = Context<Self>;
-}
-
-impl Bird for Newer {
-    type Args = ();
-    async fn hatch((): (), _: &Hatching) -> anyhow::Result<Self> {
-        Ok(Self)
-    }
-}
-
-#[derive(Debug, Message, Serialize, Deserialize)]
-#[rtype(result = "()")]
-pub(super) struct Novelty;
-
-#[derive(Debug, Message, Serialize, Deserialize)]
-#[rtype(result = "()")]
-pub(super) struct AddText(pub(super) String);
-
-bird!(Newer as "probe" { Novelty, AddText as "Add" });
-
-impl Handler<Novelty> for Newer {
-    type Result = ();
-    fn handle(&mut self, _: Novelty, _: &mut Context<Self>) {}
-}
-
-impl Handler<AddText> for Newer {
-    type Result = ();
-    fn handle(&mut self, _: AddText, _: &mut Context<Self>) {}
 }
 
 /// A bird whose `hatch` completes on the first poll, as most do. The `hatch` of [`Probe`] needs a

@@ -32,16 +32,6 @@ async fn calls_and_casts_go_through_the_router_actor_in_order() {
 }
 
 #[actix::test]
-async fn a_recipient_hides_the_species() {
-    let nest = alone();
-    let wren = nest.start::<Probe>("received", Plan::default()).await;
-    let listener = wren.recipient::<Add>();
-    listener.do_send(Add(1));
-    assert_eq!(listener.send(Add(1)).await, Ok(2));
-    assert_eq!(listener.name().as_str(), "received");
-}
-
-#[actix::test]
 async fn calls_to_an_unknown_bird_ask_the_core_only_once() {
     let nest = alone();
     nest.answer_wanted(|_| None);
@@ -147,7 +137,9 @@ async fn a_call_that_is_not_awaited_is_not_sent() {
     let nest = alone();
     let wren = nest.start::<Probe>("unmade", Plan::default()).await;
     drop(wren.send(Add(9)));
+    let later = wren.send(Add(1));
     assert_eq!(wren.send(Add(0)).await, Ok(0));
+    assert_eq!(later.await, Ok(1));
 }
 
 #[actix::test]

@@ -31,16 +31,6 @@ async fn a_panic_in_an_actor_future_ends_one_instance() {
 }
 
 #[actix::test]
-async fn a_panic_in_a_plain_future_ends_the_call_and_no_instance() {
-    let nest = alone();
-    let wren = nest.start::<Probe>("wren-fut", Plan::default()).await;
-    assert_eq!(wren.send(Add(5)).await, Ok(5));
-    assert_eq!(wren.send(FutureBoom).await, Err(CallError::Crashed));
-    assert_eq!(wren.send(Add(1)).await, Ok(6));
-    assert_eq!(nest.crashes("wren-fut"), 0);
-}
-
-#[actix::test]
 async fn a_panic_in_a_spawned_future_ends_one_instance_and_no_call() {
     let nest = alone();
     let wren = nest.start::<Probe>("wren-spawn", Plan::default()).await;

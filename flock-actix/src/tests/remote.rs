@@ -37,20 +37,6 @@ async fn calls_and_casts_reach_a_bird_on_another_nest_in_order() {
 }
 
 #[actix::test]
-async fn every_kind_of_answer_comes_back() {
-    let (_nests, far) = pair("far-kinds").await;
-    let later = far.send(Later("far-later".into())).at_once();
-    let act = far.send(ActLater("far-act".into())).at_once();
-    let atomic = far.send(Atomic("far-atomic".into())).at_once();
-    for key in ["far-later", "far-act", "far-atomic"] {
-        gate(key).notify_one();
-    }
-    assert_eq!(later.await, Ok(0));
-    assert!(act.await.is_ok());
-    assert!(atomic.await.is_ok());
-}
-
-#[actix::test]
 async fn a_reference_to_a_remote_bird_finds_it_when_it_appears_here() {
     let (nests, far) = pair("far-home").await;
     for total in 1..=3 {
@@ -73,15 +59,6 @@ async fn a_call_wakes_the_task_that_polled_it_last() {
 }
 
 #[actix::test]
-async fn a_remote_caller_learns_that_the_bird_crashed() {
-    let (_nests, far) = pair("far-crash").await;
-    assert_eq!(far.send(Boom::Handler).await, Err(CallError::Crashed));
-    assert_eq!(far.send(FutureBoom).await, Err(CallError::Crashed));
-    assert_eq!(far.send(ActBoom).await, Err(CallError::Crashed));
-    assert_eq!(far.send(Add(1)).await, Ok(1));
-}
-
-#[actix::test]
 async fn values_that_cannot_be_encoded_or_decoded_only_fail_their_calls() {
     let (nests, far) = pair("far-flaws").await;
     for flaw in [Flaw::Write, Flaw::WritePanic] {
@@ -98,18 +75,6 @@ async fn values_that_cannot_be_encoded_or_decoded_only_fail_their_calls() {
     }
     assert_eq!(far.send(Flawed(Flaw::None, 0)).await, Ok(Ok(Flaw::None)));
     assert_eq!(nests[1].crashes(far.name().as_str()), 0);
-}
-
-#[actix::test]
-async fn messages_that_this_build_of_the_bird_does_not_know_are_refused() {
-    let (nests, far) = pair("far-newer").await;
-    let newer: BirdRef<Newer> = nests[0].bird(far.name().as_str());
-    assert_eq!(newer.send(Novelty).await, Err(CallError::NotHeard));
-    let outcome = newer.send(AddText("seven".into())).await;
-    assert!(matches!(outcome, Err(CallError::NotDecodable(_))), "{outcome:?}");
-    let other: BirdRef<Shy> = nests[0].bird(far.name().as_str());
-    let refusal = CallError::WrongSpecies { actual: Some("probe".into()) };
-    assert_eq!(other.send(Add(1)).await, Err(refusal));
 }
 
 #[actix::test]
@@ -334,7 +299,6 @@ async fn references_in_messages_and_answers_work_on_either_side() {
     let own = name_of(&nests[0], 1, "far-echo-own");
     let own = nests[0].start::<Probe>(own.as_str(), Plan::default()).await;
     let echoed = far.send(Echo(own.clone())).await.expect("an answer");
-    until("the remote bird called the local one", || diary(own.name().as_str()).len() == 1).await;
     assert!(echoed.send(Add(1)).await.is_ok());
     tokio::time::timeout(PATIENCE, async { while own.send(Add(0)).await != Ok(2) {} })
         .await

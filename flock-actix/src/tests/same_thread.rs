@@ -18,19 +18,6 @@ use crate::tests::polling::{block_on, poll_once};
 const SOON: Duration = Duration::from_millis(30);
 
 #[actix::test]
-async fn a_call_is_in_the_table_of_pending_calls_until_it_is_answered() {
-    let nest = alone();
-    let wren = nest.start::<Probe>("near", Plan::default()).await;
-    let plane = nest.plane.clone();
-    let made = nest.on_bird_thread(async move {
-        let mut call = wren.send(Add(1));
-        let first = poll_once(&mut call).await;
-        (first, plane.pending_calls().len(), call.await, plane.pending_calls().len())
-    });
-    assert_eq!(made.await, (Poll::Pending, 1, Ok(1), 0));
-}
-
-#[actix::test]
 async fn calls_through_a_recipient_are_sent_in_order_and_awaited_like_others() {
     let nest = alone();
     let wren = nest.start::<Probe>("near-heard", Plan::default()).await.recipient::<Add>();
@@ -60,18 +47,6 @@ async fn a_call_never_overtakes_what_was_sent_before() {
     });
     assert_eq!(made.await, (Ok(()), Poll::Ready(Ok(()))));
     assert_eq!(diary("near-order")[1..], ["1", "2", "3"]);
-}
-
-#[actix::test]
-async fn a_call_is_not_sent_before_it_is_awaited() {
-    let nest = alone();
-    let wren = nest.start::<Probe>("near-lazy", Plan::default()).await;
-    let made = nest.on_bird_thread(async move {
-        drop(wren.send(Add(9)).at_once());
-        let later = wren.send(Add(1));
-        (wren.send(Add(2)).await, later.await)
-    });
-    assert_eq!(made.await, (Ok(2), Ok(3)));
 }
 
 #[actix::test]
@@ -105,21 +80,6 @@ async fn a_call_that_is_answered_late_ends_at_its_deadline_and_leaves_the_table(
 }
 
 #[actix::test]
-async fn a_call_to_a_busy_bird_ends_at_its_deadline_and_is_not_handled_later() {
-    let nest = alone();
-    let wren = nest.start::<Probe>("near-taken", Plan::default()).await;
-    let made = nest.on_bird_thread(async move {
-        let mut holding = wren.send(Atomic("near-taken".into()));
-        let held = poll_once(&mut holding).await;
-        let overdue = wren.send(Add(9)).deadline(SOON).await;
-        gate("near-taken").notify_one();
-        (held, overdue, holding.await, wren.send(Add(0)).await)
-    });
-    assert_eq!(made.await, (Poll::Pending, Err(CallError::TimedOut), Ok(1), Ok(1)));
-    assert_eq!(nest.plane.pending_calls().len(), 0);
-}
-
-#[actix::test]
 async fn a_call_that_blocks_the_birds_thread_ends_at_its_deadline_and_is_not_handled_later() {
     let nest = alone();
     let wren = nest.start::<Probe>("near-blocked", Plan::default()).await;
@@ -141,47 +101,6 @@ async fn a_bird_that_was_told_to_end_handles_no_later_call() {
         wren.send(Add(9)).await
     });
     assert_eq!(made.await, Err(CallError::NoSuchBird));
-}
-
-#[actix::test]
-async fn a_call_on_a_nest_that_is_shut_down_fails() {
-    let nest = alone();
-    let wren = nest.start::<Probe>("near-closed", Plan::default()).await;
-    let plane = nest.plane.clone();
-    let made = nest.on_bird_thread(async move {
-        plane.close();
-        wren.send(Add(9)).await
-    });
-    assert_eq!(made.await, Err(CallError::Leaving));
-}
-
-#[actix::test]
-async fn a_call_by_a_reference_to_another_species_is_refused() {
-    let nest = alone();
-    drop(nest.start::<Probe>("near-wrong", Plan::default()).await);
-    let wrong = nest.bird::<Shy>("near-wrong");
-    let made = nest.on_bird_thread(async move { wrong.send(Add(1)).await });
-    let actual = Some("probe".to_owned());
-    assert_eq!(made.await, Err(CallError::WrongSpecies { actual }));
-}
-
-#[actix::test]
-async fn a_call_that_crashes_the_bird_fails_and_the_next_instance_handles_the_next_call() {
-    let nest = alone();
-    let wren = nest.start::<Probe>("near-crash", Plan::default()).await;
-    let plane = nest.plane.clone();
-    let made = nest.on_bird_thread(async move {
-        let crashed = wren.send(Boom::Handler).await;
-        (crashed, wren.send(Add(1)).await, plane.pending_calls().len())
-    });
-    assert_eq!(made.await, (Err(CallError::Crashed), Ok(1), 0));
-    assert_eq!(nest.crashes("near-crash"), 1);
-    // The bird answers this call, and then one of its other futures panics in the same poll.
-    let wren = nest.bird::<Probe>("near-crash");
-    let made = nest
-        .on_bird_thread(async move { (wren.send(Boom::CtxSpawn).await, wren.send(Add(1)).await) });
-    assert_eq!(made.await, (Ok(999), Ok(1)));
-    assert_eq!(nest.crashes("near-crash"), 2);
 }
 
 #[actix::test]
@@ -231,16 +150,6 @@ async fn a_call_that_was_sent_on_the_birds_thread_may_be_awaited_on_another() {
     gate("near-handed-on").notify_one();
     assert_eq!(call.await, Ok(0));
     assert_eq!(nest.plane.pending_calls().len(), 0);
-}
-
-#[actix::test]
-async fn a_call_that_stops_the_bird_is_answered_and_the_bird_ends() {
-    let nest = alone();
-    let wren = nest.start::<Probe>("near-stop", Plan::default()).await;
-    let made = nest.on_bird_thread(async move { (wren.send(Stop).await, wren.send(Add(1)).await) });
-    assert_eq!(made.await, (Ok(()), Err(CallError::NoSuchBird)));
-    nest.ended("near-stop").await;
-    assert_eq!(diary("near-stop").last().map(String::as_str), Some("stopped"));
 }
 
 #[actix::test]

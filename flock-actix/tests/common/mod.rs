@@ -1,11 +1,13 @@
 //! Birds and functions that these tests share.
 #![allow(dead_code, reason = "each test file uses its own part of it")]
 
+pub(crate) mod caller;
+pub(crate) mod log;
+
 use std::collections::BTreeMap;
-use std::fmt::{Debug, Write};
 use std::future::Future;
 use std::pin::pin;
-use std::sync::{Mutex, PoisonError};
+use std::sync::LazyLock;
 use std::task::{Context as TaskContext, Poll, Waker};
 use std::time::{Duration, Instant};
 
@@ -14,8 +16,13 @@ use flock_actix::testing::TestFlock;
 use flock_actix::{Bird, BirdRef, Builder, Event, Events, FenceHandle, Flock, Hatching, bird};
 use serde::{Deserialize, Serialize};
 
+use self::log::Log;
+
 /// A timeout that is long enough even on a busy machine.
 pub(crate) const PATIENCE: Duration = Duration::from_secs(30);
+
+/// A time that is longer than any test. As a timeout, it turns a wait into a hang that the test sees.
+pub(crate) const HOUR: Duration = Duration::from_secs(3600);
 
 #[derive(Debug, Message, Serialize, Deserialize)]
 #[rtype(result = "u64")]
@@ -205,19 +212,6 @@ pub(crate) async fn homes(flock: &TestFlock) -> BTreeMap<String, String> {
     homes
 }
 
-/// Whether exactly this many birds are running, with no duplicates. The result is unreliable during
-/// a move, because the moving bird may be counted twice or not at all.
-pub(crate) async fn live_once(flock: &TestFlock, birds: usize) -> bool {
-    let mut seen = Vec::new();
-    for nest in flock.nests() {
-        seen.extend(nest.local_birds().await);
-    }
-    let lives = seen.len();
-    seen.sort();
-    seen.dedup();
-    lives == birds && seen.len() == birds
-}
-
 /// Reads events until `wanted` returns `Some`.
 pub(crate) async fn until<T>(
     events: &mut Events,
@@ -247,49 +241,15 @@ pub(crate) fn at_once<T>(future: impl Future<Output = T>) -> Option<T> {
     }
 }
 
-/// Collects the warnings and errors that this process logs.
+/// The warnings and errors that this process logs.
 pub(crate) struct Warnings;
 
-static WARNINGS: Mutex<Vec<String>> = Mutex::new(Vec::new());
-
 impl Warnings {
-    pub(crate) fn install() -> Self {
-        // Ignore the error if another test has already installed the subscriber: the tests share
-        // it.
-        let _ = tracing::subscriber::set_global_default(Self);
-        Self
-    }
-
-    pub(crate) fn lines(&self) -> Vec<String> {
-        WARNINGS.lock().unwrap_or_else(PoisonError::into_inner).clone()
-    }
-}
-
-impl tracing::Subscriber for Warnings {
-    fn enabled(&self, metadata: &tracing::Metadata<'_>) -> bool {
-        *metadata.level() <= tracing::Level::WARN
-    }
-
-    fn event(&self, event: &tracing::Event<'_>) {
-        let mut line = Line(String::new());
-        event.record(&mut line);
-        WARNINGS.lock().unwrap_or_else(PoisonError::into_inner).push(line.0);
-    }
-
-    fn new_span(&self, _: &tracing::span::Attributes<'_>) -> tracing::span::Id {
-        tracing::span::Id::from_u64(1)
-    }
-    fn record(&self, _: &tracing::span::Id, _: &tracing::span::Record<'_>) {}
-    fn record_follows_from(&self, _: &tracing::span::Id, _: &tracing::span::Id) {}
-    fn enter(&self, _: &tracing::span::Id) {}
-    fn exit(&self, _: &tracing::span::Id) {}
-}
-
-struct Line(String);
-
-impl tracing::field::Visit for Line {
-    fn record_debug(&mut self, field: &tracing::field::Field, value: &dyn Debug) {
-        let _ = write!(self.0, "{field}={value:?} ");
+    /// Installs the global subscriber at the first call. The tests of a process share it.
+    pub(crate) fn install() -> Log {
+        static LOG: LazyLock<Log> =
+            LazyLock::new(|| Log::of(|line| *line.level() <= tracing::Level::WARN).installed());
+        LOG.clone()
     }
 }
 
@@ -314,6 +274,11 @@ pub(crate) fn why(event: &Event) -> Option<String> {
 /// Awaits a future, and panics if it takes longer than [`PATIENCE`].
 pub(crate) async fn in_time<T>(future: impl IntoFuture<Output = T>) -> T {
     tokio::time::timeout(PATIENCE, future).await.expect("it ends before the timeout")
+}
+
+/// Awaits a task [`in_time`], and passes on its panic.
+pub(crate) async fn outcome<T>(task: tokio::task::JoinHandle<T>) -> T {
+    in_time(task).await.expect("no panic")
 }
 
 /// Starts a nest, and waits until it has joined.

@@ -18,6 +18,8 @@ use crate::clerk::Clerk;
 /// A timeout that is long enough even on a busy machine.
 pub(crate) const PATIENCE: Duration = Duration::from_secs(60);
 
+pub(crate) const HOUR: Duration = Duration::from_secs(3600);
+
 /// An idle time after which birds are soon asleep.
 pub(crate) const SOON: Duration = Duration::from_millis(40);
 

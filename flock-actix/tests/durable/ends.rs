@@ -10,8 +10,6 @@ use crate::bench::*;
 use crate::birds::Step::*;
 use crate::birds::*;
 
-const HOUR: Duration = Duration::from_secs(3600);
-
 /// Stores its reminders' ends and its own. A reminder's handler lasts until the bird is to end.
 struct Log {
     lines: Stored<Vec<String>>,

@@ -9,8 +9,6 @@ use crate::bench::*;
 use crate::birds::Step::*;
 use crate::birds::*;
 
-const HOUR: Duration = Duration::from_secs(3600);
-
 async fn has_no_reminder(bench: &Bench, name: &str) {
     eventually(async || bench.store.row(name).await.is_some_and(|it| it.wake_at.is_none())).await;
 }

@@ -25,11 +25,8 @@ pub(crate) fn file(folder: &TempDir, name: &str, mode: u32, content: impl AsRef<
 
 /// Sends a GET request with the token. Returns the status and the body.
 pub(crate) fn get(nest: &Flock, path: &str) -> (u16, String) {
-    let agent = ureq::config::Config::builder().http_status_as_error(false).proxy(None).build();
     let url = format!("http://{}{path}", nest.http_address().expect("the nest serves HTTP"));
-    let request = agent.new_agent().get(url).header("authorization", format!("Bearer {TOKEN}"));
-    let mut response = request.call().unwrap();
-    (response.status().as_u16(), response.body_mut().read_to_string().unwrap())
+    flock_browser::fetch(&url, &[("authorization", &format!("Bearer {TOKEN}"))], "")
 }
 
 pub(crate) fn api(nest: &Flock, path: &str) -> Value {

@@ -12,10 +12,7 @@ use crate::transport::LinkConfig;
 use crate::transport::tests::fixture::{Body, body, body_with, control, until};
 
 async fn still_links(a: &Body) {
-    let b = body("b", 2).await;
-    b.is_linked_to(a).await;
-    b.links.send(a.id, &control("hello"));
-    until(|| a.frames().contains(&control("hello"))).await;
+    body("b", 2).await.reaches(a).await;
 }
 
 /// Sends these bytes and waits until the connection is closed.
@@ -71,8 +68,7 @@ async fn a_frame_that_is_too_long_closes_only_its_own_link() {
     let a = body("a", 1).await;
     let b = body("b", 2).await;
     b.is_linked_to(&a).await;
-    let hello = a.links.hello(crate::transport::hello::LinkKind::Control, 1);
-    let mut hello = hello;
+    let mut hello = a.links.hello(crate::transport::hello::LinkKind::Control, 1);
     hello.nest = flock_proto::NestName::new("c").unwrap();
     hello.id = flock_proto::NestId(3);
     let mut words = crate::transport::hello::HandshakeFrame::Hello(hello).encode().to_vec();

@@ -4,12 +4,14 @@
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
-use flock_proto::{Event, Input, Member, NestId, NestName, NestState, Via, View};
+use flock_proto::{Event, Hlc, Input, Member, NestId, NestName, NestState, Via, View};
 
+use crate::runtime::clock::Clock;
 use crate::runtime::host::Host;
 use crate::runtime::lock;
 use crate::runtime::sockets::Listener;
 use crate::runtime::threads::Executors;
+use crate::transport::hello::{Hello, LinkKind};
 use crate::transport::interface::{ControlSink, DataLink, DataSink, Links as _};
 use crate::transport::{Identity, LinkConfig, Links};
 
@@ -129,6 +131,16 @@ impl Body {
         lock(&self.heard.events).clone()
     }
 
+    /// The reasons of all refusals that this nest has reported.
+    #[cfg(any(feature = "noise", feature = "tls"))]
+    pub(super) fn refusals(&self) -> Vec<String> {
+        let why = |event| match event {
+            Event::Refused { why, .. } => Some(why),
+            _ => None,
+        };
+        self.events().into_iter().filter_map(why).collect()
+    }
+
     /// Publishes a view with these nests, so that they can be dialled for data links.
     pub(super) fn knows(&self, others: &[&Body]) {
         let member = |of: &&Body| Member {
@@ -149,6 +161,20 @@ impl Body {
         self.links.dial(other.address.clone());
         until(|| self.opened() > 0 && other.opened() > 0).await;
     }
+
+    /// Links to `other`, and checks that a frame arrives there.
+    pub(super) async fn reaches(&self, other: &Body) {
+        self.is_linked_to(other).await;
+        self.links.send(other.id, &control("hello"));
+        until(|| other.frames().contains(&control("hello"))).await;
+    }
+}
+
+/// The hello of a nest that doesn't listen anywhere.
+pub(super) fn stranger(name: &str, id: u64) -> Hello {
+    let (nest, address) = (NestName::new(name).unwrap(), "127.0.0.1:1".to_owned());
+    let me = Identity { flock: "canaries".into(), nest, id: NestId(id), address, workers: 0 };
+    me.hello(LinkKind::Control, Hlc::at(Clock::new().now()), 1)
 }
 
 /// Links two nests, and sends frames both ways. Two of the sizes lie on either side of `record`,

@@ -1,13 +1,15 @@
 //! Which peers are admitted, and which of two links to one peer stays open.
 
 use bytes::BytesMut;
-use flock_proto::{DialFailure, Event, Hlc, Input, NestId, NestName, Time};
+use flock_proto::{DialFailure, Event, Hlc, Input, NestId, Time};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
 use crate::runtime::clock::Clock;
-use crate::transport::hello::{HandshakeFrame, Identity, LinkKind, Reason};
-use crate::transport::tests::fixture::{FOREIGN, answered, body, body_of, control, until};
+use crate::transport::hello::{HandshakeFrame, Reason};
+use crate::transport::tests::fixture::{
+    FOREIGN, answered, body, body_of, control, stranger, until,
+};
 
 /// Sends these bytes to the nest at `address`, and returns its answer.
 async fn say(address: &str, words: &[u8]) -> Option<HandshakeFrame> {
@@ -28,16 +30,6 @@ async fn refusal(address: &str, word: &HandshakeFrame) -> Option<Reason> {
         Some(HandshakeFrame::Refusal(refuse)) => Some(refuse.code),
         _ => None,
     }
-}
-
-fn stranger(name: &str, id: u64) -> crate::transport::hello::Hello {
-    let nest = NestName::new(name).unwrap();
-    let address = "127.0.0.1:1".to_owned();
-    Identity { flock: "canaries".into(), nest, id: NestId(id), address, workers: 0 }.hello(
-        LinkKind::Control,
-        Hlc::at(Clock::new().now()),
-        1,
-    )
 }
 
 #[tokio::test]

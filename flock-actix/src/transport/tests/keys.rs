@@ -3,7 +3,6 @@
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use flock_proto::Event;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 
@@ -35,14 +34,6 @@ async fn locked(name: &str, id: u64, keys: &[u8]) -> Body {
     locked_of("canaries", name, id, keys).await
 }
 
-fn refusals(of: &Body) -> Vec<String> {
-    let why = |event| match event {
-        Event::Refused { why, .. } => Some(why),
-        _ => None,
-    };
-    of.events().into_iter().filter_map(why).collect()
-}
-
 async fn frame_of(stream: &mut TcpStream) -> Vec<u8> {
     let length = stream.read_u32_le().await.unwrap();
     let mut frame = vec![0; length as usize];
@@ -60,10 +51,7 @@ async fn rest_of(stream: &mut TcpStream) -> Vec<u8> {
 }
 
 async fn still_links(a: &Body) {
-    let b = locked("honest", 77, &[1]).await;
-    b.is_linked_to(a).await;
-    b.links.send(a.id, &control("hello"));
-    until(|| a.frames().contains(&control("hello"))).await;
+    locked("honest", 77, &[1]).await.reaches(a).await;
 }
 
 /// Connects to the nest `at` and performs the key exchange with this key. Sends no hello.
@@ -133,9 +121,9 @@ async fn keys_can_be_rotated() {
         heard(&both, &["old", "new", "turned"]) && heard(&turned, &["new"])
     })
     .await;
-    assert_eq!(refusals(&both).len() + refusals(&turned).len(), 0);
+    assert_eq!(both.refusals().len() + turned.refusals().len(), 0);
     new.links.dial(old.address.clone());
-    until(|| refusals(&old).len() == 1 && refusals(&new).len() == 1).await;
+    until(|| old.refusals().len() == 1 && new.refusals().len() == 1).await;
 }
 
 #[tokio::test]
@@ -148,16 +136,16 @@ async fn another_key_another_flock_and_none_at_all_are_told_at_both_ends() {
     ];
     for (n, (other, why)) in others.iter().enumerate() {
         other.links.dial(a.address.clone());
-        until(|| other.failed().is_some() && refusals(&a).len() == 2 * n + 1).await;
+        until(|| other.failed().is_some() && a.refusals().len() == 2 * n + 1).await;
         a.links.dial(other.address.clone());
-        until(|| refusals(other).len() == 2 && refusals(&a).len() == 2 * n + 2).await;
-        let told = [refusals(&a), refusals(other)].concat().join("\n");
+        until(|| other.refusals().len() == 2 && a.refusals().len() == 2 * n + 2).await;
+        let told = [a.refusals(), other.refusals()].concat().join("\n");
         // A wrong key and a wrong flock name cause the same handshake failure, so the reason may
         // mention either.
         assert!(told.contains(why) || told.contains("another flock"), "{told}");
         assert_eq!(a.opened() + other.opened(), 0);
     }
-    let bare = refusals(&others[2].0);
+    let bare = others[2].0.refusals();
     assert!(
         bare.iter().any(|why| why.contains("it has a key, and this nest has none")),
         "{bare:?}"
@@ -189,7 +177,7 @@ async fn whoever_says_an_overheard_first_message_again_gets_no_further() {
     let (mut elsewhere, mut honest) = session(&a, 1).await;
     let record = sealed(&mut honest, &hello(&b));
     replay.write_all(&record).await.unwrap();
-    until(|| refusals(&a).iter().any(|why| why.contains("can't be decrypted"))).await;
+    until(|| a.refusals().iter().any(|why| why.contains("can't be decrypted"))).await;
     assert_eq!(rest_of(&mut replay).await, b"", "the nest doesn't answer");
     assert_eq!(a.opened(), 0);
     // The record is accepted over the link for which it was encrypted.
@@ -203,7 +191,7 @@ async fn a_plain_hello_is_rejected_on_an_encrypted_link() {
     let (mut stream, _) = session(&a, 1).await;
     stream.write_all(&hello(&b)).await.unwrap();
     assert_eq!(rest_of(&mut stream).await, b"");
-    until(|| refusals(&a).len() == 1).await;
+    until(|| a.refusals().len() == 1).await;
     assert_eq!(a.opened(), 0);
 }
 
@@ -221,7 +209,7 @@ async fn an_unauthenticated_peer_may_send_at_most_1_kib() {
     // The nest must refuse the record as soon as it has received the length field.
     stream.write_all(&record[..2]).await.unwrap();
     assert_eq!(rest_of(&mut stream).await, b"");
-    until(|| refusals(&a).iter().filter(|why| why.contains("too long")).count() == 4).await;
+    until(|| a.refusals().iter().filter(|why| why.contains("too long")).count() == 4).await;
     still_links(&a).await;
 }
 
@@ -233,7 +221,7 @@ async fn a_peer_that_stops_during_the_handshake_is_disconnected_in_time() {
     for mut stream in [silent, half] {
         assert_eq!(rest_of(&mut stream).await, b"");
     }
-    until(|| refusals(&a).iter().filter(|why| why.contains("in time")).count() == 2).await;
+    until(|| a.refusals().iter().filter(|why| why.contains("in time")).count() == 2).await;
     still_links(&a).await;
 }
 
@@ -262,7 +250,7 @@ async fn garbage_gets_no_answer_and_few_reports() {
         assert_eq!(rest_of(&mut stream).await, b"");
     }
     until(|| a.links.counts.refused() == 100).await;
-    assert!((16..40).contains(&refusals(&a).len()), "{}", refusals(&a).len());
+    assert!((16..40).contains(&a.refusals().len()), "{}", a.refusals().len());
     still_links(&a).await;
 }
 

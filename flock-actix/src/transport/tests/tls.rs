@@ -7,7 +7,6 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use flock_proto::Event;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime};
@@ -19,9 +18,9 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
 use crate::security::certificates::Tls;
 use crate::transport::LinkConfig;
-use crate::transport::hello::{HandshakeFrame, Identity, LinkKind};
+use crate::transport::hello::HandshakeFrame;
 use crate::transport::tests::fixture::{
-    Body, FOREIGN, answered, body, body_with, control, no_frame_is_both_delivered_and_returned,
+    self, Body, FOREIGN, answered, body, body_with, no_frame_is_both_delivered_and_returned,
     overheard, pass_frames_of_all_sizes, until,
 };
 
@@ -43,28 +42,12 @@ async fn certified(name: &str, id: u64, by: &Authority) -> Body {
     certified_of("canaries", name, id, by.tls(&[name])).await
 }
 
-fn refusals(of: &Body) -> Vec<String> {
-    let why = |event| match event {
-        Event::Refused { why, .. } => Some(why),
-        _ => None,
-    };
-    of.events().into_iter().filter_map(why).collect()
-}
-
 async fn still_links(a: &Body, by: &Authority) {
-    let b = certified("honest", 77, by).await;
-    b.is_linked_to(a).await;
-    b.links.send(a.id, &control("hello"));
-    until(|| a.frames().contains(&control("hello"))).await;
+    certified("honest", 77, by).await.reaches(a).await;
 }
 
 fn hello_of(name: &str) -> Vec<u8> {
-    let nest = flock_proto::NestName::new(name).unwrap();
-    let (id, clock) =
-        (flock_proto::NestId(99), flock_proto::Hlc::at(crate::runtime::clock::Clock::new().now()));
-    let me =
-        Identity { flock: "canaries".into(), nest, id, address: "127.0.0.1:1".into(), workers: 0 };
-    HandshakeFrame::Hello(me.hello(LinkKind::Control, clock, 1)).encode().to_vec()
+    HandshakeFrame::Hello(fixture::stranger(name, 99)).encode().to_vec()
 }
 
 /// Accepts any certificate.
@@ -182,8 +165,8 @@ async fn whoever_shows_no_good_certificate_is_refused_told_why_and_counted() {
     ];
     for (n, (papers, here, there)) in cases.iter().enumerate() {
         let told = connect_as(stranger(papers.as_ref()).into(), &a, "b").await.unwrap_err();
-        until(|| refusals(&a).len() == n + 1).await;
-        let why = &refusals(&a)[n];
+        until(|| a.refusals().len() == n + 1).await;
+        let why = &a.refusals()[n];
         assert!(why.contains(here), "{here}: {why}");
         assert!(format!("{told} {told:?}").contains(there) || n == 6, "{there}: {told:?}");
     }
@@ -205,21 +188,21 @@ async fn nobody_goes_by_a_name_that_isn_t_in_his_certificate() {
         let word = connect_as(stranger(Some(&papers)).into(), &a, name).await.unwrap().0;
         let HandshakeFrame::Refusal(refuse) = word else { panic!("{word:?}") };
         assert!(refuse.why.contains(&format!("the nest calls itself {name}")), "{}", refuse.why);
-        until(|| refusals(&a).len() == n + 1).await;
+        until(|| a.refusals().len() == n + 1).await;
     }
     // A nest is refused if its name isn't in its certificate, whichever side dials. Both nests
     // report the refusal.
     let liar = certified_of("canaries", "b", 2, authority.tls(&["c", "d"])).await;
     liar.links.dial(a.address.clone());
     until(|| liar.failed().is_some()).await;
-    let theirs = refusals(&liar);
+    let theirs = liar.refusals();
     for part in ["this nest was refused", "the nest calls itself b", "its certificate is for c, d"]
     {
         assert!(theirs[0].contains(part), "{part}: {theirs:?}");
     }
     a.links.dial(liar.address.clone());
     until(|| a.failed().is_some()).await;
-    let mine = refusals(&a);
+    let mine = a.refusals();
     assert!(mine.last().unwrap().contains("the nest calls itself b"), "{mine:?}");
     assert_eq!((a.opened(), a.links.counts.refused()), (0, 6));
     still_links(&a, &authority).await;
@@ -231,12 +214,12 @@ async fn another_authority_is_refused_by_both_and_both_say_so() {
     let (a, b) = (certified("a", 1, &here).await, certified("b", 2, &there).await);
     b.links.dial(a.address.clone());
     // `b` dials, so it checks the certificate of `a` first, and rejects it.
-    until(|| b.failed().is_some() && refusals(&a).len() == 1 && refusals(&b).len() == 1).await;
-    assert!(refusals(&b)[0].contains("not signed by the flock's authority"), "{:?}", refusals(&b));
+    until(|| b.failed().is_some() && a.refusals().len() == 1 && b.refusals().len() == 1).await;
+    assert!(b.refusals()[0].contains("not signed by the flock's authority"), "{:?}", b.refusals());
     assert!(
-        refusals(&a)[0].contains("doesn't accept this nest's certificate"),
+        a.refusals()[0].contains("doesn't accept this nest's certificate"),
         "{:?}",
-        refusals(&a)
+        a.refusals()
     );
     // `c` trusts both authorities, so it accepts `a`. But `a` rejects the certificate of `c`, and
     // `c` must report this refusal.
@@ -246,9 +229,9 @@ async fn another_authority_is_refused_by_both_and_both_say_so() {
     let c = certified_of("canaries", "c", 3, Tls::from_pem_files(both, certificate, key).unwrap());
     let c = c.await;
     c.links.dial(a.address.clone());
-    until(|| c.failed().is_some() && refusals(&c).len() == 1).await;
-    assert!(refusals(&c)[0].contains("this nest was refused"), "{:?}", refusals(&c));
-    assert!(refusals(&c)[0].contains("UnknownCA"), "{:?}", refusals(&c));
+    until(|| c.failed().is_some() && c.refusals().len() == 1).await;
+    assert!(c.refusals()[0].contains("this nest was refused"), "{:?}", c.refusals());
+    assert!(c.refusals()[0].contains("UnknownCA"), "{:?}", c.refusals());
     assert_eq!(a.opened() + b.opened() + c.opened(), 0);
     still_links(&a, &here).await;
 }
@@ -272,11 +255,11 @@ async fn an_expired_certificate_of_a_dialled_peer_is_refused() {
         let (mut tcp, _) = door.accept().unwrap();
         let mut tls = ServerConnection::new(config.into()).unwrap();
         let end = rustls::Stream::new(&mut tls, &mut tcp).read(&mut [0; 100]);
-        end.expect_err("no hello connect_as").to_string()
+        end.expect_err("no hello arrives").to_string()
     });
     a.links.dial(at);
-    until(|| a.failed().is_some() && refusals(&a).len() == 1).await;
-    assert!(refusals(&a)[0].contains("expired"), "{:?}", refusals(&a));
+    until(|| a.failed().is_some() && a.refusals().len() == 1).await;
+    assert!(a.refusals()[0].contains("expired"), "{:?}", a.refusals());
     assert!(old.await.unwrap().contains("CertificateExpired"));
 }
 
@@ -294,12 +277,12 @@ async fn nests_without_a_certificate_and_nests_with_one_tell_each_other_why_not(
     for other in others {
         let a = certified("a", 1, &authority).await;
         other.links.dial(a.address.clone());
-        until(|| other.failed().is_some() && refusals(&other).len() == 1).await;
-        until(|| refusals(&a).len() == 1).await;
+        until(|| other.failed().is_some() && other.refusals().len() == 1).await;
+        until(|| a.refusals().len() == 1).await;
         a.links.dial(other.address.clone());
-        until(|| a.failed().is_some() && refusals(&a).len() == 2).await;
-        until(|| refusals(&other).len() == 2).await;
-        let (mine, theirs) = (refusals(&a), refusals(&other));
+        until(|| a.failed().is_some() && a.refusals().len() == 2).await;
+        until(|| other.refusals().len() == 2).await;
+        let (mine, theirs) = (a.refusals(), other.refusals());
         assert!(mine.iter().all(|why| why.contains("it has no certificate, and this")), "{mine:?}");
         assert!(
             theirs.iter().all(|why| why.contains("it has a certificate, and this")),
@@ -318,14 +301,14 @@ async fn another_flock_and_another_protocol_are_refused_whatever_the_certificate
     let a = certified("a", 1, &authority).await;
     let c = certified_of("sparrows", "c", 3, authority.tls(&["c"])).await;
     c.links.dial(a.address.clone());
-    until(|| c.failed().is_some() && refusals(&a).len() == 1).await;
+    until(|| c.failed().is_some() && a.refusals().len() == 1).await;
     assert!(c.failed().unwrap().contains("this nest belongs to flock canaries"));
     for protocols in [vec![], vec![b"h2".to_vec()], vec![b"flock/2".to_vec()]] {
         let mut config = stranger(Some(&authority.papers(&["b"])));
         config.alpn_protocols = protocols;
         connect_as(config.into(), &a, "b").await.unwrap_err();
     }
-    until(|| refusals(&a).len() == 4).await;
+    until(|| a.refusals().len() == 4).await;
     assert_eq!(a.opened(), 0);
     still_links(&a, &authority).await;
 }
@@ -353,8 +336,8 @@ async fn garbage_gets_no_word_too_much_is_cut_short_and_silence_ends_in_time() {
         let _ = end.expect("the connection stays open");
         // The nest sends at most a TLS alert, which has 7 bytes.
         assert!(rest.len() <= 7, "{rest:?}");
-        until(|| refusals(&a).len() == n + 1).await;
-        assert!(refusals(&a)[n].contains(why), "{why}: {}", refusals(&a)[n]);
+        until(|| a.refusals().len() == n + 1).await;
+        assert!(a.refusals()[n].contains(why), "{why}: {}", a.refusals()[n]);
     }
     assert!(a.links.counts.bad.load(Ordering::Relaxed) >= 2);
     still_links(&a, &authority).await;
