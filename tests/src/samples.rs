@@ -1,4 +1,5 @@
-//! Valid frames, at least one of each kind. Tests and benches derive malformed frames from them.
+//! Valid frames, at least one of each kind. Tests and benches derive malformed frames from them,
+//! and the fuzz targets start from them.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -29,6 +30,9 @@ pub const ONE: MessageId = MessageId::of("One");
 /// The message `One`, encoded.
 pub const ONE_BODY: &[u8] = b"\x90";
 
+/// The nest from which the samples' operations, requests and first card originate.
+pub const SENDER: NestId = NestId(0xaaaa);
+
 /// A call id that no nest uses. A reply with this id matches no pending call.
 const NO_CALL: CallId = CallId { slot: 0x7fff_fff1, generation: 0x7fff_fff3 };
 
@@ -37,7 +41,7 @@ fn bird() -> BirdName {
 }
 
 fn dot(seq: u64) -> Dot {
-    Dot { origin: NestId(0x0123_4567_89ab_cdef), seq }
+    Dot { origin: SENDER, seq }
 }
 
 fn instance() -> InstanceKey {
@@ -66,11 +70,11 @@ fn registry(id: u64, birds: u64) -> Registry {
 
 /// Control frames of each kind, some kinds in several variants.
 pub fn control_frames() -> Vec<Frame> {
-    let mut one = registry(0xaaaa, 3);
+    let mut one = registry(SENDER.0, 3);
     let mut other = registry(0xbbbb, 2);
     let delta = one.take_delta().expect("three birds were started");
     let opening = one.opening(false, true);
-    let wanted = match other.compare(NestId(0xaaaa), &opening) {
+    let wanted = match other.compare(SENDER, &opening) {
         Compared::Going(_, Some(wanted)) => wanted,
         odd => panic!("unexpected result of the comparison: {odd:?}"),
     };
@@ -84,12 +88,12 @@ pub fn control_frames() -> Vec<Frame> {
         Carried { snapshot: Some(snapshot()), others: vec![snapshot()], standby: true, copy: true };
     let start =
         Action::Start { species: TALLY, args: Bytes::from_static(b"\x07").into(), or_get: true };
-    let request = |action| Request {
-        id: 8,
+    let request = |(id, action)| Request {
+        id,
         name: bird(),
         action,
         token: 9,
-        again: true,
+        again: id % 2 == 1,
         remaining: Duration::from_millis(7003),
     };
     let actions = [start, Action::Stop, Action::Revive, Action::Undo { start: 5, token: 6 }];
@@ -97,13 +101,14 @@ pub fn control_frames() -> Vec<Frame> {
         Outcome::Started { fresh: true },
         Outcome::AlreadyExists { species: TALLY },
         Outcome::HatchFailed { reason: "no luck".into() },
+        Outcome::Stopped,
         Outcome::UnknownSpecies,
         Outcome::NoSuchBird,
     ];
     let response = |outcome| Response { delegated: false, id: 8, outcome, op: Some(dot(2)) };
     let card = Card {
-        id: NestId(7),
-        name: NestName::new("sample").expect("the name is valid"),
+        id: SENDER,
+        name: NestName::new("peer-0").expect("the name is valid"),
         address: "127.0.0.1:1".into(),
         state: NestState::Up,
         weight: 2,
@@ -114,11 +119,13 @@ pub fn control_frames() -> Vec<Frame> {
         rebalances: 1,
         version: 3,
     };
+    let name = NestName::new("sample").expect("the name is valid");
+    let other_card = Card { id: NestId(0x0123_4567_89ab_cdef), name, ..card.clone() };
     let status = |vector| Status { known: 1, digest: 2, vector, answer: true, wants: true };
     let mut frames = vec![
         Frame::Heartbeat(Heartbeat { cards: 0x1122_3344_5566_7788 }),
         Frame::Swim(Swim { packet: Bytes::from_static(b"\x01"), clock: None }),
-        Frame::Roster(Roster { cards: vec![card.clone(), card] }),
+        Frame::Roster(Roster { cards: vec![Card { due: 0, rebalances: 0, ..card }, other_card] }),
         Frame::Probe(Probe { target: NestId(7) }),
         Frame::Probed(Probed { target: NestId(7), refused: true }),
         Frame::Goodbye(()),
@@ -143,6 +150,7 @@ pub fn control_frames() -> Vec<Frame> {
             seal: 5,
             part: 1,
             listing: listing.clone(),
+            floors: vec![(bird(), Fence(9))],
             ..Listing::default()
         }),
         Frame::Seal(Seal {
@@ -177,11 +185,11 @@ pub fn control_frames() -> Vec<Frame> {
         Frame::Checkpointed(Checkpointed { name: bird(), number: 4, refused: true }),
         Frame::Forget(Forget { instance: instance(), number: 4 }),
         Frame::Requests(Requests {
-            origin: NestId(2),
+            origin: SENDER,
             hops: 0,
             known: 1,
             oldest: 4,
-            requests: actions.map(request).into(),
+            requests: (4..).zip(actions).map(request).collect(),
         }),
         Frame::Responses(Responses {
             responses: outcomes.map(response).into(),
@@ -192,8 +200,8 @@ pub fn control_frames() -> Vec<Frame> {
             granted: vec![8],
             closed: vec![9],
             made: vec![Hlc(7)],
-            traced: Vec::new(),
-            regranted: Vec::new(),
+            traced: vec![8],
+            regranted: vec![8],
             number: Some(3),
         }),
         Frame::SystemClock(SystemClock { micros: 1_800_000_000_000_000 }),
@@ -241,8 +249,8 @@ pub fn control_frames() -> Vec<Frame> {
             version: 1,
         }),
         Frame::Delegated(flock_proto::wire::Delegated {
-            origin: NestId(2),
-            request: request(Action::Stop),
+            origin: SENDER,
+            request: request((9, Action::Stop)),
             birth: dot(3),
             claimed: true,
         }),
@@ -254,23 +262,23 @@ pub fn control_frames() -> Vec<Frame> {
 /// Data frames of each kind, from `origin` to `dest`, about this bird.
 pub fn data_frames(dest: NestId, origin: NestId, bird: &str) -> Vec<Vec<u8>> {
     let retries = [CallKind::Retry { call: true }, CallKind::Retry { call: false }];
+    let head = |kind| CallHead {
+        kind,
+        redirected: false,
+        hop: 0,
+        fingerprint: Fingerprint(7),
+        hlc: Hlc(4096),
+        id: NO_CALL,
+        origin,
+        dest,
+        remaining: Duration::from_secs(5),
+        species: TALLY,
+        message: ONE,
+        name: bird,
+    };
     let calls = [CallKind::Call, CallKind::Cast].into_iter().chain(retries).map(|kind| {
-        let head = CallHead {
-            kind,
-            redirected: false,
-            hop: 0,
-            fingerprint: Fingerprint(7),
-            hlc: Hlc(4096),
-            id: NO_CALL,
-            origin,
-            dest,
-            remaining: Duration::from_secs(5),
-            species: TALLY,
-            message: ONE,
-            name: bird,
-        };
         let mut frame = Vec::new();
-        head.write(&mut frame);
+        head(kind).write(&mut frame);
         frame.extend_from_slice(ONE_BODY);
         frame
     });
@@ -282,9 +290,10 @@ pub fn data_frames(dest: NestId, origin: NestId, bird: &str) -> Vec<Vec<u8>> {
         frame.extend_from_slice(body);
         frame
     });
-    let mut passed = Vec::new();
+    let (mut passed, mut cancelled) = (Vec::new(), Vec::new());
     reply(2).write_passed(NestId(9), &mut passed);
-    calls.chain(replies).chain([passed]).collect()
+    head(CallKind::Call).write_cancelled(&mut cancelled);
+    calls.chain(replies).chain([passed, cancelled]).collect()
 }
 
 #[cfg(test)]
@@ -292,7 +301,7 @@ mod tests {
     use std::collections::BTreeSet;
 
     use flock_proto::DataFrame;
-    use flock_proto::wire::{FrameError, HEADER, Header};
+    use flock_proto::wire::{FrameError, HEADER, HeadError, Header, WIRE_VERSION};
 
     use super::*;
 
@@ -311,9 +320,15 @@ mod tests {
             Frame::decode(&bytes) != Err(FrameError::Kind(*kind))
         };
         assert_eq!(has, (0..=255).filter(known).collect());
-        for frame in data_frames(NestId(1), NestId(2), "robin") {
-            assert!(DataFrame::read(&frame).is_ok());
-        }
+
+        let frames = data_frames(NestId(1), NestId(2), "robin");
+        assert!(frames.iter().all(|frame| DataFrame::read(frame).is_ok()));
+        let has: BTreeSet<u8> = frames.iter().map(|frame| frame[1]).collect();
+        let known = |kind: &u8| {
+            let bytes = [&[WIRE_VERSION, *kind][..], &frames[0][2..]].concat();
+            DataFrame::read(&bytes) != Err(HeadError::Kind(*kind))
+        };
+        assert_eq!(has, (0..=255).filter(known).collect());
     }
 
     #[test]

@@ -1,27 +1,24 @@
 //! Writes the seed corpus for each fuzz target: valid inputs of every kind, in the current
-//! encoding.
+//! encoding. This is an example of `flock-tests`, so that every build of the workspace checks it.
 
 use std::collections::BTreeMap as Map;
 use std::path::Path;
-use std::time::Duration;
 use std::{fs, io};
 
 use bytes::Bytes;
 use flock_actix::testing::decoders::{encoded, encoded_plainly};
-use flock_proto::wire::*;
+use flock_proto::wire::{Frame, HEADER, Header, Ops, Swim, WIRE_VERSION};
 use flock_proto::{
-    BirdName, Cause, Dot, Features, Fence, Fingerprint, Hlc, MessageId, NestId, NestName,
-    NestState, RangesWanted, Registry, RegistryConfig, SpeciesId, Status, Vector,
+    BirdName, Cause, Fence, Hlc, NestId, RangesWanted, Registry, RegistryConfig, Status, Vector,
 };
+use flock_tests::samples::{SENDER, TALLY, control_frames, data_frames};
 use serde::Serialize;
 use serde_bytes::ByteBuf;
 
-const AT: Dot = Dot { origin: NestId(0xaaaa), seq: 2 };
-
 fn main() -> io::Result<()> {
-    let seeds = Path::new(env!("CARGO_MANIFEST_DIR")).join("seeds");
+    let seeds = Path::new(env!("CARGO_MANIFEST_DIR")).join("fuzz/seeds");
     write(&seeds.join("control"), frames().iter().map(|frame| frame.encode(header()).to_vec()))?;
-    write(&seeds.join("data"), data())?;
+    write(&seeds.join("data"), data_frames(NestId(4), SENDER, "robin"))?;
     write(&seeds.join("registry"), registry_steps())?;
     let fed = frames().into_iter().map(|frame| step(0, frame.encode(header()))).chain(swim());
     write(&seeds.join("nest"), fed)?;
@@ -44,27 +41,7 @@ fn write(to: &Path, seeds: impl IntoIterator<Item = Vec<u8>>) -> io::Result<()> 
 }
 
 fn header() -> Header {
-    Header { hops: 0, stamp: Hlc(1_700_000_000_000_000 << 12), author: AT.origin, dest: NestId(4) }
-}
-
-fn bird() -> BirdName {
-    BirdName::new("robin").expect("the name is valid")
-}
-
-fn instance() -> InstanceKey {
-    InstanceKey { name: bird(), birth: AT, fence: Fence(7) }
-}
-
-fn snapshot() -> Snapshot {
-    let instance = InstanceId(NestId(9), Fence(7));
-    let past = vec![Moment(InstanceId(NestId(8), Fence(6)), Some(3)), Moment(instance, None)];
-    Snapshot {
-        species: SpeciesId(5),
-        instance,
-        number: Some(4),
-        past,
-        state: Bytes::from_static(b"state"),
-    }
+    Header { hops: 0, stamp: Hlc(1_700_000_000_000_000 << 12), author: SENDER, dest: NestId(4) }
 }
 
 fn register(me: u64) -> Registry {
@@ -73,10 +50,10 @@ fn register(me: u64) -> Registry {
 
 /// A registry with operations of every kind.
 fn full() -> Registry {
-    let (mut a, mut b) = (register(0xaaaa), register(0xbbbb));
+    let (mut a, mut b) = (register(SENDER.0), register(0xbbbb));
     for n in 0..4 {
         let name = BirdName::new(&format!("bird-{n}")).expect("the name is valid");
-        a.start(&name, SpeciesId(5), b"xyz", 300 + n, Hlc(4096 + n));
+        a.start(&name, TALLY, b"xyz", 300 + n, Hlc(4096 + n));
     }
     let named = |n: u8| BirdName::new(&format!("bird-{n}")).expect("the name is valid");
     let _ = b.join(&a.delta_since(&Vector::new()).expect("the registry has operations"));
@@ -95,123 +72,17 @@ fn status(vector: bool) -> Status {
 }
 
 fn wanted() -> RangesWanted {
-    match register(3).compare(AT.origin, &full().opening(false, false)) {
+    match register(3).compare(SENDER, &full().opening(false, false)) {
         flock_proto::Compared::Going(_, Some(wanted)) => wanted,
         other => panic!("{other:?}"),
     }
 }
 
+/// The samples, and frames about a registry with operations of every kind.
 fn frames() -> Vec<Frame> {
-    let name = NestName::new("peer-0").expect("the name is valid");
-    let card = |due| Card {
-        id: AT.origin,
-        name: name.clone(),
-        address: "0".into(),
-        state: NestState::Up,
-        weight: 2,
-        unlinked: vec![NestId(9)],
-        left: false,
-        renewed: true,
-        due,
-        rebalances: due.into(),
-        version: 3,
-    };
-    let view = Fingerprint(7);
-    let listed = vec![Listed { name: bird(), birth: AT, fence: Fence(7) }];
-    let request = |id, action| {
-        let remaining = Duration::from_secs(5);
-        Request { id, name: bird(), action, token: 9, again: false, remaining }
-    };
-    let start = Action::Start {
-        species: SpeciesId(5),
-        args: Bytes::from_static(b"abc").into(),
-        or_get: true,
-    };
-    let undo = Action::Undo { start: 5, token: 6 };
-    let actions = [start, Action::Stop, Action::Revive, undo].into_iter().zip(1..);
-    let requests = actions.map(|(action, id)| request(id, action)).collect();
-    let outcomes = [
-        Outcome::Started { fresh: true },
-        Outcome::AlreadyExists { species: SpeciesId(5) },
-        Outcome::HatchFailed { reason: "ow".into() },
-        Outcome::Stopped,
-    ];
-    let responses =
-        outcomes.map(|outcome| Response { id: 8, outcome, op: Some(AT), delegated: false }).into();
     let delta = full().delta_since(&Vector::new()).expect("the registry has operations");
-    let carried =
-        Carried { snapshot: Some(snapshot()), others: vec![snapshot()], standby: true, copy: true };
-    vec![
-        Frame::Heartbeat(Heartbeat { cards: 5 }),
-        Frame::Swim(Swim { packet: packet(0), clock: None }),
-        Frame::Roster(Roster { cards: vec![card(0), card(2)] }),
-        Frame::Probe(Probe { target: NestId(9) }),
-        Frame::Probed(Probed { target: NestId(9), refused: true }),
-        Frame::Goodbye(()),
-        Frame::Held(Held { vector: full().vector().clone(), up: vec![AT.origin] }),
-        Frame::Suspected(Suspected { incarnation: 3 }),
-        Frame::Knows(Knows { features: Features::PAYLOADS_2 }),
-        Frame::KeptOut(KeptOut {
-            up: 1,
-            missing: vec![NestName::new("lost").expect("the name is valid")],
-        }),
-        Frame::Status(status(true)),
-        Frame::Status(status(false)),
-        Frame::Ops(Ops { delta: delta.clone(), ack: true }),
-        Frame::Acked(Acked { seq: 2 }),
-        Frame::Ranges(full().opening(false, true)),
-        Frame::RangesWanted(wanted()),
-        Frame::OpsWanted(OpsWanted { after: [(AT.origin, 2)].into() }),
-        Frame::Listing(Listing { seal: 1, part: 0, listing: listed.clone(), ..Listing::default() }),
-        Frame::Seal(Seal {
-            view,
-            seq: 1,
-            known: 2,
-            vector: Some(full().vector().clone()),
-            wanted: true,
-            listing: listed,
-            parts: 0,
-            rule: 0,
-        }),
-        Frame::Ready(Ready { view, seal: 5 }),
-        Frame::Depart(Depart {
-            instance: instance(),
-            crashes: vec![Duration::from_millis(7)],
-            carried,
-            unhatched: true,
-        }),
-        Frame::Hatched(instance()),
-        Frame::Refused(Refused { instance: instance(), view }),
-        Frame::Gone(instance()),
-        Frame::Ended(Ended {
-            name: bird(),
-            birth: AT,
-            fence: Fence(7),
-            after: 2,
-            left: Some(snapshot()),
-            hatched: true,
-        }),
-        Frame::Checkpoint(Checkpoint { instance: instance(), number: 4, snapshot: snapshot() }),
-        Frame::Checkpointed(Checkpointed { name: bird(), number: 4, refused: true }),
-        Frame::Forget(Forget { instance: instance(), number: 4 }),
-        Frame::Saved(Saved {
-            name: instance().name,
-            past: vec![snapshot().moment()],
-            remaining: Duration::from_secs(9),
-        }),
-        Frame::Requests(Requests { origin: AT.origin, hops: 0, known: 1, oldest: 1, requests }),
-        Frame::Responses(Responses { responses, delta: Some(delta) }),
-        Frame::Claims(Claims { ids: vec![8], number: Some(3) }),
-        Frame::Claimed(Claimed {
-            granted: vec![8],
-            closed: vec![9],
-            made: vec![Hlc(7)],
-            traced: vec![8],
-            regranted: vec![8],
-            number: None,
-        }),
-        Frame::SystemClock(SystemClock { micros: 1_800_000_000_000_000 }),
-    ]
+    let more = [Frame::Status(status(true)), Frame::Ops(Ops { delta, ack: true })];
+    control_frames().into_iter().chain(more).collect()
 }
 
 /// Builds a SWIM packet in the format of the crate `foca`: sender, receiver, kind of message, and
@@ -223,7 +94,7 @@ fn packet(tag: u8) -> Bytes {
         to.extend_from_slice(name.as_bytes());
     };
     let mut bytes = Vec::new();
-    put(&mut bytes, AT.origin.0, "peer-0");
+    put(&mut bytes, SENDER.0, "peer-0");
     bytes.extend_from_slice(&[1, 0]);
     put(&mut bytes, 4, "nest");
     bytes.push(tag);
@@ -253,39 +124,6 @@ fn swim() -> Vec<Vec<u8>> {
     let mut all: Vec<_> = (0..11).map(swim).collect();
     let frames = frames().into_iter().map(|frame| step(0x40, frame.encode(header())));
     all.push([vec![swim(6)], frames.take(12).collect()].concat().concat());
-    all
-}
-
-fn data() -> Vec<Vec<u8>> {
-    let id = CallId { slot: 7, generation: 8 };
-    let retries = [CallKind::Retry { call: true }, CallKind::Retry { call: false }];
-    let calls = [CallKind::Call, CallKind::Cast].into_iter().chain(retries);
-    let mut all: Vec<_> = calls
-        .map(|kind| {
-            let mut out = Vec::new();
-            let head = CallHead {
-                kind,
-                redirected: true,
-                hop: 2,
-                fingerprint: Fingerprint(1),
-                hlc: Hlc(2),
-                id,
-                origin: NestId(3),
-                dest: NestId(4),
-                remaining: Duration::from_secs(5),
-                species: SpeciesId(6),
-                message: MessageId(7),
-                name: "robin",
-            };
-            head.write(&mut out);
-            [&out, &b"pay"[..]].concat()
-        })
-        .collect();
-    let head = ReplyHead { redirected: false, hop: 1, code: 9, hlc: Hlc(1), id, dest: NestId(2) };
-    let (mut reply, mut passed) = (Vec::new(), Vec::new());
-    head.write(&mut reply);
-    head.write_passed(NestId(3), &mut passed);
-    all.extend([[&reply, &b"why"[..]].concat(), passed]);
     all
 }
 
@@ -322,8 +160,8 @@ fn named(value: &impl Serialize) -> Vec<u8> {
 }
 
 fn names() -> Vec<Vec<u8>> {
-    let key = flock_fuzz::key().reveal();
-    ["robin", "Zaunkönig", "bird/7", "\u{85}", &key, "XCwKcdToWzbHEY+iYE3jm3xVEuCtmEbzsdcOaijElT8="]
+    let key = "5c2c0a71d4e85b36c7118fa2604de39b7c5512e0ad9846f3b1d70e6a28c4953f";
+    ["robin", "Zaunkönig", "bird/7", "\u{85}", key, "XCwKcdToWzbHEY+iYE3jm3xVEuCtmEbzsdcOaijElT8="]
         .map(|text| text.as_bytes().to_vec())
         .into_iter()
         .chain([named(&"robin"), named(&"x".repeat(255))])

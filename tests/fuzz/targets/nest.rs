@@ -11,6 +11,7 @@ use flock_proto::wire::{Frame, HEADER, Header, WIRE_VERSION};
 use flock_proto::{Config, Effect, Input, Me, Nest, NestId, NestName, Peer, SpeciesId, Time};
 use libfuzzer_sys::fuzz_target;
 
+/// The seeds come from the first peer, and are about the species "tally": see `tests/src/samples.rs`.
 const PEERS: [NestId; 2] = [NestId(0xaaaa), NestId(0xbbbb)];
 
 fuzz_target!(|bytes: &[u8]| {
@@ -60,7 +61,7 @@ fn nest(now: Time) -> Nest {
         name: name_of("nest"),
         address: "here".into(),
         weight: 1,
-        species: [SpeciesId(5)].into(),
+        species: [SpeciesId::of("tally")].into(),
         fenced: BTreeSet::new(),
         hosting: Default::default(),
         seeds: Vec::new(),

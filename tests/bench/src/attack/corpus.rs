@@ -304,7 +304,7 @@ mod tests {
         assert!(
             data_frames(VICTIM, ME, "robin").iter().take(2).all(|good| !is_bad_data(good, VICTIM))
         );
-        for kind in 100..=105 {
+        for kind in 100..=106 {
             assert!(bad.iter().filter(|bad| bad.get(1) == Some(&kind)).count() > 100);
         }
     }
