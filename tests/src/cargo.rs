@@ -29,7 +29,7 @@ pub fn build(
 }
 
 /// The program `cargo`, without arguments.
-pub fn program() -> Command {
+fn program() -> Command {
     let mut cargo = Command::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
     // Remove the variables that `cargo run` has set. The build script of `ring` watches them. If
     // cargo inherited them, it would rebuild `ring` and every crate that depends on `ring`.

@@ -1,5 +1,4 @@
-//! Implements the test commands for the species `CounterBird` and `DiaryBird`. This code runs in
-//! the nest under test.
+//! Implements the test commands for the species `CounterBird`. This code runs in the nest under test.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -10,7 +9,6 @@ use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
 
 use crate::counter_bird::{Block, Count, CounterBird, Late, Learn, One, Recall, begun};
-use crate::diary_bird::{self, DiaryBird};
 use crate::protocol::{Paced, Raised};
 
 /// Time-out of calls that should be answered.
@@ -193,23 +191,4 @@ pub async fn stick(flock: &Flock, name: &str, block: bool) {
     while begun() == before {
         tokio::time::sleep(Duration::from_millis(1)).await;
     }
-}
-
-/// Starts a `DiaryBird` and writes this text into it.
-pub async fn write(flock: &Flock, name: &str, what: String) -> Result<(), String> {
-    let diary_bird = flock.start::<DiaryBird>(name, ()).await.map_err(|e| e.to_string())?;
-    diary_bird.send(diary_bird::Write(what)).await.map_err(|e| e.to_string())
-}
-
-/// Reads the text of a `DiaryBird`. With `is_later`, uses the newer version in `diary_bird::later`.
-pub async fn read(flock: &Flock, name: &str, is_later: bool) -> Result<String, String> {
-    let read = if is_later {
-        let diary_bird =
-            flock.bird::<diary_bird::later::DiaryBird>(name).map_err(|e| e.to_string())?;
-        diary_bird.send(diary_bird::Read).deadline(PATIENCE).await
-    } else {
-        let diary_bird = flock.bird::<DiaryBird>(name).map_err(|e| e.to_string())?;
-        diary_bird.send(diary_bird::Read).deadline(PATIENCE).await
-    };
-    read.map_err(|e| e.to_string())
 }

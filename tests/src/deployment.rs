@@ -32,19 +32,6 @@ const KEEPING: Duration = Duration::from_secs(2);
 /// Number of birds that each caller starts, calls and stops again in each round.
 const GUESTS: usize = 8;
 
-/// Totals of a deployment.
-#[derive(Clone, Copy, Debug, Default)]
-pub struct Done {
-    /// Calls that were answered.
-    pub calls: u64,
-    /// Calls that failed and were retried. The birds may have handled some of them.
-    pub failed: u64,
-    /// Birds that were started, called and stopped again.
-    pub guests: u64,
-    /// Birds that lost their state because their nest was killed.
-    pub forgotten: u64,
-}
-
 /// A flock whose nests are replaced under load. Most of its birds are
 /// [`CounterBird`](crate::counter_bird::CounterBird)s, which move with their counts. A few are
 /// [`CheckpointingBird`](crate::checkpointing_bird::CheckpointingBird)s, which keep a copy of their
@@ -57,7 +44,6 @@ pub struct Deployment {
     callers: [Caller; 2],
     birds: Vec<String>,
     keepers: BTreeMap<String, Kept>,
-    forgotten: u64,
 }
 
 impl Deployment {
@@ -85,7 +71,7 @@ impl Deployment {
         let keepers: BTreeMap<_, _> =
             (0..KEEPERS).map(|n| (format!("keeper-{n}"), Kept::default())).collect();
         let birds = names.iter().chain(keepers.keys()).cloned().collect();
-        let mut deployment = Self { current, nests: all, callers, birds, keepers, forgotten: 0 };
+        let mut deployment = Self { current, nests: all, callers, birds, keepers };
         let round = deployment.keep(0, Duration::ZERO).wait();
         deployment.note_kept(round);
         deployment.rest();
@@ -96,7 +82,7 @@ impl Deployment {
     /// fail, and no state may be lost.
     #[track_caller]
     pub fn replace(&mut self, name: &str, build: Build) {
-        let failed = self.done().failed;
+        let failed = self.failed();
         let Self { current, nests, callers, .. } = self;
         while_in_use(callers, || {
             nests
@@ -105,7 +91,7 @@ impl Deployment {
             nests.add(start(current, build, name, nests, 1));
         });
         self.rest();
-        assert_eq!(self.done().failed, failed, "calls failed while {name} was replaced");
+        assert_eq!(self.failed(), failed, "calls failed while {name} was replaced");
     }
 
     /// Kills a nest with SIGKILL, and starts a nest of `build` under the same name. The
@@ -153,15 +139,9 @@ impl Deployment {
         self.rest();
     }
 
-    /// The totals so far.
-    pub fn done(&self) -> Done {
-        let mut done = Done { forgotten: self.forgotten, ..Done::default() };
-        for Caller { call_ledger, guests, .. } in &self.callers {
-            done.calls += call_ledger.acknowledged();
-            done.failed += call_ledger.open();
-            done.guests += guests;
-        }
-        done
+    /// Number of calls that failed and were retried.
+    fn failed(&self) -> u64 {
+        self.callers.iter().map(|caller| caller.call_ledger.open()).sum()
     }
 
     /// Waits until all nests agree and each bird runs exactly once, and checks that no state is
@@ -191,7 +171,7 @@ impl Deployment {
         self.nests.one_life_each(&self.birds, REST);
         for caller in &mut self.callers {
             caller.call_and_cast();
-            self.forgotten += caller.call_ledger.settle(&may_forget) as u64;
+            caller.call_ledger.settle(&may_forget);
         }
         let round = self.keep(1, Duration::ZERO).wait();
         let mute = round.iter().find(|(_, kept)| kept.told == 0);

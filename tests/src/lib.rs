@@ -2,7 +2,6 @@
 //!
 //! - `counter_bird`: a bird that counts its calls, and takes its count along when it moves.
 //!   `counter_commands`: the commands that a nest executes with these birds.
-//! - `diary_bird`: a bird with different state formats in two builds.
 //! - `checkpointing_bird`: a bird whose acknowledged state survives the death of its nest.
 //! - `room_bird`: a bird that starts on demand, ends when it is idle, and has reminders.
 //! - `protocol`: the messages between a test and its nests, which are child processes.
@@ -29,7 +28,6 @@ pub mod checkpointing_bird;
 pub mod counter_bird;
 pub mod counter_commands;
 mod deployment;
-pub mod diary_bird;
 pub mod heap;
 mod key;
 mod latency_proxy;
@@ -47,7 +45,7 @@ pub mod samples;
 pub mod turmoil;
 
 pub use call_ledger::CallLedger;
-pub use deployment::{Deployment, Done};
+pub use deployment::Deployment;
 pub use key::{KEY, builder};
 pub use latency_proxy::LatencyProxy;
 pub use nest::{Nest, Pending};

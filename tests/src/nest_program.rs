@@ -20,7 +20,6 @@ use tokio::task::JoinSet;
 use crate::checkpointing_bird::{self, CheckpointingBird};
 use crate::counter_bird::{CounterBird, hatchings, now_us};
 use crate::counter_commands::{self, each};
-use crate::diary_bird;
 use crate::protocol::{
     Answered, Bulk, Command, Hatchings, Health, Hello, Kept, Loaded, NestSeen, Orders, Question,
     Reply, Travels, Voice,
@@ -137,11 +136,6 @@ async fn serve(
         .species::<CheckpointingBird>()
         .weight(orders.weight)
         .form_after(form_after);
-    builder = if orders.is_later {
-        builder.species::<diary_bird::later::DiaryBird>()
-    } else {
-        builder.species::<diary_bird::DiaryBird>()
-    };
     if let Some(workers) = orders.workers {
         builder = builder.workers(workers);
     }
@@ -169,7 +163,7 @@ async fn serve(
         builder = builder.insecure();
     }
     // Subscribe to events before joining, because birds move to this nest as soon as it is up.
-    let state = Arc::new(State { is_later: orders.is_later, ..State::default() });
+    let state = Arc::new(State::default());
     tokio::spawn(note(builder.events(), Arc::clone(&state)));
     let flock = builder.join().await?;
     state.up_us.store(now_us(), Ordering::Relaxed);
@@ -203,7 +197,6 @@ struct State {
     travels: Mutex<Travels>,
     up_us: AtomicU64,
     warnings: AtomicU64,
-    is_later: bool,
 }
 
 /// Records the nest's events as text, except for the frequent per-bird events. Moves are recorded
@@ -240,10 +233,9 @@ async fn note(mut events: Events, state: Arc<State>) {
 async fn answer(flock: &Flock, state: &Arc<State>, command: Command) -> Value {
     match command {
         Command::Start(names) => json!(start(flock, names).await),
-        Command::StartMany { names, deadline, or_roll_back } => {
+        Command::StartMany { names, deadline } => {
             let birds = names.into_iter().map(|name| (name, ()));
-            let start = flock.start_many::<Singer>(birds).deadline(deadline);
-            json!(bulk(if or_roll_back { start.or_roll_back() } else { start }.await))
+            json!(bulk(flock.start_many::<Singer>(birds).deadline(deadline).await))
         }
         Command::StopMany(names) => json!(bulk(flock.stop_many(names).await)),
         Command::Await(birds) => {
@@ -316,7 +308,6 @@ async fn answer(flock: &Flock, state: &Arc<State>, command: Command) -> Value {
             counter_commands::stick(flock, &name, block).await;
             Value::Null
         }
-        Command::Write(name, what) => json!(counter_commands::write(flock, &name, what).await),
         Command::Pace { names, span } => json!(counter_commands::pace(flock, names, span).await),
         Command::Health => {
             let counters = flock.counters().await;
@@ -327,7 +318,6 @@ async fn answer(flock: &Flock, state: &Arc<State>, command: Command) -> Value {
                 warnings: state.warnings.load(Ordering::Relaxed),
             })
         }
-        Command::Read(name) => json!(counter_commands::read(flock, &name, state.is_later).await),
         #[cfg(feature = "since-0-1-1")]
         Command::Room(command) => crate::room_bird::answer(flock, command).await,
         #[cfg(not(feature = "since-0-1-1"))]

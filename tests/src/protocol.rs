@@ -29,8 +29,6 @@ pub struct Orders {
     pub drain_timeout: Option<Duration>,
     /// The maximum time for leaving the flock; `None` for the default.
     pub leave_timeout: Option<Duration>,
-    /// Whether the nest uses the newer version of `DiaryBird`, which has a different state format.
-    pub is_later: bool,
     /// The flock's key, as text.
     pub key: Option<String>,
     /// If set, the nest runs `RoomBird`s. Needs version 0.1.1 or later.
@@ -65,7 +63,6 @@ impl Orders {
             workers: None,
             drain_timeout: None,
             leave_timeout: None,
-            is_later: false,
             key: None,
             rooms: None,
             serves_http: false,
@@ -109,8 +106,6 @@ pub enum Command {
         names: Vec<String>,
         /// The deadline of the call.
         deadline: Duration,
-        /// Whether to stop all these birds again if one of them fails to start.
-        or_roll_back: bool,
     },
     /// Stop these birds with one bulk call. Answer: `Bulk`.
     StopMany(Vec<String>),
@@ -200,12 +195,6 @@ pub enum Command {
         /// Whether the call blocks the bird's thread.
         block: bool,
     },
-    /// Start a `DiaryBird` with this name, and write this text into it. Answer: `Result<(),
-    /// String>`.
-    Write(String, String),
-    /// Read the text of a `DiaryBird`, using this nest's version of the species. Answer:
-    /// `Result<String, String>`.
-    Read(String),
     /// Call these `CounterBird`s for this long, with a few concurrent callers that pause after each
     /// call. Answer: `Paced`.
     Pace {

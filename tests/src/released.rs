@@ -54,18 +54,6 @@ impl Release {
         }
     }
 
-    /// Builds the benches' program `counted-calls` with this version, and these options of cargo.
-    ///
-    /// # Errors
-    /// If the program can't be built. Version 0.1.0 doesn't have it.
-    pub fn counted_calls(self, options: &[&str]) -> anyhow::Result<PathBuf> {
-        let own =
-            ["--bin=counted-calls", "--no-default-features", "--features=counted,since-0-1-1"];
-        let mut all = released_crates(self)?;
-        all.extend(own.iter().chain(options).map(|&option| option.to_owned()));
-        cargo::build(&self.package(), FOLDER, all)
-    }
-
     const fn version(self) -> &'static str {
         match self {
             Self::V0_1_0 => "0.1.0",

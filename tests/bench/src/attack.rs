@@ -12,7 +12,7 @@
 
 mod attackers;
 mod corpus;
-mod peer;
+pub(super) mod peer;
 mod relay;
 
 use std::collections::BTreeMap;

@@ -34,13 +34,7 @@ use meter::{Latencies, Machine, Measured, Meter, median, round};
 pub(super) const BENCH: Bench = Bench {
     name: "calls",
     what: "calls and casts between two processes, compared with plain TCP connections",
-    options: &[
-        ("--rounds", "10"),
-        ("--span", "0.8"),
-        ("--workers", "1"),
-        ("--full", ""),
-        ("--only", "all"),
-    ],
+    options: &[("--rounds", "10"), ("--span", "0.8"), ("--only", "all")],
     run,
 };
 
@@ -53,8 +47,11 @@ pub(super) const AS_ECHO: &str = "echo-under-test";
 /// Duration of the warm-up before each measurement. It lets both processes adapt their batch sizes.
 pub(super) const WARM: Duration = Duration::from_millis(100);
 
-/// The default number of birds that the calls are spread over.
+/// The number of birds that the calls are spread over.
 pub(super) const BIRDS: usize = 1024;
+
+/// The size of each message's payload.
+const BYTES: usize = 64;
 
 /// The parameters of one measurement.
 #[derive(Clone, Copy, Debug)]
@@ -62,26 +59,12 @@ struct Scene {
     /// The name of this measurement in the JSON output and in the table.
     key: &'static str,
     in_flight: usize,
-    bytes: usize,
-    birds: usize,
 }
 
-const ONE: Scene = Scene { key: "1", in_flight: 1, bytes: 64, birds: BIRDS };
-const MAIN: Scene = Scene { key: "256", in_flight: 256, ..ONE };
+const ONE: Scene = Scene { key: "1", in_flight: 1 };
+const MAIN: Scene = Scene { key: "256", in_flight: 256 };
 
-/// The measurements that every run includes.
-const SCENES: &[Scene] = &[ONE, MAIN];
-
-/// The additional measurements that `--full` enables.
-const FULL: &[Scene] = &[
-    Scene { key: "16", in_flight: 16, ..ONE },
-    Scene { key: "64", in_flight: 64, ..ONE },
-    Scene { key: "1024", in_flight: 1024, ..ONE },
-    Scene { key: "64 of 1 KiB", in_flight: 64, bytes: 1024, ..ONE },
-    Scene { key: "64 of 64 KiB", in_flight: 64, bytes: 64 << 10, ..ONE },
-    Scene { key: "256 to one bird", birds: 1, ..MAIN },
-    Scene { key: "256 to 65536 birds", birds: 65_536, ..MAIN },
-];
+const SCENES: [Scene; 2] = [ONE, MAIN];
 
 /// The parts of the bench that `--only` selects.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize)]
@@ -97,8 +80,8 @@ impl Parts {
     const ALL: Self = Self { flock: true, bare: true, chan: true, casts: true };
 
     /// The name of a scene selects Flock's calls.
-    fn named(only: &str, scenes: &[Scene]) -> Result<Self, Misuse> {
-        let (none, keys) = (Self::default(), scenes.iter().map(|it| it.key).collect::<Vec<_>>());
+    fn named(only: &str) -> Result<Self, Misuse> {
+        let (none, keys) = (Self::default(), SCENES.map(|it| it.key));
         Ok(match only {
             "all" => Self::ALL,
             "loop" => Self { bare: true, ..none },
@@ -199,21 +182,18 @@ fn run(options: &Options, progress: &Progress) -> anyhow::Result<Report> {
 async fn measure(options: &Options, progress: &Progress) -> anyhow::Result<All> {
     let rounds = options.get::<usize>("--rounds")?.max(1);
     let span = Duration::try_from_secs_f64(options.get("--span")?)?;
-    let full = if options.is_given("--full") { FULL } else { &[] };
-    let mut scenes: Vec<Scene> = SCENES.iter().chain(full).copied().collect();
+    let mut scenes = SCENES.to_vec();
     let only = options.text("--only");
-    let wanted = Parts::named(only, &scenes)?;
+    let wanted = Parts::named(only)?;
     if only == "casts" || scenes.iter().any(|scene| scene.key == only) {
         scenes.retain(|scene| scene.key == only);
     }
-    let most = scenes.iter().map(|scene| scene.birds).max().unwrap_or(BIRDS);
 
-    progress.now(format_args!("starting {} birds", thousands(most as u64)));
-    let nest = Child::start_with(AS_CALLEE, &[(echo::WORKERS, options.text("--workers"))])?;
+    progress.now(format_args!("starting {} birds", thousands(BIRDS as u64)));
+    let nest = Child::start(AS_CALLEE)?;
     let echo = Child::start(AS_ECHO)?;
-    let workers = options.get::<usize>("--workers")?;
-    let builder = flock_tests::builder(echo::FLOCK)?.workers(workers);
-    let caller = Caller::join_as(builder, &nest.says, most).await?;
+    let builder = flock_tests::builder(echo::FLOCK)?.workers(1);
+    let caller = Caller::join_as(builder, &nest.says, BIRDS).await?;
     let meter = |child: &Child| Meter::new(WARM, span, child.pid());
     let (raw, called) = (meter(&echo), meter(&nest));
 
@@ -224,27 +204,27 @@ async fn measure(options: &Options, progress: &Progress) -> anyhow::Result<All> 
     let mut casts = Vec::new();
     for number in 1..=rounds {
         for (scene, found) in scenes.iter().zip(&mut found) {
-            let Scene { key, in_flight, bytes, .. } = *scene;
+            let Scene { key, in_flight } = *scene;
             progress.now(format_args!("round {number} of {rounds}, {key} in flight"));
             let bare = if wanted.bare {
-                raw::bare(&raw, &echo.says, in_flight, bytes).await?
+                raw::bare(&raw, &echo.says, in_flight, BYTES).await?
             } else {
                 Measured::default()
             };
             let chan = if wanted.chan {
-                raw::chan(&raw, &echo.says, in_flight, bytes).await?
+                raw::chan(&raw, &echo.says, in_flight, BYTES).await?
             } else {
                 Measured::default()
             };
             let flock = if wanted.flock {
-                caller.calls(&called, in_flight, bytes, scene.birds, Face::Ref).await?
+                caller.calls(&called, in_flight, BYTES, BIRDS, Face::Ref).await?
             } else {
                 Measured::default()
             };
             found.push(Round { flock, bare, chan });
         }
         if wanted.casts {
-            casts.push(caller.casts(&called, MAIN.in_flight, MAIN.bytes, MAIN.birds).await?);
+            casts.push(caller.casts(&called, MAIN.in_flight, BYTES, BIRDS).await?);
         }
     }
     let others = machine.others_but(used()?.saturating_sub(before))?;
@@ -308,13 +288,11 @@ mod tests {
 
     #[test]
     fn only_accepts_the_parts_and_the_scenes() {
-        let parts =
-            |only| Parts::named(only, SCENES).map(|it| (it.flock, it.bare, it.chan, it.casts));
+        let parts = |only| Parts::named(only).map(|it| (it.flock, it.bare, it.chan, it.casts));
         assert_eq!(parts("all"), Ok((true, true, true, true)));
         assert_eq!(parts("refs"), Ok((false, true, true, false)));
         assert_eq!(parts("256"), Ok((true, false, false, false)));
         assert!(parts("nothing").is_err());
-        assert!(parts("1024").is_err(), "this scene needs --full");
     }
 
     #[test]

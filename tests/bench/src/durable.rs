@@ -34,7 +34,7 @@ pub(super) const BENCH: Bench = Bench {
     name: "durable",
     what: "durable birds, compared with bare SQL and with other birds; keeps its data in TMPDIR",
     options: &[
-        ("--only", "many,single,hot,instructions,released,sleepers"),
+        ("--only", "many,single,hot,instructions,sleepers"),
         ("--stores", "sqlite,postgres"),
         ("--rounds", "5"),
         ("--seconds", "2"),
@@ -46,9 +46,6 @@ pub(super) const BENCH: Bench = Bench {
 };
 
 type Part = fn(Store, &Run<'_>, &mut Figures) -> anyhow::Result<()>;
-
-/// The parts that count instructions. The second adds a comparison with version 0.1.1.
-const COUNTED: [&str; 2] = ["instructions", "released"];
 
 /// The parts that run once for each store.
 const PARTS: [(&str, Part); 4] = [
@@ -71,7 +68,7 @@ struct Run<'a> {
 
 fn run(options: &Options, progress: &Progress) -> anyhow::Result<Report> {
     let only: Vec<_> = options.text("--only").split(',').collect();
-    let is_part = |name: &str| COUNTED.contains(&name) || PARTS.iter().any(|it| it.0 == name);
+    let is_part = |name: &str| name == "instructions" || PARTS.iter().any(|it| it.0 == name);
     if let Some(unknown) = only.iter().find(|name| !is_part(name)) {
         return Err(Misuse(format!("--only: unknown part: {unknown}")).into());
     }
@@ -84,8 +81,8 @@ fn run(options: &Options, progress: &Progress) -> anyhow::Result<Report> {
         progress,
     };
     let (stores, mut figures) = (stores(options)?, Figures::default());
-    if COUNTED.iter().any(|part| only.contains(part)) {
-        instructions::measure(&run, only.contains(&"released"), &mut figures)?;
+    if only.contains(&"instructions") {
+        instructions::measure(&run, &mut figures)?;
     }
     for (name, part) in PARTS.into_iter().filter(|(name, _)| only.contains(name)) {
         for &store in &stores {

@@ -34,20 +34,15 @@ struct Transfers {
     seconds: f64,
 }
 
-/// Runs the bank example with the default faults. Returns the audited transfers, and the seconds.
-pub(super) fn audited_transfers(transfers: u32, progress: &Progress) -> anyhow::Result<(u64, f64)> {
-    let args = [transfers, 2, 3].map(|number| number.to_string());
-    run("bank", &args, progress).map(|it: Transfers| (it.transfers, it.seconds))
-}
-
-/// Runs the bank example. The report checks nothing, because the example itself fails if its audit
-/// finds a mismatch.
+/// Runs the bank example, which itself fails if its audit finds a mismatch.
 fn bank(options: &Options, progress: &Progress) -> anyhow::Result<Report> {
-    let number = |name| options.get::<u32>(name).map(|number| number.to_string());
-    let args = [number("--transfers")?, number("--cuts")?, number("--kills")?];
+    let sent: u32 = options.get("--transfers")?;
+    let args = [sent, options.get("--cuts")?, options.get("--kills")?].map(|it| it.to_string());
     let figures: Transfers = run("bank", &args, progress)?;
     let mut report = Report::new(&figures);
-    report.row("transfers audited", thousands(figures.transfers));
+    let (audited, sent) = (figures.transfers, u64::from(sent));
+    let must = format!("≥ {}", thousands(sent));
+    report.promise("transfers audited", thousands(audited), must, audited >= sent);
     report.row("transfers paid", thousands(figures.paid));
     report.row("requests retried", thousands(figures.retries));
     report.row("instances superseded during the cuts", thousands(figures.fenced));

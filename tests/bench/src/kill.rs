@@ -165,8 +165,7 @@ fn report(birds: usize, kills: &[Kill]) -> Report {
 }
 
 fn start(nests: &Nests, names: &[String]) -> anyhow::Result<()> {
-    let start =
-        Command::StartMany { names: names.to_vec(), deadline: PATIENCE, or_roll_back: false };
+    let start = Command::StartMany { names: names.to_vec(), deadline: PATIENCE };
     let bulk: Bulk = nests.all().next().context("three nests")?.ask(start);
     ensure!(
         bulk.failed.is_empty(),

@@ -17,7 +17,6 @@
 //! - `simulate`: random scenarios for simulated nests.
 //! - `turmoil`: random scenarios for real nests on simulated hosts.
 //! - `membership`: how soon a hundred simulated nests notice joins, a crash and a healed partition.
-//! - `bulk`: one call that starts many birds, in real processes.
 //! - `rolling`: a rolling restart of real processes under load.
 //! - `model`: a model checker for the ownership rules.
 //! - `kill`: time until the birds of a killed process run again.
@@ -43,7 +42,6 @@
 //! - `watch` (feature `http`): the cost of metric scrapes, bird searches and the live web page.
 
 mod attack;
-pub mod bulk;
 mod calls;
 mod demand;
 mod durable;
@@ -102,7 +100,6 @@ const BENCHES: &[Bench] = &[
     simulate::BENCH,
     turmoil::BENCH,
     model::BENCH,
-    bulk::BENCH,
     kill::BENCH,
     moves::BENCH,
     rolling::BENCH,

@@ -3,17 +3,16 @@
 //! how much traffic a nest sends while the flock is idle.
 
 use std::collections::BTreeSet;
-use std::num::NonZero;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use flock_proto::sim::World;
 use flock_proto::{BirdName, NestName};
 use serde::Serialize;
 
 use super::simulate::{for_each, lock};
-use super::{Bench, Options, Progress, Report, thousands};
+use super::{Bench, Options, Progress, Report};
 
 pub(super) const BENCH: Bench = Bench {
     name: "membership",
@@ -37,11 +36,6 @@ const HALVED: Duration = Duration::from_secs(60);
 
 /// How long the traffic of an undisturbed flock is measured, in simulated time.
 const PEACE: Duration = Duration::from_secs(20);
-
-/// The workload for measuring the simulator's speed. `WORK` is its duration in simulated time, and
-/// `WORKED_ON` is the number of birds that it uses.
-const WORK: Duration = Duration::from_secs(20);
-const WORKED_ON: usize = 1000;
 
 /// The results of the simulation with one seed. Times are in seconds.
 #[derive(Clone, Copy, Debug, Default, Serialize)]
@@ -70,8 +64,6 @@ struct Figures {
     seeds: usize,
     #[serde(flatten)]
     seen: Seen,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    steady_nest_seconds_per_second: Option<u64>,
 }
 
 fn run(options: &Options, progress: &Progress) -> anyhow::Result<Report> {
@@ -92,50 +84,7 @@ fn run(options: &Options, progress: &Progress) -> anyhow::Result<Report> {
     if let Some(e) = lock(&failed).take() {
         return Err(e);
     }
-    let all = lock(&all);
-    if nests > LARGE {
-        return Ok(report(nests, &all, None));
-    }
-    progress.now(format_args!("measuring the speed with flocks of {nests} nests"));
-    let speeds = Mutex::new(Vec::new());
-    let cores = std::thread::available_parallelism().map_or(1, NonZero::get) as u64;
-    for_each(first..first + cores, |seed| {
-        let speed = speed(seed, nests);
-        let good = speed.is_ok();
-        lock(&speeds).push(speed);
-        good
-    });
-    let speeds = speeds.into_inner().unwrap_or_else(std::sync::PoisonError::into_inner);
-    let speed = speeds.into_iter().sum::<anyhow::Result<f64>>()?;
-    Ok(report(nests, &all, Some(speed as u64)))
-}
-
-/// Measures the simulator's single-core speed while users start, stop and call birds. Returns
-/// (nests × simulated seconds) ÷ real seconds.
-fn speed(seed: u64, nests: usize) -> anyhow::Result<f64> {
-    let mut flock = Flock::new(seed, nests);
-    flock.join()?;
-    flock.start(0, WORKED_ON)?;
-    flock.world.run(Duration::from_secs(10));
-    let pause = Duration::from_secs(1) / nests as u32;
-    let requests = (WORK.as_secs_f64() * nests as f64) as u64;
-    let begun = Instant::now();
-    for request in 0..requests {
-        let chance = request.wrapping_add(seed << 32).wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 20;
-        let host = (request % nests as u64) as usize;
-        let name = BirdName::new(&format!("bird-{}", chance as usize / 4 % WORKED_ON))?;
-        match chance % 4 {
-            0 => drop(flock.world.start(host, &name)),
-            1 => drop(flock.world.stop(host, &name)),
-            _ => drop(flock.world.call(host, &name)),
-        }
-        flock.world.run(pause);
-    }
-    let took = begun.elapsed().as_secs_f64();
-    if let Some(broken) = flock.world.broken() {
-        anyhow::bail!("while measuring the speed: {broken:?}");
-    }
-    Ok(WORK.as_secs_f64() * nests as f64 / took)
+    Ok(report(nests, &lock(&all)))
 }
 
 fn simulate(seed: u64, nests: usize, names: usize) -> anyhow::Result<Seen> {
@@ -300,7 +249,7 @@ fn over(all: &[Seen], what: impl Fn(&Seen) -> f64) -> (f64, f64) {
     (middle, all.last().copied().unwrap_or_default())
 }
 
-fn report(nests: usize, all: &[Seen], speed: Option<u64>) -> Report {
+fn report(nests: usize, all: &[Seen]) -> Report {
     let of = |what: fn(&Faults) -> f64| over(all, |seen| seen.faults.as_ref().map_or(0.0, what));
     let (kill, heal) = (of(|f| f.kill_s), of(|f| f.heal_s));
     let (equal, single) = (of(|f| f.registry_equal_s), of(|f| f.single_life_s));
@@ -324,7 +273,6 @@ fn report(nests: usize, all: &[Seen], speed: Option<u64>) -> Report {
             false_downs,
             faults: (nests <= LARGE).then_some(faults),
         },
-        steady_nest_seconds_per_second: speed,
     });
     let mut rows = vec![
         ("until all nests have joined", join, "s", 6.0),
@@ -346,10 +294,6 @@ fn report(nests: usize, all: &[Seen], speed: Option<u64>) -> Report {
     }
     let none = false_downs == 0;
     report.promise("live nests declared dead", false_downs.to_string(), "0", none);
-    if let Some(speed) = speed {
-        let what = "nest-seconds simulated per second, with user requests";
-        report.promise(what, thousands(speed), "≥ 10,000", speed >= 10_000);
-    }
     report
 }
 

@@ -15,7 +15,7 @@ use super::{Bench, Options, Progress, Report, nest, nests, thousands};
 pub(super) const BENCH: Bench = Bench {
     name: "moves",
     what: "nests that join a nest with all birds: time until the birds have moved with their states",
-    options: &[("--birds", "1000"), ("--bytes", "1024"), ("--joiners", "5"), ("--times", "1")],
+    options: &[("--birds", "1000"), ("--bytes", "1024"), ("--joiners", "5")],
     run,
 };
 
@@ -48,27 +48,13 @@ struct Figures {
 
 fn run(options: &Options, progress: &Progress) -> anyhow::Result<Report> {
     let (birds, bytes): (usize, usize) = (options.get("--birds")?, options.get("--bytes")?);
-    let (joiners, times): (usize, usize) = (options.get("--joiners")?, options.get("--times")?);
+    let joiners: usize = options.get("--joiners")?;
     ensure!(joiners >= 1, "--joiners must be at least 1");
-    let mut worst = Figures::default();
-    for time in 1..=times.max(1) {
-        progress.now(format_args!(
-            "{joiners} nests join, {} birds, run {time} of {times}",
-            thousands(birds as u64)
-        ));
-        let found = once(birds, bytes, joiners)?;
-        if found.settled_ms >= worst.settled_ms {
-            let lost = (worst.states_lost + found.states_lost, worst.amiss + found.amiss);
-            worst = Figures { states_lost: lost.0, amiss: lost.1, ..found };
-        } else {
-            worst.states_lost += found.states_lost;
-            worst.amiss += found.amiss;
-        }
-    }
-    Ok(report(&worst, times))
+    progress.now(format_args!("{joiners} nests join, {} birds", thousands(birds as u64)));
+    Ok(report(&measure(birds, bytes, joiners)?))
 }
 
-fn report(figures: &Figures, times: usize) -> Report {
+fn report(figures: &Figures) -> Report {
     let mut report = Report::new(figures);
     report.row("birds, bytes of state in each", format!("{}, {}", figures.birds, figures.bytes));
     report.row("joining nests", figures.joiners.to_string());
@@ -93,11 +79,11 @@ fn report(figures: &Figures, times: usize) -> Report {
         "from the first nest being up to the last hatch",
         format!("{:.0} ms", figures.since_first_up_ms),
     );
-    report.note(format!("The slowest of {times} runs. Every bird's state was checked by a call."));
+    report.note("Every bird's state was checked by a call.");
     report
 }
 
-fn once(birds: usize, bytes: usize, joiners: usize) -> anyhow::Result<Figures> {
+fn measure(birds: usize, bytes: usize, joiners: usize) -> anyhow::Result<Figures> {
     let mut nests = nests(1)?;
     let names: Vec<String> = (1..=birds).map(|n| format!("tally-{n:05}")).collect();
     nests.start_tallies("nest-0", &names, 0);
@@ -172,14 +158,14 @@ mod tests {
             settled_ms: 1900.0,
             ..Figures::default()
         };
-        assert!(report(&good, 1).is_as_promised());
+        assert!(report(&good).is_as_promised());
         for bad in [
             Figures { states_lost: 1, ..good },
             Figures { amiss: 1, ..good },
             Figures { moved: 930, ..good },
             Figures { settled_ms: 2000.1, ..good },
         ] {
-            assert!(!report(&bad, 1).is_as_promised());
+            assert!(!report(&bad).is_as_promised());
         }
     }
 }

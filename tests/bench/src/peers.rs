@@ -2,16 +2,14 @@
 //! measured one after the other, so that load from other processes affects all of them.
 //!
 //! - `program`: builds and runs the other libraries' programs.
-//! - `picture`: draws the results as a bar chart.
 
-mod picture;
 mod program;
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use anyhow::{Context as _, anyhow};
-use serde::{Deserialize, Serialize};
+use anyhow::anyhow;
+use serde::Serialize;
 use tokio::task::LocalSet;
 
 use super::calls::birds::{Caller, Face};
@@ -23,15 +21,8 @@ use program::{PEERS, Pair, Peer};
 
 pub(super) const BENCH: Bench = Bench {
     name: "peers",
-    what: "the same calls between two processes with flock and with other libraries; --svg FILE draws a chart, \
-           --from FILE.json uses the figures of an earlier run",
-    options: &[
-        ("--rounds", "10"),
-        ("--span", "0.8"),
-        ("--only", "all"),
-        ("--from", "none"),
-        ("--svg", "none"),
-    ],
+    what: "the same calls between two processes with flock and with other libraries",
+    options: &[("--rounds", "10"), ("--span", "0.8"), ("--only", "all")],
     run,
 };
 
@@ -50,7 +41,7 @@ const TIMES: f64 = 10.0;
 const FLOCK: &str = "flock";
 
 /// The results of one library, or the reason why it couldn't be measured.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, Serialize)]
 struct Contender {
     name: String,
     version: String,
@@ -61,7 +52,7 @@ struct Contender {
 
 /// Medians over all rounds at one concurrency level. CPU times are per call and include both
 /// processes.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, Serialize)]
 struct Figures {
     per_second: f64,
     p50_us: f64,
@@ -74,7 +65,7 @@ struct Figures {
     flock_ratio: f64,
 }
 
-#[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug, Serialize)]
 struct All {
     rounds: usize,
     span_s: f64,
@@ -87,21 +78,8 @@ struct All {
 }
 
 fn run(options: &Options, progress: &Progress) -> anyhow::Result<Report> {
-    let all = match options.text("--from") {
-        "none" => {
-            let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-            LocalSet::new().block_on(&runtime, measure(options, progress))?
-        }
-        file => {
-            let text = std::fs::read_to_string(file).with_context(|| format!("reading {file}"))?;
-            serde_json::from_str(&text)
-                .with_context(|| format!("{file} doesn't have the format that --json prints"))?
-        }
-    };
-    let svg = options.text("--svg");
-    if svg != "none" {
-        std::fs::write(svg, picture::draw(&all)).with_context(|| format!("writing {svg}"))?;
-    }
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+    let all = LocalSet::new().block_on(&runtime, measure(options, progress))?;
     Ok(report(&all))
 }
 

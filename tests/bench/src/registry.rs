@@ -5,8 +5,10 @@
 //! - `cores`: the simulated nests for that. Unlike those of `flock_proto::sim`, they can be handed
 //!   a million names at once, and their CPU time is measured.
 //! - `fresh`: how long a new nest takes to fetch all names. Uses real processes.
+//! - `bulk`: one call that starts many birds, in real processes.
 //! - `stranger`: fills the registry of a real nest, by imitating another nest.
 
+mod bulk;
 mod cores;
 mod fresh;
 mod nests;
@@ -15,13 +17,13 @@ mod stranger;
 
 use std::time::{Duration, Instant};
 
+use bulk::bulk_known;
 use cores::Decision;
 use flock_proto::{NestId, RegistryConfig, Time};
 use fresh::Fresh;
 use nests::Repair;
 use serde::Serialize;
 
-use super::bulk::bulk_known;
 use super::{Bench, Misuse, Options, Progress, Report, thousands, yardstick};
 
 pub(super) const BENCH: Bench = Bench {

@@ -25,12 +25,13 @@ impl Talk {
         program: &Path,
         words: impl IntoIterator<Item = impl AsRef<OsStr>>,
     ) -> anyhow::Result<Self> {
-        let mut process = Command::new(program)
-            .args(words)
-            .stdin(Stdio::piped())
-            .stdout(Stdio::piped())
-            .spawn()
-            .with_context(|| format!("cannot run {}", program.display()))?;
+        Self::spawn(Command::new(program).args(words))
+    }
+
+    pub(super) fn spawn(command: &mut Command) -> anyhow::Result<Self> {
+        let process = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn();
+        let mut process =
+            process.with_context(|| format!("cannot run {}", command.get_program().display()))?;
         let pipes = process.stdin.take().zip(process.stdout.take());
         let (tell, lines) = channel();
         let Some((orders, says)) = pipes else {

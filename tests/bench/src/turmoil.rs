@@ -11,7 +11,7 @@ use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
-use anyhow::{Context as _, bail, ensure};
+use anyhow::{Context as _, bail};
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
@@ -178,23 +178,8 @@ fn report(seeds: u64, sum: &Sum) -> Report {
 
 /// Builds the program `story`. Returns its path.
 fn build() -> anyhow::Result<PathBuf> {
-    let built = flock_tests::cargo::program()
-        .args(["build", "--release", "-p", "flock-tests", "--features", "turmoil"])
-        .args(["--bin", "story", "--message-format", "json-render-diagnostics"])
-        .current_dir(env!("CARGO_MANIFEST_DIR"))
-        .stderr(Stdio::inherit())
-        .output()
-        .context("cannot run cargo")?;
-    ensure!(built.status.success(), "the program `story` can't be built");
-    let said = String::from_utf8_lossy(&built.stdout);
-    let program = said
-        .lines()
-        .filter_map(|line| serde_json::from_str::<Value>(line).ok())
-        .find_map(|artifact| {
-            let is_it = artifact["target"]["name"] == "story";
-            is_it.then(|| artifact["executable"].as_str().map(PathBuf::from)).flatten()
-        });
-    program.context("cargo didn't report the path of the program `story`")
+    let options = "--release -p flock-tests --features turmoil --bin story".split(' ');
+    flock_tests::cargo::build(Path::new(env!("CARGO_MANIFEST_DIR")), ".", options)
 }
 
 /// Runs a scenario. With `twice`, runs it again and returns whether both traces were the same.

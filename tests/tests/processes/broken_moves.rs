@@ -1,12 +1,11 @@
-//! Tests interrupted moves: one of the two nests is killed, the bird is stopped, or its state can't
-//! be decoded.
+//! Tests interrupted moves: one of the two nests is killed, or the bird is stopped.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use flock_tests::counter_bird::Count;
-use flock_tests::protocol::{Command, Orders};
-use flock_tests::{CallLedger, Nests, amiss, eventually};
+use flock_tests::protocol::Command;
+use flock_tests::{CallLedger, Nests, eventually};
 
 use crate::NEST;
 
@@ -181,28 +180,4 @@ fn a_bird_that_is_stopped_during_its_move_runs_nowhere_afterwards() {
             );
         }
     }
-}
-
-#[test]
-fn a_build_gets_a_state_that_it_cannot_read_and_an_event_reports_the_loss() {
-    let mut nests = Nests::of(NEST, 1);
-    let (dear, plain) = ("dear-diary".to_owned(), "plain-diary".to_owned());
-    for name in [&dear, &plain] {
-        let write = Command::Write(name.clone(), "it rained".into());
-        assert_eq!(nests.nest("nest-0").ask::<Result<(), String>>(write), Ok(()));
-    }
-    nests.join_as("nest-1", |orders| Orders { is_later: true, ..orders });
-    nests.agree();
-    nests.terminate("nest-0", SOON).expect("the process didn't end properly");
-    nests.agree();
-    eventually(SOON, || amiss(&nests.census(), &[dear.clone(), plain.clone()]));
-    let read = |name: &str| -> Result<String, String> {
-        nests.nest("nest-1").ask(Command::Read(name.into()))
-    };
-    let told = read(&dear).expect("the bird doesn't answer");
-    assert!(told.starts_with("it rained|the snapshot is not decodable"), "{told}");
-    assert_eq!(read(&plain), Ok(String::new()), "the bird must have started without a state");
-    let events: Vec<String> = nests.nest("nest-1").ask(Command::Events);
-    let lost: Vec<_> = events.iter().filter(|event| event.contains("lost state")).collect();
-    assert!(matches!(lost[..], [lost] if lost.contains(&plain)), "{lost:?}");
 }

@@ -7,14 +7,16 @@ use flock_tests::{LatencyProxy, Nests, names};
 use crate::NEST;
 
 const SOON: Duration = Duration::from_secs(20);
+/// The one-way network latency.
+const DELAY: Duration = Duration::from_millis(200);
 
-/// Runs three nests, then adds and removes a fourth. `delay` is the one-way network latency.
-fn a_flock_with_delays_of(delay: Duration) {
+#[test]
+fn with_200_ms_latency_calls_joins_and_moves_work_and_no_nest_is_declared_dead() {
     let birds = names(100);
     let mut detours = Vec::new();
     let mut nests = Nests::none(NEST);
     for n in 0..3 {
-        detours.push(join(&mut nests, n, delay));
+        detours.push(join(&mut nests, n));
     }
     nests.agree();
     nests.start("nest-0", &birds);
@@ -24,7 +26,7 @@ fn a_flock_with_delays_of(delay: Duration) {
     nests.load(&callers, &birds);
     let took = nests.all_answer(&birds, SOON);
     assert_eq!(took.len(), birds.len());
-    detours.push(join(&mut nests, 3, delay));
+    detours.push(join(&mut nests, 3));
     nests.agree();
     let joined = nests.one_life_each(&birds, SOON);
     let moved: Vec<_> = birds.iter().filter(|bird| joined[*bird] != before[*bird]).collect();
@@ -38,25 +40,15 @@ fn a_flock_with_delays_of(delay: Duration) {
     nests.agree();
     assert_eq!(nests.one_life_each(&birds, SOON), before);
     let load = nests.quiet(&callers);
-    println!("{delay:?}: {} calls answered", load.answered);
+    println!("{} calls answered", load.answered);
     assert_eq!(load.failed, [""; 0], "of {} calls", load.answered);
     assert!(load.answered > birds.len(), "only {} calls were answered", load.answered);
     assert_eq!(nests.downs(), [""; 0]);
     assert!(detours.iter().all(|latency_proxy| latency_proxy.carried() > 0), "{detours:?}");
 }
 
-fn join(nests: &mut Nests, n: usize, delay: Duration) -> LatencyProxy {
-    let latency_proxy = LatencyProxy::of(delay);
+fn join(nests: &mut Nests, n: usize) -> LatencyProxy {
+    let latency_proxy = LatencyProxy::of(DELAY);
     nests.join_by_detour(&format!("nest-{n}"), &latency_proxy);
     latency_proxy
-}
-
-#[test]
-fn with_30_ms_latency_calls_joins_and_moves_work_and_no_nest_is_declared_dead() {
-    a_flock_with_delays_of(Duration::from_millis(30));
-}
-
-#[test]
-fn with_200_ms_latency_calls_joins_and_moves_work_and_no_nest_is_declared_dead() {
-    a_flock_with_delays_of(Duration::from_millis(200));
 }

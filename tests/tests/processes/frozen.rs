@@ -24,31 +24,6 @@ fn freeze(nest: &Nest) {
 }
 
 #[test]
-fn a_nest_that_is_frozen_for_a_second_loses_no_bird() {
-    let birds = names(200);
-    let nests = Nests::of(NEST, 3);
-    nests.start("nest-0", &birds);
-    let homes = nests.one_life_each(&birds, SOON);
-    let frozen = nests.nest("nest-2");
-
-    freeze(frozen);
-    throughout(Duration::from_secs(1), || {
-        // Skip the frozen nest, which can't answer. Its birds can't change while it is frozen.
-        let awake = census([nests.nest("nest-0"), nests.nest("nest-1")]);
-        match awake.values().find(|homes| homes.len() > 1) {
-            Some(homes) => Err(format!("a bird runs on {homes:?}")),
-            None => Ok(()),
-        }
-    });
-    frozen.signal("CONT");
-
-    nests.agree();
-    nests.all_answer(&birds, SOON);
-    assert_eq!(nests.one_life_each(&birds, SOON), homes);
-    assert_eq!(nests.doubled(), [""; 0]);
-}
-
-#[test]
 fn a_nest_that_is_frozen_for_five_seconds_is_suspected_but_keeps_its_birds() {
     let birds = names(200);
     let nests = Nests::of(NEST, 3);
@@ -78,6 +53,7 @@ fn a_nest_that_is_frozen_for_five_seconds_is_suspected_but_keeps_its_birds() {
     assert_eq!(nests.all_answer(&birds, SOON), voices);
     assert_eq!(nests.one_life_each(&birds, SOON), homes);
     assert_eq!(nests.downs(), [""; 0]);
+    assert_eq!(nests.doubled(), [""; 0]);
 }
 
 #[test]

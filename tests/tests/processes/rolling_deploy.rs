@@ -86,7 +86,7 @@ fn a_nest_gets_a_registry_that_is_longer_than_the_log_from_a_nest_of_the_other_b
         let mut nests = Nests::none(NEST);
         nests.join_of(first, "home", |orders| orders);
         let (names, deadline) = (birds.clone(), Duration::from_secs(60));
-        let start = Command::StartMany { names, deadline, or_roll_back: false };
+        let start = Command::StartMany { names, deadline };
         let started: Bulk = nests.nest("home").ask(start);
         assert_eq!(started.ok.len(), birds.len(), "{:?}", started.failed.first());
         // The visitor has weight 0, so it gets the registry but no birds.
@@ -106,7 +106,6 @@ fn a_rolling_deployment_to_the_current_build_and_back_loses_nothing() {
     flock.replace("nest-2", Build::Released);
     flock.kill("nest-0", Build::Released);
     flock.replace("nest-1", Build::Released);
-    println!("{:?}", flock.done());
 }
 
 #[test]

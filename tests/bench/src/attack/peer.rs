@@ -32,22 +32,22 @@ const MAX_PLAIN: usize = 65_535 - 16;
 
 /// The body of the handshake messages `Hello` and `Welcome`.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub(super) struct Hello {
-    pub(super) magic: String,
-    pub(super) flock: String,
-    pub(super) min: u8,
-    pub(super) max: u8,
-    pub(super) nest: String,
-    pub(super) id: NestId,
-    pub(super) address: String,
-    pub(super) clock: Hlc,
-    pub(super) link: String,
-    pub(super) nonce: u64,
+pub(crate) struct Hello {
+    pub(crate) magic: String,
+    pub(crate) flock: String,
+    pub(crate) min: u8,
+    pub(crate) max: u8,
+    pub(crate) nest: String,
+    pub(crate) id: NestId,
+    pub(crate) address: String,
+    pub(crate) clock: Hlc,
+    pub(crate) link: String,
+    pub(crate) nonce: u64,
 }
 
 impl Hello {
     /// A valid `Hello` message from attacker number `who`. `link` is "Control" or "Data".
-    pub(super) fn good(who: u64, link: &str) -> Self {
+    pub(crate) fn good(who: u64, link: &str) -> Self {
         let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
         Self {
             magic: "flock".into(),
@@ -63,7 +63,17 @@ impl Hello {
         }
     }
 
-    pub(super) fn frame(&self) -> Vec<u8> {
+    /// Reads a nest's answer to a `Hello`.
+    pub(crate) fn in_welcome(frame: &[u8]) -> anyhow::Result<Self> {
+        match frame {
+            [WIRE, WELCOME, body @ ..] => {
+                rmp_serde::from_slice(body).context("cannot parse the welcome")
+            }
+            other => bail!("the nest refused the connection: {}", String::from_utf8_lossy(other)),
+        }
+    }
+
+    pub(crate) fn frame(&self) -> Vec<u8> {
         let body = rmp_serde::to_vec_named(self).unwrap_or_default();
         framed(&[&[WIRE, HELLO], &body[..]].concat())
     }
@@ -75,7 +85,7 @@ pub(super) const fn id(who: u64) -> NestId {
 }
 
 /// Adds the length prefix that a frame has on the wire.
-pub(super) fn framed(frame: &[u8]) -> Vec<u8> {
+pub(crate) fn framed(frame: &[u8]) -> Vec<u8> {
     let length = u32::try_from(frame.len()).unwrap_or(u32::MAX);
     [&length.to_le_bytes(), frame].concat()
 }
@@ -124,12 +134,7 @@ impl Peer {
                 opened.get(4..).unwrap_or_default().to_vec()
             }
         };
-        let body = match welcome.as_slice() {
-            [WIRE, WELCOME, body @ ..] => body,
-            other => bail!("the nest refused the connection: {}", String::from_utf8_lossy(other)),
-        };
-        let by: Hello = rmp_serde::from_slice(body).context("cannot parse the welcome")?;
-        Ok(Self { stream, seal, victim: by.id })
+        Ok(Self { stream, seal, victim: Hello::in_welcome(&welcome)?.id })
     }
 
     /// Sends bytes, encrypted if there is a key. An error means that the nest has closed the
@@ -164,7 +169,7 @@ impl Peer {
     }
 }
 
-pub(super) fn connect(address: &str) -> anyhow::Result<TcpStream> {
+pub(crate) fn connect(address: &str) -> anyhow::Result<TcpStream> {
     let stream = TcpStream::connect(address)?;
     stream.set_nodelay(true)?;
     stream.set_read_timeout(Some(PATIENCE))?;
@@ -229,7 +234,7 @@ impl Seal {
     }
 }
 
-fn read_frame(stream: &mut TcpStream) -> anyhow::Result<Vec<u8>> {
+pub(crate) fn read_frame(stream: &mut TcpStream) -> anyhow::Result<Vec<u8>> {
     let mut length = [0; 4];
     stream.read_exact(&mut length)?;
     let length = u32::from_le_bytes(length) as usize;

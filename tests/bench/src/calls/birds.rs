@@ -39,10 +39,6 @@ pub(crate) const STRIDE: usize = 97;
 /// the link's buffer or the inbox.
 const BURST: usize = 32;
 
-/// Calls with a larger payload than this use `wait_when_full`, so a full link buffer doesn't make
-/// them fail.
-const LARGE: usize = 4096;
-
 /// The calling nest. It runs no birds itself, and holds references to the callee's birds.
 #[derive(Debug)]
 pub(crate) struct Caller {
@@ -86,7 +82,6 @@ impl Caller {
         let way = match face {
             Face::Router => Way::Router(self.flock.router()),
             Face::OwnRouter => Way::Router(Router::default().start()),
-            _ if bytes > LARGE => Way::Patient,
             Face::Ref | Face::Outside | Face::Tokio => Way::Ref,
         };
         let birds = self.birds.get(..birds).context("fewer birds were started")?.to_vec();
@@ -208,9 +203,6 @@ async fn on_many_threads(
 #[derive(Clone, Debug)]
 enum Way {
     Ref,
-    /// The caller uses `bird.send(…).wait_when_full()`: while the link's buffer is full, the call
-    /// waits instead of failing.
-    Patient,
     Router(Addr<Router>),
 }
 
@@ -218,7 +210,6 @@ impl Way {
     async fn call(&self, to: &BirdRef<Echo>, ping: Ping) -> Result<Pong, CallError> {
         match self {
             Self::Ref => to.send(ping).await,
-            Self::Patient => to.send(ping).wait_when_full().await,
             Self::Router(router) => {
                 let sent = router.send(Call::new(to, ping)).await;
                 sent.unwrap_or(Err(CallError::Leaving))

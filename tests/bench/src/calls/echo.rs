@@ -1,12 +1,15 @@
 //! The bird that is called, and the process that runs it.
 
-use std::io::{BufRead as _, BufReader, Write as _};
-use std::process::{Child as Process, Command, Stdio};
+use std::io::{BufRead as _, Write as _};
+use std::process::Command;
+use std::time::Duration;
 
 use actix::{Actor, Context, Handler, Message, MessageResult};
-use anyhow::{Context as _, ensure};
+use anyhow::Context as _;
 use flock_actix::{Bird, Hatching};
 use serde::{Deserialize, Serialize};
+
+use crate::talk::Talk;
 
 /// A call that the bird answers with the same data.
 #[derive(Clone, Debug, Message, Serialize, Deserialize)]
@@ -105,8 +108,8 @@ flock_actix::bird!(Echo as "echo" { Ping, Note, Heard, Work });
 
 pub(crate) const FLOCK: &str = "flock-bench";
 
-/// The environment variable that sets the callee's number of worker threads. The default is 1.
-pub(super) const WORKERS: &str = "FLOCK_BENCH_WORKERS";
+/// Time-out for a child to start listening.
+const PATIENCE: Duration = Duration::from_secs(60);
 
 /// The environment variable with the address at which other nests dial the callee.
 pub(crate) const ADVERTISE: &str = "FLOCK_BENCH_ADVERTISE";
@@ -115,9 +118,7 @@ pub(crate) const ADVERTISE: &str = "FLOCK_BENCH_ADVERTISE";
 pub(crate) fn serve() -> anyhow::Result<()> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     runtime.block_on(async {
-        let workers = std::env::var(WORKERS).ok().and_then(|workers| workers.parse().ok());
-        let nest = flock_tests::builder(FLOCK)?.workers(workers.unwrap_or(1));
-        let mut nest = nest.name("callee").species::<Echo>();
+        let mut nest = flock_tests::builder(FLOCK)?.workers(1).name("callee").species::<Echo>();
         if let Ok(address) = std::env::var(ADVERTISE) {
             nest = nest.advertise(address);
         }
@@ -132,7 +133,7 @@ pub(crate) fn serve() -> anyhow::Result<()> {
 /// Dropping this value kills the child. The child also exits by itself if its parent ends.
 #[derive(Debug)]
 pub(crate) struct Child {
-    process: Process,
+    process: Talk,
     /// The first line that the child printed: the address on which it listens.
     pub(crate) says: String,
 }
@@ -167,26 +168,13 @@ impl Child {
 
     /// Starts a command that runs this program.
     pub(crate) fn spawn(mut process: Command, role: &str) -> anyhow::Result<Self> {
-        process.arg(role).stdin(Stdio::piped()).stdout(Stdio::piped());
-        let mut process = process.spawn().with_context(|| format!("cannot start {role}"))?;
-        let stdout = process.stdout.take().context("no standard output")?;
-        // From here on, an error drops `child`, which kills the process.
-        let mut child = Self { process, says: String::new() };
-        BufReader::new(stdout).read_line(&mut child.says)?;
-        child.says.truncate(child.says.trim_end().len());
-        ensure!(!child.says.is_empty(), "{role} ended during its start");
-        Ok(child)
+        let mut process = Talk::spawn(process.arg(role))?;
+        let says = process.next_line(PATIENCE).with_context(|| format!("cannot start {role}"))?;
+        Ok(Self { process, says })
     }
 
     pub(crate) fn pid(&self) -> u32 {
-        self.process.id()
-    }
-}
-
-impl Drop for Child {
-    fn drop(&mut self) {
-        let _ = self.process.kill();
-        let _ = self.process.wait();
+        self.process.pid()
     }
 }
 

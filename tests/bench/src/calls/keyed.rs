@@ -18,9 +18,12 @@ use super::{AS_CALLEE, BIRDS, Bench, Options, Progress, Report, WARM, thousands}
 pub(crate) const BENCH: Bench = Bench {
     name: "keyed",
     what: "calls and handshakes with a key (encryption), compared with those without",
-    options: &[("--rounds", "10"), ("--span", "0.8"), ("--bytes", "256"), ("--in-flight", "256")],
+    options: &[("--rounds", "10"), ("--span", "0.8"), ("--in-flight", "256")],
     run,
 };
+
+/// The size of each message's payload.
+const BYTES: usize = 256;
 
 /// Number of handshakes in a round.
 const HANDSHAKES: u32 = 100;
@@ -60,7 +63,6 @@ struct All {
     us_plain: Latencies,
     failed: u64,
     rounds: usize,
-    bytes: usize,
     in_flight: usize,
     /// The share of the machine's CPU time that other processes used.
     others: f64,
@@ -75,7 +77,7 @@ fn run(options: &Options, progress: &Progress) -> anyhow::Result<Report> {
 async fn measure(options: &Options, progress: &Progress) -> anyhow::Result<All> {
     let rounds = options.get::<usize>("--rounds")?.max(1);
     let span = Duration::try_from_secs_f64(options.get("--span")?)?;
-    let (bytes, in_flight) = (options.get("--bytes")?, options.get("--in-flight")?);
+    let in_flight = options.get("--in-flight")?;
     progress.now(format_args!("starting {} birds twice", thousands(BIRDS as u64)));
     let key = ClusterKey::generate()?;
     let keyed = Pair::start(Some(&key), span).await?;
@@ -86,17 +88,17 @@ async fn measure(options: &Options, progress: &Progress) -> anyhow::Result<All> 
     for number in 1..=rounds {
         progress.now(format_args!("round {number} of {rounds}"));
         let (with, without) = if number % 2 == 0 {
-            let with = keyed.turn(in_flight, bytes).await?;
-            (with, plain.turn(in_flight, bytes).await?)
+            let with = keyed.turn(in_flight).await?;
+            (with, plain.turn(in_flight).await?)
         } else {
-            let without = plain.turn(in_flight, bytes).await?;
-            (keyed.turn(in_flight, bytes).await?, without)
+            let without = plain.turn(in_flight).await?;
+            (keyed.turn(in_flight).await?, without)
         };
         found.push((with, without));
     }
     let own = [std::process::id(), keyed.called.pid(), plain.called.pid()];
     let others = round(machine.others(&own)?);
-    Ok(All { rounds, bytes, in_flight, others, ..summed(&found) })
+    Ok(All { rounds, in_flight, others, ..summed(&found) })
 }
 
 impl Pair {
@@ -113,9 +115,9 @@ impl Pair {
         Ok(Self { caller, called, meter })
     }
 
-    async fn turn(&self, in_flight: usize, bytes: usize) -> anyhow::Result<Turn> {
+    async fn turn(&self, in_flight: usize) -> anyhow::Result<Turn> {
         let handshake_us = self.handshakes().await?;
-        let calls = self.caller.calls(&self.meter, in_flight, bytes, BIRDS, Face::Ref).await?;
+        let calls = self.caller.calls(&self.meter, in_flight, BYTES, BIRDS, Face::Ref).await?;
         Ok(Turn { calls, handshake_us })
     }
 
@@ -181,8 +183,8 @@ fn report(all: &All) -> Report {
     report.promise("handshake with a key", took, format!("≤ {HANDSHAKE_US} µs"), kept);
     report.row("handshake without a key", format!("{} µs", all.handshake_plain_cpu_us));
     report.promise("failed calls", all.failed.to_string(), "0", all.failed == 0);
-    let All { rounds, bytes, in_flight, others, .. } = all;
-    report.note(format!("{rounds} rounds of each, {bytes} bytes, {in_flight} calls in flight; other processes used {others} of the CPU time"));
+    let All { rounds, in_flight, others, .. } = all;
+    report.note(format!("{rounds} rounds of each, {BYTES} bytes, {in_flight} calls in flight; other processes used {others} of the CPU time"));
     report
 }
 

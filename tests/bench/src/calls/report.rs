@@ -43,7 +43,7 @@ pub(super) fn of(all: &All) -> Report {
     if measured != Parts::ALL {
         report.note("The targets compare Flock with both baselines, so --only judges no ratio.");
     }
-    report.note(format!("Medians of {} rounds, 64 bytes unless the row says otherwise. loop: a task that sends frames back and forth. chan: callers that share one connection.", all.rounds));
+    report.note(format!("Medians of {} rounds, 64 bytes. loop: a task that sends frames back and forth. chan: callers that share one connection.", all.rounds));
     report
 }
 
@@ -180,14 +180,14 @@ mod tests {
     #[test]
     fn a_partial_run_shows_only_what_it_measured() {
         for only in ["flock", "loop", "chan", "refs", "casts"] {
-            let measured = Parts::named(only, SCENES).expect("the part exists");
+            let measured = Parts::named(only).expect("the part exists");
             let part = |is_measured| {
                 let rate = if is_measured { 5.0 } else { 0.0 };
                 Measured { rate, cpu_us: rate, ..Measured::default() }
             };
             let [flock, bare, chan] = [measured.flock, measured.bare, measured.chan].map(part);
             let found = [(); 2].map(|()| vec![Round { flock, bare, chan }]);
-            let scenes = if measured.casts { &[] } else { SCENES };
+            let scenes = if measured.casts { &[][..] } else { &SCENES };
             let report =
                 of(&All { measured, ..summed(1, scenes, &found, &[part(measured.casts)]) });
             let table = report.table("calls");

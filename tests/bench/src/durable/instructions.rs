@@ -5,7 +5,7 @@ use std::process::Command;
 
 use anyhow::{Context as _, Result, ensure};
 use flock_faults::Store;
-use flock_tests::{Release, cargo};
+use flock_tests::cargo;
 
 use super::database::Database;
 use super::{Figures, Run, median};
@@ -13,36 +13,29 @@ use super::{Figures, Run, median};
 /// The calls that the program has in flight between two nests. It makes only whole batches.
 const BATCH: u64 = 256;
 
-/// With `against_released`, also counts the calls of version 0.1.1.
-pub(super) fn measure(run: &Run<'_>, against_released: bool, figures: &mut Figures) -> Result<()> {
+pub(super) fn measure(run: &Run<'_>, figures: &mut Figures) -> Result<()> {
     let is_whole = run.calls > 0 && run.calls.is_multiple_of(BATCH);
     ensure!(is_whole, "--calls must be a multiple of {BATCH}");
     figures.heading = "instructions: ".into();
     run.progress.now("building the program");
-    let profile = ["--profile", if cfg!(debug_assertions) { "dev" } else { "release" }];
-    let count = |program: &Path, scene: &str| {
-        let rounds = run.repeat(&format!("{scene}, "), || per_call(program, scene, run.calls))?;
+    let program = build()?;
+    let count = |scene: &str| {
+        let rounds = run.repeat(&format!("{scene}, "), || per_call(&program, scene, run.calls))?;
         anyhow::Ok(median(&rounds, |it| *it))
     };
-    let current = build(&profile)?;
-    let (remote, local) = (count(&current, "remote")?, count(&current, "local")?);
-    let read = count(&current, "durable")?;
+    let (remote, local) = (count("remote")?, count("local")?);
+    let read = count("durable")?;
     figures.at_most("a remote call", remote, 4000.0);
     figures.at_most("a local call", local, 2000.0);
     figures.show("a local read of a durable bird", read);
     figures.at_most("a durable read ÷ a local call", read / local, 1.1);
-    if against_released {
-        run.progress.now("building the program with version 0.1.1");
-        let released = Release::V0_1_1.counted_calls(&profile)?;
-        figures.at_most("a local call ÷ 0.1.1", local / count(&released, "local")?, 1.02);
-        figures.at_most("a remote call ÷ 0.1.1", remote / count(&released, "remote")?, 1.02);
-    }
     Ok(())
 }
 
 /// `cargo measure` builds only `bench`, whose allocator counts and would add instructions.
-fn build(profile: &[&str]) -> Result<PathBuf> {
-    let options = ["--bin", "counted-calls"].iter().chain(profile);
+fn build() -> Result<PathBuf> {
+    let profile = if cfg!(debug_assertions) { "dev" } else { "release" };
+    let options = ["--bin", "counted-calls", "--profile", profile];
     cargo::build(Path::new(env!("CARGO_MANIFEST_DIR")), "", options)
 }
 

@@ -20,19 +20,18 @@ use super::bare::{Bare, FUNCTION};
 use super::birds::Add;
 use super::database::Database;
 use super::{Figures, Run, median, name_of, stores};
-use crate::{Bench, Misuse, Options, Progress, Report, examples};
+use crate::{Bench, Misuse, Options, Progress, Report};
 
 pub(crate) const BENCH: Bench = Bench {
     name: "once",
-    what: "keyed calls, the outbox and a large map, each beside its baseline; then the bank",
+    what: "keyed calls, the outbox and a large map, each beside its baseline",
     options: &[
-        ("--only", "keys,outbox,map,bank"),
+        ("--only", "keys,outbox,map"),
         ("--stores", "sqlite,postgres"),
         ("--rounds", "5"),
         ("--seconds", "2"),
         ("--birds", "4096"),
         ("--entries", "100000"),
-        ("--transfers", "1000000"),
     ],
     run,
 };
@@ -54,18 +53,6 @@ fn run(options: &Options, progress: &Progress) -> Result<Report> {
     let run = Run { rounds, span, birds, calls: 0, sleepers: 0, progress };
     let mut figures = Figures::default();
     for part in options.text("--only").split(',') {
-        if part == "bank" {
-            let sent = options.get("--transfers")?;
-            let (audited, seconds) = examples::audited_transfers(sent, progress)?;
-            figures.heading = "bank: ".into();
-            figures.at_least(
-                "transfers, with no cent missing and none twice",
-                audited as f64,
-                sent.into(),
-            );
-            figures.show("seconds", seconds);
-            continue;
-        }
         for store in stores(options)? {
             figures.heading = format!("{}, {part}: ", name_of(store));
             let mut nest = Nest::start(store)?;

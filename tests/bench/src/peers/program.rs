@@ -21,14 +21,8 @@ const BESIDES: Duration = Duration::from_secs(30);
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Peer(pub(super) &'static str);
 
-pub(super) const PEERS: &[Peer] = &[
-    Peer("actix-telepathy"),
-    Peer("ractor_cluster"),
-    Peer("tonic"),
-    Peer("kameo"),
-    Peer("murmer"),
-    Peer("atomr"),
-];
+pub(super) const PEERS: &[Peer] =
+    &[Peer("actix-telepathy"), Peer("ractor_cluster"), Peer("tonic"), Peer("kameo")];
 
 impl Peer {
     /// The folder of the library's package in `tests/peers`.

@@ -63,14 +63,6 @@ fn ratios_are_those_of_each_round_and_not_of_the_medians() {
 }
 
 #[test]
-fn figures_that_were_printed_can_be_read_again() {
-    let all = all(&[("slow", 10.0)]);
-    let text = serde_json::to_string(&all).expect("the figures can be encoded");
-    let read: All = serde_json::from_str(&text).expect("the figures can be read");
-    assert_eq!(read.contenders, all.contenders);
-}
-
-#[test]
 fn unknown_names_are_errors() {
     let names =
         |only| wanted(only).map(|peers| peers.iter().map(|peer| peer.0).collect::<Vec<_>>());

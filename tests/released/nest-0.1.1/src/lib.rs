@@ -7,8 +7,6 @@ pub mod checkpointing_bird;
 pub mod counter_bird;
 #[path = "../../../src/counter_commands.rs"]
 pub mod counter_commands;
-#[path = "../../../src/diary_bird.rs"]
-pub mod diary_bird;
 #[path = "../../../src/key.rs"]
 mod key;
 #[path = "../../../src/nest_program.rs"]

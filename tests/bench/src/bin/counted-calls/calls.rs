@@ -1,4 +1,4 @@
-//! Calls to a bird that isn't durable. `tests/released` compiles this file for version 0.1.1, too.
+//! Calls to a bird that isn't durable.
 
 use std::time::{Duration, Instant};
 
