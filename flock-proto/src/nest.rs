@@ -34,14 +34,15 @@
 //! - `owners`: which nest owns a name. This follows from the view and the registry, so it has no
 //!   state.
 //!
-//! Below all topics, `io` has the time, the timers, the peers and the effects.
+//! Below all topics, `io` has the time, the timers, the peers and the effects. The same test keeps
+//! the topics about birds from changing the peers through it.
 //!
 //! | to add | begin at |
 //! |---|---|
 //! | a timer | `nest/io/timers.rs` |
 //! | a rule for placement | `placement.rs` |
 //! | a field of a bird's record | `registry/record.rs` |
-//! | a frame | `wire/control.rs`; the compiler then leads to `nest/birds/frames.rs` |
+//! | a frame | `wire/control.rs`, then `nest/frames.rs` or `nest/birds/frames.rs` |
 
 mod agreement;
 mod birds;

@@ -13,17 +13,20 @@
 //! species that a nest can't run. Placement ignores both beside version 0.1.0, so a rule that must
 //! hold even then also belongs in `Birds::can_run`. For any other rule:
 //!
-//! 1. Add the nest's property to `Hosting`, to `Profile` and, as an `Option`, to `WireProfile`.
-//!    Fill it in `own_profile`.
-//! 2. Add the bird's need to `Needs`, which is read from `Arguments`, and test it in
-//!    `Profile::meets`. `Arguments::with_store`, `Origin` and the store's row rebuild the
-//!    arguments, so they must keep it. `Needs` doesn't know the bird's name. For a rule about
-//!    names, derive a need from the name where its record is written (`nest/birds/starts.rs` and
-//!    `nest/birds/first_call.rs`).
+//! 1. Add the nest's property to `Hosting`, and in `profile.rs` to `Profile` and, as an `Option`,
+//!    to `WireProfile`. Fill it in `own_profile`.
+//! 2. In `profile.rs`, add the bird's need to `Needs`, and test it in `Profile::meets`. `older.rs`
+//!    spells it into the bytes of `Arguments`. `Arguments::with_store` and a durable bird's row
+//!    rebuild those, so they must keep it: see step 4 in `registry/record.rs`. `Needs` doesn't know
+//!    the bird's name. For a rule about names, derive a need where the record is written
+//!    (`nest/birds/starts.rs` and `nest/birds/first_call.rs`).
 //! 3. In `eligibility.rs`, add the property to `differ`, and the need to the shortcut in
 //!    `Placement::runner`. Otherwise the ring alone picks the owner, which then can't run the bird.
-//! 4. Add the property to `Profile::hash_into`, because views with equal fingerprints must place
-//!    all birds alike.
+//! 4. Add the property to `Profile::hash_into`, for views in which all members support it. Views
+//!    with equal fingerprints must place all birds alike.
+//! 5. Released nests take an unknown need for a label that no nest has. Add a `Newer`, and refuse
+//!    such starts beside them, as `nest/requests/requester.rs` and `nest/birds/starts.rs` do for
+//!    labels. In `flock-actix`, `delivery/missing_labels.rs` explains an unmet need to users.
 //!
 //! To add a way to spread names over nests, add a `Rule` in `ring.rs`, and choose it in
 //! `agreed_rule` in `eligibility.rs`. The switch moves most birds at once, unless it is delayed as

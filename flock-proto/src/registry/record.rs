@@ -11,12 +11,13 @@
 //!    is there; for messages, that is a flag that `Writer` sets and `Blob::parse` accepts.
 //! 3. Set it in `Registry::start_at`, which `nest/birds/starts.rs` and `nest/birds/first_call.rs`
 //!    call. A value from the user also travels from the `api` of `flock-actix` through
-//!    `Input::Start`, `nest/birds/inputs.rs` and `wire/requests.rs`. `BirdInfo` shows it.
+//!    `Input::Start`, `nest/birds/inputs.rs` and `wire/requests.rs`. To show it, add it to
+//!    `BirdInfo` in `nest/inspect.rs`.
 //! 4. The record of an idle bird that is durable or on demand may be removed, and a `FirstCall`
 //!    writes a new one. The field survives that only if `FirstCall` (`wire/requests.rs`) carries
-//!    it. For a durable bird, so must `Origin` (built in `nest/demand/first_call.rs`) and the
-//!    store's row. In `flock-actix`, see `durable/record.rs`, `supervision/stored_bird.rs`,
-//!    `delivery/first_calls.rs` and `delivery/stored_names.rs`.
+//!    it. For a durable bird, so must `Origin` (`interface/demand.rs`, built in
+//!    `nest/demand/first_call.rs`) and the store's row. In `flock-actix`, see `durable/record.rs`,
+//!    `supervision/stored_bird.rs`, `delivery/first_calls.rs` and `delivery/stored_names.rs`.
 //!
 //! Released nests reject a message with unknown flags, and drop what they don't know when they copy
 //! a record. One may join at any time, and the registry doesn't know to whom it sends. The old
