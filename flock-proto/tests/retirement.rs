@@ -184,8 +184,8 @@ fn no_bird_is_lost_if_a_new_nest_meets_both_sides_after_they_have_retired_each_o
         world.run(Duration::from_secs(1));
         world.heal();
         world.run(Duration::from_secs(20));
-        assert_eq!(world.events.get("stopped"), None, "seed {seed}: nobody has stopped a bird");
         assert!(nests(&world).all(|nest| nest.count() == 20), "seed {seed}");
+        // This includes that no instance was ended as stopped.
         assert_eq!(world.broken(), None, "seed {seed}");
     }
 }

@@ -89,7 +89,7 @@ impl Leave {
             && parts.registry.last_dot().seq <= parts.replication.pushed()
             && all_agree
             // Ask both questions at once.
-            && (self.have_peers_our_seal(io, birds) & self.have_peers_caught_up(io, birds))
+            && (self.have_peers_caught_up(io, birds) & self.have_peers_our_seal(io, birds))
     }
 
     /// Whether the nests that stay have this nest's seal. They learn from nothing else which

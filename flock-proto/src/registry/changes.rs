@@ -63,10 +63,12 @@ impl<Name> Change<Name> {
 pub struct Changes<'a>(VecDeque<Change<Cow<'a, str>>>);
 
 impl Changes<'_> {
-    /// Finds the causes for records that the batch has overwritten and then removed. The overwrite
-    /// arrives without its record, so the removal has found none, but it names the bird's start.
+    /// Finds the removals that have found no record, because the batch had overwritten or removed
+    /// it before. They name the bird's start. The bird may have been restored in between, so a stop
+    /// outranks any other cause.
     pub(super) fn find_causes<'a>(&mut self, batch: impl Iterator<Item = Item<'a>>) {
-        let unexplained = self.0.iter_mut().filter(|it| it.after.is_none() && it.cause.is_none());
+        let is_open = |it: &&mut Change<_>| it.after.is_none() && it.cause != Some(Cause::Stopped);
+        let unexplained = self.0.iter_mut().filter(is_open);
         let mut by_birth: BTreeMap<Dot, _> =
             unexplained.filter_map(|change| Some((change.before?.0, change))).collect();
         if by_birth.is_empty() {
@@ -74,12 +76,10 @@ impl Changes<'_> {
         }
         for item in batch {
             let Item::Op { covers, op: Op::Remove(removal), .. } = item else { continue };
+            let is_stop = removal.cause() == Cause::Stopped;
             for birth in &covers {
-                // The bird may have been restored in between. A stop is final.
-                let change = by_birth.get_mut(birth);
-                if let Some(change) = change.filter(|it| it.cause != Some(Cause::Stopped)) {
-                    change.set_cause(removal);
-                }
+                let change = by_birth.get_mut(birth).filter(|it| is_stop || it.cause.is_none());
+                change.into_iter().for_each(|change| change.set_cause(removal));
             }
         }
     }

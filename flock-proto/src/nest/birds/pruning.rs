@@ -107,7 +107,11 @@ impl Birds {
         for (name, dot) in orphans {
             // If the peer has seen this record, it has removed or replaced it, and a copy could
             // revive a stopped bird.
-            if theirs.has_seen(dot) {
+            //
+            // A new nest leaves an original to the member that sent it. It must keep any other
+            // record, because it passes on that this one has replaced the original.
+            let is_left = io.peers().is_first_join() && self.registry.is_alive(&name, dot);
+            if theirs.has_seen(dot) || is_left {
                 let change = self.registry.drop_removed(&name, dot);
                 self.on_changes(io, change);
             } else {
@@ -124,6 +128,29 @@ impl Birds {
         for to in self.instances.offered_to() {
             self.send_seal(io, to);
             self.resend_departs(io, to);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::nest::birds::pruning::*;
+    use crate::nest::io::testing::bird;
+    use crate::nest::requests::Requests;
+    use crate::registry::Registry;
+    use crate::{Config, Hlc, SpeciesId};
+
+    #[test]
+    fn a_member_copies_the_original_of_a_nest_that_a_peer_has_pruned_but_a_new_nest_drops_it() {
+        for (state, records) in [(NestState::Up, 1), (NestState::Joining, 0)] {
+            let mut io = Io::with_peers(0, Config::default());
+            io.peers_mut().state = state;
+            let mut birds = Birds::new(io.registry(), Requests::new(1));
+            let mut dead = Registry::new(NestId(1), io.config.registry);
+            dead.start(&bird("a"), SpeciesId(1), b"", 1, Hlc(1));
+            assert!(birds.join(&mut io, NestId(1), &dead.take_delta().expect("an operation")));
+            birds.adopt_records(&mut io, &[NestId(1)], &Vector::new());
+            assert_eq!((birds.registry.len(), birds.registry.live_of(NestId(1))), (records, 0));
         }
     }
 }

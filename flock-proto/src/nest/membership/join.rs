@@ -100,6 +100,12 @@ impl Joining {
                 && is_held
                 && Self::may_bring_species(io, seeds, &ups);
         }
+        // A leaving nest may know of nests that stay, and that this one hasn't met yet.
+        let leaving = cards.iter().filter(|card| card.state == NestState::Leaving);
+        let mut staying = leaving.filter_map(|card| self.held.get(&card.id)).flat_map(|it| &it.up);
+        if staying.any(|id| *id != io.id()) {
+            return false;
+        }
         let is_held_by_all = cards.iter().all(|card| self.is_held_by(registry, card.id));
         let mut joining = cards.iter().filter(|card| card.state == NestState::Joining).peekable();
         if joining.peek().is_some() {
@@ -119,9 +125,8 @@ impl Joining {
         }
         if !cards.is_empty() {
             // All other members are leaving. They wait until this nest is up, so that they can hand
-            // their birds over to it. But they may know of nests that stay.
-            let held = cards.iter().filter_map(|card| self.held.get(&card.id));
-            return is_held_by_all && held.flat_map(|held| &held.up).all(|id| *id == io.id());
+            // their birds over to it.
+            return is_held_by_all;
         }
         let Config { listen_for, form_after, .. } = io.config;
         let patience = if io.me.seeds.is_empty() { listen_for } else { form_after };

@@ -209,3 +209,20 @@ fn only_a_nest_without_operations_is_renamed() {
     assert_eq!(nest.last_dot(), Dot { origin: NestId(9), seq: 1 });
     assert!(!nest.rename(NestId(10)));
 }
+
+#[test]
+fn a_batch_reports_the_stop_of_a_bird_whose_record_was_replaced_or_restored_before() {
+    for is_restored in [false, true] {
+        let (mut a, mut b) = (registry(1), registry(2));
+        start(&mut a, "robin", 1);
+        sync(&a, &mut b);
+        let record = a.winner(&name("robin")).unwrap();
+        if is_restored {
+            a.remove(&record.name, Cause::Idle).unwrap();
+        }
+        a.re_add(&record, Hlc(2));
+        a.remove(&record.name, Cause::Stopped).unwrap();
+        let causes: Vec<_> = sync(&a, &mut b).into_iter().map(|change| change.cause).collect();
+        assert_eq!(causes, [Some(Cause::Stopped)]);
+    }
+}
