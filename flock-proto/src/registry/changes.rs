@@ -114,9 +114,9 @@ pub(super) struct Touch {
 }
 
 impl Touch {
-    /// Whether the bird of this start operation had a record before the batch.
-    pub(super) fn had(&self, birth: Dot) -> bool {
-        self.past.as_ref().is_some_and(|past| past.before.iter().any(|life| life.0 == birth))
+    /// Whether the name had a record before the batch.
+    pub(super) fn had_bird(&self) -> bool {
+        self.past.as_ref().is_some_and(|past| !past.before.is_empty())
     }
 }
 

@@ -13,7 +13,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::registry::changes::{RecordEvent, Touched};
+use crate::registry::changes::{RecordEvent, Touch, Touched};
 use crate::registry::codec::{Entry, Op, Removal};
 use crate::registry::delta::Logged;
 use crate::registry::{Change, Registry};
@@ -86,15 +86,15 @@ impl Registry {
 
     /// Adds a record that a peer holds, and has sent without its operation.
     ///
-    /// A record by a nest that is retired here can't be added. But it may have replaced the record
-    /// that this nest has just given up. The bird then lives on in a copy.
+    /// A record by a nest that is retired here can't be added. But it may have replaced the name's
+    /// last record, which this nest has just given up. The bird then lives on in a copy.
     pub(super) fn put_peers<'a>(&mut self, entry: &Entry<'a>, touched: &mut Touched<'a>) {
         let hash = entry.hash();
         if !self.vector.is_retired(entry.dot.origin) {
             self.note_late(hash, entry);
             self.put(hash, entry, touched);
-        } else if touched.get(entry.name).is_some_and(|touch| touch.had(entry.birth))
-            && !self.live.group(hash).any(|other| other.birth == entry.birth)
+        } else if touched.get(entry.name).is_some_and(Touch::had_bird)
+            && self.live.siblings(hash, entry.name).next().is_none()
         {
             let anew = entry.anew || entry.dot == entry.birth;
             let copy = Entry { dot: self.next_dot(), anew, ..*entry };
