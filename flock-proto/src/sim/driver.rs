@@ -26,7 +26,8 @@ impl World {
         let now = self.local(host);
         if !matches!(input, Input::Frame { .. }) {
             self.note(host, "<-", &input);
-            self.checks.may_be_freed.note(&input);
+            let short_log = self.has_short_log();
+            self.checks.may_be_freed.note(&input, short_log);
         }
         let few = self.hosts.len() <= FEW;
         let ticks = few && matches!(input, Input::Tick);

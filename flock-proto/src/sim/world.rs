@@ -246,6 +246,11 @@ impl World {
         self.store_back = self.now + span;
     }
 
+    /// Whether operations may drop out of all logs during a partition of this simulation.
+    pub(super) const fn has_short_log(&self) -> bool {
+        self.config.registry.log_len < 1000
+    }
+
     /// Makes the nest on a host leave the flock gracefully.
     pub fn leave(&mut self, host: usize) -> ReqId {
         let req = self.next_req();

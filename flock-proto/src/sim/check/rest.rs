@@ -221,7 +221,7 @@ impl World {
         let repairs: u64 = self.nests().map(|nest| nest.counters().repairs).sum();
         // Allow repairs if the logs are short and a live nest was garbage-collected as dead. Peers
         // may have missed some of that nest's removals, so they keep stale records until a repair.
-        let excused = self.checks.renewed && self.config.registry.log_len < 1000;
+        let excused = self.checks.renewed && self.has_short_log();
         if repairs > 0 && !excused {
             let what = format!("{repairs} registries differed although their vectors were equal");
             self.checks.fail("I4", what);
@@ -236,7 +236,7 @@ impl World {
         // it crosses a partition. If a nest was also garbage-collected, the stopped bird may
         // survive.
         let retired: u64 = self.nests().map(|nest| nest.counters().retired).sum();
-        let forgetful = retired > 0 && self.config.registry.log_len < 1000;
+        let forgetful = retired > 0 && self.has_short_log();
         let facts = self.facts.all_certain().filter(|(_, alive)| *alive || !forgetful);
         let wrong = facts.into_iter().find_map(|(name, alive)| {
             let said = if alive { "started" } else { "stopped" };

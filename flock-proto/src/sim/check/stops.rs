@@ -10,14 +10,16 @@ use crate::{BirdName, Input};
 pub(in crate::sim) struct MayBeFreed(BTreeSet<BirdName>);
 
 impl MayBeFreed {
-    pub(in crate::sim) fn note(&mut self, input: &Input) {
+    /// With a `short_log`, a nest may learn that a record is gone, but not that its bird was idle.
+    pub(in crate::sim) fn note(&mut self, input: &Input, short_log: bool) {
         match input {
-            Input::Many(inputs) => inputs.iter().for_each(|input| self.note(input)),
+            Input::Many(inputs) => inputs.iter().for_each(|input| self.note(input, short_log)),
             Input::Stop { name, .. }
             | Input::Undo { name, .. }
             | Input::Ended { name, .. }
             | Input::HatchFailed { name, .. }
             | Input::Grounded { name, .. } => drop(self.0.insert(name.clone())),
+            Input::Idled { name, .. } if short_log => drop(self.0.insert(name.clone())),
             _ => {}
         }
     }
