@@ -100,10 +100,9 @@ impl Joining {
                 && is_held
                 && Self::may_bring_species(io, seeds, &ups);
         }
-        // A leaving nest may know of nests that stay, and that this one hasn't met yet.
-        let leaving = cards.iter().filter(|card| card.state == NestState::Leaving);
-        let mut staying = leaving.filter_map(|card| self.held.get(&card.id)).flat_map(|it| &it.up);
-        if staying.any(|id| *id != io.id()) {
+        // A nest that joins or leaves may know of up nests that this one hasn't met yet.
+        let held = cards.iter().filter_map(|card| self.held.get(&card.id));
+        if held.flat_map(|held| &held.up).any(|id| *id != io.id()) {
             return false;
         }
         let is_held_by_all = cards.iter().all(|card| self.is_held_by(registry, card.id));
@@ -276,12 +275,15 @@ mod tests {
     }
 
     #[test]
-    fn a_nest_that_has_met_only_a_leaving_one_waits_for_the_nests_that_stay() {
-        let mut it = Joiner::among(1, NestState::Leaving);
-        it.on_held(1, &it.io.registry(), &[2]);
-        assert!(!it.may_be_up());
-        it.on_held(1, &it.io.registry(), &[]);
-        assert!(it.may_be_up());
+    fn a_nest_forms_no_flock_while_a_peer_knows_of_an_up_nest() {
+        for state in [NestState::Leaving, NestState::Joining] {
+            let mut it = Joiner::among(1, state);
+            it.io.pass(it.io.config.gather_for);
+            it.on_held(1, &it.io.registry(), &[2]);
+            assert!(!it.may_be_up(), "{state:?}");
+            it.on_held(1, &it.io.registry(), &[]);
+            assert!(it.may_be_up(), "{state:?}");
+        }
     }
 
     #[test]
