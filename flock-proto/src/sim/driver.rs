@@ -32,14 +32,16 @@ impl World {
         let few = self.hosts.len() <= FEW;
         let ticks = few && matches!(input, Input::Tick);
         let Some(nest) = &mut self.hosts[host].nest else { return };
-        let before = ticks.then(|| (nest.alive().clone(), nest.suspects()));
+        let before = ticks.then(|| (nest.id(), nest.alive().clone(), nest.suspects()));
         nest.handle(now, input);
+        // A nest with a new ID starts without members. It hasn't declared anybody dead.
+        let before = before.filter(|(id, ..)| *id == nest.id());
         if nest.is_settled_everywhere() {
             let (id, view) = (nest.id(), nest.view().fingerprint());
             self.checks.on_settled(host, id, view);
         }
         self.carry_out(host);
-        if let Some((alive, suspects)) = before {
+        if let Some((_, alive, suspects)) = before {
             self.check_downs(host, &alive, &suspects);
         }
     }
