@@ -26,8 +26,7 @@ impl World {
         let now = self.local(host);
         if !matches!(input, Input::Frame { .. }) {
             self.note(host, "<-", &input);
-            let short_log = self.has_short_log();
-            self.checks.may_be_freed.note(&input, short_log);
+            self.checks.may_be_freed.note(&input);
         }
         let few = self.hosts.len() <= FEW;
         let ticks = few && matches!(input, Input::Tick);
@@ -181,6 +180,9 @@ impl World {
                 if *cause == crate::Cause::Stopped {
                     self.forget_stopped_states(host, name);
                 }
+            }
+            Event::Ended(name, _) if self.has_short_log() => {
+                self.checks.may_be_freed.note_idle_end(name);
             }
             Event::RemindersLost { .. } => self.checks.reminders.on_loss(),
             _ => {}

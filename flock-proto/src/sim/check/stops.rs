@@ -10,18 +10,22 @@ use crate::{BirdName, Input};
 pub(in crate::sim) struct MayBeFreed(BTreeSet<BirdName>);
 
 impl MayBeFreed {
-    /// With a `short_log`, a nest may learn that a record is gone, but not that its bird was idle.
-    pub(in crate::sim) fn note(&mut self, input: &Input, short_log: bool) {
+    pub(in crate::sim) fn note(&mut self, input: &Input) {
         match input {
-            Input::Many(inputs) => inputs.iter().for_each(|input| self.note(input, short_log)),
+            Input::Many(inputs) => inputs.iter().for_each(|input| self.note(input)),
             Input::Stop { name, .. }
             | Input::Undo { name, .. }
             | Input::Ended { name, .. }
             | Input::HatchFailed { name, .. }
             | Input::Grounded { name, .. } => drop(self.0.insert(name.clone())),
-            Input::Idled { name, .. } if short_log => drop(self.0.insert(name.clone())),
             _ => {}
         }
+    }
+
+    /// Call it only if logs are short. A nest may then learn that a record is gone, but not that
+    /// its bird was idle.
+    pub(in crate::sim) fn note_idle_end(&mut self, name: &BirdName) {
+        self.0.insert(name.clone());
     }
 }
 
