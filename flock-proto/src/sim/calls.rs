@@ -6,7 +6,7 @@ use std::time::Duration;
 use bytes::{BufMut, Bytes, BytesMut};
 
 use crate::sim::check::Made;
-use crate::sim::host::{CallEnd, Envelope, HostedBird, Later, State, Waiting};
+use crate::sim::host::{CallEnd, Envelope, Later, State, Waiting};
 use crate::sim::net::{LinkId, LinkKind};
 use crate::sim::world::{SPECIES, World};
 use crate::{
@@ -138,7 +138,7 @@ impl World {
         let first = self.first_call(host, &envelope, Hlc(0));
         let name = envelope.name.clone();
         let table = &mut self.hosts[host].body.table;
-        let entry = table.entry(name.clone()).or_insert_with(HostedBird::default);
+        let entry = table.entry(name.clone()).or_default();
         entry.state = State::Waiting;
         entry.queue.push_back(envelope);
         self.feed(host, first.map_or(Input::Wanted { name }, Input::FirstCall));

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 
-use crate::sim::host::{CallEnd, Envelope, HostedBird, Later, State};
+use crate::sim::host::{CallEnd, Envelope, Later, State};
 use crate::sim::world::World;
 use crate::wire::Frame;
 use crate::{
@@ -335,8 +335,7 @@ impl World {
         self.check_majority((&name, birth), host, why);
         self.checks.on_life(&name, birth, fence, host, whole);
         let now = self.now;
-        let entry =
-            self.hosts[host].body.table.entry(name.clone()).or_insert_with(HostedBird::default);
+        let entry = self.hosts[host].body.table.entry(name.clone()).or_default();
         entry.state = State::Hatching;
         entry.birth = Some(birth);
         entry.fence = fence;
