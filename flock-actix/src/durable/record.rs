@@ -11,6 +11,9 @@ use crate::store::Status;
 /// fields that it doesn't know when it writes the record back.
 const FORMAT: u8 = 2;
 
+/// The first format with maps and outboxes.
+const WITH_MAPS: u8 = 2;
+
 /// All that the store keeps about a bird, apart from the columns of its row.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Record {
@@ -80,7 +83,7 @@ impl Record {
         let state = self.state.as_ref().map_or(0, |state| state.value.len());
         let mut bytes = Vec::with_capacity(state + self.args.len() + 128);
         // The lowest format that has all these fields, so that older builds can run other birds.
-        bytes.push(if self.outbox.is_some() || self.has_map { FORMAT } else { 1 });
+        bytes.push(if self.outbox.is_some() || self.has_map { WITH_MAPS } else { 1 });
         rmp_serde::encode::write_named(&mut bytes, self)
             .expect("a record has only numbers, texts and lists, and a `Vec` takes all bytes");
         bytes.into()
@@ -88,7 +91,7 @@ impl Record {
 
     /// Whether an encoded record has a map.
     pub(crate) fn has_map(bytes: &[u8]) -> bool {
-        bytes.first() == Some(&FORMAT) && Self::decode(bytes).is_ok_and(|record| record.has_map)
+        bytes.first() >= Some(&WITH_MAPS) && Self::decode(bytes).is_ok_and(|record| record.has_map)
     }
 
     /// Decodes a record. The error says what to do.
