@@ -7,14 +7,23 @@
 //! - `plain_hosts`: which nests may join a flock that has durable species.
 //! - `eligibility`: finds the first nest on the ring that can run a bird.
 //!
-//! Most rules about which nests may run a bird need no new mechanism. A rule for single birds is
-//! best an ordinary label, which reaches released nests, the store, and the bird after a sleep. A
-//! rule for a whole species belongs in `own_profile` (`nest/io/peers.rs`), which leaves out the
-//! species that a nest can't run. Placement ignores both beside version 0.1.0, so a rule that must
-//! hold even then also belongs in `Birds::can_run`. For any other rule:
+//! The topics ask two questions, both answered in `eligibility.rs`. `runner` says where a bird
+//! belongs: owners, hand-overs and forecasts follow it. `is_eligible` says whether a nest may run
+//! the bird: starts (`nest/birds/starts.rs`) and the choice of a standby
+//! (`nest/snapshots/checkpoint_sender.rs`) ask only that. So `runner` must stay the first eligible
+//! nest on the ring. A rule that depends on other nests, such as "only if no other nest can",
+//! belongs in `is_eligible` and in `rings_by_species`.
+//!
+//! Most rules about which nests may run a bird need no new mechanism. A nest of weight 0 runs none.
+//! A rule for single birds is best an ordinary label, which reaches released nests, the store, and
+//! the bird after a sleep. A fixed rule for a whole species belongs in `own_profile`
+//! (`nest/io/peers.rs`), which leaves out the species that a nest can't run. Placement ignores
+//! labels and species beside version 0.1.0, so a rule that must hold even then also belongs in
+//! `Birds::can_run`. For any other rule (one about nests alone skips steps 2 and 5):
 //!
 //! 1. Add the nest's property to `Hosting`, and in `profile.rs` to `Profile` and, as an `Option`,
-//!    to `WireProfile`. Fill it in `own_profile`.
+//!    to `WireProfile`. Fill it in `own_profile`, which runs once. A later change must raise the
+//!    profile's `version` and send it again, as `nest/membership/plain_ring.rs` does.
 //! 2. In `profile.rs`, add the bird's need to `Needs`, and test it in `Profile::meets`. `older.rs`
 //!    spells it into the bytes of `Arguments`. `Arguments::with_store` and a durable bird's row
 //!    rebuild those, so they must keep it: see step 4 in `registry/record.rs`. `Needs` doesn't know
@@ -32,14 +41,12 @@
 //! `agreed_rule` in `eligibility.rs`. The switch moves most birds at once, unless it is delayed as
 //! `nest/membership/plain_ring.rs` delays the one to `Rule::Balanced`.
 //!
-//! Everything else asks [`View`](crate::View), so hand-overs, checkpoints and forecasts follow such
-//! a rule without a change. Calls are routed by name and species alone (`calls/call_route.rs`), and
-//! the core corrects a wrong guess. A rule decides where birds run; it can't make a
-//! bird run twice, provided that it reads only what the fingerprint covers. Released nests must
-//! compute the same owners and fingerprints. So announce support in `Profile`, and let
-//! `Placement::new` and `fingerprint` in `view.rs` ignore the property unless all members do. A
-//! view that isn't uniform also changes how requests, seals and hand-overs work: see the callers of
-//! `View::is_uniform`.
+//! Calls are routed by name and species alone (`calls/call_route.rs`), and the core corrects a
+//! wrong guess. A rule decides where birds run; it can't make a bird run twice, provided that it
+//! reads only what the fingerprint covers. Released nests must compute the same owners and
+//! fingerprints. So announce support in `Profile`, and let `Placement::new` and `fingerprint` in
+//! `view.rs` ignore the property unless all members do. A view that isn't uniform also changes how
+//! requests, seals and hand-overs work: see the callers of `View::is_uniform`.
 
 pub(crate) mod eligibility;
 pub(crate) mod plain_hosts;

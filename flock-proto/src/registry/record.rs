@@ -12,18 +12,21 @@
 //! 3. Set it in `Registry::start_at`, which `nest/birds/starts.rs` and `nest/birds/first_call.rs`
 //!    call. A value from the user also travels from the `api` of `flock-actix` through
 //!    `Input::Start`, `nest/birds/inputs.rs` and `wire/requests.rs`. To show it, add it to
-//!    `BirdInfo` in `nest/inspect.rs`.
+//!    `BirdInfo` in `nest/inspect.rs` and in `api/info.rs` of `flock-actix`. The bird itself sees
+//!    it only if `Effect::Hatch` carries it.
 //! 4. The record of an idle bird that is durable or on demand may be removed, and a `FirstCall`
 //!    writes a new one. The field survives that only if `FirstCall` (`wire/requests.rs`) carries
 //!    it. For a durable bird, so must `Origin` (`interface/demand.rs`, built in
-//!    `nest/demand/first_call.rs`) and the store's row. In `flock-actix`, see `durable/record.rs`,
-//!    `supervision/stored_bird.rs`, `delivery/first_calls.rs` and `delivery/stored_names.rs`.
+//!    `nest/demand/first_call.rs`) and the store's row, in a new format. In `flock-actix`, see
+//!    `durable/record.rs`, `supervision/stored_bird.rs`, `delivery/first_calls.rs` and
+//!    `delivery/stored_names.rs`.
 //!
 //! Released nests reject a message with unknown flags, and drop what they don't know when they copy
 //! a record. One may join at any time, and the registry doesn't know to whom it sends. The old
 //! fields have no room either: `older.rs` spells only facts that those nests may act on, and a
 //! label is a need. So a field that merely informs requires a new release that refuses the old
-//! ones, or belongs in the bird's own arguments.
+//! ones (the versions in `transport/hello.rs` of `flock-actix`), or belongs in the bird's own
+//! arguments.
 //!
 //! A field changes neither which of two records wins, nor the digests, which cover only a record's
 //! name and `dot`. `Change` doesn't report it.
