@@ -1,12 +1,12 @@
-//! Threads and runtimes: all threads of a nest are created through this module.
+//! The threads and runtimes of a nest. Stores, the HTTP server and name lookups have their own.
 //!
 //! A nest has a control thread, worker threads and a data thread. Only the nest's own code runs on
 //! the control thread. Birds run on the workers, each of which is an actix `Arbiter`.
 //!
 //! Data links are the connections that carry calls. Each worker has its own data links for its
 //! birds' incoming and outgoing calls. The data thread handles the data links that belong to no
-//! worker, and lends the busy ones to their callers (see `loan`). So a bird that blocks its worker delays neither membership traffic nor calls to birds on
-//! other workers.
+//! worker, and lends the busy ones to their callers (see `loan`). So a bird that blocks its worker
+//! delays neither membership traffic nor calls to birds on other workers.
 //!
 //! - `os`: starts and ends the threads of a nest on this machine.
 //! - `turmoil` (feature): the single thread of a simulated nest.
