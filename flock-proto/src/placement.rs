@@ -9,10 +9,12 @@
 //!
 //! The topics ask two questions, both answered in `eligibility.rs`. `runner` says where a bird
 //! belongs: owners, hand-overs and forecasts follow it. `is_eligible` says whether a nest may run
-//! the bird: starts (`nest/birds/starts.rs`) and the choice of a standby
+//! the bird, and is also true for a nest that waits for a rebalance. `Birds::can_run` (starts,
+//! hatches, conflicts, redirects) and the choice of a standby
 //! (`nest/snapshots/checkpoint_sender.rs`) ask only that. So `runner` must stay the first eligible
 //! nest on the ring. A rule that depends on other nests, such as "only if no other nest can",
-//! belongs in `is_eligible` and in `rings_by_species`.
+//! belongs in `is_eligible`, and `runner` must skip its shortcut for it. The standby is chosen
+//! while the bird's own nest counts, so it may then not be the next runner.
 //!
 //! Most rules about which nests may run a bird need no new mechanism. A nest of weight 0 runs none.
 //! A rule for single birds is best an ordinary label, which reaches released nests, the store, and
@@ -23,7 +25,8 @@
 //!
 //! 1. Add the nest's property to `Hosting`, and in `profile.rs` to `Profile` and, as an `Option`,
 //!    to `WireProfile`. Fill it in `own_profile`, which runs once. A later change must raise the
-//!    profile's `version` and send it again, as `nest/membership/plain_ring.rs` does.
+//!    profile's `version` and send it again, as `nest/membership/plain_ring.rs` does. Users set it
+//!    through `api/builder/hosting.rs` and `settings.rs` of `flock-actix`.
 //! 2. In `profile.rs`, add the bird's need to `Needs`, and test it in `Profile::meets`. `older.rs`
 //!    spells it into the bytes of `Arguments`. `Arguments::with_store` and a durable bird's row
 //!    rebuild those, so they must keep it: see step 4 in `registry/record.rs`. `Needs` doesn't know

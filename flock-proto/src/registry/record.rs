@@ -9,11 +9,13 @@
 //!    `Reader::details` (`codec/read.rs`). Messages and the records in memory (`packed.rs`) share
 //!    those two, and a record's byte of flags is full. So both need a new way to say that the field
 //!    is there; for messages, that is a flag that `Writer` sets and `Blob::parse` accepts.
+//!    `Entry::check` validates what peers send.
 //! 3. Set it in `Registry::start_at`, which `nest/birds/starts.rs` and `nest/birds/first_call.rs`
 //!    call. A value from the user also travels from the `api` of `flock-actix` through
 //!    `Input::Start`, `nest/birds/inputs.rs` and `wire/requests.rs`. To show it, add it to
-//!    `BirdInfo` in `nest/inspect.rs` and in `api/info.rs` of `flock-actix`. The bird itself sees
-//!    it only if `Effect::Hatch` carries it.
+//!    `BirdInfo` in `nest/inspect.rs` and in `api/info.rs` of `flock-actix`. The live page and
+//!    `flockctl` list birds from `BirdSummary`, through `inspector/birds.rs`. The bird itself sees
+//!    the field only if `Effect::Hatch` carries it.
 //! 4. The record of an idle bird that is durable or on demand may be removed, and a `FirstCall`
 //!    writes a new one. The field survives that only if `FirstCall` (`wire/requests.rs`) carries
 //!    it. For a durable bird, so must `Origin` (`interface/demand.rs`, built in
@@ -25,8 +27,7 @@
 //! a record. One may join at any time, and the registry doesn't know to whom it sends. The old
 //! fields have no room either: `older.rs` spells only facts that those nests may act on, and a
 //! label is a need. So a field that merely informs requires a new release that refuses the old
-//! ones (the versions in `transport/hello.rs` of `flock-actix`), or belongs in the bird's own
-//! arguments.
+//! ones (`WIRE_VERSION` in `wire/control.rs`), or belongs in the bird's own arguments.
 //!
 //! A field changes neither which of two records wins, nor the digests, which cover only a record's
 //! name and `dot`. `Change` doesn't report it.
