@@ -244,12 +244,33 @@ fn a_start_succeeds_if_its_bird_has_hatched_and_is_stopped_during_a_move() {
 
 /// Delivers all frames except requests and answers of nest `by`, whose links are slow.
 fn bring_all_but_requests(flock: &mut Direct, by: usize) {
-    let by = flock.nest(by).id();
-    while flock.bring_one_but(|frame| match frame {
-        Frame::Requests(requests) => requests.origin == by,
-        Frame::Responses(_) => true,
-        _ => false,
-    }) {}
+    flock.slow_requester = Some(by);
+    flock.bring();
+    flock.slow_requester = None;
+}
+
+#[test]
+fn a_start_retried_at_a_new_nest_does_not_bring_back_its_stopped_bird() {
+    let mut flock = Direct::of(2);
+    let birds = flock.names_of(1, "bird", 20);
+    let starts = start(&mut flock, 0, &birds, false);
+    flock.slow_requester = Some(0);
+    let new = flock.add(Duration::ZERO, |_, _| {});
+    flock.come_up();
+    assert!(!flock.departing.is_empty(), "no name has changed owners");
+    stop(&mut flock, new, &birds);
+    for _ in 0..3 {
+        flock.depart();
+        flock.end();
+        flock.bring();
+    }
+    flock.hatching.clear();
+    flock.slow_requester = None;
+    flock.pass(Duration::from_secs(2));
+
+    assert_eq!(flock.hatching, []);
+    let told = answers(&flock, &starts);
+    assert!(told.iter().all(|it| has_failed(*it)), "{told:?}");
 }
 
 #[test]

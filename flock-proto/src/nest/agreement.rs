@@ -19,6 +19,7 @@ use std::collections::{BTreeSet, VecDeque};
 
 use crate::collections::nest_map::NestMap;
 use crate::nest::agreement::seals::{Parts, Sealed};
+use crate::nest::io::peers::Peers;
 use crate::registry::{Registry, Vector};
 use crate::{BirdName, NestId, Segment};
 
@@ -40,6 +41,9 @@ pub(crate) struct Agreement {
     /// when this nest first sees it. It is removed when it enters the hash ring, which signals that
     /// the partition has healed.
     strangers: BTreeSet<NestId>,
+    /// The members that were strangers when this nest wasn't new itself. Their birds may have had
+    /// the same names as birds on this side.
+    rivals: BTreeSet<NestId>,
     /// Newly owned names. This nest may hatch or stop their birds only after all other members have
     /// confirmed the view.
     gained: gained::Gained,
@@ -107,8 +111,16 @@ impl Agreement {
 
     /// Records that nest `id` comes from the other side of a partition: it already belonged to a
     /// flock when this nest first saw it.
-    pub(super) fn note_stranger(&mut self, id: NestId) {
+    pub(super) fn note_stranger(&mut self, peers: &Peers, id: NestId) {
         self.strangers.insert(id);
+        if !peers.is_first_join() {
+            self.rivals.insert(id);
+        }
+    }
+
+    /// Whether this member comes from the other side of a partition, and has yet to confirm a view.
+    pub(super) fn is_returning(&self, id: NestId) -> bool {
+        self.is_newcomer(id) && self.rivals.contains(&id)
     }
 
     /// Drops the partly received lists of birds from nests that can't complete them.
@@ -124,6 +136,7 @@ impl Agreement {
         self.ready.remove(&id);
         self.newcomers.remove(&id);
         self.strangers.remove(&id);
+        self.rivals.remove(&id);
     }
 
     /// Clears the state of the current view, before this nest rejoins the flock.

@@ -56,6 +56,8 @@ pub(crate) struct Direct {
     pub(crate) muted: BTreeSet<usize>,
     /// Like `muted`, and their timers don't fire.
     pub(crate) frozen: BTreeSet<usize>,
+    /// The requests of this nest, and the answers to all nests, stay in transit.
+    pub(crate) slow_requester: Option<usize>,
     /// The events `NestLeft` and `NestDown`, each with the nest that reported it.
     pub(crate) gone: Vec<(usize, Event)>,
     /// Which nest has excluded which, and why. The two get no link again.
@@ -202,7 +204,12 @@ impl Direct {
 
     /// Delivers one frame. Returns `false` if none is in transit.
     pub(crate) fn bring_one(&mut self) -> bool {
-        self.bring_one_but(|_| false)
+        let slow = self.slow_requester.map(|at| self.nests[at].id());
+        self.bring_one_but(|frame| match frame {
+            Frame::Requests(requests) => Some(requests.origin) == slow,
+            Frame::Responses(_) => slow.is_some(),
+            _ => false,
+        })
     }
 
     /// Delivers the next frame, skipping frames for which `is_held` is true. Returns `false` if

@@ -27,7 +27,7 @@ impl Birds {
             self.fences.ensure_fence_above(io, &mut self.instances, &name, fence);
         }
         // Birds from the other side of a partition may already have lost their conflicts.
-        let is_stranger = io.view().member(from).is_none() || self.agreement.is_newcomer(from);
+        let is_stranger = io.view().member(from).is_none() || self.agreement.is_returning(from);
         for request in std::mem::take(&mut part.executed) {
             if request.birth.is_none() || !is_stranger {
                 self.requests.executed.insert(request, io.now() + io.config.aftermath);

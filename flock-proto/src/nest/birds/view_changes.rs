@@ -108,8 +108,8 @@ impl Birds {
     }
 
     /// Notes that a new member comes from the other side of a partition.
-    pub(crate) fn note_stranger(&mut self, id: NestId) {
-        self.agreement.note_stranger(id);
+    pub(crate) fn note_stranger(&mut self, io: &Io, id: NestId) {
+        self.agreement.note_stranger(io.peers(), id);
     }
 
     /// Recomputes which local birds must move after a change of the hash ring, and refuses offers

@@ -55,7 +55,7 @@ impl Nest {
             let comes_back = self.io.peers().is_renewed && self.io.state() == NestState::Joining;
             let lived = |card: &Card| card.state != NestState::Joining || card.renewed;
             if comes_back || self.io.peers().roster.card(new.id).is_some_and(lived) {
-                self.birds.note_stranger(new.id);
+                self.birds.note_stranger(&self.io, new.id);
             }
         }
         if new_ring {
