@@ -132,6 +132,9 @@ impl Views {
     /// waits a moment for the gossip to bring the nest's last card.
     #[inline]
     pub(crate) fn report_gone(&mut self, io: &mut Io) {
+        if self.unreported.is_empty() {
+            return;
+        }
         for (gone, since) in std::mem::take(&mut self.unreported) {
             let is_back = io.view().member(gone.id).is_some();
             if io.peers().roster.card(gone.id).is_some_and(|card| card.left) {

@@ -88,6 +88,9 @@ impl Reminders {
             return;
         }
         dirty.append(&mut self.requests.delayed);
+        if self.requests.waiting.is_empty() {
+            return;
+        }
         for request in std::mem::take(&mut self.requests.waiting) {
             let (req, deadline) = (request.req, request.deadline);
             match self.entry_for(io, registry, instances, request) {

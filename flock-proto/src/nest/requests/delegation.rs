@@ -57,6 +57,9 @@ impl Requests {
         registry: &Registry,
         replication: &mut Replication,
     ) {
+        if self.early.is_empty() {
+            return;
+        }
         for (from, response) in std::mem::take(&mut self.early) {
             self.on_response(io, registry, replication, from, response);
         }
