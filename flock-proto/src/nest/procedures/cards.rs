@@ -60,9 +60,9 @@ impl Nest {
             self.io.peers_mut().profiles.insert(from, Arc::new(profile));
             self.io.peers_mut().note_change();
             if !is_linked {
-                // Send this nest's profile again. The peer may have dropped the first copy, because
-                // nests drop profiles from senders that they don't know yet.
-                self.io.send_profile(from);
+                // Introduce this nest again. The peer may have dropped the first copy, because
+                // nests drop features and profiles from senders that they don't know yet.
+                self.io.send_features(from);
             }
         }
         // A linked peer is judged when its card arrives. A relayed one sends no greeting.

@@ -47,7 +47,7 @@ impl Nest {
         }
         for new in view.members().iter().filter(|m| before.member(m.id).is_none()) {
             if !self.io.peers().is_linked(new.id) {
-                self.io.send_profile(new.id);
+                self.io.send_features(new.id);
             }
             self.send_held(new.id);
             // Take the new member's state from its gossiped metadata (`Card`). The view may still
