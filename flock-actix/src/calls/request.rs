@@ -451,6 +451,8 @@ impl<R: serde::de::DeserializeOwned + Send + 'static> Reply<R> {
             measurement::rejected(to, &callee.kind);
             return Self::failed(CallError::Overloaded);
         };
+        // A last attempt gets whatever time is left, so it could otherwise end two checks late.
+        plane.pending_calls().set_deadline(info.id, plane.now() + within);
         let CallKind { species, message, .. } = callee.kind;
         let span = spans::are_on().then(|| spans::call(to.name(), species, message));
         let measurement = (span.is_some() || info.weight > 0)

@@ -152,6 +152,11 @@ impl PendingCalls {
         self.0.iter().map(|table| lock(table).calls.len()).sum()
     }
 
+    /// Makes a call time out at `deadline`, instead of counting from the next check.
+    pub(crate) fn set_deadline(&self, id: CallId, deadline: Time) {
+        self.with_table(id, |table, id| table.set_deadline(id, deadline));
+    }
+
     /// The time until a call times out.
     pub(super) fn remaining(&self, id: CallId, now: Time) -> Duration {
         self.with_table(id, |table, id| table.remaining(id, now)).flatten().unwrap_or_default()

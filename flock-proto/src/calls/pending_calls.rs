@@ -73,6 +73,15 @@ impl<T> Pending<T> {
         CallId { slot, generation: 1 }
     }
 
+    /// Replaces a call's timeout by a deadline, for a caller that has read the clock anyway.
+    pub fn set_deadline(&mut self, id: CallId, deadline: Time) {
+        let slot = self.slots.get_mut(id.slot as usize).filter(|it| it.generation == id.generation);
+        if let Some((due, _)) = slot.and_then(|slot| slot.call.as_mut()) {
+            *due = Due::At(deadline);
+            self.earliest = self.earliest.min(deadline);
+        }
+    }
+
     /// Returns the call with this id, if it still waits for a reply.
     pub fn call_mut(&mut self, id: CallId) -> Option<&mut T> {
         let slot = self.slots.get_mut(id.slot as usize)?;
@@ -197,6 +206,15 @@ mod tests {
         assert_eq!(pending.take(second), Some("second"));
         assert!(pending.call_mut(second).is_none());
         assert_eq!(pending.take(second), None);
+    }
+
+    #[test]
+    fn a_call_with_a_deadline_ends_at_the_first_sweep_after_it() {
+        let mut pending = Pending::default();
+        let id = pending.insert(micros(9), 'a');
+        pending.set_deadline(id, at(10));
+        assert_eq!(pending.expired(at(9)), []);
+        assert_eq!(pending.expired(at(10)), ['a']);
     }
 
     #[test]
