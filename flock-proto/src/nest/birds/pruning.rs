@@ -33,12 +33,12 @@ impl Birds {
         if due.iter().any(|&id| self.registry.live_of(id) > 0) {
             self.rewrite_records_of(io, &due);
         }
+        let retired = self.replication.ready_to_retire(io.peers(), &self.registry, due);
         // A member's confirmation of the view counts only once it has pruned as much as this nest.
         // Pruning one nest after another would keep this nest waiting.
         if !self.agreement.is_complete() {
             return false;
         }
-        let retired = self.replication.ready_to_retire(io.peers(), &self.registry, due);
         let finals = self.replication.finals_of(io.peers(), &self.registry, &retired);
         retired.iter().max().is_some_and(|&last| self.retire(io, last, &retired, &finals))
     }
