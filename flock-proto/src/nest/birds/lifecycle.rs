@@ -15,7 +15,7 @@ use crate::nest::snapshots::merge::Merges;
 use crate::older::Newer;
 use crate::registry::{Halt, Record};
 use crate::wire::{Carried, InstanceKey};
-use crate::{BirdName, Effect, EndWhy, Event, Fence, Why};
+use crate::{BirdName, Effect, EndWhy, Event, Fence, Policy, Why};
 
 impl Birds {
     pub(super) fn consider(&mut self, io: &mut Io, name: &BirdName, hash: u64) {
@@ -198,14 +198,20 @@ impl Birds {
             // hand-over and hatched the bird, and its reply may have been lost.
             return true;
         }
+        if !io.joins_wait() {
+            return false;
+        }
+        // A nest of another flock may run a bird of this name. A quorum policy allows only one.
+        if io.config.policy != Policy::Available && self.agreement.has_strangers() {
+            return true;
+        }
         let kept =
             || self.instances.suspended.get(name).is_some_and(|handover| handover.birth == birth);
-        io.joins_wait()
-            && !(kept()
-                || self.demand.is_demanded(io, &self.reminders, winner)
-                || self.demand.is_asleep(name)
-                || self.requests.is_being_started(io.peers(), name, birth)
-                || self.requests.is_being_revived(io.peers(), name))
+        !(kept()
+            || self.demand.is_demanded(io, &self.reminders, winner)
+            || self.demand.is_asleep(name)
+            || self.requests.is_being_started(io.peers(), name, birth)
+            || self.requests.is_being_revived(io.peers(), name))
     }
 
     fn hatch(&mut self, io: &mut Io, record: Record, why: Why, handover: Handover) {
