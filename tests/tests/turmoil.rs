@@ -16,7 +16,27 @@ use turmoil::net::{TcpListener, TcpStream};
 
 /// Seeds that once violated an invariant. After changes to the scenario generator, a seed may no
 /// longer produce its original scenario. We keep the seeds anyway, because they are cheap to run.
-const ONCE_BROKEN: &[u64] = &[2, 22, 23, 38, 45, 57, 67, 84, 90, 161, 311, 342];
+const ONCE_BROKEN: &[u64] = &[
+    2,
+    22,
+    23,
+    38,
+    45,
+    57,
+    67,
+    84,
+    90,
+    161,
+    311,
+    342,
+    1_798_305_763,
+    1_798_305_890,
+    1_798_305_959,
+    1_798_305_965,
+    1_798_305_997,
+    1_798_306_388,
+    1_798_306_539,
+];
 
 fn number(variable: &str) -> Option<u64> {
     std::env::var(variable).ok().map(|n| n.parse().expect("the variable must be a number"))
