@@ -109,6 +109,10 @@ impl Birds {
     /// vector.
     fn adopt_records(&mut self, io: &mut Io, retired: &[NestId], theirs: &Vector) {
         let (orphans, _) = self.registry.written_by(|id| retired.contains(&id), 0, usize::MAX);
+        // This nest ignores the operations of a nest that it has pruned too early. They may have
+        // replaced a record, which then only looks removed.
+        let mine = self.registry.vector();
+        let ignores_some = theirs.iter().any(|it| mine.is_retired(it.origin) && !mine.has_seen(it));
         for (name, dot) in orphans {
             // If the peer has seen this record, it has removed or replaced it, and a copy could
             // revive a stopped bird.
@@ -116,7 +120,7 @@ impl Birds {
             // A new nest leaves an original to the member that sent it. It must keep any other
             // record, because it passes on that this one has replaced the original.
             let is_left = io.peers().is_first_join() && self.registry.is_alive(&name, dot);
-            if theirs.has_seen(dot) || is_left {
+            if (theirs.has_seen(dot) && !ignores_some) || is_left {
                 let change = self.registry.drop_removed(&name, dot);
                 self.on_changes(io, change);
             } else {
