@@ -7,21 +7,25 @@
 //! - `plain_hosts`: which nests may join a flock that has durable species.
 //! - `eligibility`: finds the first nest on the ring that can run a bird.
 //!
-//! The topics ask two questions, both answered in `eligibility.rs`. `runner` says where a bird
-//! belongs: owners, hand-overs and forecasts follow it. `is_eligible` says whether a nest may run
-//! the bird, and is also true for a nest that waits for a rebalance. `Birds::can_run` (starts,
-//! hatches, conflicts, redirects) and the choice of a standby
-//! (`nest/snapshots/checkpoint_sender.rs`) ask only that. So `runner` must stay the first eligible
-//! nest on the ring. A rule that depends on other nests, such as "only if no other nest can",
-//! belongs in `is_eligible`, and `runner` must skip its shortcut for it. The standby is chosen
-//! while the bird's own nest counts, so it may then not be the next runner.
+//! `eligibility.rs` has the two functions that decide placement:
 //!
-//! Most rules about which nests may run a bird need no new mechanism. A nest of weight 0 runs none.
-//! A rule for single birds is best an ordinary label, which reaches released nests, the store, and
-//! the bird after a sleep. A fixed rule for a whole species belongs in `own_profile`
-//! (`nest/io/peers.rs`), which leaves out the species that a nest can't run. Placement ignores
-//! labels and species beside version 0.1.0, so a rule that must hold even then also belongs in
-//! `Birds::can_run`. For any other rule (one about nests alone skips steps 2 and 5):
+//! - `is_eligible` says whether a nest may run a bird. It is also true for a nest that waits for
+//!   a rebalance. `Birds::can_run` and the choice of a standby nest
+//!   (`nest/snapshots/checkpoint_sender.rs`) use only this function.
+//! - `runner` chooses the nest that should run a bird. Owners, hand-overs and forecasts use it.
+//!
+//! The two must agree: `runner` must return the first eligible nest on the ring. So put a rule that
+//! depends on other nests, such as "only if no other nest can", into `is_eligible`, and make
+//! `runner` skip its shortcut for such birds. Under such a rule, the standby nest may not be the
+//! bird's next runner, because it is chosen while the bird's current nest is still a member.
+//!
+//! Existing features cover most rules. To keep all birds off a nest, give it weight 0. To restrict
+//! single birds, use a label: labels reach released nests and the store, and survive a bird's
+//! sleep. To keep a species off a nest, leave it out in `own_profile` (`nest/io/peers.rs`).
+//! Placement ignores labels and species while a member runs version 0.1.0, so a rule that must hold
+//! even then also belongs in `Birds::can_run`.
+//!
+//! Any other rule takes these steps. Skip steps 2 and 5 if it needs no property of the bird.
 //!
 //! 1. Add the nest's property to `Hosting`, and in `profile.rs` to `Profile` and, as an `Option`,
 //!    to `WireProfile`. Fill it in `own_profile`, which runs once. A later change must raise the
@@ -45,11 +49,12 @@
 //! `nest/membership/plain_ring.rs` delays the one to `Rule::Balanced`.
 //!
 //! Calls are routed by name and species alone (`calls/call_route.rs`), and the core corrects a
-//! wrong guess. A rule decides where birds run; it can't make a bird run twice, provided that it
-//! reads only what the fingerprint covers. Released nests must compute the same owners and
-//! fingerprints. So announce support in `Profile`, and let `Placement::new` and `fingerprint` in
-//! `view.rs` ignore the property unless all members do. A view that isn't uniform also changes how
-//! requests, seals and hand-overs work: see the callers of `View::is_uniform`.
+//! wrong guess. A rule can't make a bird run twice, provided that it reads only what the view's
+//! fingerprint covers. Released nests must compute the same owners and fingerprints as new ones. So
+//! a nest must announce in its `Profile` that it supports the rule, and `Placement::new` and
+//! `fingerprint` (`view.rs`) must ignore the rule until all members support it. If nests differ in
+//! the birds that they can run, requests, seals and hand-overs work differently, too: see the
+//! callers of `View::is_uniform`.
 
 pub(crate) mod eligibility;
 pub(crate) mod plain_hosts;

@@ -451,7 +451,8 @@ impl<R: serde::de::DeserializeOwned + Send + 'static> Reply<R> {
             measurement::rejected(to, &callee.kind);
             return Self::failed(CallError::Overloaded);
         };
-        // A last attempt gets whatever time is left, so it could otherwise end two checks late.
+        // Start the timeout now. Deadlines are checked every 20 ms, and a timeout that started at
+        // the next check could end 40 ms late.
         plane.pending_calls().set_deadline(info.id, plane.now() + within);
         let CallKind { species, message, .. } = callee.kind;
         let span = spans::are_on().then(|| spans::call(to.name(), species, message));

@@ -73,7 +73,8 @@ impl<T> Pending<T> {
         CallId { slot, generation: 1 }
     }
 
-    /// Replaces a call's timeout by a deadline, for a caller that has read the clock anyway.
+    /// Makes a call time out at `deadline`. By default, its timeout starts only when
+    /// [`expired`](Self::expired) runs next.
     pub fn set_deadline(&mut self, id: CallId, deadline: Time) {
         let slot = self.slots.get_mut(id.slot as usize).filter(|it| it.generation == id.generation);
         if let Some((due, _)) = slot.and_then(|slot| slot.call.as_mut()) {

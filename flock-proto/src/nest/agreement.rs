@@ -41,8 +41,9 @@ pub(crate) struct Agreement {
     /// when this nest first sees it. It is removed when it enters the hash ring, which signals that
     /// the partition has healed.
     strangers: BTreeSet<NestId>,
-    /// The members that were strangers when this nest wasn't new itself. Their birds may have had
-    /// the same names as birds on this side.
+    /// Members from the other side of a partition, whose birds may conflict with birds on this
+    /// side. Unlike `strangers`, this excludes the members that a new nest meets during its first
+    /// join, and keeps a member after it has entered the hash ring.
     rivals: BTreeSet<NestId>,
     /// Newly owned names. This nest may hatch or stop their birds only after all other members have
     /// confirmed the view.

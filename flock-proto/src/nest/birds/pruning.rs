@@ -34,8 +34,8 @@ impl Birds {
             self.rewrite_records_of(io, &due);
         }
         let retired = self.replication.ready_to_retire(io.peers(), &self.registry, due);
-        // A member's confirmation of the view counts only once it has pruned as much as this nest.
-        // Pruning one nest after another would keep this nest waiting.
+        // Postpone pruning until all members have confirmed the view. A confirmation counts only if
+        // the member has pruned the same dead nests, so each pruning would prolong that wait.
         if !self.agreement.is_complete() {
             return false;
         }
@@ -109,8 +109,8 @@ impl Birds {
     /// vector.
     fn adopt_records(&mut self, io: &mut Io, retired: &[NestId], theirs: &Vector) {
         let (orphans, _) = self.registry.written_by(|id| retired.contains(&id), 0, usize::MAX);
-        // This nest ignores the operations of a nest that it has pruned too early. They may have
-        // replaced a record, which then only looks removed.
+        // If this nest has pruned a nest that was only unreachable, it ignores that nest's later
+        // operations. One of them may have replaced a record, so the bird may not be stopped.
         let mine = self.registry.vector();
         let ignores_some = theirs.iter().any(|it| mine.is_retired(it.origin) && !mine.has_seen(it));
         for (name, dot) in orphans {

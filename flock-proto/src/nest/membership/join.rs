@@ -100,7 +100,7 @@ impl Joining {
                 && is_held
                 && Self::may_bring_species(io, seeds, &ups);
         }
-        // A nest that joins or leaves may know of up nests that this one hasn't met yet.
+        // A joining or leaving peer may know of `Up` nests that this nest hasn't met yet.
         let held = cards.iter().filter_map(|card| self.held.get(&card.id));
         if held.flat_map(|held| &held.up).any(|id| *id != io.id()) {
             return false;

@@ -22,8 +22,8 @@ impl MayBeFreed {
         }
     }
 
-    /// Call it only if logs are short. A nest may then learn that a record is gone, but not that
-    /// its bird was idle.
+    /// Accepts a later stop of a bird whose record was removed as idle. Only for scripts with a
+    /// short registry log, in which a nest may learn that a record is gone, but not why.
     pub(in crate::sim) fn note_idle_end(&mut self, name: &BirdName) {
         self.0.insert(name.clone());
     }
