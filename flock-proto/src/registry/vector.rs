@@ -123,6 +123,15 @@ impl Vector {
         self.horizon = self.horizon.max(horizon);
     }
 
+    /// The horizon for pruning `last` and smaller IDs. Normally it is `last`.
+    ///
+    /// In the digest, a horizon looks like a nest with one operation, and older releases need the
+    /// same digest. If `last` is such a nest, the horizon lies just above it. Otherwise the digest
+    /// could stay the same, and no peer would notice the pruning.
+    pub(crate) fn horizon_for(&self, last: NestId) -> NestId {
+        NestId(last.0.saturating_add(u64::from(self.seq(last) == 1)))
+    }
+
     /// Returns a digest, for comparing vectors without sending them.
     pub(super) fn digest(&self) -> u64 {
         let horizon = (self.horizon > NestId(0)).then_some(Dot { origin: self.horizon, seq: 1 });
@@ -230,6 +239,17 @@ mod tests {
             covered += usize::from(a.covers_all(&b) && !b.is_empty());
         }
         assert!(covered > 20, "{covered}");
+    }
+
+    #[test]
+    fn the_first_pruning_changes_the_digest_however_many_operations_the_nest_issued() {
+        for seq in 1..=3 {
+            let before: Vector = [Dot { origin: NestId(5), seq }].into_iter().collect();
+            let mut after = before.clone();
+            after.retire(before.horizon_for(NestId(5)), &[NestId(5)]);
+            assert!(after.is_retired(NestId(5)));
+            assert_ne!(after.digest(), before.digest(), "{seq} operations");
+        }
     }
 
     #[test]

@@ -40,7 +40,8 @@ impl Birds {
             return false;
         }
         let finals = self.replication.finals_of(io.peers(), &self.registry, &retired);
-        retired.iter().max().is_some_and(|&last| self.retire(io, last, &retired, &finals))
+        let horizon = retired.iter().max().map(|&last| self.registry.vector().horizon_for(last));
+        horizon.is_some_and(|horizon| self.retire(io, horizon, &retired, &finals))
     }
 
     #[inline]
