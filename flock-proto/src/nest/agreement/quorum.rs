@@ -20,7 +20,7 @@ use crate::nest::io::Io;
 use crate::nest::io::peers::Peers;
 use crate::registry::Registry;
 use crate::wire::KeptOut;
-use crate::{Config, Event, NestId, NestName, NestState, Policy, Time, View};
+use crate::{Config, Event, Member, NestId, NestName, NestState, Policy, Time, View};
 
 /// Tracks whether this nest has the quorum that it needs to keep its birds running.
 #[derive(Debug, Default)]
@@ -90,6 +90,10 @@ impl Quorum {
     /// Whether a joining nest may become `Up`. Under the majority policy, the minority side of a
     /// partition admits only former members. If it admitted new nests, it could turn itself into a
     /// second majority.
+    ///
+    /// Former members count for the majority while they are still joining. A nest needs the consent
+    /// of all members, and two members may count different nests. Each would otherwise keep out the
+    /// nests that the other one waits for.
     pub(crate) fn may_admit(
         &mut self,
         peers: &Peers,
@@ -103,7 +107,12 @@ impl Quorum {
         self.count_nests(peers, registry);
         let counted = &self.counted;
         let was_there = peers.roster.card(joiner).is_some_and(|card| counted.contains(&card.name));
-        was_there || Self::present(&peers.view).count() * 2 > counted.len()
+        let counts = |nest: &&Member| match nest.state {
+            NestState::Up => true,
+            NestState::Joining => counted.contains(&nest.name),
+            NestState::Leaving => false,
+        };
+        was_there || peers.view.members().iter().filter(counts).count() * 2 > counted.len()
     }
 
     /// How many nests are up, and which are missing. Users see this when too few nests are up to
@@ -189,5 +198,18 @@ mod tests {
         let admits =
             |id| Quorum::default().may_admit(io.peers(), &io.config, &io.registry(), NestId(id));
         assert_eq!((admits(4), admits(9)), (true, false));
+    }
+
+    #[test]
+    fn former_members_count_for_the_admission_of_others_while_they_join() {
+        let mut io = Io::with_peers(4, Config { policy: Policy::Majority, ..Config::default() });
+        let mut quorum = Quorum::default();
+        let registry = io.registry();
+        quorum.check(&mut io, &registry);
+        (1..=2).for_each(|peer| io.change_card(peer, |card| card.state = NestState::Joining));
+        for (peers, admits) in [(1, false), (2, true)] {
+            io.see(peers);
+            assert_eq!(quorum.may_admit(io.peers(), &io.config, &registry, NestId(9)), admits);
+        }
     }
 }
