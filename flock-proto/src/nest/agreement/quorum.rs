@@ -1,7 +1,8 @@
 //! Decides whether this nest's side of a partition may keep its birds running.
 //!
 //! A nest has a quorum if enough nests are up in its view. The policy defines "enough" as a
-//! majority or as a fixed number. Nests that have left don't count.
+//! majority or as a fixed number. Nests that have left don't count. A nest that joins again
+//! under a new ID belongs to no side, so it has no quorum until it is up.
 //!
 //! A nest without a quorum starts no birds, and after a while suspends its own birds. It keeps
 //! their states, fails their calls, and writes nothing to the registry.
@@ -127,19 +128,19 @@ impl Quorum {
     /// Counts the nests that are up, and reports changes to the user.
     #[inline]
     pub(crate) fn check(&mut self, io: &mut Io, registry: &Registry) -> Option<QuorumChange> {
-        if io.config.policy == Policy::Available || io.state() == NestState::Joining {
+        if io.config.policy == Policy::Available || io.peers().is_first_join() {
             return None;
         }
         self.count_nests(io.peers(), registry);
-        let now = io.now();
-        if self.enough(io.view(), &io.config) || planted(Bug::NoQuorum) {
+        let (now, is_member) = (io.now(), io.state() != NestState::Joining);
+        if (is_member && self.enough(io.view(), &io.config)) || planted(Bug::NoQuorum) {
             self.lost.take()?;
             if std::mem::take(&mut self.stopped) {
                 io.report(Event::QuorumFound);
             }
             return Some(QuorumChange::Regained);
         }
-        if self.lost.is_none() {
+        if self.lost.is_none() && is_member {
             let KeptOut { up, missing } = self.kept_out(io.view());
             io.report(Event::Outnumbered { up, missing });
         }
@@ -189,6 +190,19 @@ mod tests {
         io.see(2);
         assert_eq!(quorum.check(&mut io, &registry), Some(QuorumChange::Regained));
         assert_eq!(quorum.check(&mut io, &registry), None);
+    }
+
+    #[test]
+    fn a_nest_that_joins_again_suspends_its_birds_unless_it_comes_up_in_time() {
+        let mut io = Io::with_peers(4, Config { policy: Policy::Majority, ..Config::default() });
+        let (mut quorum, registry) = (Quorum::default(), io.registry());
+        (io.peers_mut().state, io.peers_mut().is_renewed) = (NestState::Joining, true);
+        assert_eq!((quorum.check(&mut io, &registry), quorum.lacks_quorum()), (None, true));
+        io.pass(io.config.stable_after);
+        assert_eq!(quorum.check(&mut io, &registry), Some(QuorumChange::Lost));
+        io.peers_mut().state = NestState::Up;
+        assert_eq!(quorum.check(&mut io, &registry), Some(QuorumChange::Regained));
+        assert_eq!(io.reported(), [Event::QuorumLost, Event::QuorumFound]);
     }
 
     #[test]
