@@ -119,11 +119,6 @@ impl Agreement {
         }
     }
 
-    /// Whether a member from the other side of a partition has yet to enter the hash ring.
-    pub(super) fn has_strangers(&self) -> bool {
-        !self.strangers.is_empty()
-    }
-
     /// Whether this member comes from the other side of a partition, and has yet to confirm a view.
     pub(super) fn is_returning(&self, id: NestId) -> bool {
         self.is_newcomer(id) && self.rivals.contains(&id)

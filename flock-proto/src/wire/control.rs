@@ -324,6 +324,13 @@ pub struct Card {
     pub version: u64,
 }
 
+impl Card {
+    /// Whether the nest is or was a full member of a flock, so that it may run birds.
+    pub(crate) fn has_lived(&self) -> bool {
+        self.state != NestState::Joining || self.renewed
+    }
+}
+
 fn is_default<T: Default + PartialEq>(value: &T) -> bool {
     *value == T::default()
 }

@@ -5,7 +5,7 @@
 //!
 //! - The configuration allows only one side of a partition to [keep its birds
 //!   running](super::quorum). The remaining nests wait until the missing nest has had time to stop
-//!   its birds.
+//!   its birds. They wait in the same way for a nest of another flock that isn't in their ring yet.
 //! - The bird's species is [fenced](crate::Me::fenced): its fencing tokens must always grow. The
 //!   tokens are timestamps, so the new owner waits until its clock is certainly past the bird's
 //!   last token.
@@ -17,6 +17,7 @@ use crate::nest::io::Io;
 use crate::nest::io::peers::Peers;
 use crate::nest::owners::owner_in;
 use crate::registry::Registry;
+use crate::wire::Card;
 use crate::{BirdName, Me, Member, NestId, NestName, NestState, Policy, SpeciesId, Time, View};
 
 /// A nest that was up and disappeared without leaving.
@@ -60,6 +61,17 @@ impl Missing {
 
                 self.add_missing(io, member.id, &member.name, (!owes(member.id)).then_some(before));
             }
+        }
+    }
+
+    /// Records a new member that already belongs to a flock, but isn't in this nest's hash ring yet.
+    /// Until then it doesn't list its birds, so a quorum policy must treat it as missing. If it is
+    /// joining again, it [suspends them](super::quorum) unless it comes up in time.
+    pub(crate) fn note_stranger(&mut self, io: &Io, member: &Member) {
+        let has_lived = io.peers().roster.card(member.id).is_some_and(Card::has_lived);
+        if io.config.policy != Policy::Available && member.state == NestState::Joining && has_lived
+        {
+            self.add_missing(io, member.id, &member.name, None);
         }
     }
 
@@ -163,5 +175,22 @@ mod tests {
         }
         assert!(!missing.expire(io.now(), io.peers()));
         assert!(missing.expire(io.now() + io.config.take_over_after, io.peers()));
+    }
+
+    #[test]
+    fn all_names_wait_for_a_nest_that_joins_again_until_it_is_in_the_ring() {
+        for renewed in [false, true] {
+            let mut io =
+                Io::with_peers(1, Config { policy: Policy::Majority, ..Config::default() });
+            io.change_card(1, |card| (card.state, card.renewed) = (NestState::Joining, renewed));
+            io.see(1);
+            let (mut missing, registry) = (Missing::default(), io.registry());
+            missing.note_stranger(&io, io.view().member(NestId(1)).expect("a member"));
+            assert!(!missing.expire(io.now(), io.peers()));
+            assert_eq!(missing.may_run_on_missing_nest(&registry, &bird("a")), renewed);
+            io.change_card(1, |card| card.state = NestState::Up);
+            io.see(1);
+            assert_eq!(missing.expire(io.now(), io.peers()), renewed);
+        }
     }
 }

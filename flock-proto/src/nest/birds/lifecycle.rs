@@ -15,7 +15,7 @@ use crate::nest::snapshots::merge::Merges;
 use crate::older::Newer;
 use crate::registry::{Halt, Record};
 use crate::wire::{Carried, InstanceKey};
-use crate::{BirdName, Effect, EndWhy, Event, Fence, Policy, Why};
+use crate::{BirdName, Effect, EndWhy, Event, Fence, Why};
 
 impl Birds {
     pub(super) fn consider(&mut self, io: &mut Io, name: &BirdName, hash: u64) {
@@ -200,10 +200,6 @@ impl Birds {
         }
         if !io.joins_wait() {
             return false;
-        }
-        // A nest of another flock may run a bird of this name. A quorum policy allows only one.
-        if io.config.policy != Policy::Available && self.agreement.has_strangers() {
-            return true;
         }
         let kept =
             || self.instances.suspended.get(name).is_some_and(|handover| handover.birth == birth);

@@ -108,8 +108,9 @@ impl Birds {
     }
 
     /// Notes that a new member comes from the other side of a partition.
-    pub(crate) fn note_stranger(&mut self, io: &Io, id: NestId) {
-        self.agreement.note_stranger(io.peers(), id);
+    pub(crate) fn note_stranger(&mut self, io: &Io, member: &Member) {
+        self.agreement.note_stranger(io.peers(), member.id);
+        self.missing.note_stranger(io, member);
     }
 
     /// Recomputes which local birds must move after a change of the hash ring, and refuses offers

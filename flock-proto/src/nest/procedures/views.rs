@@ -53,9 +53,8 @@ impl Nest {
             // Take the new member's state from its gossiped metadata (`Card`). The view may still
             // show the member as joining when it is already `Up`.
             let comes_back = self.io.peers().is_renewed && self.io.state() == NestState::Joining;
-            let lived = |card: &Card| card.state != NestState::Joining || card.renewed;
-            if comes_back || self.io.peers().roster.card(new.id).is_some_and(lived) {
-                self.birds.note_stranger(&self.io, new.id);
+            if comes_back || self.io.peers().roster.card(new.id).is_some_and(Card::has_lived) {
+                self.birds.note_stranger(&self.io, new);
             }
         }
         if new_ring {
