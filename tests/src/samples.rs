@@ -121,6 +121,7 @@ pub fn control_frames() -> Vec<Frame> {
     };
     let name = NestName::new("sample").expect("the name is valid");
     let other_card = Card { id: NestId(0x0123_4567_89ab_cdef), name, ..card.clone() };
+    let lost = NestName::new("lost").expect("the name is valid");
     let status = |vector| Status { known: 1, digest: 2, vector, answer: true, wants: true };
     let mut frames = vec![
         Frame::Heartbeat(Heartbeat { cards: 0x1122_3344_5566_7788 }),
@@ -129,13 +130,14 @@ pub fn control_frames() -> Vec<Frame> {
         Frame::Probe(Probe { target: NestId(7) }),
         Frame::Probed(Probed { target: NestId(7), refused: true }),
         Frame::Goodbye(()),
-        Frame::Held(Held { vector: vector.clone(), up: vec![NestId(7)] }),
+        Frame::Held(Held {
+            vector: vector.clone(),
+            up: vec![NestId(7)],
+            waits: vec![(lost.clone(), Duration::from_secs(3))],
+        }),
         Frame::Suspected(Suspected { incarnation: 300 }),
         Frame::Knows(Knows { features: Features::PAYLOADS_2 }),
-        Frame::KeptOut(KeptOut {
-            up: 1,
-            missing: vec![NestName::new("lost").expect("the name is valid")],
-        }),
+        Frame::KeptOut(KeptOut { up: 1, missing: vec![lost] }),
         Frame::Status(status(None)),
         Frame::Status(status(Some(vector.clone()))),
         Frame::Ops(Ops { delta: delta.clone(), ack: true }),

@@ -409,6 +409,10 @@ pub struct Held {
     /// these nests have it in their views.
     #[serde(default, deserialize_with = "sparing")]
     pub up: Vec<NestId>,
+    /// Under a quorum policy: how much longer the sender waits for each missing nest to stop its
+    /// birds. Empty if the sender has no quorum, or runs an older release.
+    #[serde(default, deserialize_with = "sparing", skip_serializing_if = "Vec::is_empty")]
+    pub waits: Vec<(NestName, Duration)>,
 }
 
 /// The body of [`Frame::Ops`], which replicates registry operations.

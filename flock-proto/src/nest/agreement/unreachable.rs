@@ -10,6 +10,7 @@
 //!   tokens are timestamps, so the new owner waits until its clock is certainly past the bird's
 //!   last token.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -36,7 +37,12 @@ struct MissingNest {
 
 /// The nests that disappeared and may still be running.
 #[derive(Debug, Default)]
-pub(crate) struct Missing(Vec<MissingNest>);
+pub(crate) struct Missing {
+    awaited: Vec<MissingNest>,
+    /// When the quorum policy's wait for each nest ends or has ended. Joining nests are told, so
+    /// that they don't begin the wait anew.
+    wait_ends: BTreeMap<NestName, Time>,
+}
 
 impl Missing {
     /// Records the members that disappeared from the view without leaving. `owes` says
@@ -58,8 +64,8 @@ impl Missing {
             if was_up && !left && !renamed && after.member(member.id).is_none() {
                 // The view shows only the names that the missing nest owned. That nest may also be
                 // running birds that it no longer owned but hadn't handed over yet.
-
-                self.add_missing(io, member.id, &member.name, (!owes(member.id)).then_some(before));
+                let view = (!owes(member.id)).then_some(before);
+                self.add_missing(io, member.id, &member.name, view, Self::full_wait(io));
             }
         }
     }
@@ -71,33 +77,61 @@ impl Missing {
         let has_lived = io.peers().roster.card(member.id).is_some_and(Card::has_lived);
         if io.config.policy != Policy::Available && member.state == NestState::Joining && has_lived
         {
-            self.add_missing(io, member.id, &member.name, None);
+            self.add_missing(io, member.id, &member.name, None, Self::full_wait(io));
         }
     }
 
     /// Records the nests that are unreachable when this nest comes up or regains its quorum. Any
-    /// bird may still run on one of them.
-    pub(crate) fn note_absent(&mut self, io: &Io) {
-        let gone = |id| io.view().member(id).is_none() && !io.peers().alive().contains(&id);
-        let cards = io.peers().roster.cards();
-        let missed = cards.filter(|c| c.state == NestState::Up && !c.left && gone(c.id));
-        for (id, name) in missed.map(|card| (card.id, card.name.clone())).collect::<Vec<_>>() {
-            self.add_missing(io, id, &name, None);
+    /// bird may still run on one of them. `rest_of_wait` says how much longer the other members
+    /// wait for a nest, if that is known.
+    pub(crate) fn note_absent(
+        &mut self,
+        io: &Io,
+        rest_of_wait: impl Fn(&NestName) -> Option<Duration>,
+    ) {
+        for card in Self::absent(io) {
+            let wait = rest_of_wait(&card.name).unwrap_or(Duration::MAX).min(Self::full_wait(io));
+            self.add_missing(io, card.id, &card.name, None, wait);
         }
     }
 
-    fn add_missing(&mut self, io: &Io, id: NestId, name: &NestName, view: Option<&Arc<View>>) {
-        let missing = &mut self.0;
-        missing.retain(|it| it.id != id);
-        let by_policy = match io.config.policy {
+    /// How much longer this nest waits for each absent nest. Only meaningful while it has a quorum.
+    pub(crate) fn rests_of_waits(&self, io: &Io) -> Vec<(NestName, Duration)> {
+        let end = |card: &Card| Some((card.name.clone(), *self.wait_ends.get(&card.name)?));
+        Self::absent(io).filter_map(end).map(|(name, end)| (name, end.since(io.now()))).collect()
+    }
+
+    fn absent(io: &Io) -> impl Iterator<Item = &Card> {
+        let gone = |id| io.view().member(id).is_none() && !io.peers().alive().contains(&id);
+        io.peers().roster.cards().filter(move |c| c.state == NestState::Up && !c.left && gone(c.id))
+    }
+
+    /// How long a nest that has just disappeared may keep its birds running, at most.
+    fn full_wait(io: &Io) -> Duration {
+        match io.config.policy {
             Policy::Available => Duration::ZERO,
             _ => io.config.take_over_after,
-        };
+        }
+    }
+
+    fn add_missing(
+        &mut self,
+        io: &Io,
+        id: NestId,
+        name: &NestName,
+        view: Option<&Arc<View>>,
+        by_policy: Duration,
+    ) {
+        self.awaited.retain(|it| it.id != id);
+        if io.config.policy != Policy::Available {
+            self.wait_ends.retain(|name, _| io.peers().roster.named(name).is_some());
+            self.wait_ends.insert(name.clone(), io.now() + by_policy);
+        }
         let fenced = if io.me.fenced.is_empty() { Duration::ZERO } else { io.config.clock_skew };
         for (wait, only_fenced) in [(by_policy, false), (fenced, true)] {
             if !wait.is_zero() {
                 let (name, until, view) = (name.clone(), io.now() + wait, view.cloned());
-                missing.push(MissingNest { id, name, until, only_fenced, view });
+                self.awaited.push(MissingNest { id, name, until, only_fenced, view });
             }
         }
     }
@@ -107,15 +141,15 @@ impl Missing {
     #[inline]
     pub(crate) fn expire(&mut self, now: Time, peers: &Peers) -> bool {
         let (roster, members) = (&peers.roster, peers.view.members());
-        let before = self.0.len();
-        self.0.retain(|it| {
+        let before = self.awaited.len();
+        self.awaited.retain(|it| {
             // Stop waiting for a nest that is back, because it now reports its running birds
             // itself. Match it by name, because a restarted nest has a new ID.
             let is_back = |nest: &Member| nest.state != NestState::Joining && nest.name == it.name;
             let left = || roster.named(&it.name).is_none_or(|card| card.id == it.id && card.left);
             now < it.until && !members.iter().any(is_back) && !left()
         });
-        self.0.len() < before
+        self.awaited.len() < before
     }
 
     /// Whether a missing nest owned this name, and may still run its bird.
@@ -147,12 +181,12 @@ impl Missing {
                 [view.owner(hash), owner_in(view, registry, name, hash)].contains(&Some(it.id))
             })
         };
-        self.0.iter().any(|it| it.only_fenced == only_fenced && owned(it))
+        self.awaited.iter().any(|it| it.only_fenced == only_fenced && owned(it))
     }
 
     #[inline]
     pub(crate) fn deadline(&self) -> Time {
-        self.0.iter().map(|it| it.until).min().unwrap_or(Time::NEVER)
+        self.awaited.iter().map(|it| it.until).min().unwrap_or(Time::NEVER)
     }
 }
 
@@ -160,7 +194,7 @@ impl Missing {
 mod tests {
     use crate::Config;
     use crate::nest::agreement::unreachable::*;
-    use crate::nest::io::testing::bird;
+    use crate::nest::io::testing::{bird, nest};
 
     #[test]
     fn only_the_names_of_a_missing_nest_wait_and_only_for_a_while() {
@@ -191,6 +225,27 @@ mod tests {
             io.change_card(1, |card| card.state = NestState::Up);
             io.see(1);
             assert_eq!(missing.expire(io.now(), io.peers()), renewed);
+        }
+    }
+
+    #[test]
+    fn a_new_nest_waits_as_long_as_the_members_do_and_tells_the_next_one() {
+        let config = Config { policy: Policy::Majority, ..Config::default() };
+        let (full, short) = (config.take_over_after, Duration::from_secs(1));
+        let mut io = Io::with_peers(1, config);
+        io.see(0);
+        for (told, waits) in [
+            (None, full),
+            (Some(Duration::MAX), full),
+            (Some(short), short),
+            (Some(Duration::ZERO), Duration::ZERO),
+        ] {
+            let mut missing = Missing::default();
+            missing.note_absent(&io, |_| told);
+            assert_eq!(missing.rests_of_waits(&io), [(nest(1), waits)]);
+            io.pass(waits);
+            assert_eq!(missing.expire(io.now(), io.peers()), !waits.is_zero());
+            assert_eq!(missing.rests_of_waits(&io), [(nest(1), Duration::ZERO)]);
         }
     }
 }

@@ -1,9 +1,11 @@
 //! Updates the registry and the birds when this nest joins, or joins again under a new ID.
 
-use crate::NestId;
+use std::time::Duration;
+
 use crate::nest::birds::Birds;
 use crate::nest::io::Io;
 use crate::registry::Vector;
+use crate::{NestId, NestName};
 
 impl Birds {
     /// Requests the operations that the member `with` has. `vector` is its version vector.
@@ -14,9 +16,14 @@ impl Birds {
         self.replication.note_known(io.peers(), &self.registry, with, Some(vector));
     }
 
-    pub(crate) fn come_up(&mut self, io: &Io) {
+    /// `rest_of_wait` says how much longer the members wait for a missing nest, if that is known.
+    pub(crate) fn come_up(
+        &mut self,
+        io: &Io,
+        rest_of_wait: impl Fn(&NestName) -> Option<Duration>,
+    ) {
         self.registry.arrive();
-        self.missing.note_absent(io);
+        self.missing.note_absent(io, rest_of_wait);
     }
 
     /// Replaces the ID of a nest that has issued no operation yet.

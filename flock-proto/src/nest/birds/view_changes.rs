@@ -1,6 +1,7 @@
 //! What a new view, a new link, or the loss of a quorum means for the birds.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use crate::nest::agreement::Agreement;
 use crate::nest::agreement::quorum::QuorumChange;
@@ -10,7 +11,7 @@ use crate::nest::replication::Replication;
 use crate::nest::requests::executed::lists_all;
 use crate::older::Newer;
 use crate::wire::KeptOut;
-use crate::{Member, NestId, NestState, View};
+use crate::{Member, NestId, NestName, NestState, View};
 
 impl Birds {
     /// Call this before the hash ring changes. A member stops counting as new once it has confirmed
@@ -79,7 +80,7 @@ impl Birds {
             Some(QuorumChange::Regained) => {
                 // The nests that are still unreachable may have had a quorum until just now, so
                 // their birds may still be running. Wait before hatching those birds here.
-                self.missing.note_absent(io);
+                self.missing.note_absent(io, |_| None);
                 self.check_all_names();
             }
             None => {}
@@ -105,6 +106,12 @@ impl Birds {
     pub(crate) fn keeps_out(&mut self, io: &Io, id: NestId) -> Option<KeptOut> {
         let may_admit = self.quorum.may_admit(io.peers(), &io.config, &self.registry, id);
         (!may_admit).then(|| self.quorum.kept_out(io.view()))
+    }
+
+    /// How much longer this nest waits for each missing nest. Empty without a quorum, because the
+    /// missing nests may then have one, and keep their birds.
+    pub(crate) fn rests_of_waits(&self, io: &Io) -> Vec<(NestName, Duration)> {
+        if self.quorum.lacks_quorum() { Vec::new() } else { self.missing.rests_of_waits(io) }
     }
 
     /// Notes that a new member comes from the other side of a partition.

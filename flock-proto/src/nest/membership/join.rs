@@ -1,5 +1,7 @@
 //! The conditions under which a joining nest may come up, or form a new flock.
 
+use std::time::Duration;
+
 use crate::bugs::{Bug, planted};
 use crate::collections::nest_map::{NestMap, without};
 use crate::nest::connections::Seeds;
@@ -7,7 +9,7 @@ use crate::nest::io::Io;
 use crate::nest::io::timers::Timer;
 use crate::registry::Registry;
 use crate::wire::{Card, Held, KeptOut};
-use crate::{Config, Effect, Event, NestId, NestState, Time};
+use crate::{Config, Effect, Event, NestId, NestName, NestState, Time};
 
 /// What a nest remembers while it joins.
 #[derive(Debug, Default)]
@@ -61,6 +63,14 @@ impl Joining {
     pub(crate) fn on_held(&mut self, from: NestId, held: Held) {
         self.kept_out_since = None;
         self.held.insert(from, held);
+    }
+
+    /// How much longer the members wait for a missing nest. `None` unless all that are up have said
+    /// so.
+    pub(crate) fn rest_of_wait(&self, missing: &NestName) -> Option<Duration> {
+        let of_up_nests = self.held.iter().filter(|(id, held)| held.up.contains(id));
+        let rests = of_up_nests.map(|(_, held)| held.waits.iter().find(|it| it.0 == *missing));
+        rests.map(|it| Some(it?.1)).reduce(|a, b| Some(a?.max(b?)))?
     }
 
     /// Whether nest `id` has acknowledged this nest's join, and this nest has caught up with the
@@ -222,6 +232,7 @@ impl Joining {
 mod tests {
     use crate::nest::io::testing::nest;
     use crate::nest::membership::join::*;
+    use crate::registry::Vector;
 
     /// A joining nest, with all that [`Joining`] is given.
     struct Joiner {
@@ -248,7 +259,7 @@ mod tests {
         /// Receives `Held` from a peer that has this registry, and lists these nests as up.
         fn on_held(&mut self, from: u64, theirs: &Registry, up: &[u64]) {
             let up = up.iter().copied().map(NestId).collect();
-            let held = Held { vector: theirs.vector().clone(), up };
+            let held = Held { vector: theirs.vector().clone(), up, waits: Vec::new() };
             self.joining.on_held(NestId(from), held);
         }
 
@@ -272,6 +283,22 @@ mod tests {
         assert!(!it.may_be_up(), "that nest has an operation which this one lacks");
         it.registry = ahead;
         assert!(it.may_be_up());
+    }
+
+    #[test]
+    fn the_wait_for_a_missing_nest_is_the_longest_that_a_member_reports() {
+        let (mut joining, secs) = (Joining::default(), Duration::from_secs);
+        assert_eq!(joining.rest_of_wait(&nest(9)), None);
+        let mut after = |from, is_up: bool, rest: Option<u64>| {
+            let up = Vec::from_iter(is_up.then_some(NestId(from)));
+            let waits = Vec::from_iter(rest.map(|rest| (nest(9), secs(rest))));
+            joining.on_held(NestId(from), Held { vector: Vector::new(), up, waits });
+            joining.rest_of_wait(&nest(9))
+        };
+        assert_eq!(after(1, true, Some(3)), Some(secs(3)));
+        assert_eq!(after(2, true, Some(0)), Some(secs(3)));
+        assert_eq!(after(3, false, None), Some(secs(3)), "a joining nest has no say");
+        assert_eq!(after(3, true, None), None, "this member may have no quorum");
     }
 
     #[test]

@@ -37,7 +37,8 @@ impl Nest {
         let others = self.io.peers().alive().iter().copied().filter(is_up);
         let me = (self.io.state() == NestState::Up).then_some(self.io.id());
         let up = others.chain(me).collect();
-        self.io.send(to, &Frame::Held(Held { vector, up }));
+        let waits = self.birds.rests_of_waits(&self.io);
+        self.io.send(to, &Frame::Held(Held { vector, up, waits }));
     }
 
     /// Whether this joining nest must wait for `Held` until it has been admitted.
