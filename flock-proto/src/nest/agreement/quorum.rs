@@ -92,9 +92,10 @@ impl Quorum {
     /// partition admits only former members. If it admitted new nests, it could turn itself into a
     /// second majority.
     ///
-    /// Former members count for the majority while they are still joining. A nest needs the consent
-    /// of all members, and two members may count different nests. Each would otherwise keep out the
-    /// nests that the other one waits for.
+    /// For a nest that joins again after a very long partition, former members count even while
+    /// they are joining. It needs the consent of all members, and these may count different nests
+    /// by then. Each would otherwise keep out the nests that the other one waits for. A new nest
+    /// gets no such credit, because a joining nest may still end up on the other side.
     pub(crate) fn may_admit(
         &mut self,
         peers: &Peers,
@@ -107,10 +108,12 @@ impl Quorum {
         }
         self.count_nests(peers, registry);
         let counted = &self.counted;
-        let was_there = peers.roster.card(joiner).is_some_and(|card| counted.contains(&card.name));
+        let card = peers.roster.card(joiner);
+        let was_there = card.is_some_and(|card| counted.contains(&card.name));
+        let joins_again = card.is_some_and(|card| card.renewed);
         let counts = |nest: &&Member| match nest.state {
             NestState::Up => true,
-            NestState::Joining => counted.contains(&nest.name),
+            NestState::Joining => joins_again && counted.contains(&nest.name),
             NestState::Leaving => false,
         };
         was_there || peers.view.members().iter().filter(counts).count() * 2 > counted.len()
@@ -215,15 +218,16 @@ mod tests {
     }
 
     #[test]
-    fn former_members_count_for_the_admission_of_others_while_they_join() {
-        let mut io = Io::with_peers(4, Config { policy: Policy::Majority, ..Config::default() });
-        let mut quorum = Quorum::default();
-        let registry = io.registry();
-        quorum.check(&mut io, &registry);
-        (1..=2).for_each(|peer| io.change_card(peer, |card| card.state = NestState::Joining));
-        for (peers, admits) in [(1, false), (2, true)] {
+    fn joining_former_members_count_only_for_a_nest_that_joins_again() {
+        for (peers, renewed, admits) in [(1, true, false), (2, true, true), (2, false, false)] {
+            let mut io =
+                Io::with_peers(5, Config { policy: Policy::Majority, ..Config::default() });
+            let (mut quorum, registry) = (Quorum::default(), io.registry());
+            io.change_card(5, |card| (card.state, card.renewed) = (NestState::Joining, renewed));
+            quorum.check(&mut io, &registry);
+            (1..=2).for_each(|peer| io.change_card(peer, |card| card.state = NestState::Joining));
             io.see(peers);
-            assert_eq!(quorum.may_admit(io.peers(), &io.config, &registry, NestId(9)), admits);
+            assert_eq!(quorum.may_admit(io.peers(), &io.config, &registry, NestId(5)), admits);
         }
     }
 }
