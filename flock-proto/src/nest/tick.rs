@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
+use crate::Time;
 use crate::membership::Swim;
 use crate::nest::Nest;
 use crate::nest::io::timers::Timer;
 use crate::nest::membership::card_gossip::Gossip;
-use crate::{NestState, Time};
 
 impl Nest {
     /// The time at which the driver must send [`Input::Tick`](crate::Input::Tick), unless it sends
@@ -57,8 +57,8 @@ impl Nest {
             Timer::Requests => birds.requests.deadline(),
             Timer::CoolDown => self.balance.share_at(self.io.peers(), &self.io.config),
             Timer::Move => birds.moves.next_queued_move(&self.io),
-            // A joining nest has no birds to suspend or take over.
-            Timer::Quorum if self.io.state() == NestState::Joining => Time::NEVER,
+            // A new nest has no birds to suspend or take over.
+            Timer::Quorum if self.io.peers().is_first_join() => Time::NEVER,
             Timer::Quorum => birds.quorum.deadline(&self.io.config).min(birds.missing.deadline()),
             Timer::Barrier => birds.replication.barrier_deadline(),
             Timer::Reminders => birds.reminders.deadline(&self.io),

@@ -26,7 +26,8 @@ use crate::{Config, Event, Member, NestId, NestName, NestState, Policy, Time, Vi
 /// Tracks whether this nest has the quorum that it needs to keep its birds running.
 #[derive(Debug, Default)]
 pub(crate) struct Quorum {
-    /// When this nest lost its quorum. `None` while it has one.
+    /// When this nest lost its quorum, or the end of its time to join again. `None` while it has a
+    /// quorum.
     lost: Option<Time>,
     /// True if this nest has suspended its birds. It does so once it has lacked a quorum for the
     /// duration `stable_after`.
@@ -147,7 +148,9 @@ impl Quorum {
             let KeptOut { up, missing } = self.kept_out(io.view());
             io.report(Event::Outnumbered { up, missing });
         }
-        let since = *self.lost.get_or_insert(now);
+        // Give a nest that had a quorum time to join again. The members wait for longer than that.
+        let spare = io.config.take_over_after.saturating_sub(io.config.stable_after);
+        let since = *self.lost.get_or_insert(if is_member { now } else { now + spare / 2 });
         if now >= since + io.config.stable_after && !self.stopped {
             self.stopped = true;
             io.report(Event::QuorumLost);
@@ -201,7 +204,10 @@ mod tests {
         let (mut quorum, registry) = (Quorum::default(), io.registry());
         (io.peers_mut().state, io.peers_mut().is_renewed) = (NestState::Joining, true);
         assert_eq!((quorum.check(&mut io, &registry), quorum.lacks_quorum()), (None, true));
-        io.pass(io.config.stable_after);
+        let deadline = quorum.deadline(&io.config);
+        assert!(deadline > io.now() + io.config.stable_after + io.config.form_after);
+        assert!(deadline < io.now() + io.config.take_over_after);
+        io.advance_to(deadline);
         assert_eq!(quorum.check(&mut io, &registry), Some(QuorumChange::Lost));
         io.peers_mut().state = NestState::Up;
         assert_eq!(quorum.check(&mut io, &registry), Some(QuorumChange::Regained));

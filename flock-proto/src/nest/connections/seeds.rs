@@ -212,8 +212,8 @@ impl Seeds {
         }
     }
 
-    /// Whether this nest may form a flock alone. A rejoining nest is always allowed to, because its
-    /// birds must keep running. Otherwise [`Config::founds`](crate::Config::founds) must be on, and
+    /// Whether this nest may form a flock alone. A rejoining nest is always allowed to, because it
+    /// still has its birds. Otherwise [`Config::founds`](crate::Config::founds) must be on, and
     /// no seed may have rejected this nest: a rejection shows that a flock already exists.
     pub(crate) fn may_found(&mut self, io: &mut Io) -> bool {
         if io.peers().is_renewed

@@ -25,8 +25,8 @@ impl Nest {
     }
 
     /// Rejoins the flock under a new ID, after peers took this nest for dead and pruned it from
-    /// their version vectors. The birds keep running. Their records are rewritten under the new ID
-    /// when this nest becomes `Up`.
+    /// their version vectors. The birds keep running, unless a quorum policy suspends them. Their
+    /// records are rewritten under the new ID when this nest becomes `Up`.
     pub(crate) fn renew(&mut self, above: NestId) {
         if self.io.state() == NestState::Joining && self.birds.registry().last_dot().seq == 0 {
             return self.on_outdated(above);
