@@ -60,8 +60,11 @@ impl Missing {
         for member in before.members() {
             let left = io.peers().roster.card(member.id).is_none_or(|card| card.left);
             let renamed = after.members().iter().any(|other| other.name == member.name);
+            // The card of the new ID can arrive before that ID becomes a member.
+            let joins_again = io.config.policy != Policy::Available
+                && io.peers().roster.named(&member.name).is_some_and(Self::is_joining_again);
             let was_up = member.state != NestState::Joining;
-            if was_up && !left && !renamed && after.member(member.id).is_none() {
+            if was_up && (joins_again || (!left && !renamed)) && after.member(member.id).is_none() {
                 // The view shows only the names that the missing nest owned. That nest may also be
                 // running birds that it no longer owned but hadn't handed over yet.
                 let view = (!owes(member.id)).then_some(before);
@@ -103,7 +106,13 @@ impl Missing {
 
     fn absent(io: &Io) -> impl Iterator<Item = &Card> {
         let gone = |id| io.view().member(id).is_none() && !io.peers().alive().contains(&id);
-        io.peers().roster.cards().filter(move |c| c.state == NestState::Up && !c.left && gone(c.id))
+        let is_up = |card: &Card| card.state == NestState::Up && !card.left;
+        let cards = io.peers().roster.cards();
+        cards.filter(move |card| (is_up(card) || Self::is_joining_again(card)) && gone(card.id))
+    }
+
+    fn is_joining_again(card: &Card) -> bool {
+        card.state == NestState::Joining && card.renewed && !card.left
     }
 
     /// How long a nest that has just disappeared may keep its birds running, at most.
@@ -246,6 +255,25 @@ mod tests {
             io.pass(waits);
             assert_eq!(missing.expire(io.now(), io.peers()), !waits.is_zero());
             assert_eq!(missing.rests_of_waits(&io), [(nest(1), Duration::ZERO)]);
+        }
+    }
+
+    #[test]
+    fn a_nest_that_is_known_to_join_again_is_awaited_before_it_is_a_member() {
+        for renewed in [false, true] {
+            let mut io =
+                Io::with_peers(1, Config { policy: Policy::Majority, ..Config::default() });
+            let before = io.view().clone();
+            io.change_card(1, |card| {
+                (card.id, card.state, card.renewed) = (NestId(2), NestState::Joining, renewed);
+            });
+            io.see(0);
+            let (mut member, mut joiner) = (Missing::default(), Missing::default());
+            member.note_disappeared(&io, &before, |_| true);
+            joiner.note_absent(&io, |_| None);
+            for missing in [member, joiner] {
+                assert_eq!(missing.may_run_on_missing_nest(&io.registry(), &bird("a")), renewed);
+            }
         }
     }
 }
