@@ -10,7 +10,6 @@
 //!   tokens are timestamps, so the new owner waits until its clock is certainly past the bird's
 //!   last token.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -37,12 +36,7 @@ struct MissingNest {
 
 /// The nests that disappeared and may still be running.
 #[derive(Debug, Default)]
-pub(crate) struct Missing {
-    awaited: Vec<MissingNest>,
-    /// When the quorum policy's wait for each nest ends or has ended. Joining nests are told, so
-    /// that they don't begin the wait anew.
-    wait_ends: BTreeMap<NestName, Time>,
-}
+pub(crate) struct Missing(Vec<MissingNest>);
 
 impl Missing {
     /// Records the members that disappeared from the view without leaving. `owes` says
@@ -100,8 +94,11 @@ impl Missing {
 
     /// How much longer this nest waits for each absent nest. Only meaningful while it has a quorum.
     pub(crate) fn rests_of_waits(&self, io: &Io) -> Vec<(NestName, Duration)> {
-        let end = |card: &Card| Some((card.name.clone(), *self.wait_ends.get(&card.name)?));
-        Self::absent(io).filter_map(end).map(|(name, end)| (name, end.since(io.now()))).collect()
+        let rest = |name: &NestName| {
+            let waits = self.0.iter().filter(|it| !it.only_fenced && it.name == *name);
+            waits.map(|it| it.until.since(io.now())).max().unwrap_or_default()
+        };
+        Self::absent(io).map(|card| (card.name.clone(), rest(&card.name))).collect()
     }
 
     fn absent(io: &Io) -> impl Iterator<Item = &Card> {
@@ -131,16 +128,12 @@ impl Missing {
         view: Option<&Arc<View>>,
         by_policy: Duration,
     ) {
-        self.awaited.retain(|it| it.id != id);
-        if io.config.policy != Policy::Available {
-            self.wait_ends.retain(|name, _| io.peers().roster.named(name).is_some());
-            self.wait_ends.insert(name.clone(), io.now() + by_policy);
-        }
+        self.0.retain(|it| it.id != id);
         let fenced = if io.me.fenced.is_empty() { Duration::ZERO } else { io.config.clock_skew };
         for (wait, only_fenced) in [(by_policy, false), (fenced, true)] {
             if !wait.is_zero() {
                 let (name, until, view) = (name.clone(), io.now() + wait, view.cloned());
-                self.awaited.push(MissingNest { id, name, until, only_fenced, view });
+                self.0.push(MissingNest { id, name, until, only_fenced, view });
             }
         }
     }
@@ -150,15 +143,15 @@ impl Missing {
     #[inline]
     pub(crate) fn expire(&mut self, now: Time, peers: &Peers) -> bool {
         let (roster, members) = (&peers.roster, peers.view.members());
-        let before = self.awaited.len();
-        self.awaited.retain(|it| {
+        let before = self.0.len();
+        self.0.retain(|it| {
             // Stop waiting for a nest that is back, because it now reports its running birds
             // itself. Match it by name, because a restarted nest has a new ID.
             let is_back = |nest: &Member| nest.state != NestState::Joining && nest.name == it.name;
             let left = || roster.named(&it.name).is_none_or(|card| card.id == it.id && card.left);
             now < it.until && !members.iter().any(is_back) && !left()
         });
-        self.awaited.len() < before
+        self.0.len() < before
     }
 
     /// Whether a missing nest owned this name, and may still run its bird.
@@ -190,12 +183,12 @@ impl Missing {
                 [view.owner(hash), owner_in(view, registry, name, hash)].contains(&Some(it.id))
             })
         };
-        self.awaited.iter().any(|it| it.only_fenced == only_fenced && owned(it))
+        self.0.iter().any(|it| it.only_fenced == only_fenced && owned(it))
     }
 
     #[inline]
     pub(crate) fn deadline(&self) -> Time {
-        self.awaited.iter().map(|it| it.until).min().unwrap_or(Time::NEVER)
+        self.0.iter().map(|it| it.until).min().unwrap_or(Time::NEVER)
     }
 }
 

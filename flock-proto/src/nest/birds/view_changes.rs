@@ -11,7 +11,7 @@ use crate::nest::replication::Replication;
 use crate::nest::requests::executed::lists_all;
 use crate::older::Newer;
 use crate::wire::KeptOut;
-use crate::{Member, NestId, NestName, NestState, View};
+use crate::{Member, NestId, NestName, NestState, Policy, View};
 
 impl Birds {
     /// Call this before the hash ring changes. A member stops counting as new once it has confirmed
@@ -108,10 +108,13 @@ impl Birds {
         (!may_admit).then(|| self.quorum.kept_out(io.view()))
     }
 
-    /// How much longer this nest waits for each missing nest. Empty without a quorum, because the
-    /// missing nests may then have one, and keep their birds.
+    /// How much longer the quorum policy makes this nest wait for each missing nest. Empty without
+    /// a quorum, because the missing nests may then have one, and keep their birds.
     pub(crate) fn rests_of_waits(&self, io: &Io) -> Vec<(NestName, Duration)> {
-        if self.quorum.lacks_quorum() { Vec::new() } else { self.missing.rests_of_waits(io) }
+        if io.config.policy == Policy::Available || self.quorum.lacks_quorum() {
+            return Vec::new();
+        }
+        self.missing.rests_of_waits(io)
     }
 
     /// Notes that a new member comes from the other side of a partition.
