@@ -8,7 +8,7 @@ use std::sync::atomic::Ordering;
 use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
-use flock_proto::{BirdName, CallId, SpeciesId};
+use flock_proto::{BirdName, CallId, SpeciesId, Timeout};
 use flock_proto::{Hlc, Needs};
 use tokio::time::timeout;
 
@@ -447,13 +447,13 @@ pub(super) struct Attempt<'a> {
 impl<R: serde::de::DeserializeOwned + Send + 'static> Reply<R> {
     pub(super) fn of_attempt(plane: &Arc<DataPlane>, attempt: Attempt<'_>) -> Self {
         let Attempt { to, callee, mut info, body, within, wait } = attempt;
-        let Some(completion) = plane.pending_calls().add(&mut info, within, None, None) else {
+        // Start the timeout now. Deadlines are checked every 20 ms, and a timeout that started at
+        // the next check could end 40 ms late.
+        let timeout = Timeout::At(plane.now() + within);
+        let Some(completion) = plane.pending_calls().add(&mut info, timeout, None, None) else {
             measurement::rejected(to, &callee.kind);
             return Self::failed(CallError::Overloaded);
         };
-        // Start the timeout now. Deadlines are checked every 20 ms, and a timeout that started at
-        // the next check could end 40 ms late.
-        plane.pending_calls().set_deadline(info.id, plane.now() + within);
         let CallKind { species, message, .. } = callee.kind;
         let span = spans::are_on().then(|| spans::call(to.name(), species, message));
         let measurement = (span.is_some() || info.weight > 0)

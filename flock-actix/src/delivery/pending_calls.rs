@@ -7,7 +7,7 @@ use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
 use bytes::Bytes;
-use flock_proto::{CallId, Pending, Time};
+use flock_proto::{CallId, Pending, Time, Timeout};
 use serde::de::DeserializeOwned;
 use tokio::sync::oneshot;
 
@@ -82,12 +82,12 @@ impl PendingCalls {
     pub(crate) fn add<R: DeserializeOwned + Send + 'static>(
         &self,
         info: &mut CallInfo,
-        within: Duration,
+        timeout: impl Into<Timeout>,
         waker: Option<&Waker>,
         link: Option<LinkId>,
     ) -> Option<Arc<Completion<R>>> {
         let completion = Completion::new(waker);
-        self.insert(info, within, link, completion.clone())?;
+        self.insert(info, timeout.into(), link, completion.clone())?;
         Some(completion)
     }
 
@@ -98,7 +98,7 @@ impl PendingCalls {
         within: Duration,
     ) -> Option<oneshot::Receiver<Result<Bytes, CallError>>> {
         let (to, answer) = oneshot::channel();
-        self.insert(info, within, None, Arc::new(EncodedAnswer(Mutex::new(Some(to)))))?;
+        self.insert(info, within.into(), None, Arc::new(EncodedAnswer(Mutex::new(Some(to)))))?;
         Some(answer)
     }
 
@@ -106,7 +106,7 @@ impl PendingCalls {
     fn insert(
         &self,
         info: &mut CallInfo,
-        within: Duration,
+        timeout: Timeout,
         link: Option<LinkId>,
         caller: Arc<dyn PendingCaller>,
     ) -> Option<()> {
@@ -117,7 +117,7 @@ impl PendingCalls {
         if table.len() >= MAX_PENDING {
             return None;
         }
-        let id = table.insert(within, PendingCall { caller, link, forwards: 0 });
+        let id = table.insert(timeout, PendingCall { caller, link, forwards: 0 });
         // The slot number in the id also encodes which table holds the call.
         info.id = CallId { slot: id.slot * TABLES + number, ..id };
         info.among = u32::try_from(table.len()).unwrap_or(u32::MAX);
@@ -150,11 +150,6 @@ impl PendingCalls {
 
     pub(crate) fn len(&self) -> usize {
         self.0.iter().map(|table| lock(table).calls.len()).sum()
-    }
-
-    /// Makes a call time out at `deadline`, instead of counting from the next check.
-    pub(crate) fn set_deadline(&self, id: CallId, deadline: Time) {
-        self.with_table(id, |table, id| table.set_deadline(id, deadline));
     }
 
     /// The time until a call times out.

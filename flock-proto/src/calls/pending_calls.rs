@@ -17,19 +17,27 @@ pub struct Pending<T> {
     /// Slots of new calls. Their timeouts start when [`Pending::expired`] runs next. Some of these
     /// calls may already have ended.
     fresh: Vec<u32>,
-    /// A lower bound of all deadlines. Before this time, `expired` needn't scan the table.
+    /// A lower bound of the deadlines of all other calls. Before this time, `expired` needn't scan the table.
     earliest: Time,
 }
 
+/// When a call times out.
 #[derive(Clone, Copy, Debug)]
-enum Due {
+pub enum Timeout {
+    /// At this deadline.
     At(Time),
-    /// The timeout of a new call. It starts when [`Pending::expired`] runs next, so that adding a
-    /// call needn't read a clock.
+    /// After this time, which starts when [`Pending::expired`] runs next. So the caller needn't read
+    /// a clock.
     After(Duration),
 }
 
-impl Due {
+impl From<Duration> for Timeout {
+    fn from(within: Duration) -> Self {
+        Self::After(within)
+    }
+}
+
+impl Timeout {
     fn has_passed(self, now: Time) -> bool {
         matches!(self, Self::At(deadline) if deadline <= now)
     }
@@ -40,7 +48,7 @@ struct Slot<T> {
     generation: u32,
     /// Whether the slot is listed in `Pending::fresh`.
     is_fresh: bool,
-    call: Option<(Due, T)>,
+    call: Option<(Timeout, T)>,
 }
 
 impl<T> Default for Pending<T> {
@@ -50,11 +58,10 @@ impl<T> Default for Pending<T> {
 }
 
 impl<T> Pending<T> {
-    /// Adds a call with this timeout. The timeout starts when [`expired`](Self::expired) runs next,
-    /// so that callers needn't read a clock.
+    /// Adds a call with this timeout.
     #[inline(always)]
-    pub fn insert(&mut self, within: Duration, call: T) -> CallId {
-        let call = Some((Due::After(within), call));
+    pub fn insert(&mut self, timeout: impl Into<Timeout>, call: T) -> CallId {
+        let call = Some((timeout.into(), call));
         if let Some(slot) = self.free.pop()
             && let Some(entry) = self.slots.get_mut(slot as usize)
         {
@@ -73,16 +80,6 @@ impl<T> Pending<T> {
         CallId { slot, generation: 1 }
     }
 
-    /// Makes a call time out at `deadline`. By default, its timeout starts only when
-    /// [`expired`](Self::expired) runs next.
-    pub fn set_deadline(&mut self, id: CallId, deadline: Time) {
-        let slot = self.slots.get_mut(id.slot as usize).filter(|it| it.generation == id.generation);
-        if let Some((due, _)) = slot.and_then(|slot| slot.call.as_mut()) {
-            *due = Due::At(deadline);
-            self.earliest = self.earliest.min(deadline);
-        }
-    }
-
     /// Returns the call with this id, if it still waits for a reply.
     pub fn call_mut(&mut self, id: CallId) -> Option<&mut T> {
         let slot = self.slots.get_mut(id.slot as usize)?;
@@ -97,8 +94,8 @@ impl<T> Pending<T> {
         let slot = self.slots.get(id.slot as usize)?;
         let (due, _) = slot.call.as_ref().filter(|_| slot.generation == id.generation)?;
         Some(match *due {
-            Due::At(deadline) => deadline.since(now),
-            Due::After(within) => within,
+            Timeout::At(deadline) => deadline.since(now),
+            Timeout::After(within) => within,
         })
     }
 
@@ -133,7 +130,7 @@ impl<T> Pending<T> {
             .slots
             .iter()
             .filter_map(|slot| match slot.call {
-                Some((Due::At(deadline), _)) => Some(deadline),
+                Some((Timeout::At(deadline), _)) => Some(deadline),
                 _ => None,
             })
             .min()
@@ -146,13 +143,13 @@ impl<T> Pending<T> {
         for slot in self.fresh.drain(..) {
             let Some(entry) = self.slots.get_mut(slot as usize) else { continue };
             entry.is_fresh = false;
-            if let Some((due, _)) = &mut entry.call
-                && let Due::After(within) = *due
-            {
-                let deadline = now + within;
-                *due = Due::At(deadline);
-                self.earliest = self.earliest.min(deadline);
-            }
+            let Some((due, _)) = &mut entry.call else { continue };
+            let deadline = match *due {
+                Timeout::At(deadline) => deadline,
+                Timeout::After(within) => now + within,
+            };
+            *due = Timeout::At(deadline);
+            self.earliest = self.earliest.min(deadline);
         }
     }
 
@@ -162,7 +159,7 @@ impl<T> Pending<T> {
         gone.into_iter().filter_map(|id| Some((id, self.take(id)?))).collect()
     }
 
-    fn ids(&self, mut which: impl FnMut(Due, CallId, &T) -> bool) -> Vec<CallId> {
+    fn ids(&self, mut which: impl FnMut(Timeout, CallId, &T) -> bool) -> Vec<CallId> {
         let waiting = (0..).zip(&self.slots).filter_map(|(slot, entry)| {
             let id = CallId { slot, generation: entry.generation };
             let (due, call) = entry.call.as_ref()?;
@@ -212,8 +209,7 @@ mod tests {
     #[test]
     fn a_call_with_a_deadline_ends_at_the_first_sweep_after_it() {
         let mut pending = Pending::default();
-        let id = pending.insert(micros(9), 'a');
-        pending.set_deadline(id, at(10));
+        pending.insert(Timeout::At(at(10)), 'a');
         assert_eq!(pending.expired(at(9)), []);
         assert_eq!(pending.expired(at(10)), ['a']);
     }
