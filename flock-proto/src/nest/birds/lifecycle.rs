@@ -188,7 +188,10 @@ impl Birds {
     fn may_run_elsewhere(&self, io: &Io, winner: &Record) -> bool {
         let (name, birth) = (&winner.name, winner.birth);
         let mut offers = self.instances.offers.get(name).into_iter().flatten();
-        if offers.any(|(_, offer)| offer.birth == birth) {
+        // An offered checkpoint doesn't show that its instance has ended. That instance may run on
+        // the side with the quorum.
+        let has_ended = |offer: &Handover| !(offer.carried.copy && self.quorum.lacks_quorum());
+        if offers.any(|(_, offer)| offer.birth == birth && has_ended(offer)) {
             return false;
         }
         if self.quorum.lacks_quorum()
@@ -297,6 +300,32 @@ impl Birds {
                 Event::UnknownSpecies
             };
             io.report(event(name.clone()));
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::nest::birds::lifecycle::*;
+    use crate::nest::io::testing::bird;
+    use crate::nest::requests::Requests;
+    use crate::{Config, Hlc, NestId, Policy, SpeciesId};
+
+    #[test]
+    fn without_a_quorum_a_moving_bird_may_hatch_but_not_the_checkpoint_of_a_lost_one() {
+        for copy in [false, true] {
+            let mut io =
+                Io::with_peers(3, Config { policy: Policy::Majority, ..Config::default() });
+            let (mut birds, name) = (Birds::new(io.registry(), Requests::new(1)), bird("a"));
+            birds.registry.start(&name, SpeciesId(1), b"", 1, Hlc(1));
+            let record = birds.registry.winner(&name).expect("a record");
+            let offer =
+                Handover::new(record.birth, Fence(1), Carried { copy, ..Carried::default() });
+            birds.instances.offers.get_or_insert_with(&name, NestMap::new).insert(NestId(1), offer);
+            assert!(!birds.may_run_elsewhere(&io, &record));
+            io.see(1);
+            birds.check_reachable(&mut io);
+            assert_eq!(birds.may_run_elsewhere(&io, &record), copy);
         }
     }
 }
