@@ -15,9 +15,16 @@ use crate::{BirdName, Dot, NestId, View};
 pub(crate) struct Elsewhere {
     /// Birds that other nests still run although this nest owns the names, grouped by name.
     listed: NameMap<NestMap<Listed>>,
-    /// Buffered `Ended` messages with their senders. Each message waits for registry operations
-    /// that haven't arrived yet.
-    early_ends: Vec<(NestId, Ended)>,
+    early_ends: Vec<EarlyEnd>,
+}
+
+/// The end of an instance, which waits for registry operations that haven't arrived yet.
+#[derive(Debug)]
+struct EarlyEnd {
+    from: NestId,
+    ended: Ended,
+    /// True if the sender didn't report the end, but left the bird out of its list.
+    is_implied: bool,
 }
 
 impl Elsewhere {
@@ -37,20 +44,26 @@ impl Elsewhere {
     }
 
     pub(crate) fn buffer_end(&mut self, from: NestId, ended: Ended) {
-        self.early_ends.push((from, ended));
+        self.early_ends.push(EarlyEnd { from, ended, is_implied: false });
     }
 
-    /// Takes the buffered `Ended` messages whose registry operations have arrived.
-    pub(crate) fn take_ready_ends(&mut self, registry: &Registry) -> Vec<(NestId, Ended)> {
-        let known = |(from, ended): &mut (NestId, Ended)| {
-            registry.covers(Dot { origin: *from, seq: ended.after }) || planted(Bug::EarlyEnds)
+    /// Takes the buffered ends whose registry operations have arrived. `is_list_clear` says
+    /// whether a bird that a nest has left out of its list has certainly ended.
+    pub(crate) fn take_ready_ends(
+        &mut self,
+        registry: &Registry,
+        is_list_clear: impl Fn(NestId) -> bool,
+    ) -> Vec<(NestId, Ended)> {
+        let is_ready = |it: &mut EarlyEnd| {
+            let is_known = registry.covers(Dot { origin: it.from, seq: it.ended.after });
+            (is_known && (!it.is_implied || is_list_clear(it.from))) || planted(Bug::EarlyEnds)
         };
-        self.early_ends.extract_if(.., known).collect()
+        self.early_ends.extract_if(.., is_ready).map(|it| (it.from, it.ended)).collect()
     }
 
     /// Drops the buffered `Ended` messages of a nest that is gone.
     pub(crate) fn drop_ends_from(&mut self, id: NestId) {
-        self.early_ends.retain(|(by, _)| *by != id);
+        self.early_ends.retain(|it| it.from != id);
     }
 
     /// Records that nest `from` no longer runs this bird. Returns the instance that it ran.
@@ -86,7 +99,7 @@ impl Elsewhere {
     pub(crate) fn replace_listing(&mut self, from: NestId, listing: Vec<Listed>, after: u64) {
         // The new list replaces earlier reports of ended birds from the same nest. Reports that
         // contain a bird's state are kept, because each state is sent only once.
-        self.early_ends.retain(|(by, ended)| *by != from || ended.left.is_some());
+        self.early_ends.retain(|it| it.from != from || it.ended.left.is_some());
         let mut over = self.listed_by(from);
         if !over.is_empty() {
             let still: BTreeSet<&BirdName> = listing.iter().map(|entry| &entry.name).collect();
@@ -104,7 +117,8 @@ impl Elsewhere {
             left: None,
             hatched: false,
         };
-        self.early_ends.extend(over.into_iter().map(|entry| (from, ended(entry))));
+        let implied = |entry| EarlyEnd { from, ended: ended(entry), is_implied: true };
+        self.early_ends.extend(over.into_iter().map(implied));
     }
 }
 
@@ -123,8 +137,9 @@ mod tests {
             Listed { name: bird("a"), birth: Dot { origin: from, seq: 1 }, fence: Fence(1) };
         elsewhere.replace_listing(from, vec![listed], 0);
         elsewhere.replace_listing(from, Vec::new(), 1);
-        assert!(elsewhere.take_ready_ends(&registry).is_empty());
+        assert!(elsewhere.take_ready_ends(&registry, |_| true).is_empty());
         registry.arrive();
-        assert_eq!(elsewhere.take_ready_ends(&registry).len(), 1);
+        assert!(elsewhere.take_ready_ends(&registry, |_| false).is_empty());
+        assert_eq!(elsewhere.take_ready_ends(&registry, |_| true).len(), 1);
     }
 }

@@ -209,6 +209,11 @@ impl Agreement {
         })
     }
 
+    /// Whether this nest has all registry operations that nest `id` had at its last `Seal` message.
+    pub(crate) fn has_caught_up_with(&self, registry: &Registry, id: NestId) -> bool {
+        self.seals.get(&id).is_none_or(|seal| Self::knows_all(registry, seal))
+    }
+
     /// Whether this nest has all registry operations that the peer had when it sent `seal`.
     fn knows_all(registry: &Registry, seal: &Sealed) -> bool {
         seal.vector.as_ref().is_none_or(|vector| registry.vector().covers_all(vector))

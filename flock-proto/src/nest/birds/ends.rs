@@ -137,7 +137,11 @@ impl Birds {
     /// Handles the buffered `Ended` messages that are ready. A message is ready once this nest has
     /// all registry operations that the sender issued before the message.
     pub(super) fn finish_early_ends(&mut self, io: &mut Io) {
-        for (from, ended) in self.elsewhere.take_ready_ends(&self.registry) {
+        // If nests differ in species or labels, a third nest's operation may have given the name
+        // another owner. The bird then leaves the sender's list, although it still runs.
+        let is_list_clear =
+            |id| io.view().is_uniform() || self.agreement.has_caught_up_with(&self.registry, id);
+        for (from, ended) in self.elsewhere.take_ready_ends(&self.registry, is_list_clear) {
             self.handle_end(io, from, ended);
         }
     }
