@@ -45,16 +45,21 @@
 //!    labels. In `flock-actix`, `delivery/missing_labels.rs` explains an unmet need to users.
 //!
 //! To add a way to spread names over nests, add a `Rule` in `ring.rs`, and choose it in
-//! `agreed_rule` in `eligibility.rs`. The switch moves most birds at once, unless it is delayed as
-//! `nest/membership/plain_ring.rs` delays the one to `Rule::Balanced`.
+//! `agreed_rule` in `eligibility.rs`. The compiler doesn't flag `Ring::owner`, `Ring::arcs` and
+//! `Ring::gained`, which tell the rules apart only by their slots. The switch moves most birds at
+//! once, unless it is delayed as `nest/membership/plain_ring.rs` delays the one to
+//! `Rule::Balanced`. A delay also concerns `nest/membership/rebalance.rs` and `nest/forecast.rs`.
 //!
 //! Calls are routed by name and species alone (`calls/call_route.rs`), and the core corrects a
-//! wrong guess. A rule can't make a bird run twice, provided that it reads only what the view's
-//! fingerprint covers. Released nests must compute the same owners and fingerprints as new ones. So
-//! a nest must announce in its `Profile` that it supports the rule, and `Placement::new` and
-//! `fingerprint` (`view.rs`) must ignore the rule until all members support it. If nests differ in
-//! the birds that they can run, requests, seals and hand-overs work differently, too: see the
-//! callers of `View::is_uniform`.
+//! wrong guess. A rule can't make a bird run twice, on two conditions. It must read only what the
+//! view's fingerprint covers. And it may move a name only to a nest that has joined or gained
+//! weight, or from one that has left or lost weight, as `Ring::may_gain` assumes.
+//!
+//! Released nests must compute the same owners and fingerprints as new ones. So a nest must
+//! announce in its `Profile` that it supports the rule, and `Placement::new` and `fingerprint`
+//! (`view.rs`) must ignore the rule until all members support it. For a `Rule` of the ring,
+//! `agreed_rule` does that for both. If nests differ in the birds that they can run, requests,
+//! seals and hand-overs work differently, too: see the callers of `View::is_uniform`.
 
 pub(crate) mod eligibility;
 pub(crate) mod plain_hosts;

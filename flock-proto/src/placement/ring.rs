@@ -207,8 +207,8 @@ impl Ring {
         arcs.into_iter()
     }
 
-    /// The hash ranges that `nest` owns in this ring but didn't own in `before`. If the rings use a
-    /// different `Rule`, returns all ranges of `nest`.
+    /// The hash ranges that `nest` owns in this ring but didn't own in `before`. If only one of the
+    /// rings has slots, returns all ranges of `nest`.
     pub fn gained(&self, before: &Self, nest: NestId) -> Vec<Segment> {
         if self.slots.is_some() != before.slots.is_some() {
             return self.arcs(nest).collect();

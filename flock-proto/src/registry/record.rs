@@ -23,6 +23,9 @@
 //!    `durable/record.rs`, `supervision/stored_bird.rs`, `delivery/first_calls.rs` and
 //!    `delivery/stored_names.rs`.
 //!
+//! The simulator, tests and benches build these values, too. The compiler finds them with
+//! `--workspace --all-targets --all-features`.
+//!
 //! Released nests reject a message with unknown flags, and drop what they don't know when they copy
 //! a record. One may join at any time, and the registry doesn't know to whom it sends. The old
 //! fields have no room either: `older.rs` spells only facts that those nests may act on, and a

@@ -1,5 +1,6 @@
 //! Why an instance was told to depart. In an ordinary move it may go on answering for a while,
 //! because the new owner waits for it. In all other cases it must stop taking calls at once.
+//! `Instances::suspended` holds the birds that have departed.
 
 use crate::nest::birds::Birds;
 use crate::nest::instances::instance::Suspension;
