@@ -20,8 +20,8 @@
 //! bird's next runner, because it is chosen while the bird's current nest is still a member.
 //!
 //! Existing features cover most rules. To keep all birds off a nest, give it weight 0. To restrict
-//! single birds, use a label: labels reach released nests and the store, and survive a bird's
-//! sleep. To keep a species off a nest, leave it out in `own_profile` (`nest/io/peers.rs`).
+//! single birds, use a label: older releases understand labels, and an idle or stored bird keeps
+//! them. To keep a species off a nest, leave it out in `own_profile` (`nest/io/peers.rs`).
 //! Placement ignores labels and species while a member runs version 0.1.0, so a rule that must hold
 //! even then also belongs in `Birds::can_run`.
 //!
@@ -46,9 +46,9 @@
 //!
 //! To add a way to spread names over nests, add a `Rule` in `ring.rs`, and choose it in
 //! `agreed_rule` in `eligibility.rs`. The compiler doesn't flag `Ring::owner`, `Ring::arcs` and
-//! `Ring::gained`, which tell the rules apart only by their slots. The switch moves most birds at
-//! once, unless it is delayed as `nest/membership/plain_ring.rs` delays the one to
-//! `Rule::Balanced`. A delay also concerns `nest/membership/rebalance.rs` and `nest/forecast.rs`.
+//! `Ring::gained`, which tell the rules apart only by their slots. Switching to a new rule moves
+//! most birds at once. To delay the switch, follow `nest/membership/plain_ring.rs`, and also update
+//! `nest/membership/rebalance.rs` and `nest/forecast.rs`.
 //!
 //! Calls are routed by name and species alone (`calls/call_route.rs`), and the core corrects a
 //! wrong guess. A rule can't make a bird run twice, on two conditions. It must read only what the

@@ -17,7 +17,8 @@ pub struct Pending<T> {
     /// Slots of new calls. Their timeouts start when [`Pending::expired`] runs next. Some of these
     /// calls may already have ended.
     fresh: Vec<u32>,
-    /// A lower bound of the deadlines of all other calls. Before this time, `expired` needn't scan the table.
+    /// A lower bound of the deadlines of the calls that aren't in `fresh`. Before this time,
+    /// `expired` needn't scan the table.
     earliest: Time,
 }
 
@@ -26,8 +27,8 @@ pub struct Pending<T> {
 pub enum Timeout {
     /// At this deadline.
     At(Time),
-    /// After this time, which starts when [`Pending::expired`] runs next. So the caller needn't read
-    /// a clock.
+    /// After this time, which starts when [`Pending::expired`] runs next. So the caller needn't
+    /// read a clock.
     After(Duration),
 }
 

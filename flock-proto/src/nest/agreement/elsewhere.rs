@@ -18,7 +18,8 @@ pub(crate) struct Elsewhere {
     early_ends: Vec<EarlyEnd>,
 }
 
-/// The end of an instance, which waits for registry operations that haven't arrived yet.
+/// A report that an instance on a peer has ended. It is buffered until this nest has the registry
+/// operations that precede it.
 #[derive(Debug)]
 struct EarlyEnd {
     from: NestId,
@@ -47,8 +48,9 @@ impl Elsewhere {
         self.early_ends.push(EarlyEnd { from, ended, is_implied: false });
     }
 
-    /// Takes the buffered ends whose registry operations have arrived. `is_list_clear` says
-    /// whether a bird that a nest has left out of its list has certainly ended.
+    /// Removes and returns the buffered reports whose registry operations have arrived. A report
+    /// that was only inferred from a peer's list also waits until `is_list_clear` is true for that
+    /// peer.
     pub(crate) fn take_ready_ends(
         &mut self,
         registry: &Registry,

@@ -26,8 +26,8 @@ use crate::{Config, Event, Member, NestId, NestName, NestState, Policy, Time, Vi
 /// Tracks whether this nest has the quorum that it needs to keep its birds running.
 #[derive(Debug, Default)]
 pub(crate) struct Quorum {
-    /// When this nest lost its quorum, or the end of its time to join again. `None` while it has a
-    /// quorum.
+    /// When this nest lost its quorum. `None` while it has one. If the nest lost it by rejoining
+    /// under a new ID, this is the end of a grace period, and may lie in the future.
     lost: Option<Time>,
     /// True if this nest has suspended its birds. It does so once it has lacked a quorum for the
     /// duration `stable_after`.
@@ -93,10 +93,11 @@ impl Quorum {
     /// partition admits only former members. If it admitted new nests, it could turn itself into a
     /// second majority.
     ///
-    /// For a nest that joins again after a very long partition, former members count even while
-    /// they are joining. It needs the consent of all members, and these may count different nests
-    /// by then. Each would otherwise keep out the nests that the other one waits for. A new nest
-    /// gets no such credit, because a joining nest may still end up on the other side.
+    /// If the joiner is rejoining under a new ID, former members that are still joining count
+    /// towards the majority, too. This prevents a deadlock: the joiner needs the consent of all
+    /// members, but after a very long partition they may disagree on who the former members are.
+    /// The rule doesn't apply to a new nest, because a joining member may yet end up on the other
+    /// side of a partition.
     pub(crate) fn may_admit(
         &mut self,
         peers: &Peers,
@@ -148,7 +149,7 @@ impl Quorum {
             let KeptOut { up, missing } = self.kept_out(io.view());
             io.report(Event::Outnumbered { up, missing });
         }
-        // Give a nest that had a quorum time to join again. The members wait for longer than that.
+        // A rejoining nest gets a grace period, which ends well before peers take over its birds.
         let spare = io.config.take_over_after.saturating_sub(io.config.stable_after);
         let since = *self.lost.get_or_insert(if is_member { now } else { now + spare / 2 });
         if now >= since + io.config.stable_after && !self.stopped {

@@ -5,7 +5,8 @@
 //!
 //! - The configuration allows only one side of a partition to [keep its birds
 //!   running](super::quorum). The remaining nests wait until the missing nest has had time to stop
-//!   its birds. They wait in the same way for a nest of another flock that isn't in their ring yet.
+//!   its birds. When two flocks merge, a nest of the other flock counts as missing until it has
+//!   entered the hash ring.
 //! - The bird's species is [fenced](crate::Me::fenced): its fencing tokens must always grow. The
 //!   tokens are timestamps, so the new owner waits until its clock is certainly past the bird's
 //!   last token.
@@ -67,9 +68,8 @@ impl Missing {
         }
     }
 
-    /// Records a new member that already belongs to a flock, but isn't in this nest's hash ring yet.
-    /// Until then it doesn't list its birds, so a quorum policy must treat it as missing. If it is
-    /// joining again, it [suspends them](super::quorum) unless it comes up in time.
+    /// Under a quorum policy, treats a new member as missing if it may already run birds. The
+    /// member doesn't report its birds until it has entered the hash ring.
     pub(crate) fn note_stranger(&mut self, io: &Io, member: &Member) {
         let has_lived = io.peers().roster.card(member.id).is_some_and(Card::has_lived);
         if io.config.policy != Policy::Available && member.state == NestState::Joining && has_lived
