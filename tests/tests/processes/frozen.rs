@@ -72,7 +72,8 @@ fn a_nest_that_is_frozen_for_long_is_declared_dead_and_merged_after_it_resumes()
     frozen.signal("CONT");
 
     nests.agree();
-    nests.all_answer(&birds, SOON);
+    // Until the instances are merged, two nests may reach different ones.
     assert_eq!(nests.one_life_each(&birds, SOON), homes);
+    nests.all_answer(&birds, SOON);
     assert_eq!(nests.doubled(), [""; 0]);
 }
