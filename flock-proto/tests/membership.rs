@@ -315,7 +315,7 @@ fn one_of_several_nests_with_the_same_name_joins_after_the_previous_one_left() {
         // longer than a joining nest normally searches for a flock.
         world.freeze(1, Duration::from_secs(4));
         world.leave(2);
-        let successors = [world.add_successor(2), world.add_successor(2)];
+        let successors = [(); 2].map(|()| world.add_successor(2, &[0, 1]));
         let one_is_up = |world: &World| {
             let up = successors.iter().filter(|host| world.is_up(**host)).count();
             up == 1 && world.running().len() == 3 && sees_all(world, 3)
@@ -325,13 +325,34 @@ fn one_of_several_nests_with_the_same_name_joins_after_the_previous_one_left() {
 }
 
 #[test]
+fn of_nests_that_claim_one_name_at_different_seeds_only_one_ever_comes_up() {
+    for stalls in [0, 30] {
+        holds(1..=100, |seed| {
+            let mut world = slow_leaver(seed, Duration::from_secs(30));
+            world.set_stalls(stalls);
+            world.leave(2);
+            let rivals = [0, 1, 0, 1].map(|seed| world.add_successor(2, &[seed]));
+            let mut ids = BTreeSet::new();
+            let has_one = world.run_until(Duration::from_secs(40), |world| {
+                ids.extend(rivals.iter().filter_map(|&host| Some(world.nest(host)?.id())));
+                world.running().len() == 3 && sees_all(world, 3)
+            });
+            // A rival that loses takes a new ID, and pauses for longer than the winner needs.
+            let have_paused = stalls > 0 || ids.len() < 2 * rivals.len();
+            // The checks fail if a nest comes up and then loses its name.
+            has_one && have_paused && world.broken().is_none()
+        });
+    }
+}
+
+#[test]
 fn nests_that_wait_for_their_names_form_no_second_flock() {
     holds(1..=5, |seed| {
         let mut world = slow_leaver(seed, Duration::from_secs(30));
         world.freeze_hard(0, Duration::from_secs(5));
         let successors = [1, 2].map(|host| {
             world.leave(host);
-            world.add_successor(host)
+            world.add_successor(host, &[0, 1])
         });
         // Whether a new nest has formed a separate flock: it is up, but doesn't know nest 0. Nest 0
         // never leaves the original flock.

@@ -112,7 +112,8 @@ impl Links {
         }
         let link = self.connection(&hello, false);
         if hello.link == LinkKind::Control {
-            return self.open_control(&link, None, connection);
+            self.open_control(&link, None, connection);
+            return;
         }
         // Move the connection off the control thread, where reading calls would delay membership
         // traffic. `hello.worker` selects the new thread: either the worker that runs the called

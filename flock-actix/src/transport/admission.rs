@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use flock_proto::{Config, Hlc, NestId, NestState, Via};
+use flock_proto::{Config, Hlc, NestId, NestName, NestState, Peer, Via};
 
 use crate::runtime::lock;
 use crate::transport::frame::WIRE;
@@ -22,6 +22,14 @@ pub(super) struct ClockOffsets {
     /// The offset of the operating system's clock. Only set if that clock has jumped since the nest
     /// started. After a jump, either offset may be the correct one.
     pub(super) system: Option<i64>,
+}
+
+/// A running nest whose name another nest claims.
+struct Holder {
+    address: String,
+    state: NestState,
+    /// The time since its last frame. `None` without a direct link.
+    silent_for: Option<Duration>,
 }
 
 impl Links {
@@ -56,8 +64,8 @@ impl Links {
         if open.count() >= self.config.most_links {
             return refuse(Reason::CROWDED, "this nest has too many links already".into());
         }
-        if let Some(refusal) = self.name_holder(hello, &open) {
-            return Err(refusal);
+        if let Some(holder) = self.name_holder(&hello.nest, hello.id, &open) {
+            return Err(taken(hello, Some(holder.state), holder.silent_for));
         }
         let is_control = hello.link == LinkKind::Control;
         if is_control && open.control.get(&hello.id).is_some_and(|it| it.peer.name != hello.nest) {
@@ -111,26 +119,35 @@ impl Links {
         taken(hello, state, Some(Duration::ZERO))
     }
 
-    /// Returns a refusal if another running nest already holds the peer's name.
+    /// Whether a running nest at another address has the peer's name. A link to the peer would
+    /// replace that nest, whichever side has dialled.
+    pub(super) fn is_name_held_elsewhere(&self, peer: &Peer, open: &OpenLinks) -> bool {
+        self.name_holder(&peer.name, peer.id, open).is_some_and(|it| it.address != peer.address)
+    }
+
+    /// Returns the running nest that has this name, unless its ID is `id`.
     ///
     /// If this nest has a direct link to the holder, the holder counts as running until its
     /// heartbeats time out. Without such a link, the holder counts as running while it is reachable
     /// through a relay.
-    fn name_holder(&self, hello: &Hello, open: &OpenLinks) -> Option<Refusal> {
+    fn name_holder(&self, name: &NestName, id: NestId, open: &OpenLinks) -> Option<Holder> {
         let view = self.view.load();
-        let member = view.members().iter().find(|it| it.name == hello.nest && it.id != hello.id);
-        let state = member.map(|it| it.state);
+        let member = view.members().iter().find(|it| it.name == *name && it.id != id);
+        // A linked nest isn't a member yet while its card is on the way.
+        let state = member.map_or(NestState::Joining, |it| it.state);
         let mut links = open.control.values();
-        let link = links.find(|it| it.peer.name == hello.nest && it.peer.id != hello.id);
-        if let Some(link) = link {
+        if let Some(link) = links.find(|it| it.peer.name == *name && it.peer.id != id) {
             let nests = u32::try_from(open.control.len()).unwrap_or(u32::MAX);
             let (_, silence) = Config::default().heartbeat_times(nests);
             let silent_for = self.now().since(link.received_at());
-            return (silent_for < silence).then(|| taken(hello, state, Some(silent_for)));
+            let address = link.peer.address.clone();
+            let holder = Holder { address, state, silent_for: Some(silent_for) };
+            return (silent_for < silence).then_some(holder);
         }
-        let is_seen = member.is_some_and(|it| matches!(it.via, Via::Relay(_)));
-        is_seen.then(|| taken(hello, state, None))
+        let relayed = member.filter(|it| matches!(it.via, Via::Relay(_)));
+        relayed.map(|it| Holder { address: it.address.to_string(), state, silent_for: None })
     }
+
     /// Sets the clock offsets used in future handshakes. Applies
     /// [`Effect::WallClock`](flock_proto::Effect::WallClock).
     pub(crate) fn set_clock(&self, ahead: i64, system: Option<i64>) {

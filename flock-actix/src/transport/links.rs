@@ -274,15 +274,20 @@ impl Links {
     ///
     /// If both nests dialled at the same time, the existing link may be the one to keep. In this
     /// case the new connection is dropped.
+    ///
+    /// Returns `false`, and drops the connection, if another running nest has the peer's name.
     pub(super) fn open_control(
         self: &Arc<Self>,
         link: &Arc<Connection>,
         dialled: Option<String>,
         connection: NewConnection,
-    ) {
+    ) -> bool {
         let me = self.id();
         let peer = &link.peer;
         let mut open = lock(&self.open);
+        if self.is_name_held_elsewhere(peer, &open) {
+            return false;
+        }
         let stays = open.control.get(&peer.id).is_some_and(|old| {
             // Both nests may have dialled at the same time, and may see the two links in different
             // orders. If each nest kept the later link, both links might be closed. So both nests
@@ -292,7 +297,7 @@ impl Links {
                 && old.dialled == (me < peer.id)
         });
         if open.closed || stays {
-            return;
+            return true;
         }
         if open.known.len() < MAX_KNOWN || open.known.contains_key(&peer.name) {
             let known = open.known.entry(peer.name.clone()).or_default();
@@ -314,6 +319,7 @@ impl Links {
         if let Some(replaced) = replaced {
             self.drain(replaced);
         }
+        true
     }
 
     /// Opens a data link that a peer dialled, on the runtime of the calling thread. If the peer has

@@ -128,24 +128,35 @@ impl World {
         let view = self.hosts[target].nest.as_ref()?.view();
         let mut members = view.members().iter();
         let there = |id: &NestId| self.by_id.get(id) != Some(&host);
-        let namesake =
-            members.find(|it| it.name == *name && there(&it.id) && it.via != Via::Nothing);
-        namesake.map(|it| it.state != NestState::Up)
+        let member = members.find(|it| it.name == *name && there(&it.id) && it.via != Via::Nothing);
+        let links = self.hosts[target].control.values().filter_map(|&link| self.net.link(link));
+        let mut linked = links.flat_map(|link| link.ends).map(|(at, _)| at);
+        let is_linked = linked.any(|at| at != host && self.hosts[at].name == *name);
+        member.map(|it| it.state != NestState::Up).or(is_linked.then_some(true))
     }
 
     pub(super) fn on_welcome(&mut self, host: usize, id: LinkId) {
         let Some(link) = self.net.link_mut(id) else { return };
         link.greeting = false;
         let (me, (target, other)) = (link.ends[0].1, link.ends[1]);
-        if !link.open[1] {
-            return self.net.remove(id);
+        let has_hung_up = !link.open[1];
+        // The link is invalid if the dialling nest has changed its incarnation since it dialled.
+        let is_wanted = self.hosts[host].id() == Some(me);
+        if has_hung_up || !is_wanted || self.namesake_seen(target, host).is_some() {
+            if has_hung_up {
+                self.net.remove(id);
+            } else {
+                self.break_end(id, 1);
+            }
+            if is_wanted {
+                let (address, why) = (Self::address(target), "the link was closed".to_owned());
+                self.feed(host, Input::DialFailed { address, how: DialFailure::Other, why });
+            }
+            return;
         }
-        if self.hosts[host].id() != Some(me) {
-            // The dialling nest has changed its incarnation since it dialled, so the link is
-            // invalid.
-            return self.break_end(id, 1);
+        if let Some(link) = self.net.link_mut(id) {
+            link.open[0] = true;
         }
-        link.open[0] = true;
         self.hosts[host].control.insert(other, id);
         self.hosts[host].known.insert(target, other);
         let peer = self.peer(target, other);

@@ -166,19 +166,23 @@ impl World {
     }
 
     /// Adds a host and starts a nest on it. The new nest has the same name as the nest of host
-    /// `of`. Returns the new host's number.
-    pub fn add_successor(&mut self, of: usize) -> usize {
+    /// `of`, and only these hosts as seeds. Returns the new host's number.
+    pub fn add_successor(&mut self, of: usize, seeds: &[usize]) -> usize {
         let host = self.add_empty_host(0);
         self.hosts[host].name = self.hosts[of].name.clone();
-        self.boot(host);
+        self.boot_with(host, seeds.iter().copied().collect());
         host
     }
 
     /// Starts a nest on a host. Does nothing if a nest is already running there.
     pub fn boot(&mut self, host: usize) {
-        if self.hosts[host].nest.is_some() {
-            return;
+        if self.hosts[host].nest.is_none() {
+            let seeds = self.seeds_for(host);
+            self.boot_with(host, seeds);
         }
+    }
+
+    fn boot_with(&mut self, host: usize, seeds: BTreeSet<usize>) {
         let (species, hosting) = self.hosting(host);
         let me = Me {
             name: self.hosts[host].name.clone(),
@@ -187,9 +191,10 @@ impl World {
             species,
             hosting,
             fenced: BTreeSet::new(),
-            seeds: self.seeds_for(host),
+            seeds: seeds.iter().copied().map(Self::address).collect(),
         };
         let it = &mut self.hosts[host];
+        it.seeds = seeds;
         (it.skew, it.wall) = (it.error, (0, None));
         let now = self.local(host);
         let seed = self.rng.next_u64();
@@ -216,7 +221,7 @@ impl World {
     /// Returns the seeds of a new nest: the first two hosts, and the hosts from
     /// [`World::set_seeds`]. If `set_seeds` wasn't called, a random running nest is added, so that
     /// the new nest finds the flock even while the first two hosts are down.
-    fn seeds_for(&mut self, host: usize) -> Vec<String> {
+    fn seeds_for(&mut self, host: usize) -> BTreeSet<usize> {
         let mut seeds: BTreeSet<usize> = (0..self.hosts.len().min(2)).collect();
         match &self.seeds {
             Some(more) => seeds.extend(more.iter().filter(|seed| **seed < self.hosts.len())),
@@ -226,8 +231,7 @@ impl World {
             }
         }
         seeds.remove(&host);
-        self.hosts[host].seeds.clone_from(&seeds);
-        seeds.into_iter().map(Self::address).collect()
+        seeds
     }
 
     /// Sets the seeds of nests that start later, in addition to the first two hosts.

@@ -129,10 +129,28 @@ async fn a_second_nest_with_the_name_of_a_running_one_is_refused() {
     let (a, b) = (body("a", 1).await, body("b", 2).await);
     a.is_linked_to(&b).await;
     let newcomer = body("b", 3).await;
+    let refusals = |expected| {
+        newcomer
+            .inputs(|i| matches!(i, Input::NameTaken { soon_free, .. } if *soon_free == expected))
+    };
+    // Until the holder is a member, it may yet fail to join.
     newcomer.links.dial(a.address.clone());
-    until(|| newcomer.is_taken()).await;
+    until(|| refusals(true) == 1).await;
+    a.knows(&[&b]);
+    newcomer.links.dial(a.address.clone());
+    until(|| refusals(false) == 1).await;
     assert_eq!(a.events(), [Event::NameTaken(b.name.clone())]);
     assert_eq!(newcomer.opened(), 0);
+}
+
+#[tokio::test]
+async fn a_dialled_nest_with_the_name_of_a_running_one_does_not_replace_it() {
+    let (a, b) = (body("a", 1).await, body("b", 2).await);
+    a.is_linked_to(&b).await;
+    let newcomer = body("b", 3).await;
+    a.links.dial(newcomer.address.clone());
+    until(|| a.inputs(|i| matches!(i, Input::DialFailed { .. })) == 1).await;
+    assert_eq!((a.opened(), a.closed()), (1, 0));
 }
 
 #[tokio::test]

@@ -11,7 +11,7 @@ use crate::nest::io::Io;
 use crate::nest::io::peers::Peers;
 use crate::nest::io::timers::Timer;
 use crate::wire::Card;
-use crate::{Effect, Me, NestState, Time};
+use crate::{Effect, Me, NestId, NestName, NestState, Time};
 
 /// The state of a joining nest that waits for its name, because another nest still has it.
 #[derive(Debug)]
@@ -107,6 +107,15 @@ impl Seeds {
             && card.state == NestState::Joining
             && !card.left
             && *card.address != *me.address
+    }
+
+    /// Whether nest `id` has lost its name to a nest with a greater ID at another address. This nest
+    /// may know of the winner from its card, or only from a link.
+    pub(crate) fn has_lost_name(peers: &Peers, id: NestId, name: &NestName, address: &str) -> bool {
+        let card = peers.roster.named(name).map(|card| (card.id, &*card.address));
+        let linked = peers.links.values().map(|link| &link.peer).filter(|peer| peer.name == *name);
+        let mut namesakes = linked.map(|peer| (peer.id, &*peer.address)).chain(card);
+        namesakes.any(|(other, at)| other > id && at != address)
     }
 }
 

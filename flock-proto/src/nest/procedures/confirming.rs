@@ -1,9 +1,10 @@
 //! Confirms the joins of other nests, with the `Held` message.
 
 use crate::nest::Nest;
+use crate::nest::connections::Seeds;
 use crate::nest::membership::join::Joining;
 use crate::wire::{Frame, Held};
-use crate::{NestId, NestState};
+use crate::{Member, NestId, NestState};
 
 impl Nest {
     pub(crate) fn send_held_to_joiners(&mut self) {
@@ -16,8 +17,11 @@ impl Nest {
     /// message carries this nest's version vector and the list of nests that are up. The joining
     /// nest needs both to become `Up`.
     pub(super) fn send_held(&mut self, to: NestId) {
-        let joining = self.io.view().member(to).is_some_and(|m| m.state == NestState::Joining);
-        if !joining
+        let may_join = |it: &Member| {
+            it.state == NestState::Joining
+                && !Seeds::has_lost_name(self.io.peers(), to, &it.name, &it.address)
+        };
+        if !self.io.view().member(to).is_some_and(may_join)
             || (self.io.state() == NestState::Joining && !Joining::may_form(&self.io, &self.seeds))
         {
             return;

@@ -4,6 +4,7 @@ use crate::bugs::{Bug, planted};
 use crate::collections::nest_map::without;
 use crate::membership::Swim;
 use crate::nest::Nest;
+use crate::nest::connections::Seeds;
 use crate::nest::io::links::Link;
 use crate::{DialFailure, Effect, NestId, NestName, NestState, Peer, Time, wire};
 
@@ -47,10 +48,12 @@ impl Nest {
         let Some(link) = self.io.peers_mut().links.remove(&id) else { return };
         self.io.peers_mut().note_change();
         self.io.peers_mut().forget_features(id);
-        if self.io.peers().alive().contains(&id) {
-            self.probes.begin(&mut self.io, id, &link.peer.address);
-        } else {
+        let Peer { name, address, .. } = &link.peer;
+        if !self.io.peers().alive().contains(&id) {
             self.seeds.note_cut_off(&self.io);
+        } else if !Seeds::has_lost_name(self.io.peers(), id, name, address) {
+            // A nest that has lost its name takes a new ID and pauses. A probe would end the pause.
+            self.probes.begin(&mut self.io, id, address);
         }
     }
 
