@@ -19,16 +19,22 @@ impl Nest {
             // The last round has left work, so that inputs get a turn between its batches.
             return self.io.now();
         }
-        Timer::earliest(
+        let mut earliest = Time::NEVER;
+        Timer::for_each(
             #[inline(always)]
-            |timer| self.due_at(timer),
-        )
+            |timer| earliest = earliest.min(self.due_at(timer)),
+        );
+        earliest
     }
 
     pub(super) fn on_tick(&mut self) {
         // The failure detector goes first, because its verdicts may set or stop other timers.
         self.fire(Timer::Swim);
-        let due = Timer::ALL.map(|timer| (self.due_at(timer) <= self.io.now()).then_some(timer));
+        let mut due = [None; Timer::ALL.len()];
+        Timer::for_each(
+            #[inline(always)]
+            |timer| due[timer as usize] = (self.due_at(timer) <= self.io.now()).then_some(timer),
+        );
         for timer in due.into_iter().flatten() {
             self.fire(timer);
         }

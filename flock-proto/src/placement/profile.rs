@@ -113,7 +113,7 @@ impl<'a> Needs<'a> {
 
     /// Whether the bird may run only on nests that keep its species in a store.
     pub fn is_durable(self) -> bool {
-        self.labels.lines().any(is_durable_label)
+        self.has_labels() && self.labels.lines().any(is_durable_label)
     }
 
     /// Whether the bird needs more than its species: labels, or a store.

@@ -35,11 +35,11 @@ macro_rules! timers {
         impl Timer {
             pub(crate) const ALL: [Self; [$(Self::$timer),+].len()] = [$(Self::$timer),+];
 
-            /// The earliest of the times of all timers. This runs after every input, and a loop over
-            /// `ALL` would branch on each timer.
+            /// Visits all timers in order. This runs after every input, and a loop over `ALL` would
+            /// branch on each timer.
             #[inline(always)]
-            pub(crate) fn earliest(due_at: impl Fn(Self) -> Time) -> Time {
-                Time::NEVER$(.min(due_at(Self::$timer)))+
+            pub(crate) fn for_each(mut visit: impl FnMut(Self)) {
+                $(visit(Self::$timer);)+
             }
         }
     };
