@@ -118,3 +118,15 @@ async fn a_nest_without_seeds_finds_its_flock_again_and_living_birds_keep_their_
     let total = counter(&one, &robin).send(Add(0)).deadline(PATIENCE).await;
     assert_eq!(total, Ok(7));
 }
+
+#[tokio::test]
+async fn a_nest_without_seeds_that_is_dialled_learns_that_its_name_is_taken() {
+    let port = TcpListener::bind("127.0.0.1:0").expect("a port").local_addr().expect("an address");
+    let nest = |name: &str| Flock::builder("twins").name(name);
+    let holder = nest("nest-1").join().await.expect("up");
+    let seeds = [holder.address().expect("an address").to_string(), port.to_string()];
+    let member = nest("nest-2").seeds(seeds).join().await.expect("up");
+    let twin = in_time(nest("nest-1").bind(port.to_string()).join()).await;
+    assert!(matches!(twin, Err(StartError::NameTaken(_))), "{twin:?}");
+    assert_eq!(member.nests().await.len(), 2);
+}

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::BytesMut;
-use flock_proto::Event;
+use flock_proto::{Event, NestName};
 
 use crate::runtime::sockets::{Listener, Stream};
 use crate::security::handshake_error::HandshakeError;
@@ -151,10 +151,7 @@ impl Links {
             // The name may be free soon, for example because the previous nest of this name is
             // leaving. The peer will ask again, so there is nothing to report yet.
             Reason::NAME_TAKEN if refusal.soon_free => {}
-            Reason::NAME_TAKEN => {
-                self.counts.count_refusal(refusal.code.label());
-                self.control.on_event(Event::NameTaken(hello.nest.clone()));
-            }
+            Reason::NAME_TAKEN => self.report_name_taken(&hello.nest),
             Reason::CLOCK => {
                 self.counts.count_refusal(refusal.code.label());
                 // A joining nest doesn't report the peer's clock skew, because its own clock may be
@@ -170,6 +167,11 @@ impl Links {
                 refusal.why.clone(),
             ),
         }
+    }
+
+    pub(super) fn report_name_taken(&self, name: &NestName) {
+        self.counts.count_refusal(Reason::NAME_TAKEN.label());
+        self.control.on_event(Event::NameTaken(name.clone()));
     }
 
     pub(super) fn refused(&self, reason: &'static str, peer: String, why: String) {

@@ -119,10 +119,11 @@ impl Links {
         taken(hello, state, Some(Duration::ZERO))
     }
 
-    /// Whether a running nest at another address has the peer's name. A link to the peer would
-    /// replace that nest, whichever side has dialled.
-    pub(super) fn is_name_held_elsewhere(&self, peer: &Peer, open: &OpenLinks) -> bool {
-        self.name_holder(&peer.name, peer.id, open).is_some_and(|it| it.address != peer.address)
+    /// The state of the running nest that has the peer's name at another address. A link to the
+    /// peer would replace that nest, whichever side has dialled.
+    pub(super) fn holder_elsewhere(&self, peer: &Peer, open: &OpenLinks) -> Option<NestState> {
+        let holder = self.name_holder(&peer.name, peer.id, open)?;
+        (holder.address != peer.address).then_some(holder.state)
     }
 
     /// Returns the running nest that has this name, unless its ID is `id`.

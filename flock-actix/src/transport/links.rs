@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex, Weak};
 use std::time::Duration;
 
 use arc_swap::ArcSwap;
-use flock_proto::{Input, NestId, NestName, Peer, Time, View};
+use flock_proto::{Input, NestId, NestName, NestState, Peer, Time, View};
 use tokio::task::AbortHandle;
 
 use crate::runtime::lock;
@@ -285,7 +285,11 @@ impl Links {
         let me = self.id();
         let peer = &link.peer;
         let mut open = lock(&self.open);
-        if self.is_name_held_elsewhere(peer, &open) {
+        if let Some(holder) = self.holder_elsewhere(peer, &open) {
+            drop(open);
+            if holder == NestState::Up {
+                self.report_name_taken(&peer.name);
+            }
             return false;
         }
         let stays = open.control.get(&peer.id).is_some_and(|old| {

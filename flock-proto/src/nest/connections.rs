@@ -62,9 +62,13 @@ impl Seeds {
         self.cut_off_until
     }
 
-    /// Notes that a link has closed before its nest became a member.
-    pub(super) fn note_cut_off(&mut self, io: &Io) {
+    /// Handles a link that has closed before the nest at `address` became a member.
+    pub(super) fn on_cut_off(&mut self, io: &mut Io, address: &str) {
         self.cut_off_until = io.now() + io.config.form_after;
+        if io.me.seeds.is_empty() && io.peers().is_first_join() {
+            // If the peer refuses this nest, only the answer to a dial says why.
+            io.dial(address);
+        }
     }
 
     /// Restarts the search, for a nest that was already up.

@@ -147,10 +147,12 @@ async fn a_second_nest_with_the_name_of_a_running_one_is_refused() {
 async fn a_dialled_nest_with_the_name_of_a_running_one_does_not_replace_it() {
     let (a, b) = (body("a", 1).await, body("b", 2).await);
     a.is_linked_to(&b).await;
+    a.knows(&[&b]);
     let newcomer = body("b", 3).await;
     a.links.dial(newcomer.address.clone());
     until(|| a.inputs(|i| matches!(i, Input::DialFailed { .. })) == 1).await;
     assert_eq!((a.opened(), a.closed()), (1, 0));
+    assert_eq!(a.events(), [Event::NameTaken(b.name.clone())]);
 }
 
 #[tokio::test]

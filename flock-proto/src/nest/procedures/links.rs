@@ -50,7 +50,7 @@ impl Nest {
         self.io.peers_mut().forget_features(id);
         let Peer { name, address, .. } = &link.peer;
         if !self.io.peers().alive().contains(&id) {
-            self.seeds.note_cut_off(&self.io);
+            self.seeds.on_cut_off(&mut self.io, address);
         } else if !Seeds::has_lost_name(self.io.peers(), id, name, address) {
             // A nest that has lost its name takes a new ID and pauses. A probe would end the pause.
             self.probes.begin(&mut self.io, id, address);
