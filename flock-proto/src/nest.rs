@@ -7,15 +7,16 @@
 //! [`Nest`] connects the topics:
 //!
 //! - this file: [`Nest::handle`] passes each input to its topic, and `frames` each frame.
-//! - `round`: the steps that run after every input.
+//! - `new`: the initial state.
 //! - `tick`: when each timer is due, and what it does.
+//! - `round`: the steps that run after every input.
 //! - `procedures`: the events that concern several topics, such as a new link or a new view.
-//! - `new`, `inspect`, `forecast`: the initial state, and read-only access.
+//! - `inspect`, `forecast`: read-only access.
 //!
 //! The topics about nests, which can't reach any bird:
 //!
 //! - `membership`: cards, joining, the view, and this nest's share of the ring.
-//! - `connections`: seeds, and whether the process behind a broken link is dead.
+//! - `connections`: seeds, when the join began, and whether the process behind a broken link is dead.
 //!
 //! The topics about birds, which can't change who is a member:
 //!

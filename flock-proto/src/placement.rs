@@ -21,11 +21,18 @@
 //!
 //! Existing features cover most rules. To keep all birds off a nest, give it weight 0. To restrict
 //! single birds, use a label: older releases understand labels, and an idle or stored bird keeps
-//! them. To keep a species off a nest, leave it out in `own_profile` (`nest/io/peers.rs`).
-//! Placement ignores labels and species while a member runs version 0.1.0, so a rule that must hold
-//! even then also belongs in `Birds::can_run`.
+//! them.
 //!
-//! Any other rule takes these steps. Skip steps 2 and 5 if it needs no property of the bird.
+//! **A rule about a species and a nest's own settings** changes no message or record. Add it to
+//! `SpeciesRules` (`base/hosting.rs`), and leave the species out in `own_profile`
+//! (`nest/io/peers.rs`), as `Bird::NEST_LABELS` does. `supervision/bird_supervisor.rs` of
+//! `flock-actix` fills the rules, and `sim/placement.rs` does for the simulator. Placement ignores
+//! labels and species while a member runs version 0.1.0, so a rule that must hold even then also
+//! belongs in `Birds::can_run`. In `flock-actix`, `delivery/missing_labels.rs`, `error.rs`,
+//! `monitor/health.rs` and `inspector/birds.rs` tell users why a bird has no nest.
+//!
+//! **Any other rule** takes these steps. Skip steps 2 and 5 if it treats all birds of a species
+//! alike.
 //!
 //! 1. Add the nest's property to `Hosting`, and in `profile.rs` to `Profile` and, as an `Option`,
 //!    to `WireProfile`. Fill it in `own_profile`, which runs once. A later change must raise the
@@ -40,9 +47,9 @@
 //!    `Placement::runner`. Otherwise the ring alone picks the owner, which then can't run the bird.
 //! 4. Add the property to `Profile::hash_into`, for views in which all members support it. Views
 //!    with equal fingerprints must place all birds alike.
-//! 5. Released nests take an unknown need for a label that no nest has. Add a `Newer`, and refuse
-//!    such starts beside them, as `nest/requests/requester.rs` and `nest/birds/starts.rs` do for
-//!    labels. In `flock-actix`, `delivery/missing_labels.rs` explains an unmet need to users.
+//! 5. Released nests take an unknown need for a label that no nest has. Add a `Newer`, and its
+//!    bit to `Features::OURS` (`base/features.rs`). Refuse such starts beside older nests, as
+//!    `nest/requests/requester.rs` and `nest/birds/starts.rs` do for labels.
 //!
 //! To add a way to spread names over nests, add a `Rule` in `ring.rs`, and choose it in
 //! `agreed_rule` in `eligibility.rs`. The compiler doesn't flag `Ring::owner`, `Ring::arcs` and

@@ -15,7 +15,8 @@
 //!    `Input::Start`, `nest/birds/inputs.rs` and `wire/requests.rs`. To show it, add it to
 //!    `BirdInfo` in `nest/inspect.rs` and in `api/info.rs` of `flock-actix`. The live page and
 //!    `flockctl` list birds from `BirdSummary`, through `inspector/birds.rs`. The bird itself sees
-//!    the field only if `Effect::Hatch` carries it.
+//!    the field only if `Effect::Hatch` carries it. The compiler doesn't flag the next step, in
+//!    `control/nest_actor.rs`. It then leads from `HatchOrder` to `supervision/hatch.rs`.
 //! 4. The record of an idle bird that is durable or on demand may be removed, and a `FirstCall`
 //!    writes a new one. The field survives that only if `FirstCall` (`wire/requests.rs`) carries
 //!    it. For a durable bird, so must `Origin` (`interface/demand.rs`, built in
