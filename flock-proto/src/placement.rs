@@ -21,7 +21,8 @@
 //!
 //! Existing features cover most rules. To keep all birds off a nest, give it weight 0. To restrict
 //! single birds, use a label: older releases understand labels, and an idle or stored bird keeps
-//! them.
+//! them. A nest's settings are in `Hosting`. Users set them through `api/builder/hosting.rs` and
+//! `settings.rs` of `flock-actix`, and `docs/configuration.md` lists them.
 //!
 //! **A rule about a species and a nest's own settings** changes no message or record. Add it to
 //! `SpeciesRules` (`base/hosting.rs`), and leave the species out in `own_profile`
@@ -29,15 +30,16 @@
 //! `flock-actix` fills the rules, and `sim/placement.rs` does for the simulator. Placement ignores
 //! labels and species while a member runs version 0.1.0, so a rule that must hold even then also
 //! belongs in `Birds::can_run`. In `flock-actix`, `delivery/missing_labels.rs`, `error.rs`,
-//! `monitor/health.rs` and `inspector/birds.rs` tell users why a bird has no nest.
+//! `monitor/health.rs` and `inspector/birds.rs` tell users why a bird has no nest. Such a rule
+//! makes nests differ (see the last paragraph), and `plain_hosts.rs` doesn't count a species that
+//! is left out.
 //!
 //! **Any other rule** takes these steps. Skip steps 2 and 5 if it treats all birds of a species
 //! alike.
 //!
 //! 1. Add the nest's property to `Hosting`, and in `profile.rs` to `Profile` and, as an `Option`,
 //!    to `WireProfile`. Fill it in `own_profile`, which runs once. A later change must raise the
-//!    profile's `version` and send it again, as `nest/membership/plain_ring.rs` does. Users set it
-//!    through `api/builder/hosting.rs` and `settings.rs` of `flock-actix`.
+//!    profile's `version` and send it again, as `nest/membership/plain_ring.rs` does.
 //! 2. In `profile.rs`, add the bird's need to `Needs`, and test it in `Profile::meets`. `older.rs`
 //!    spells it into the bytes of `Arguments`. `Arguments::with_store` and a durable bird's row
 //!    rebuild those, so they must keep it: see step 4 in `registry/record.rs`. `Needs` doesn't know

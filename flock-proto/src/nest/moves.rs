@@ -1,5 +1,7 @@
 //! Limits how many birds move away from this nest at a time and in a second, and records why they
-//! move and how long that takes.
+//! move and how long that takes, from the moment that a move begins.
+//!
+//! A bird whose new owner isn't ready yet is not queued here: see `away` in `instances.rs`.
 
 use std::time::Duration;
 

@@ -1,5 +1,11 @@
 //! A bird's record, and its translation to and from the codec's [`Entry`].
 //!
+//! Released nests reject a message with unknown flags, and drop what they don't know when they copy
+//! a record. One may join at any time, and the registry doesn't know to whom it sends. The old
+//! fields have no room either: `older.rs` spells only facts that those nests may act on, and a
+//! label is a need. So a field that merely informs requires a new release that refuses the old
+//! ones (`WIRE_VERSION` in `wire/control.rs`), or belongs in the bird's own arguments.
+//!
 //! To add a field:
 //!
 //! 1. Add it to [`Record`]. The compiler then leads to both translations below, and to
@@ -12,10 +18,8 @@
 //!    `Entry::check` validates what peers send.
 //! 3. Set it in `Registry::start_at`, which `nest/birds/starts.rs` and `nest/birds/first_call.rs`
 //!    call. A value from the user also travels from the `api` of `flock-actix` through
-//!    `Input::Start`, `nest/birds/inputs.rs` and `wire/requests.rs`. To show it, add it to
-//!    `BirdInfo` in `nest/inspect.rs` and in `api/info.rs` of `flock-actix`. The live page and
-//!    `flockctl` list birds from `BirdSummary`, through `inspector/birds.rs`. The bird itself sees
-//!    the field only if `Effect::Hatch` carries it. The compiler doesn't flag the next step, in
+//!    `Input::Start`, `nest/birds/inputs.rs` and `wire/requests.rs`. The bird itself sees the field
+//!    only if `Effect::Hatch` carries it. The compiler doesn't flag the next step, in
 //!    `control/nest_actor.rs`. It then leads from `HatchOrder` to `supervision/hatch.rs`.
 //! 4. The record of an idle bird that is durable or on demand may be removed, and a `FirstCall`
 //!    writes a new one. The field survives that only if `FirstCall` (`wire/requests.rs`) carries
@@ -23,15 +27,12 @@
 //!    `nest/demand/first_call.rs`) and the store's row, in a new format. In `flock-actix`, see
 //!    `durable/record.rs`, `supervision/stored_bird.rs`, `delivery/first_calls.rs` and
 //!    `delivery/stored_names.rs`.
+//! 5. To show it, add it to `BirdInfo` and `BirdSummary` in `nest/inspect.rs`. In `flock-actix`, it
+//!    goes into `Whereabouts` (one bird) and `BirdInfo` (lists) in `api/info.rs`, and through
+//!    `inspector/birds.rs` to `http/page/birds.js`, `flockctl` and `docs/api.md`.
 //!
 //! The simulator, tests and benches build these values, too. The compiler finds them with
 //! `--workspace --all-targets --all-features`.
-//!
-//! Released nests reject a message with unknown flags, and drop what they don't know when they copy
-//! a record. One may join at any time, and the registry doesn't know to whom it sends. The old
-//! fields have no room either: `older.rs` spells only facts that those nests may act on, and a
-//! label is a need. So a field that merely informs requires a new release that refuses the old
-//! ones (`WIRE_VERSION` in `wire/control.rs`), or belongs in the bird's own arguments.
 //!
 //! A field changes neither which of two records wins, nor the digests, which cover only a record's
 //! name and `dot`. `Change` doesn't report it.

@@ -18,7 +18,8 @@
 //!
 //! A timer can tell users something with `Io::report`. A new `Event` needs a text in
 //! `interface/event.rs` and a row in `docs/logging.md`. `flock-actix` logs it at the level `INFO`,
-//! unless `control/events/log.rs` says otherwise.
+//! unless `control/events/log.rs` says otherwise. An event about one bird appears in that bird's
+//! history only if `control/events/journal.rs` lists it.
 //!
 //! Work that is due at least once a second, and may run more often, needs no timer: see
 //! `Birds::maintain`. The timers of users' birds are `nest/reminders.rs`.
