@@ -16,7 +16,8 @@
 //! The topics about nests, which can't reach any bird:
 //!
 //! - `membership`: cards, joining, the view, and this nest's share of the ring.
-//! - `connections`: seeds, when the join began, and whether the process behind a broken link is dead.
+//! - `connections`: seeds, the start time of the join, and whether the process behind a broken link
+//!   is dead.
 //!
 //! The topics about birds, which can't change who is a member:
 //!

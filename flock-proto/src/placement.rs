@@ -27,12 +27,14 @@
 //! **A rule about a species and a nest's own settings** changes no message or record. Add it to
 //! `SpeciesRules` (`base/hosting.rs`), and leave the species out in `own_profile`
 //! (`nest/io/peers.rs`), as `Bird::NEST_LABELS` does. `supervision/bird_supervisor.rs` of
-//! `flock-actix` fills the rules, and `sim/placement.rs` does for the simulator. Placement ignores
-//! labels and species while a member runs version 0.1.0, so a rule that must hold even then also
-//! belongs in `Birds::can_run`. In `flock-actix`, `delivery/missing_labels.rs`, `error.rs`,
-//! `monitor/health.rs` and `inspector/birds.rs` tell users why a bird has no nest. Such a rule
-//! makes nests differ (see the last paragraph), and `plain_hosts.rs` doesn't count a species that
-//! is left out.
+//! `flock-actix` builds `SpeciesRules`, and so does `sim/placement.rs`. Placement ignores labels
+//! and species while a member runs version 0.1.0, so a rule that must hold even then also belongs
+//! in `Birds::can_run`. In `flock-actix`, `delivery/missing_labels.rs`, `error.rs`,
+//! `monitor/health.rs` and `inspector/birds.rs` tell users why a bird has no nest.
+//!
+//! Such a rule has two side effects. `View::is_uniform` becomes false if nests then differ in their
+//! species (see the last paragraph). And if all members leave a durable species out,
+//! `plain_hosts.rs` no longer refuses a nest that runs this species without a store.
 //!
 //! **Any other rule** takes these steps. Skip steps 2 and 5 if it treats all birds of a species
 //! alike.

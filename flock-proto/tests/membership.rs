@@ -337,9 +337,10 @@ fn of_nests_that_claim_one_name_at_different_seeds_only_one_ever_comes_up() {
                 ids.extend(rivals.iter().filter_map(|&host| Some(world.nest(host)?.id())));
                 world.running().len() == 3 && sees_all(world, 3)
             });
-            // A rival that loses takes a new ID, and pauses for longer than the winner needs.
+            // A nest takes a new ID each time that it loses the name. Without stalls, the winner is
+            // up before a loser retries, so there are fewer new IDs than nests.
             let have_paused = stalls > 0 || ids.len() < 2 * rivals.len();
-            // The checks fail if a nest comes up and then loses its name.
+            // The simulator reports a violation if a nest comes up and then loses its name.
             has_one && have_paused && world.broken().is_none()
         });
     }

@@ -66,7 +66,8 @@ impl Seeds {
     pub(super) fn on_cut_off(&mut self, io: &mut Io, address: &str) {
         self.cut_off_until = io.now() + io.config.form_after;
         if io.me.seeds.is_empty() && io.peers().is_first_join() {
-            // If the peer refuses this nest, only the answer to a dial says why.
+            // Dial the peer back to learn why it hung up, for example because this nest's name is
+            // taken. Only the accepting side of a handshake can send a refusal.
             io.dial(address);
         }
     }

@@ -1,7 +1,9 @@
 //! Limits how many birds move away from this nest at a time and in a second, and records why they
 //! move and how long that takes, from the moment that a move begins.
 //!
-//! A bird whose new owner isn't ready yet is not queued here: see `away` in `instances.rs`.
+//! A bird enters the queue of moves only once its destination is ready to take it.
+//! `Instances::away` lists all birds that must move, including those that still wait for their
+//! destination.
 
 use std::time::Duration;
 

@@ -1,10 +1,10 @@
 //! A bird's record, and its translation to and from the codec's [`Entry`].
 //!
-//! Released nests reject a message with unknown flags, and drop what they don't know when they copy
-//! a record. One may join at any time, and the registry doesn't know to whom it sends. The old
-//! fields have no room either: `older.rs` spells only facts that those nests may act on, and a
-//! label is a need. So a field that merely informs requires a new release that refuses the old
-//! ones (`WIRE_VERSION` in `wire/control.rs`), or belongs in the bird's own arguments.
+//! A new field breaks compatibility with released nests, so it needs a new `WIRE_VERSION`
+//! (`wire/control.rs`). Those nests reject a message with unknown flags, and drop unknown data when
+//! they copy a record. The registry can't omit the field just for them, because it doesn't know to
+//! whom it sends. Encoding the value as a label, as `older.rs` does, would restrict where the bird
+//! may run. If the value is only informational, put it into the bird's own arguments instead.
 //!
 //! To add a field:
 //!
@@ -19,17 +19,18 @@
 //! 3. Set it in `Registry::start_at`, which `nest/birds/starts.rs` and `nest/birds/first_call.rs`
 //!    call. A value from the user also travels from the `api` of `flock-actix` through
 //!    `Input::Start`, `nest/birds/inputs.rs` and `wire/requests.rs`. The bird itself sees the field
-//!    only if `Effect::Hatch` carries it. The compiler doesn't flag the next step, in
-//!    `control/nest_actor.rs`. It then leads from `HatchOrder` to `supervision/hatch.rs`.
+//!    only if `Effect::Hatch` carries it. In `flock-actix`, copy it into `HatchOrder` in
+//!    `control/nest_actor.rs`, which the compiler doesn't flag, and on to `supervision/hatch.rs`.
 //! 4. The record of an idle bird that is durable or on demand may be removed, and a `FirstCall`
 //!    writes a new one. The field survives that only if `FirstCall` (`wire/requests.rs`) carries
 //!    it. For a durable bird, so must `Origin` (`interface/demand.rs`, built in
 //!    `nest/demand/first_call.rs`) and the store's row, in a new format. In `flock-actix`, see
 //!    `durable/record.rs`, `supervision/stored_bird.rs`, `delivery/first_calls.rs` and
 //!    `delivery/stored_names.rs`.
-//! 5. To show it, add it to `BirdInfo` and `BirdSummary` in `nest/inspect.rs`. In `flock-actix`, it
-//!    goes into `Whereabouts` (one bird) and `BirdInfo` (lists) in `api/info.rs`, and through
-//!    `inspector/birds.rs` to `http/page/birds.js`, `flockctl` and `docs/api.md`.
+//! 5. To show the field to users, add it to `BirdInfo` and `BirdSummary` in `nest/inspect.rs`. In
+//!    `api/info.rs` of `flock-actix`, add it to `Whereabouts`, which describes one bird, and to
+//!    `BirdInfo`, which is used in lists. For the JSON API and its clients, update
+//!    `inspector/birds.rs`, `http/page/birds.js`, `flockctl` and `docs/api.md`.
 //!
 //! The simulator, tests and benches build these values, too. The compiler finds them with
 //! `--workspace --all-targets --all-features`.

@@ -133,7 +133,7 @@ async fn a_second_nest_with_the_name_of_a_running_one_is_refused() {
         newcomer
             .inputs(|i| matches!(i, Input::NameTaken { soon_free, .. } if *soon_free == expected))
     };
-    // Until the holder is a member, it may yet fail to join.
+    // The refusal says `soon_free` while `b` isn't a member, because its join may still fail.
     newcomer.links.dial(a.address.clone());
     until(|| refusals(true) == 1).await;
     a.knows(&[&b]);

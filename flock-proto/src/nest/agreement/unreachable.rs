@@ -69,7 +69,7 @@ impl Missing {
     }
 
     /// Under a quorum policy, treats a new member as missing if it may already run birds. The
-    /// member doesn't report its birds until it has entered the hash ring.
+    /// member tells this nest which birds it runs only after it has entered the hash ring.
     pub(crate) fn note_stranger(&mut self, io: &Io, member: &Member) {
         let has_lived = io.peers().roster.card(member.id).is_some_and(Card::has_lived);
         if io.config.policy != Policy::Available && member.state == NestState::Joining && has_lived

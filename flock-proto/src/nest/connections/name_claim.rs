@@ -109,8 +109,8 @@ impl Seeds {
             && *card.address != *me.address
     }
 
-    /// Whether nest `id` has lost its name to a nest with a greater ID at another address. This nest
-    /// may know of the winner from its card, or only from a link.
+    /// Whether nest `id` has lost its name to a nest with a greater ID at another address. This
+    /// nest may know of the winner from its card, or only from a link.
     pub(crate) fn has_lost_name(peers: &Peers, id: NestId, name: &NestName, address: &str) -> bool {
         let card = peers.roster.named(name).map(|card| (card.id, &*card.address));
         let linked = peers.links.values().map(|link| &link.peer).filter(|peer| peer.name == *name);

@@ -52,7 +52,8 @@ impl Nest {
         if !self.io.peers().alive().contains(&id) {
             self.seeds.on_cut_off(&mut self.io, address);
         } else if !Seeds::has_lost_name(self.io.peers(), id, name, address) {
-            // A nest that has lost its name takes a new ID and pauses. A probe would end the pause.
+            // Don't probe a nest that has lost its name. It is backing off under a new, greater ID,
+            // and a new link would let it replace the winner.
             self.probes.begin(&mut self.io, id, address);
         }
     }
