@@ -173,6 +173,38 @@ pub enum Event {
     },
     /// The store works again after [`StoreFails`](Self::StoreFails).
     StoreWorks,
+    /// The store has lost commits that it had confirmed, for example in a failover to a standby that
+    /// lagged. The durable birds on this nest hatch again from what the store has.
+    StoreWentBack {
+        /// A bird whose commit is lost. Others may have lost theirs, too.
+        bird: BirdName,
+    },
+    /// A durable bird uses 80 % of one of its limits. Each instance reports each limit once.
+    NearLimit {
+        /// The bird.
+        bird: BirdName,
+        /// What is limited, as a text such as `bytes of state`.
+        what: &'static str,
+        /// How much the bird uses.
+        used: usize,
+        /// The limit.
+        most: usize,
+    },
+    /// The handler of a durable bird's reminder has changed the state before an await, which removes
+    /// the firing. A nest reports this once for each species and type of reminder.
+    HandlerAtRisk {
+        /// The bird that has the reminder.
+        bird: BirdName,
+        /// The reminder's name.
+        reminder: BirdName,
+    },
+    /// Such a handler didn't come to its end, or its end wasn't stored. It doesn't run again.
+    ReminderCutOff {
+        /// The bird that had the reminder.
+        bird: BirdName,
+        /// The reminder's name.
+        reminder: BirdName,
+    },
     /// Another instance of a durable bird has written its row. The instance on this nest drops what
     /// it hadn't committed, and the bird hatches again from the store. Also reported if a bird of a
     /// species that `rehatches` does so, because another instance may have run.
@@ -396,6 +428,27 @@ impl Event {
                 write!(f, "the store fails, and this nest keeps trying: {why}")
             }
             Self::StoreWorks => write!(f, "the store works again"),
+            Self::StoreWentBack { bird } => write!(
+                f,
+                "the store has lost commits that it had confirmed, among them one of {bird}; \
+                 answered changes are gone, so check what happened before the failover or restore"
+            ),
+            Self::NearLimit { bird, what, used, most } => write!(
+                f,
+                "{bird} is near a limit, with {used} of {most} {what}; changes beyond it will be \
+                 refused"
+            ),
+            Self::HandlerAtRisk { bird, reminder } => write!(
+                f,
+                "the handler of the reminder {reminder} of {bird} changes the state before an \
+                 await, so a move or a crash can cut it off for good; change the state only after \
+                 the last await"
+            ),
+            Self::ReminderCutOff { bird, reminder } => write!(
+                f,
+                "the handler of the reminder {reminder} of {bird} was cut off and won't run again, \
+                 because it had changed the state before an await; check whether its work is done"
+            ),
             Self::Superseded(b) => write!(
                 f,
                 "another instance of {b} may have changed its stored state; it hatches again"

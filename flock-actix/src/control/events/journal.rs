@@ -165,6 +165,10 @@ impl JournalEntry {
             | Event::CallsInterrupted { bird, .. }
             | Event::ReminderNotHeard(bird)
             | Event::ReminderFailed { bird, .. }
+            | Event::HandlerAtRisk { bird, .. }
+            | Event::ReminderCutOff { bird, .. }
+            | Event::StoreWentBack { bird }
+            | Event::NearLimit { bird, .. }
             | Event::Superseded(bird)
             | Event::NotWoken { bird, .. }
             | Event::Undelivered { bird, .. }

@@ -115,6 +115,7 @@ const fn occurs_in_masses(event: &Event) -> bool {
             | Event::ReminderFailed { .. }
             | Event::StoreFails { .. }
             | Event::StoreWorks
+            | Event::NearLimit { .. }
             | Event::Superseded(_)
             | Event::NotWoken { .. }
             | Event::Undelivered { .. }
@@ -156,7 +157,11 @@ pub(super) const fn level(event: &Event) -> Level {
         | Event::CallsInterrupted { .. }
         | Event::ReminderNotHeard(_)
         | Event::ReminderFailed { .. }
+        | Event::HandlerAtRisk { .. }
+        | Event::ReminderCutOff { .. }
         | Event::StoreFails { .. }
+        | Event::StoreWentBack { .. }
+        | Event::NearLimit { .. }
         | Event::NotWoken { .. }
         | Event::Undelivered { .. }
         | Event::NoEligibleNest(_)
