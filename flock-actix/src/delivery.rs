@@ -62,6 +62,7 @@ pub(crate) mod commands;
 pub(crate) mod courier;
 mod deadlines;
 pub(crate) mod decode;
+pub(crate) mod deletions;
 pub(crate) mod due;
 pub(crate) mod effects;
 mod encoded_calls;

@@ -19,6 +19,7 @@
 //! - `outbox`: the messages (*letters*) that a bird has sent through its state. `outboxes`: their
 //!   number and age on this nest.
 //! - `reminders`: the reminders of one bird. `firing`: the one that is being handled.
+//! - `row_end`: stops or erases a row from outside its instance.
 //! - `loader`: reads the rows, or the receipts, of many birds together.
 //! - `trust`: whether another instance of a bird may have run unnoticed.
 //! - `outage`: whether the store works.
@@ -33,6 +34,7 @@ mod outboxes;
 pub(crate) mod receipts;
 pub(crate) mod record;
 pub(crate) mod reminders;
+pub(crate) mod row_end;
 pub(crate) mod storage;
 pub(crate) mod trust;
 pub(crate) mod turns;

@@ -1,18 +1,22 @@
 //! Requests about birds that a store keeps: stopping, deleting and listing them.
+//!
+//! - `end_request`: the steps of one stop or deletion.
+
+mod end_request;
 
 use std::sync::Arc;
 use std::time::Duration;
 
-use flock_proto::{BirdName, Input, SpeciesId};
+use flock_proto::{BirdName, Input};
 use tokio::sync::{Semaphore, oneshot};
 
 use crate::api::request::{DEADLINE, Request};
+use crate::api::stored::end_request::EndRequest;
 use crate::bird::Bird;
-use crate::durable::record::Record;
 use crate::durable::storage::{Operation, PATIENCE, Storage};
-use crate::error::{CallError, RequestError};
+use crate::error::RequestError;
 use crate::flock::Flock;
-use crate::store::{ListedBird, Row, Status};
+use crate::store::{ListedBird, Status};
 
 /// The most birds that [`Flock::stored_birds`] returns at a time.
 const MAX_PAGE: usize = 10_000;
@@ -25,6 +29,8 @@ impl Flock {
     /// Also erases the state of a [durable](crate::Stored) bird that was stopped before, or whose
     /// row can't be read.
     ///
+    /// One request erases once, and doesn't begin to do so after its deadline.
+    ///
     /// # Errors
     /// - [`NoSuchBird`](RequestError::NoSuchBird): neither a bird nor a state has this name.
     /// - [`NoStore`](RequestError::NoStore): this nest has no store.
@@ -34,8 +40,9 @@ impl Flock {
         let (flock, name) = (self.without_keeper(), BirdName::new(name));
         Request::new(move |within| async move {
             let (name, storage) = (name?, flock.storage()?);
-            let delete = flock.clone().delete_stored(storage, name, within);
-            flock.run_detached(within, delete).await
+            let deadline = storage.now() + within;
+            let request = EndRequest { flock: flock.clone(), storage, name, deadline };
+            flock.run_detached(within, request.delete()).await
         })
     }
 
@@ -66,7 +73,7 @@ impl Flock {
     }
 
     /// Runs a request on a thread of the nest, because the caller's runtime may have no timers. The
-    /// request goes on after the deadline, so that it isn't left half done.
+    /// request goes on after the deadline, to see the end of the operation that it has begun.
     fn run_detached<
         T: Send + 'static,
         F: Future<Output = Result<T, RequestError>> + Send + 'static,
@@ -97,8 +104,10 @@ impl Flock {
         within: Duration,
     ) -> Option<Vec<Result<(), RequestError>>> {
         let (storage, flock) = (self.storage().ok()?, self.without_keeper());
+        let deadline = storage.now() + within;
         let stop = |(name, _): &(BirdName, T)| {
-            flock.clone().stop_stored(storage.clone(), name.clone(), within)
+            let (flock, storage, name) = (flock.clone(), storage.clone(), name.clone());
+            EndRequest { flock, storage, name, deadline }.stop()
         };
         Some(self.run_each(names.iter().map(stop).collect(), within).await)
     }
@@ -155,72 +164,6 @@ impl Flock {
         outcomes
     }
 
-    /// Stops a bird that may be durable.
-    ///
-    /// A running instance marks its own row when it is stopped. A sleeping bird is woken for that, so
-    /// that the registry orders the stop against calls and starts. Only if no instance could run
-    /// does this request mark the row.
-    async fn stop_stored(
-        self,
-        storage: Arc<Storage>,
-        name: BirdName,
-        within: Duration,
-    ) -> Result<(), RequestError> {
-        let (core, plane, wanted) = (self.core(), self.plane(), name.clone());
-        let registered =
-            core.inspect(move |nest| nest.find(&wanted)).await.ok_or(RequestError::Closed)?;
-        let view = plane.view();
-        let is_durable = |species| {
-            view.members().iter().flat_map(|it| &it.profile).any(|it| it.is_durable(species))
-        };
-        if registered.as_ref().is_some_and(|bird| !is_durable(bird.species)) {
-            return self.stop_registered(name, within).await;
-        }
-        let row = storage.load_patiently(&name).await.map_err(RequestError::Store)?;
-        let Some(Row { species, record, .. }) = row.filter(|row| row.status == Status::Live) else {
-            return self.stop_registered(name, within).await;
-        };
-        let birth = Record::decode(&record).ok().map(|record| record.birth);
-        if registered.is_none() {
-            // If the bird doesn't wake, its row is marked below.
-            let _ = plane.wake(&name, SpeciesId::of(&species), plane.hlc(), PATIENCE).await;
-        }
-        let was_running = was_found(self.stop_registered(name.clone(), within).await)?;
-        let marked = storage.mark_stopped(&name, birth).await.map_err(RequestError::Store)?;
-        self.finish(&name, was_running, marked, within).await
-    }
-
-    async fn delete_stored(
-        self,
-        storage: Arc<Storage>,
-        name: BirdName,
-        within: Duration,
-    ) -> Result<(), RequestError> {
-        let was_running = was_found(self.stop_registered(name.clone(), within).await)?;
-        let erased = storage.erase(&name).await.map_err(RequestError::Store)?;
-        self.finish(&name, was_running, erased, within).await
-    }
-
-    /// Completes a stop or a deletion. `replaced` is the species of the row that it has replaced.
-    async fn finish(
-        &self,
-        name: &BirdName,
-        was_running: bool,
-        replaced: Option<String>,
-        within: Duration,
-    ) -> Result<(), RequestError> {
-        let Some(species) = replaced else {
-            return was_running.then_some(()).ok_or(RequestError::NoSuchBird);
-        };
-        // A call may have hatched the bird from the old row just before that was replaced.
-        match self.plane().check_row(name, SpeciesId::of(&species), within).await {
-            Err(CallError::TimedOut | CallError::OutcomeUnknown | CallError::NotStored { .. }) => {
-                Err(RequestError::TimedOut)
-            }
-            _ => Ok(()),
-        }
-    }
-
     /// Stops the bird that has this name in the registry.
     pub(super) async fn stop_registered(
         &self,
@@ -228,12 +171,5 @@ impl Flock {
         within: Duration,
     ) -> Result<(), RequestError> {
         self.request(within, move |req, deadline| Input::Stop { req, name, deadline }).await
-    }
-}
-
-fn was_found(stopped: Result<(), RequestError>) -> Result<bool, RequestError> {
-    match stopped {
-        Err(RequestError::NoSuchBird) => Ok(false),
-        stopped => stopped.map(|()| true),
     }
 }

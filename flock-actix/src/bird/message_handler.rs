@@ -16,6 +16,7 @@ use crate::bird::traced_response;
 use crate::bird::{Bird, Hears, Migration, Wire};
 use crate::codec::{self, Format};
 use crate::delivery::boxed_call::BoxedCall;
+use crate::delivery::deletions::{self, DELETING};
 use crate::delivery::due::Retry;
 use crate::delivery::envelope::{Append, CallInfo, EncodedCall, Envelope, TypedMessage};
 use crate::delivery::feeds::wire::FOLLOW;
@@ -27,6 +28,7 @@ use crate::delivery::terms::{TERMS, Terms, Wrapped};
 use crate::delivery::unanswered_calls::LazyInFlight;
 use crate::delivery::{DataPlane, claims, gated_answers};
 use crate::durable::firing::{Failure, Outcome};
+use crate::durable::turns::Turns;
 use crate::error::CallError;
 use crate::runtime::activity;
 use crate::spans;
@@ -140,11 +142,17 @@ pub(crate) fn run<B: Bird>(
             match call.info.message {
                 TERMS if B::DURABLE => run_on_terms(call, bird, ctx, in_flight),
                 // The row that is due belongs to an earlier bird, and the waker looks after it.
-                WAKE if B::DURABLE && !has_row(in_flight) => {
+                WAKE if B::DURABLE && !turns_of(in_flight).is_some_and(Turns::has_row) => {
                     call.into_reply().fail(CallError::NoSuchBird)
                 }
                 WAKE | CHECK if B::DURABLE => {
                     run_encoded(const { MessageId::of("flock.chirp") }, call, bird, ctx, in_flight);
+                }
+                DELETING
+                    if B::DURABLE
+                        && let Some(turns) = turns_of(in_flight) =>
+                {
+                    deletions::note(call, turns.gate());
                 }
                 message => run_encoded(message, call, bird, ctx, in_flight),
             }
@@ -152,8 +160,8 @@ pub(crate) fn run<B: Bird>(
     }
 }
 
-fn has_row(in_flight: &LazyInFlight) -> bool {
-    in_flight.get().and_then(|it| it.turns.as_ref()).is_some_and(|turns| turns.has_row())
+fn turns_of(in_flight: &LazyInFlight) -> Option<&Turns> {
+    in_flight.get()?.turns.as_deref()
 }
 
 /// A withdrawal concerns the name, so a durable bird of any species takes it.

@@ -13,6 +13,7 @@ use flock_proto::{BirdName, Event, MessageId, SpeciesId};
 use crate::delivery::DataPlane;
 use crate::delivery::envelope::CallInfo;
 use crate::delivery::terms::{TERMS, Terms, Wrapped};
+use crate::durable::gate::{Base, Gate};
 use crate::durable::outbox::{Failure, Letter};
 use crate::durable::receipts::{MARK_LIFE, Mark};
 use crate::durable::reminders::micros;
@@ -185,11 +186,9 @@ impl Courier<'_> {
             let version =
                 Version::unchanged(row.as_ref()).after(Changes { receipts, ..Changes::default() });
             let species = row.as_ref().map_or(&letter.species, |row| &row.species);
-            if self
-                .storage
-                .commit(self.to, species, row.as_ref().map(|row| row.stamp), version)
-                .await
-            {
+            let base = Base::of(row.as_ref());
+            let gate = Gate::new(self.storage.clone(), self.to.clone(), species.clone(), base);
+            if gate.commit_alone(version).await.is_ok() {
                 return Some(false);
             }
         }

@@ -20,7 +20,7 @@ use crate::durable::version::Version;
 use crate::error::CallError;
 use crate::runtime::lock;
 use crate::runtime::panics::caught;
-use crate::store::{MARKER_LIFE, Row, StoreError, StoreErrorKind, Write};
+use crate::store::{MARKER_LIFE, Row, Status, StoreError, StoreErrorKind, Write};
 
 /// A bird takes no further message while it holds this many answers, or once a change has waited
 /// this long for its commit.
@@ -36,12 +36,27 @@ pub(crate) struct Gate {
     name: BirdName,
     /// A random number. Version `n` is written with the stamp `stamps + n`.
     stamps: i64,
-    /// The stamp of version 0. `None` if the bird had no row.
-    loaded: Option<i64>,
+    base: Base,
     committed: AtomicU64,
     /// Whether the gate was closed or has got a change of reminders. Saves the bird's thread a lock.
     has_news: AtomicBool,
     state: Mutex<State>,
+}
+
+/// The row that a gate builds on, which is its version 0.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Base {
+    /// `None` if the name had no row.
+    pub(super) stamp: Option<i64>,
+    /// Whether the name had no row, or a deletion marker, which may expire at any time.
+    may_vanish: bool,
+}
+
+impl Base {
+    pub(crate) fn of(row: Option<&Row>) -> Self {
+        let may_vanish = row.is_none_or(|row| row.status == Status::Deleted);
+        Self { stamp: row.map(|row| row.stamp), may_vanish }
+    }
 }
 
 #[derive(Default)]
@@ -63,6 +78,8 @@ struct State {
     is_stalled: bool,
     /// While the bird has no row: when it looked up the receipt that it has written first.
     first_look_up: Option<Time>,
+    /// No attempt begins after this time.
+    deadline: Option<Time>,
 }
 
 /// A commit that the store hasn't accepted yet.
@@ -92,13 +109,31 @@ impl Gate {
         storage: Arc<Storage>,
         name: BirdName,
         species: String,
-        loaded: Option<i64>,
+        base: Base,
+    ) -> Arc<Self> {
+        Self::with_stamps(storage.random().cast_signed(), storage, name, species, base)
+    }
+
+    /// A gate whose version 1 keeps the stamp of this row, and so supersedes no instance. It may only
+    /// make changes that such an instance can overwrite without harm.
+    pub(crate) fn in_place(storage: Arc<Storage>, row: &Row) -> Arc<Self> {
+        let base = Base { stamp: Some(row.stamp), may_vanish: false };
+        let (name, species) = (row.name.clone(), row.species.clone());
+        Self::with_stamps(row.stamp.wrapping_sub(1), storage, name, species, base)
+    }
+
+    fn with_stamps(
+        stamps: i64,
+        storage: Arc<Storage>,
+        name: BirdName,
+        species: String,
+        base: Base,
     ) -> Arc<Self> {
         Arc::new(Self {
-            stamps: storage.random().cast_signed(),
+            stamps,
             storage,
             name,
-            loaded,
+            base,
             committed: AtomicU64::new(0),
             has_news: AtomicBool::new(false),
             state: Mutex::new(State { species, ..State::default() }),
@@ -125,7 +160,15 @@ impl Gate {
     }
 
     fn stamp_of(&self, version: u64) -> Option<i64> {
-        if version == 0 { self.loaded } else { Some(self.stamps.wrapping_add_unsigned(version)) }
+        if version == 0 {
+            self.base.stamp
+        } else {
+            Some(self.stamps.wrapping_add_unsigned(version))
+        }
+    }
+
+    const fn may_have_no_row(&self, committed: u64) -> bool {
+        committed == 0 && self.base.may_vanish
     }
 
     /// Whether a row with this stamp is one of this instance's `versions`.
@@ -136,6 +179,7 @@ impl Gate {
     ) -> bool {
         let version = stamp.map(|stamp| stamp.wrapping_sub(self.stamps).cast_unsigned());
         stamp == self.stamp_of(*versions.start())
+            || (stamp.is_none() && self.may_have_no_row(*versions.start()))
             || version.is_some_and(|it| versions.contains(&it))
     }
 
@@ -166,6 +210,17 @@ impl Gate {
         committed
     }
 
+    /// Commits the only version of a gate that has no instance.
+    pub(crate) async fn commit_alone(self: Arc<Self>, version: Version) -> Result<(), CallError> {
+        let (held, committed) = HeldAnswer::waiter(0, 1);
+        self.publish(Some(version), [held]);
+        committed.await
+    }
+
+    pub(super) fn set_deadline(&self, deadline: Time) {
+        lock(&self.state).deadline = Some(deadline);
+    }
+
     /// Whether the bird must wait for the store before it takes another message. If so, its task is
     /// woken after the next commit.
     pub(crate) fn is_full(&self) -> bool {
@@ -180,7 +235,7 @@ impl Gate {
 
     /// Call this when a turn writes a receipt that the bird looked for at this time.
     pub(super) fn rely_on_look_up(&self, at: Time) {
-        if self.stamp_of(self.last_committed()).is_none() {
+        if self.may_have_no_row(self.last_committed()) {
             lock(&self.state).first_look_up.get_or_insert(at);
         }
     }
@@ -238,12 +293,13 @@ impl Gate {
             state.flight = Some(Flight { number, write, since, may_have_landed, is_in_doubt });
         }
         let first_look_up = state.first_look_up;
+        let is_late = state.deadline.is_some_and(|deadline| self.storage.now() >= deadline);
         let flight = state.flight.as_mut()?;
         // A first commit is accepted again once a deletion marker has expired. It would then bring back
         // a bird that an earlier attempt has created, or replace a receipt that a rival has written.
         let is_too_old = |since| self.storage.now().since(since) > MARKER_LIFE / 2;
         let risky_since = first_look_up.or(flight.is_in_doubt.then_some(flight.since));
-        if flight.write.seen.is_none() && risky_since.is_some_and(is_too_old) {
+        if is_late || (flight.write.seen.is_none() && risky_since.is_some_and(is_too_old)) {
             drop(state);
             self.abandon();
             return None;
@@ -258,7 +314,12 @@ impl Gate {
         state.is_queued = false;
         if !is_accepted {
             state.flight.iter_mut().for_each(|it| it.may_have_landed = it.is_in_doubt);
-            state.closed.get_or_insert_with(superseded);
+            // The marker that the write builds on may have expired, so it is tried on no row, too.
+            let first =
+                state.flight.as_mut().filter(|_| self.may_have_no_row(self.last_committed()));
+            if first.and_then(|it| it.write.seen.take()).is_none() {
+                state.closed.get_or_insert_with(superseded);
+            }
         } else if let Some(flight) = state.flight.take() {
             self.committed.store(flight.number, Ordering::Release);
         }
@@ -372,9 +433,14 @@ mod tests {
         let system = SystemClock { host: Default::default(), error: Arc::default() };
         let clocks = (Clock::start(&system), system);
         let storage = Storage::new("test".into(), Arc::new(MemoryStore::new()), clocks, drop);
-        let is_attempted = |loaded, minutes: u64| {
+        let is_attempted = |stamp: Option<i64>, minutes: u64| {
             let name = BirdName::new("robin").expect("a name");
-            let gate = Gate::new(storage.clone(), name, "owl".into(), loaded);
+            let gate = Gate::new(
+                storage.clone(),
+                name,
+                "owl".into(),
+                Base { stamp, may_vanish: stamp.is_none() },
+            );
             gate.rely_on_look_up(Time::from_micros(
                 storage.now().as_micros() - minutes * 60_000_000,
             ));

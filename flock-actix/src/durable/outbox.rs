@@ -79,7 +79,7 @@ pub(super) struct Load {
 }
 
 impl Outbox {
-    pub(super) fn new(id: u64) -> Box<Self> {
+    pub(crate) fn new(id: u64) -> Box<Self> {
         Box::new(Self { id, last: 0, letters: BTreeMap::new() })
     }
 

@@ -1,5 +1,5 @@
-//! What a bird notes about the keyed calls and letters that it has handled, so that it recognises
-//! their repeats. `docs/internals/durable.md` specifies the format.
+//! What the store notes about keyed calls, letters and requests that have taken effect, so that their
+//! repeats are recognised. `docs/internals/durable.md` specifies the format.
 
 use std::collections::{HashMap, HashSet, VecDeque};
 use std::time::Duration;
@@ -8,10 +8,13 @@ use bytes::Bytes;
 use flock_proto::Time;
 
 use crate::error::CallError;
-use crate::store::Receipt;
+use crate::store::{Changes, Receipt};
 
 /// How long a receiver remembers an outbox after the last letter from it.
 pub(crate) const MARK_LIFE: Duration = Duration::from_secs(30 * 86_400);
+
+/// How long a [`Deed`] is remembered. No request is repeated for nearly as long.
+const DEED_LIFE: Duration = Duration::from_secs(86_400);
 
 const ANSWERED: u8 = 0;
 const BEGUN: u8 = 255;
@@ -30,6 +33,30 @@ pub(crate) struct Mark {
     pub(crate) number: u64,
     /// Whether that letter was withdrawn by its sender, and not handled.
     pub(crate) is_withdrawn: bool,
+}
+
+/// A request that has taken effect on a name. The row can't tell that for long, because the next bird
+/// of the name replaces it.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Deed {
+    /// The start request with this key has created its bird. Written again when the bird ends.
+    Start(u64),
+    Deletion(u64),
+}
+
+impl Deed {
+    pub(crate) fn key(self) -> Bytes {
+        let (kind, id) = match self {
+            Self::Start(key) => (b"s", key),
+            Self::Deletion(request) => (b"d", request),
+        };
+        [&kind[..], &id.to_le_bytes()].concat().into()
+    }
+
+    pub(super) fn changes(self) -> Changes {
+        let receipt = Receipt { value: Bytes::from_static(&[1]), life: DEED_LIFE };
+        Changes { receipts: [(self.key(), receipt)].into(), ..Changes::default() }
+    }
 }
 
 impl CallReceipt {

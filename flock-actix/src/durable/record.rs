@@ -65,7 +65,7 @@ impl Record {
 
     /// What a stopped bird keeps.
     pub(super) fn stopped(self) -> Self {
-        Self { reminders: self.reminders.only_returns(), ..self }
+        Self { args: Bytes::new(), reminders: self.reminders.only_returns(), ..self }
     }
 
     /// What a deletion marker keeps: the letters that are still on their way.

@@ -11,20 +11,18 @@ use flock_proto::{BirdName, Event, Histogram, Time};
 use tokio::time::{sleep, timeout};
 
 use crate::durable::committer::{Abandoned, Committer, Lane};
-use crate::durable::gate::Gate;
 use crate::durable::loader::Loader;
 pub(crate) use crate::durable::outage::Operation;
 use crate::durable::outage::Outage;
 use crate::durable::outboxes::Outboxes;
-use crate::durable::record::{Birth, Record};
 use crate::durable::reminders::since_1970;
+use crate::durable::row_end::AnnouncedDeletions;
 use crate::durable::trust::Trust;
-use crate::durable::version::Version;
 use crate::runtime::clock::{Clock, SystemClock};
 use crate::runtime::lock;
 use crate::runtime::panics::caught;
 use crate::runtime::threads::Executor;
-use crate::store::{Changes, Row, Status, Store, StoreError, StoreErrorKind, StoreFuture};
+use crate::store::{Row, Store, StoreError, StoreErrorKind, StoreFuture};
 
 /// How long calls and requests wait for a store that fails. A database that restarts is usually
 /// back by then. Afterwards they fail with the store's error, well before their deadline.
@@ -46,6 +44,7 @@ pub(crate) struct Storage {
     pub(crate) counters: StoreCounters,
     pub(super) committer: Committer,
     pub(crate) outboxes: Outboxes,
+    pub(crate) deletions: AnnouncedDeletions,
     /// When this nest opened the store, by its own clock.
     pub(crate) opened: Time,
     rows: Arc<Loader<BirdName>>,
@@ -87,6 +86,7 @@ impl Storage {
             counters: StoreCounters::default(),
             committer: Committer::default(),
             outboxes: Outboxes::default(),
+            deletions: AnnouncedDeletions::default(),
             opened: clock.now(),
             rows: Loader::new(),
             receipts: Loader::new(),
@@ -252,68 +252,6 @@ impl Storage {
                 read => return read,
             }
         }
-    }
-
-    /// Marks the row of a live bird as stopped, and cancels its reminders. If `birth` is given,
-    /// another bird of the same name is spared. Returns the species if this call changed the row.
-    pub(crate) async fn mark_stopped(
-        self: &Arc<Self>,
-        name: &BirdName,
-        birth: Option<Birth>,
-    ) -> Result<Option<String>, StoreError> {
-        self.replace(name, |row| {
-            if row.status != Status::Live {
-                return Ok(None);
-            }
-            let corrupt = |why| StoreError::new(StoreErrorKind::Corrupt, format!("{name}: {why}"));
-            let record = Record::decode(&row.record).map_err(corrupt)?;
-            Ok(birth
-                .is_none_or(|it| it == record.birth)
-                .then(|| Version::new(1, Status::Stopped, record)))
-        })
-        .await
-    }
-
-    /// Replaces a bird's row with a deletion marker. Returns the species, if there was a bird.
-    pub(crate) async fn erase(
-        self: &Arc<Self>,
-        name: &BirdName,
-    ) -> Result<Option<String>, StoreError> {
-        self.replace(name, |row| {
-            Ok((row.status != Status::Deleted).then(|| match Record::decode(&row.record) {
-                Ok(record) => Version::new(1, Status::Deleted, record),
-                Err(_) => Version::unchanged(None).after(Changes::clearing()),
-            }))
-        })
-        .await
-    }
-
-    /// Commits what `change` makes of a row. Begins again if somebody else has written meanwhile.
-    pub(crate) async fn replace(
-        self: &Arc<Self>,
-        name: &BirdName,
-        change: impl Fn(&Row) -> Result<Option<Version>, StoreError>,
-    ) -> Result<Option<String>, StoreError> {
-        loop {
-            let Some(row) = self.load_patiently(name).await? else { return Ok(None) };
-            let Some(version) = change(&row)? else { return Ok(None) };
-            if self.commit(name, &row.species, Some(row.stamp), version).await {
-                return Ok(Some(row.species));
-            }
-        }
-    }
-
-    /// Commits version 1 on top of the stamp `seen`. Returns whether the store has confirmed it.
-    pub(crate) async fn commit(
-        self: &Arc<Self>,
-        name: &BirdName,
-        species: &str,
-        seen: Option<i64>,
-        version: Version,
-    ) -> bool {
-        let gate = Gate::new(self.clone(), name.clone(), species.into(), seen);
-        gate.publish(Some(version), []);
-        gate.committed(1).await.is_ok()
     }
 }
 

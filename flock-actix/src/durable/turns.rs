@@ -25,8 +25,8 @@ use bytes::Bytes;
 
 use crate::durable::firing::Firing;
 use crate::durable::gate::{Gate, HeldAnswer};
-use crate::durable::receipts::Receipts;
-use crate::durable::record::{Record, State};
+use crate::durable::receipts::{Deed, Receipts};
+use crate::durable::record::{Birth, Record, State};
 use crate::durable::reminders::{ReminderList, StoredReminder};
 use crate::durable::turns::beside::EncodeMap;
 use crate::durable::turns::outbox::{OpenPost, Post};
@@ -488,6 +488,9 @@ impl Turns {
 
 impl Books {
     fn take_unpublished(&mut self, number: u64) -> (Option<Version>, Vec<HeldAnswer>) {
+        if let (Birth::Start(key), false, 0) = (self.record.birth, self.has_row, self.published) {
+            self.changes.absorb(Deed::Start(key).changes());
+        }
         let is_new = std::mem::replace(&mut self.published, number) < number;
         let version = is_new.then(|| {
             Version::new(number, self.status, self.record.clone())

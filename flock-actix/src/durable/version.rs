@@ -2,7 +2,8 @@
 
 use bytes::Bytes;
 
-use crate::durable::record::Record;
+use crate::durable::receipts::Deed;
+use crate::durable::record::{Birth, Record};
 use crate::store::{Changes, Row, Status};
 
 /// The bird as a turn has left it.
@@ -27,12 +28,16 @@ impl Version {
     /// A bird with this status. Of `record` remains what such a bird keeps.
     pub(crate) fn new(number: u64, status: Status, record: Record) -> Self {
         let clears_entries = status == Status::Deleted && record.has_map;
+        let deeds = match record.birth {
+            Birth::Start(key) if status != Status::Live => Deed::Start(key).changes(),
+            _ => Changes::default(),
+        };
         let content = match status {
             Status::Live => Content::Record(record),
             Status::Stopped => Content::Record(record.stopped()),
             Status::Deleted => record.deleted().map_or(Content::MARKER, Content::Record),
         };
-        let changes = Changes { clears_entries, ..Changes::default() };
+        let changes = Changes { clears_entries, ..deeds };
         Self { number, status, content, changes, weight: 0 }
     }
 

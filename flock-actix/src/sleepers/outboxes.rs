@@ -4,17 +4,18 @@
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex};
 
-use flock_proto::BirdName;
+use flock_proto::{BirdName, SpeciesId};
 use tokio::task::JoinSet;
 
 use crate::delivery::DataPlane;
 use crate::delivery::courier::{Courier, Round, WINDOW};
+use crate::durable::gate::{Base, Gate};
 use crate::durable::outbox::{Letter, Outbox};
 use crate::durable::record::Record;
-use crate::durable::storage::Storage;
+use crate::durable::storage::{PATIENCE, Storage};
 use crate::durable::version::Version;
 use crate::runtime::lock;
-use crate::store::Row;
+use crate::store::{Row, Status};
 
 /// The birds whose outboxes this nest is delivering.
 #[derive(Default)]
@@ -43,7 +44,8 @@ impl Outboxes {
 }
 
 async fn deliver(plane: &Arc<DataPlane>, storage: &Arc<Storage>, name: &BirdName) -> Option<()> {
-    let (mut outbox, mut attempts) = (stored(storage, name).await?, JoinSet::new());
+    let mut outbox = outbox_of(&storage.load(name).await.ok()??)?;
+    let mut attempts = JoinSet::new();
     let (id, mut next) = (outbox.id, outbox.receivers().cloned().collect::<Vec<_>>());
     loop {
         for to in next.drain(..) {
@@ -61,20 +63,49 @@ async fn deliver(plane: &Arc<DataPlane>, storage: &Arc<Storage>, name: &BirdName
         if ended.is_empty() {
             continue;
         }
-        let now = storage.earliest_time();
-        storage.replace(name, |row| Ok(settle(row, id, &ended, now))).await.ok()??;
+        outbox = commit(plane, storage, (name, id), &ended).await?;
         for Attempt { to, letters, round } in ended {
             if let (Round::GivenUp(failure), Some(letter)) = (round, letters.first()) {
                 Courier { plane, storage, outbox: id, to: &to }.report(name, letter, failure);
             }
             next.push(to);
         }
-        outbox = stored(storage, name).await.filter(|it| it.id == id)?;
     }
 }
 
-async fn stored(storage: &Storage, name: &BirdName) -> Option<Box<Outbox>> {
-    Record::decode(&storage.load(name).await.ok()??.record).ok()?.outbox
+fn outbox_of(row: &Row) -> Option<Box<Outbox>> {
+    Record::decode(&row.record).ok()?.outbox
+}
+
+/// Removes the letters whose fate is known from the row, and returns the rest of the outbox.
+///
+/// The next bird of this name may have read the row already. Its first commit must not be refused, so
+/// the row keeps its stamp. That bird then sends the letters again, which their receivers recognise.
+async fn commit(
+    plane: &Arc<DataPlane>,
+    storage: &Arc<Storage>,
+    (name, id): (&BirdName, u64),
+    attempts: &[Attempt],
+) -> Option<Box<Outbox>> {
+    let gives_up = attempts.iter().any(|it| matches!(it.round, Round::GivenUp(_)));
+    let mut is_written = false;
+    loop {
+        let row = storage.load_patiently(name).await.ok()??;
+        let Some(version) = settle(&row, id, attempts, storage.earliest_time()) else {
+            let rest = outbox_of(&row).filter(|it| it.id == id);
+            return is_written.then(|| rest.unwrap_or_else(|| Outbox::new(id)));
+        };
+        // A return must not be overwritten. And a user's store may have taken the write for a repeat.
+        if is_written || (gives_up && row.status != Status::Deleted) {
+            let (base, species) = (Base::of(Some(&row)), SpeciesId::of(&row.species));
+            let gate = Gate::new(storage.clone(), name.clone(), row.species, base);
+            is_written |= gate.commit_alone(version).await.is_ok();
+            // If this fails, an instance learns of the new stamp with its next commit.
+            let _ = plane.check_row(name, species, PATIENCE).await;
+        } else {
+            is_written = Gate::in_place(storage.clone(), &row).commit_alone(version).await.is_ok();
+        }
+    }
 }
 
 /// The row without the letters whose fate is known. `None` if it has none of them any more.

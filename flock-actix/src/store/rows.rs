@@ -20,7 +20,8 @@ pub struct Row {
     pub name: BirdName,
     /// The wire name of the bird's species.
     pub species: String,
-    /// A random number that changes with each commit. It identifies the row's version.
+    /// A random number that identifies the row's version. It changes with each commit, unless that
+    /// only removes delivered messages from the outbox.
     pub stamp: i64,
     /// Whether the bird exists.
     pub status: Status,

@@ -7,7 +7,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use bytes::Bytes;
-use flock_proto::{EndWhy, Event, Origin, SpeciesId, Why};
+use flock_proto::{EndWhy, Event, Origin, SpeciesId, Time, Why};
 use tokio::time::{Instant, sleep};
 
 use crate::bird::HatchWhy;
@@ -16,17 +16,19 @@ use crate::delivery::bird_entry::BirdEntry;
 use crate::delivery::effects::{InstanceEnd, fail_all};
 use crate::delivery::species::Species;
 use crate::delivery::stored_names::WAKE;
-use crate::durable::gate::Gate;
+use crate::durable::gate::{Base, Gate};
+use crate::durable::receipts::Deed;
 use crate::durable::record::{Birth, Record, State};
 use crate::durable::reminders::StoredReminder;
+use crate::durable::row_end::{Goal, RowEnd};
 use crate::durable::storage::{READ_AGAIN_AFTER, Storage};
 use crate::durable::trust::Epoch;
 use crate::durable::turns::{Halt, Turns};
-use crate::error::CallError;
+use crate::error::{CallError, RequestError};
 use crate::runtime::panics::caught;
 use crate::store::{Row, Status, StoreError, StoreErrorKind};
 
-/// The pause before a failed attempt to mark a row as stopped is repeated.
+/// The pause before a failed attempt to stop or erase a row is repeated.
 const MARK_AGAIN_AFTER: Duration = Duration::from_millis(100);
 
 /// A durable bird on this nest, through all its instances.
@@ -63,6 +65,8 @@ pub(super) struct Found {
     row: Option<Row>,
     entries: Vec<(Bytes, Bytes)>,
     epoch: Option<Epoch>,
+    /// Whether the start request of the registry's record has created its bird, which has ended since.
+    is_over: bool,
 }
 
 impl Loaded {
@@ -97,9 +101,10 @@ impl StoredBird {
         is_first_hatch: bool,
     ) -> impl Future<Output = Result<Found, InstanceEnd>> + use<> {
         let (entry, storage) = (self.entry.clone(), self.storage.clone());
+        let request = self.origin.request;
         async move {
             loop {
-                match storage.patiently(|| find(&storage, &entry)).await {
+                match storage.patiently(|| find(&storage, &entry, request, is_first_hatch)).await {
                     Ok(Some(found)) => return Ok(found),
                     Ok(None) => sleep(READ_AGAIN_AFTER).await,
                     Err(error) => {
@@ -120,11 +125,11 @@ impl StoredBird {
     pub(super) fn open(
         &mut self,
         species: &Species,
-        Found { row, entries, epoch }: Found,
+        Found { row, entries, epoch, is_over }: Found,
         args: &Bytes,
         (why, is_first_hatch): (Why, bool),
     ) -> Result<(), InstanceEnd> {
-        let stamp = row.as_ref().map(|row| row.stamp);
+        let (stamp, base) = (row.as_ref().map(|row| row.stamp), Base::of(row.as_ref()));
         let marker =
             row.as_ref().filter(|row| row.status == Status::Deleted && !row.record.is_empty());
         let marker = marker
@@ -146,6 +151,7 @@ impl StoredBird {
         let old = row.map(|row| Record::decode(&row.record)).transpose();
         let mut record = match old.map_err(InstanceEnd::NotHatched)? {
             Some(record) if has_row => self.check_stored(record, species)?,
+            _ if is_over => return Err(gone(is_first_hatch)),
             stopped => {
                 self.check_new(species, stamp.is_some(), (why, is_first_hatch))?;
                 self.new_record(stopped, species, args, is_first_hatch)?
@@ -161,7 +167,7 @@ impl StoredBird {
         }
         self.birth = Some(record.birth);
         let gate =
-            Gate::new(self.storage.clone(), self.entry.name.clone(), species.name.into(), stamp);
+            Gate::new(self.storage.clone(), self.entry.name.clone(), species.name.into(), base);
         let args = record.args.clone();
         let loaded = Loaded { turns: Turns::new(gate, record, entries), args, has_row, epoch };
         if self.is_created_by(&loaded) {
@@ -186,7 +192,10 @@ impl StoredBird {
     /// Call this before the bird hatches again.
     pub(super) fn forget_instance(&mut self) {
         let Some(instance) = self.instance.take() else { return };
-        self.had_row |= instance.may_have_row();
+        // If the store has refused to create a started bird, the next instance tries again.
+        let is_unborn =
+            self.is_created_by(&instance) && instance.turns.gate().last_committed() == 0;
+        self.had_row |= instance.may_have_row() && !is_unborn;
         self.interrupted = instance.turns.interrupted().or(self.interrupted.take());
     }
 
@@ -201,7 +210,7 @@ impl StoredBird {
 
     /// Checks that a name without a live row may get a new bird. The registry's record can outlast a
     /// stop or a deletion, for example beyond a partition. `has_ended` says whether the store knows
-    /// of one. Without any row, an older record is from before the species became durable.
+    /// of one, which may be an earlier bird's.
     fn check_new(
         &self,
         species: &Species,
@@ -209,7 +218,7 @@ impl StoredBird {
         (why, is_first_hatch): (Why, bool),
     ) -> Result<(), InstanceEnd> {
         if self.origin.request.is_some() {
-            let is_gone = !is_first_hatch && (has_ended || self.had_row);
+            let is_gone = !is_first_hatch && self.had_row;
             return if is_gone { Err(InstanceEnd::Itself) } else { Ok(()) };
         }
         // A wake-up was meant for the bird that has ended. Only a call starts a new one.
@@ -236,10 +245,7 @@ impl StoredBird {
         args: &Bytes,
         is_first_hatch: bool,
     ) -> Result<Record, InstanceEnd> {
-        let gone = || match is_first_hatch {
-            true => InstanceEnd::NoSuchThing("it was stopped before it hatched".into()),
-            false => InstanceEnd::Itself,
-        };
+        let gone = || gone(is_first_hatch);
         let (birth, args) = match self.origin.request.map(Birth::Start) {
             Some(birth) if stopped.as_ref().is_some_and(|it| it.birth == birth) => {
                 return Err(gone());
@@ -321,8 +327,8 @@ impl StoredBird {
         }
     }
 
-    /// Marks the row as stopped if the bird ends for good. The name isn't free until that is done,
-    /// however long the store is away.
+    /// Marks the row as stopped if the bird ends for good, or erases it if a deletion has stopped the
+    /// bird. The name isn't free until that is done, however long the store is away.
     pub(super) async fn stop_if_ended(&self, end: &InstanceEnd) {
         let last = self.instance.as_ref();
         let has_row = last.is_some_and(Loaded::may_have_row);
@@ -335,6 +341,8 @@ impl StoredBird {
         };
         let is_done =
             last.is_some_and(|it| it.turns.status() != Status::Live && it.turns.is_committed());
+        let deletion = self.storage.deletions.take(&self.entry.name);
+        let deletion = deletion.filter(|_| matches!(end, InstanceEnd::Stopped(..)));
         let plane = &self.entry.home;
         // A nest that shuts down ends its birds as if they were stopped.
         if !ends || is_done || plane.is_closed() {
@@ -342,11 +350,10 @@ impl StoredBird {
         }
         let birth = self.birth.or(self.origin.request.map(Birth::Start));
         let mark = async {
-            while let Err(error) = self.storage.mark_stopped(&self.entry.name, birth).await
-                && error.kind() != StoreErrorKind::Corrupt
-                && !plane.is_closed()
-            {
-                sleep(MARK_AGAIN_AFTER).await;
+            for (goal, deadline) in deletion.into_iter().chain([(Goal::Stop(birth), Time::NEVER)]) {
+                if self.end_row(goal, deadline).await {
+                    break;
+                }
             }
         };
         tokio::select! {
@@ -355,17 +362,53 @@ impl StoredBird {
             () = plane.cut_short() => {}
         }
     }
+
+    /// Returns whether it has replaced the row.
+    async fn end_row(&self, goal: Goal, deadline: Time) -> bool {
+        let mut end = RowEnd::new(&self.storage, &self.entry.name, goal, deadline);
+        while !self.entry.home.is_closed() && self.storage.now() < deadline {
+            match end.attempt().await {
+                Ok(true) => return end.replaced.is_some(),
+                Ok(false) => {}
+                Err(RequestError::Store(error)) if error.kind() == StoreErrorKind::Corrupt => break,
+                Err(_) => sleep(MARK_AGAIN_AFTER).await,
+            }
+        }
+        false
+    }
 }
 
-/// Returns `None` if another instance has committed while the map was being read.
-async fn find(storage: &Storage, entry: &BirdEntry) -> Result<Option<Found>, StoreError> {
+/// How a bird ends whose record in the registry has outlasted it.
+fn gone(is_first_hatch: bool) -> InstanceEnd {
+    match is_first_hatch {
+        true => InstanceEnd::NoSuchThing("it was stopped before it hatched".into()),
+        false => InstanceEnd::Itself,
+    }
+}
+
+/// `request` is the key of the bird's start request. Returns `None` if another instance has committed
+/// between the reads.
+async fn find(
+    storage: &Storage,
+    BirdEntry { name, .. }: &BirdEntry,
+    request: Option<u64>,
+    is_first_hatch: bool,
+) -> Result<Option<Found>, StoreError> {
     let epoch = storage.trust.epoch(storage.now());
-    let row = storage.load(&entry.name).await?;
+    let row = storage.load(name).await?;
+    let may_be_over = row.as_ref().map_or(!is_first_hatch, |row| row.status != Status::Live);
+    let is_over = match request.filter(|_| may_be_over) {
+        Some(key) => storage.receipt(name, Deed::Start(key).key()).await?.is_some(),
+        None => false,
+    };
+    if is_over && storage.load(name).await? != row {
+        return Ok(None);
+    }
     let entries = match row.as_ref().filter(|row| Record::has_map(&row.record)) {
         Some(row) => storage.entries(row).await?,
         None => Some(Vec::new()),
     };
-    Ok(entries.map(|entries| Found { row, entries, epoch }))
+    Ok(entries.map(|entries| Found { row, entries, epoch, is_over }))
 }
 
 /// Fails the calls in the inbox of a bird that can't take them because its store fails. Casts go on

@@ -19,9 +19,10 @@ const OLDEST_SQLITE: i32 = 3_037_000;
 const BUSY_LIMIT: Duration = Duration::from_secs(2);
 
 /// The cache has room for the largest batch. The log shrinks again after a long read has made it
-/// grow.
+/// grow. Without `secure_delete`, erased values would stay in the free parts of the file.
 const WRITER_SETTINGS: &str = "
     PRAGMA cache_size = -8192;
+    PRAGMA secure_delete = ON;
     PRAGMA journal_size_limit = 67108864;";
 
 /// `fullfsync` matters on macOS, whose `fsync` leaves the data in the drive's cache.

@@ -1,0 +1,114 @@
+//! The steps of a request that stops or deletes a bird, on a nest that has a store.
+//!
+//! The nest that runs the bird writes the row when the bird is stopped, and holds the name until then.
+//! The requester writes the row only if that didn't happen. If an instance gets in between, it is
+//! stopped first, so a busy bird can't starve the request.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use flock_proto::{BirdName, SpeciesId, Time};
+
+use crate::delivery::deletions;
+use crate::durable::record::Record;
+use crate::durable::row_end::{Goal, RowEnd};
+use crate::durable::storage::{PATIENCE, Storage};
+use crate::error::{CallError, RequestError};
+use crate::flock::Flock;
+use crate::store::{Row, Status};
+
+pub(super) struct EndRequest {
+    pub(super) flock: Flock,
+    pub(super) storage: Arc<Storage>,
+    pub(super) name: BirdName,
+    pub(super) deadline: Time,
+}
+
+impl EndRequest {
+    /// A sleeping bird is woken, so that the registry orders the stop against calls and starts.
+    pub(super) async fn stop(self) -> Result<(), RequestError> {
+        let (plane, registered) = (self.flock.plane(), self.registered().await?);
+        if registered.is_some_and(|species| !self.is_durable(species)) {
+            return self.stop_registered().await;
+        }
+        let row = self.storage.load_patiently(&self.name).await.map_err(RequestError::Store)?;
+        let Some(Row { species, record, .. }) = row.filter(|row| row.status == Status::Live) else {
+            return self.stop_registered().await;
+        };
+        if registered.is_none() {
+            // If the bird doesn't wake, this request marks its row.
+            let within = PATIENCE.min(self.time_left()? / 2);
+            let _ = plane.wake(&self.name, SpeciesId::of(&species), plane.hlc(), within).await;
+        }
+        self.reach(Goal::Stop(Record::decode(&record).ok().map(|record| record.birth))).await
+    }
+
+    pub(super) async fn delete(self) -> Result<(), RequestError> {
+        self.reach(Goal::Erase(self.storage.random())).await
+    }
+
+    async fn reach(&self, goal: Goal) -> Result<(), RequestError> {
+        let mut end = RowEnd::new(&self.storage, &self.name, goal, self.deadline);
+        let was_running = self.stop_and_write(goal, &mut end).await;
+        if let Some(species) = &end.replaced {
+            self.check_instance(SpeciesId::of(species)).await?;
+        }
+        (was_running? || end.has_effect).then_some(()).ok_or(RequestError::NoSuchBird)
+    }
+
+    /// Returns whether the registry had a bird to stop.
+    async fn stop_and_write(&self, goal: Goal, end: &mut RowEnd<'_>) -> Result<bool, RequestError> {
+        let (mut was_running, mut patience) = (false, PATIENCE);
+        loop {
+            if let Goal::Erase(request) = goal
+                && let Some(species) = self.registered().await?.filter(|it| self.is_durable(*it))
+            {
+                let (bird, within) = ((&self.name, species), patience.min(self.time_left()? / 2));
+                // This fails for a bird that is stuck, can't hatch or runs on an older nest.
+                let deletion = (request, self.deadline);
+                let _ = deletions::announce(self.flock.plane(), bird, deletion, within).await;
+            }
+            match self.stop_registered().await {
+                Ok(()) => was_running = true,
+                Err(RequestError::NoSuchBird) => {}
+                Err(error) => return Err(error),
+            }
+            if end.attempt().await? {
+                return Ok(was_running);
+            }
+            patience = patience.saturating_mul(2);
+        }
+    }
+
+    /// A call may have hatched the bird from the old row just before that was replaced.
+    async fn check_instance(&self, species: SpeciesId) -> Result<(), RequestError> {
+        let within = self.time_left().unwrap_or_default().max(PATIENCE);
+        match self.flock.plane().check_row(&self.name, species, within).await {
+            Err(CallError::TimedOut | CallError::OutcomeUnknown | CallError::NotStored { .. }) => {
+                Err(RequestError::TimedOut)
+            }
+            _ => Ok(()),
+        }
+    }
+
+    async fn stop_registered(&self) -> Result<(), RequestError> {
+        self.flock.stop_registered(self.name.clone(), self.time_left()?).await
+    }
+
+    /// The species of the bird that has the name in the registry.
+    async fn registered(&self) -> Result<Option<SpeciesId>, RequestError> {
+        let name = self.name.clone();
+        let species = self.flock.core().inspect(move |nest| Some(nest.find(&name)?.species));
+        species.await.ok_or(RequestError::Closed)
+    }
+
+    fn is_durable(&self, species: SpeciesId) -> bool {
+        let view = self.flock.plane().view();
+        view.members().iter().flat_map(|it| &it.profile).any(|it| it.is_durable(species))
+    }
+
+    fn time_left(&self) -> Result<Duration, RequestError> {
+        let left = self.deadline.since(self.storage.now());
+        if left.is_zero() { Err(RequestError::TimedOut) } else { Ok(left) }
+    }
+}
