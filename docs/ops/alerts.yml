@@ -107,6 +107,12 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: "The store of {{ $labels.instance }} fails, so calls to durable birds fail. The log has the reason."
+      - alert: FlockStoreWentBack
+        expr: increase(flock_store_rollbacks_total[1h]) > 0
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "The store of {{ $labels.instance }} has lost commits that it had confirmed. Answered changes are gone."
       - alert: FlockOutboxStuck
         expr: flock_outbox_age_seconds > 60
         for: 1m

@@ -22,11 +22,12 @@
 //! - `row_end`: stops or erases a row from outside its instance.
 //! - `loader`: reads the rows, or the receipts, of many birds together.
 //! - `trust`: whether another instance of a bird may have run unnoticed.
-//! - `outage`: whether the store works.
+//! - `outage`: whether the store works. `history`: whether it still has what it has confirmed.
 
 mod committer;
 pub(crate) mod firing;
 pub(crate) mod gate;
+pub(crate) mod history;
 mod loader;
 mod outage;
 pub(crate) mod outbox;

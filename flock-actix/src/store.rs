@@ -129,4 +129,11 @@ pub trait Store: Debug + Send + Sync + 'static {
     /// may leave some for the next call. Flock passes at least [`MARKER_LIFE`], but the conformance
     /// checks pass less.
     fn expire<'a>(&'a self, flock: &'a str, older_than: Duration) -> StoreFuture<'a, ()>;
+
+    /// Returns how often the store has lost a connection. When this number grows, or an operation
+    /// fails, Flock checks that the server still has its commits. Only a store that can change
+    /// servers without an error needs this method. It must return at once, and must not panic.
+    fn reconnects(&self) -> u64 {
+        0
+    }
 }

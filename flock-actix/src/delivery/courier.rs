@@ -14,6 +14,7 @@ use crate::delivery::DataPlane;
 use crate::delivery::envelope::CallInfo;
 use crate::delivery::terms::{TERMS, Terms, Wrapped};
 use crate::durable::gate::{Base, Gate};
+use crate::durable::history::Delivery;
 use crate::durable::outbox::{Failure, Letter};
 use crate::durable::receipts::{MARK_LIFE, Mark};
 use crate::durable::reminders::micros;
@@ -96,8 +97,15 @@ impl Courier<'_> {
                 let _ = self.send(letter, 0).await;
             }
         }
+        self.delivered(last, count)
+    }
+
+    /// Notes that `count` letters have arrived, up to the one with this number.
+    fn delivered(&self, number: u64, count: u64) -> Round {
+        let (to, outbox, at) = (self.to.clone(), self.outbox, self.storage.now());
+        self.storage.history.note_delivery(Delivery { to, outbox, number, at });
         self.storage.counters.delivered_letters.fetch_add(count, Ordering::Relaxed);
-        Round::Delivered(last)
+        Round::Delivered(number)
     }
 
     /// Reports a letter whose return, or loss, is committed.
@@ -163,10 +171,7 @@ impl Courier<'_> {
             _ => self.withdraw_in_store(letter).await,
         };
         match is_handled {
-            Some(true) => {
-                self.storage.counters.delivered_letters.fetch_add(1, Ordering::Relaxed);
-                Round::Delivered(letter.number)
-            }
+            Some(true) => self.delivered(letter.number, 1),
             Some(false) => Round::GivenUp(failure),
             None => Round::Failed,
         }

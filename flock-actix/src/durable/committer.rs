@@ -88,6 +88,10 @@ impl Committer {
         lock(&self.queue).gates.len()
     }
 
+    pub(super) fn is_closed(&self) -> bool {
+        lock(&self.queue).is_closed
+    }
+
     pub(super) fn close(&self) -> Abandoned {
         let closed = Queue { gates: VecDeque::new(), is_closed: true };
         let queue = std::mem::replace(&mut *lock(&self.queue), closed);
@@ -100,11 +104,10 @@ impl Committer {
         while let Some(mut batch) =
             storage.committer.next_batch(lane, max_rows, pause > FIRST_PAUSE).await
         {
-            match commit(&storage, &batch.writes).await {
+            match commit(&storage, &batch).await {
                 Ok(accepted) => {
                     (max_rows, pause) = ((max_rows * 2).min(MAX_ROWS), FIRST_PAUSE);
-                    let results = batch.gates.0.drain(..).zip(accepted);
-                    results.for_each(|(gate, is_accepted)| gate.on_committed(is_accepted));
+                    batch.finish(&storage, &accepted);
                 }
                 Err(error) => {
                     // The cause may lie in one row, for example on a damaged page, or the batch may
@@ -161,17 +164,43 @@ impl Committer {
     }
 }
 
+impl Batch {
+    /// Passes the store's verdicts on, and keeps the smallest accepted write as a witness.
+    fn finish(mut self, storage: &Storage, accepted: &[bool]) {
+        let gates = std::mem::take(&mut self.gates.0);
+        gates.iter().zip(accepted).for_each(|(gate, is_accepted)| gate.on_committed(*is_accepted));
+        let written = (gates.iter().zip(&self.writes).zip(accepted))
+            .filter(|((_, write), is_accepted)| {
+                **is_accepted && write.seen != Some(write.row.stamp)
+            })
+            .map(|((gate, write), _)| (gate, write.row.record.len()));
+        if let Some((gate, bytes)) = written.min_by_key(|(_, bytes)| *bytes)
+            && let Some(lineage) = gate.lineage()
+        {
+            storage.history.note_commit(lineage, bytes);
+        }
+    }
+}
+
 impl Drop for Abandoned {
     fn drop(&mut self) {
         self.0.iter().for_each(|gate| gate.abandon());
     }
 }
 
-async fn commit(storage: &Storage, writes: &[Write]) -> Result<Vec<bool>, StoreError> {
-    let begun = storage.now();
+async fn commit(storage: &Storage, batch: &Batch) -> Result<Vec<bool>, StoreError> {
+    let (Batch { gates, writes }, begun) = (batch, storage.now());
+    let unwritten = |why: String| StoreError::new(StoreErrorKind::Unavailable, why);
     let accepted = storage
         .run(Operation::Commit, |store, flock| {
             Box::pin(async move {
+                if storage.history.is_in_question(storage) {
+                    storage.history.look(storage).await.map_err(|it| unwritten(it.to_string()))?;
+                    // The next batch leaves out the gates that may no longer commit.
+                    if let Some(why) = gates.0.iter().find_map(|gate| gate.obstacle()) {
+                        return Err(unwritten(why.into()));
+                    }
+                }
                 let accepted = store.commit(flock, writes).await?;
                 let why = "the store's `commit` didn't return one result for each write";
                 let error = || StoreError::new(StoreErrorKind::OutcomeUnknown, why);

@@ -14,6 +14,7 @@ use std::time::Duration;
 use flock_proto::{BirdName, Time};
 use tokio::sync::oneshot;
 
+use crate::durable::history::Lineage;
 use crate::durable::reminders::PendingChange;
 use crate::durable::storage::Storage;
 use crate::durable::version::Version;
@@ -37,6 +38,8 @@ pub(crate) struct Gate {
     /// A random number. Version `n` is written with the stamp `stamps + n`.
     stamps: i64,
     base: Base,
+    /// How many rollbacks of the store the nest had seen when this gate was made.
+    rollbacks: u64,
     committed: AtomicU64,
     /// Whether the gate was closed or has got a change of reminders. Saves the bird's thread a lock.
     has_news: AtomicBool,
@@ -80,6 +83,8 @@ struct State {
     first_look_up: Option<Time>,
     /// No attempt begins after this time.
     deadline: Option<Time>,
+    /// The `since` and the status of the last accepted flight.
+    accepted: Option<(Time, Status)>,
 }
 
 /// A commit that the store hasn't accepted yet.
@@ -131,6 +136,7 @@ impl Gate {
     ) -> Arc<Self> {
         Arc::new(Self {
             stamps,
+            rollbacks: storage.history.rollbacks(),
             storage,
             name,
             base,
@@ -171,12 +177,45 @@ impl Gate {
         committed == 0 && self.base.may_vanish
     }
 
+    /// What the store has confirmed of this instance, if anything.
+    pub(crate) fn lineage(&self) -> Option<Lineage> {
+        let (state, &Self { stamps, rollbacks, .. }) = (lock(&self.state), self);
+        let (at, status) = state.accepted?;
+        let (name, base, committed) = (self.name.clone(), self.base.stamp, self.last_committed());
+        let is_deleted = status == Status::Deleted;
+        Some(Lineage { name, base, stamps, committed, is_deleted, at, rollbacks })
+    }
+
+    /// Whether the store has gone back since this gate was made.
+    fn is_outdated(&self) -> bool {
+        self.rollbacks != self.storage.history.rollbacks()
+    }
+
+    /// Why no attempt at a commit may begin any more, if that is so.
+    pub(super) fn obstacle(&self) -> Option<&'static str> {
+        let deadline = lock(&self.state).deadline;
+        let is_late = deadline.is_some_and(|deadline| self.storage.now() >= deadline);
+        let late = is_late.then_some("it was too slow for the deadline of a request");
+        self.is_outdated().then_some("the store has lost commits that it had confirmed").or(late)
+    }
+
+    /// Reads the row, and returns whether it is still this instance's. If not, closes the gate.
+    pub(crate) async fn check_row(
+        self: &Arc<Self>,
+        newest: impl Fn() -> u64,
+    ) -> Result<bool, StoreError> {
+        let (storage, oldest) = (&self.storage, self.last_committed());
+        storage.patiently(|| storage.history.verify(storage)).await?;
+        let stamp = storage.load_patiently(&self.name).await?.map(|row| row.stamp);
+        let is_own = self.is_own(stamp, oldest..=newest()) && !self.is_outdated();
+        if !is_own {
+            self.close(self.obstacle().map_or_else(superseded, Into::into));
+        }
+        Ok(is_own)
+    }
+
     /// Whether a row with this stamp is one of this instance's `versions`.
-    pub(crate) fn is_own(
-        &self,
-        stamp: Option<i64>,
-        versions: std::ops::RangeInclusive<u64>,
-    ) -> bool {
+    fn is_own(&self, stamp: Option<i64>, versions: std::ops::RangeInclusive<u64>) -> bool {
         let version = stamp.map(|stamp| stamp.wrapping_sub(self.stamps).cast_unsigned());
         stamp == self.stamp_of(*versions.start())
             || (stamp.is_none() && self.may_have_no_row(*versions.start()))
@@ -276,6 +315,9 @@ impl Gate {
 
     /// Returns the write that the committer must make next, and counts it as under way.
     pub(super) fn begin_commit(self: &Arc<Self>) -> Option<Write> {
+        if let Some(why) = self.obstacle() {
+            self.close(why.into());
+        }
         let mut state = lock(&self.state);
         if state.closed.is_some() {
             return None;
@@ -293,13 +335,12 @@ impl Gate {
             state.flight = Some(Flight { number, write, since, may_have_landed, is_in_doubt });
         }
         let first_look_up = state.first_look_up;
-        let is_late = state.deadline.is_some_and(|deadline| self.storage.now() >= deadline);
         let flight = state.flight.as_mut()?;
         // A first commit is accepted again once a deletion marker has expired. It would then bring back
         // a bird that an earlier attempt has created, or replace a receipt that a rival has written.
         let is_too_old = |since| self.storage.now().since(since) > MARKER_LIFE / 2;
         let risky_since = first_look_up.or(flight.is_in_doubt.then_some(flight.since));
-        if is_late || (flight.write.seen.is_none() && risky_since.is_some_and(is_too_old)) {
+        if flight.write.seen.is_none() && risky_since.is_some_and(is_too_old) {
             drop(state);
             self.abandon();
             return None;
@@ -321,6 +362,7 @@ impl Gate {
                 state.closed.get_or_insert_with(superseded);
             }
         } else if let Some(flight) = state.flight.take() {
+            state.accepted = Some((flight.since, flight.write.row.status));
             self.committed.store(flight.number, Ordering::Release);
         }
         self.advance(state);
@@ -335,11 +377,6 @@ impl Gate {
             flight.may_have_landed = flight.is_in_doubt;
         }
         self.advance(state);
-    }
-
-    /// Closes the gate because the store has a row that this instance didn't write.
-    pub(crate) fn supersede(self: &Arc<Self>) {
-        self.close(superseded());
     }
 
     /// Stops trying to commit, and fails the answers that are held.

@@ -24,11 +24,14 @@ const MAX_LOAD_OF_ONE: Load = Load { letters: 1024, bytes: 256 << 10 };
 /// has usually removed it by then.
 const WAKE_AFTER: i64 = 1_000_000;
 
+/// How many numbers an instance skips before its first letter, at least.
+const NUMBER_GAP: u64 = 1 << 20;
+
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Outbox {
     /// A random number, by which receivers tell this outbox from all others.
     pub(crate) id: u64,
-    /// The number of the last letter. The first has number 1.
+    /// The number of the last letter. Numbers grow, and have gaps.
     last: u64,
     /// The letters for each receiver, oldest first. No list is empty.
     letters: BTreeMap<BirdName, Queue>,
@@ -97,6 +100,15 @@ impl Outbox {
 
     pub(super) fn letters(&self) -> impl Iterator<Item = &Arc<Letter>> {
         self.letters.values().flat_map(|it| &it.0)
+    }
+
+    /// Skips the numbers that an earlier instance may have used in commits that the store has lost. A
+    /// receiver would take them for repeats. `now` is in microseconds since 1970.
+    ///
+    /// The nanoseconds of the clock outrun any sender. The gap helps where clocks disagree.
+    pub(super) fn skip_numbers(&mut self, now: i64) {
+        let by_clock = now.saturating_mul(1000).max(0).cast_unsigned();
+        self.last = by_clock.max(self.last + NUMBER_GAP);
     }
 
     /// Adds a letter, and gives it its number.

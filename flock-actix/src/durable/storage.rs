@@ -11,6 +11,7 @@ use flock_proto::{BirdName, Event, Histogram, Time};
 use tokio::time::{sleep, timeout};
 
 use crate::durable::committer::{Abandoned, Committer, Lane};
+use crate::durable::history::History;
 use crate::durable::loader::Loader;
 pub(crate) use crate::durable::outage::Operation;
 use crate::durable::outage::Outage;
@@ -41,6 +42,7 @@ pub(crate) struct Storage {
     pub(crate) flock: String,
     pub(crate) store: Arc<dyn Store>,
     pub(crate) trust: Trust,
+    pub(crate) history: History,
     pub(crate) counters: StoreCounters,
     pub(super) committer: Committer,
     pub(crate) outboxes: Outboxes,
@@ -83,6 +85,7 @@ impl Storage {
             flock,
             store,
             trust: Trust::default(),
+            history: History::default(),
             counters: StoreCounters::default(),
             committer: Committer::default(),
             outboxes: Outboxes::default(),
@@ -103,6 +106,7 @@ impl Storage {
         for lane in Lane::ALL {
             commits_on.spawn(Committer::run(self.clone(), lane));
         }
+        loads_on.spawn(History::watch(Arc::downgrade(self)));
         loads_on.spawn(self.rows.clone().run(self.clone()));
         loads_on.spawn(self.receipts.clone().run(self.clone()));
     }
@@ -169,6 +173,7 @@ impl Storage {
         begin: impl FnOnce(&'a dyn Store, &'a str) -> StoreFuture<'a, T>,
     ) -> Result<T, StoreError> {
         lock(&self.outage).begin(operation, self.now());
+        let era = self.history.era(self);
         // The store may be the user's code. Its panic must not end the task that serves all birds.
         let mut future = std::pin::pin!(async { begin(&*self.store, &self.flock).await });
         let future = std::future::poll_fn(|cx| match caught(|| future.as_mut().poll(cx)) {
@@ -180,6 +185,7 @@ impl Storage {
         let result =
             result.unwrap_or_else(|why| Err(StoreError::new(StoreErrorKind::OutcomeUnknown, why)));
         let error = result.as_ref().err();
+        self.history.note_operation(self, era, error);
         self.counters.errors[operation as usize]
             .fetch_add(error.is_some().into(), Ordering::Relaxed);
         let event = lock(&self.outage).end(operation, self.now(), error);

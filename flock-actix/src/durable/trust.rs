@@ -60,6 +60,11 @@ impl Trust {
             .then(|| Epoch(self.epoch.load(Ordering::Acquire)))
     }
 
+    /// Makes each instance compare its row once more.
+    pub(super) fn begin_epoch(&self) {
+        self.epoch.fetch_add(1, Ordering::AcqRel);
+    }
+
     /// Renews or ends the lease. Call this every second, and whenever `contact` changes.
     pub(crate) fn renew(&self, now: Time, contact: Contact) {
         let mut renewals = lock(&self.renewals);

@@ -14,6 +14,9 @@ use crate::runtime::lock;
 /// the thread counts as stuck.
 const STUCK_AFTER: Duration = Duration::from_secs(15);
 
+/// How long a rollback of the store counts as a problem.
+const ROLLBACK_SHOWN_FOR: Duration = Duration::from_secs(3600);
+
 /// The result of [`Flock::health`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
@@ -97,6 +100,8 @@ pub enum Problem {
         /// The store's last error, or how long it hasn't answered.
         why: String,
     },
+    /// In the last hour, this nest has seen that the store had lost confirmed commits.
+    StoreWentBack,
     /// A worker thread has been blocked for at least a second.
     Blocked {
         /// The bird and the message that block the thread.
@@ -140,6 +145,9 @@ impl Flock {
         for (species, birds) in plane.all_species().map(|it| (it.name, it.outage.birds())) {
             problems.extend((birds > 0).then_some(Problem::HatchesFail { species, birds }));
         }
+        let rollback = plane.storage.get().and_then(|it| it.history.last_rollback());
+        let rollback = rollback.filter(|at| plane.now().since(*at) < ROLLBACK_SHOWN_FOR);
+        problems.extend(rollback.map(|_| Problem::StoreWentBack));
         let blocked = lock(&plane.stats.blocked).clone();
         problems.extend(blocked.into_iter().map(|(by, time)| Problem::Blocked { by, time }));
         let ready = alive
@@ -197,6 +205,11 @@ impl fmt::Display for Problem {
             Self::StoreFails { why } => {
                 write!(f, "the store fails, so calls to durable birds wait or fail: {}", Shown(why))
             }
+            Self::StoreWentBack => write!(
+                f,
+                "the store has lost commits in the last hour, so answered changes are gone; check \
+                 what happened before the failover or restore"
+            ),
             Self::Blocked { by, time } => {
                 write!(f, "{} has blocked its thread for {} s", Shown(by), time.as_secs())
             }

@@ -174,6 +174,8 @@ fn store(out: &mut Writer<'_>, storage: &Storage) -> fmt::Result {
     let rows = rows.map(|(name, it)| (name, counters.errors[it as usize].load(Relaxed)));
     out.counters("store_errors", "Failed operations of the store.", ["operation"], rows)?;
     out.gauge("store_backlog", "Birds that wait for their commit to begin.", storage.backlog())?;
+    let rollbacks = storage.history.rollbacks();
+    out.counter("store_rollbacks", "Times that the store has lost confirmed commits.", rollbacks)?;
     let superseded = counters.superseded.load(Relaxed);
     out.counter("superseded", "Instances that another instance has outdated.", superseded)?;
     let rows = [(["call"], &counters.repeated_calls), (["outbox"], &counters.repeated_letters)];

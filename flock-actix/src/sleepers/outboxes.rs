@@ -44,6 +44,7 @@ impl Outboxes {
 }
 
 async fn deliver(plane: &Arc<DataPlane>, storage: &Arc<Storage>, name: &BirdName) -> Option<()> {
+    let rollbacks = storage.history.rollbacks();
     let mut outbox = outbox_of(&storage.load(name).await.ok()??)?;
     let mut attempts = JoinSet::new();
     let (id, mut next) = (outbox.id, outbox.receivers().cloned().collect::<Vec<_>>());
@@ -63,7 +64,7 @@ async fn deliver(plane: &Arc<DataPlane>, storage: &Arc<Storage>, name: &BirdName
         if ended.is_empty() {
             continue;
         }
-        outbox = commit(plane, storage, (name, id), &ended).await?;
+        outbox = commit(plane, storage, (name, id), &ended, rollbacks).await?;
         for Attempt { to, letters, round } in ended {
             if let (Round::GivenUp(failure), Some(letter)) = (round, letters.first()) {
                 Courier { plane, storage, outbox: id, to: &to }.report(name, letter, failure);
@@ -86,11 +87,16 @@ async fn commit(
     storage: &Arc<Storage>,
     (name, id): (&BirdName, u64),
     attempts: &[Attempt],
+    rollbacks: u64,
 ) -> Option<Box<Outbox>> {
     let gives_up = attempts.iter().any(|it| matches!(it.round, Round::GivenUp(_)));
     let mut is_written = false;
     loop {
         let row = storage.load_patiently(name).await.ok()??;
+        // The store has gone back, and may have lost the receipts.
+        if storage.history.rollbacks() != rollbacks {
+            return None;
+        }
         let Some(version) = settle(&row, id, attempts, storage.earliest_time()) else {
             let rest = outbox_of(&row).filter(|it| it.id == id);
             return is_written.then(|| rest.unwrap_or_else(|| Outbox::new(id)));

@@ -53,6 +53,10 @@ impl Store for PostgresStore {
         self.0.run(Lane::Read, |db| async move { schema::open(&db).await })
     }
 
+    fn reconnects(&self) -> u64 {
+        self.0.lost_connections()
+    }
+
     fn load<'a>(&'a self, flock: &'a str, names: &'a [BirdName]) -> StoreFuture<'a, Vec<Row>> {
         self.0.run(Lane::Read, move |db| async move { queries::load(&db, flock, names).await })
     }

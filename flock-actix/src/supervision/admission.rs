@@ -59,6 +59,7 @@ type Check = Pin<Box<dyn Future<Output = Result<Finding, StoreError>>>>;
 enum Finding {
     /// The row is this instance's, as of this epoch and for this many messages.
     OwnRow(Option<Epoch>, usize),
+    /// The instance is superseded.
     OtherRow,
     Receipts(Vec<Bytes>, Vec<Option<Bytes>>),
 }
@@ -102,7 +103,7 @@ impl Admission {
                 Ok(Finding::OwnRow(epoch, messages)) => {
                     (self.epoch, self.covered, self.is_fresh) = (epoch, messages, true);
                 }
-                Ok(Finding::OtherRow) => turns.gate().supersede(),
+                Ok(Finding::OtherRow) => {}
                 Ok(Finding::Receipts(keys, values)) => {
                     turns.receipts().learn(keys.into_iter().zip(values))
                 }
@@ -220,12 +221,10 @@ impl Admission {
     fn check_row(&mut self, turns: Rc<Turns>, entry: &BirdEntry) -> Check {
         let (messages, withdrawals) = entry.with(|state| (state.inbox.len(), state.withdrawals()));
         (self.covered, self.withdrawals) = (0, withdrawals);
-        let storage = turns.gate().storage().clone();
+        let storage = turns.gate().storage();
         let epoch = storage.trust.epoch(storage.now());
         Box::pin(async move {
-            let (gate, oldest) = (turns.gate(), turns.gate().last_committed());
-            let stamp = storage.load_patiently(gate.name()).await?.map(|row| row.stamp);
-            let is_own = gate.is_own(stamp, oldest..=turns.version());
+            let is_own = turns.gate().check_row(|| turns.version()).await?;
             Ok(if is_own { Finding::OwnRow(epoch, messages) } else { Finding::OtherRow })
         })
     }

@@ -36,7 +36,17 @@ pub(super) fn start(turns: &Rc<Turns>, plane: &Arc<DataPlane>) {
 /// failure.
 async fn deliver(turns: &Turns, plane: &Arc<DataPlane>, to: &BirdName) {
     let (storage, mut window, mut pause) = (turns.gate().storage(), WINDOW, FIRST_PAUSE);
+    let mut checked = storage.history.era(storage);
     while let Some((outbox, letters)) = turns.next_letters(to, window).await {
+        // After an interruption, the store may no longer have these letters.
+        let era = storage.history.era(storage);
+        if era != checked {
+            match turns.gate().check_row(|| turns.version()).await {
+                Ok(true) => checked = era,
+                Err(_) if !turns.is_halted() && !plane.is_closed() => continue,
+                _ => return,
+            }
+        }
         let courier = Courier { plane, storage, outbox, to };
         // After a failure, the letters behind the first would most likely be sent in vain.
         window = 1;

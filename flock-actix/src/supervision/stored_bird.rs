@@ -17,6 +17,7 @@ use crate::delivery::effects::{InstanceEnd, fail_all};
 use crate::delivery::species::Species;
 use crate::delivery::stored_names::WAKE;
 use crate::durable::gate::{Base, Gate};
+use crate::durable::history::Lineage;
 use crate::durable::receipts::Deed;
 use crate::durable::record::{Birth, Record, State};
 use crate::durable::reminders::StoredReminder;
@@ -45,6 +46,8 @@ pub(super) struct StoredBird {
     /// Whether an earlier instance on this nest has read or written a live row.
     had_row: bool,
     was_superseded: bool,
+    /// What the previous instance on this nest has committed.
+    previous: Option<Box<Lineage>>,
     /// The reminder whose handler an earlier instance on this nest didn't finish.
     interrupted: Option<StoredReminder>,
 }
@@ -91,6 +94,7 @@ impl StoredBird {
             instance: None,
             had_row: false,
             was_superseded: false,
+            previous: None,
             interrupted: None,
         })
     }
@@ -130,6 +134,9 @@ impl StoredBird {
         (why, is_first_hatch): (Why, bool),
     ) -> Result<(), InstanceEnd> {
         let (stamp, base) = (row.as_ref().map(|row| row.stamp), Base::of(row.as_ref()));
+        if let Some(previous) = self.previous.take() {
+            self.storage.history.compare(&self.storage, &previous, stamp);
+        }
         let marker =
             row.as_ref().filter(|row| row.status == Status::Deleted && !row.record.is_empty());
         let marker = marker
@@ -196,6 +203,7 @@ impl StoredBird {
         let is_unborn =
             self.is_created_by(&instance) && instance.turns.gate().last_committed() == 0;
         self.had_row |= instance.may_have_row() && !is_unborn;
+        self.previous = instance.turns.gate().lineage().map(Box::new);
         self.interrupted = instance.turns.interrupted().or(self.interrupted.take());
     }
 
@@ -394,6 +402,8 @@ async fn find(
     request: Option<u64>,
     is_first_hatch: bool,
 ) -> Result<Option<Found>, StoreError> {
+    // A rollback that is noticed later would supersede this instance, too.
+    storage.history.verify(storage).await?;
     let epoch = storage.trust.epoch(storage.now());
     let row = storage.load(name).await?;
     let may_be_over = row.as_ref().map_or(!is_first_hatch, |row| row.status != Status::Live);

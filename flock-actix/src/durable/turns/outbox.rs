@@ -24,6 +24,7 @@ pub(super) struct Post {
     /// Whether the newest version still has letters that were delivered.
     is_untidy: bool,
     will_tidy: bool,
+    has_sent: bool,
 }
 
 /// What the open turn does to the outbox.
@@ -172,6 +173,9 @@ impl Turns {
             outbox.remove_through(&to, number);
         }
         for (to, letter) in open.sent {
+            if !std::mem::replace(&mut books.post.has_sent, true) {
+                outbox.skip_numbers(self.gate.storage().earliest_time());
+            }
             books.post.serve(&to);
             outbox.push(to, Letter { version: self.version.get(), ..letter });
         }

@@ -3,6 +3,7 @@
 //! The connections run on a thread of their own. So a commit is sent whole, and a connection is
 //! looked after, even while a bird blocks the caller's runtime.
 
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::{io, thread};
 
@@ -32,6 +33,7 @@ pub(super) enum Lane {
 pub(super) struct Pool {
     dialer: Arc<Dialer>,
     idle: Mutex<Vec<Connection>>,
+    lost: AtomicU64,
     reads: Semaphore,
     writes: Semaphore,
     runtime: Handle,
@@ -47,11 +49,19 @@ impl Pool {
         Ok(Self {
             dialer: Arc::new(Dialer::new(settings)),
             idle: Mutex::default(),
+            lost: AtomicU64::new(0),
             reads: Semaphore::new(LANE_WIDTH),
             writes: Semaphore::new(LANE_WIDTH),
             runtime,
             _keep_running: keep_running,
         })
+    }
+
+    /// Drops the connections that the server has closed, and returns how many were lost in all.
+    pub(super) fn lost_connections(&self) -> u64 {
+        let mut idle = lock(&self.idle);
+        let closed = idle.extract_if(.., |connection| !connection.is_open()).count() as u64;
+        self.lost.fetch_add(closed, Ordering::Relaxed) + closed
     }
 
     /// Runs `query`, again if the server has rolled it back because of a rival.
@@ -95,11 +105,13 @@ impl Pool {
         };
         // The others probably lead to the same lost server, and each would cost another timeout.
         lock(&self.idle).clear();
+        self.lost.fetch_add(1, Ordering::Relaxed);
         Err(if lane == Lane::Read { failure.without_effect() } else { failure.in_write() })
     }
 
     async fn connection(&self) -> Result<Connection, StoreError> {
-        let idle = std::iter::from_fn(|| lock(&self.idle).pop()).find(Connection::is_open);
+        self.lost_connections();
+        let idle = lock(&self.idle).pop();
         if let Some(connection) = idle {
             return Ok(connection);
         }
