@@ -19,11 +19,13 @@
 //! - `outbox`: the messages (*letters*) that a bird has sent through its state. `outboxes`: their
 //!   number and age on this nest.
 //! - `reminders`: the reminders of one bird. `firing`: the one that is being handled.
+//!   `at_risk`: the handlers that nothing repeats.
 //! - `row_end`: stops or erases a row from outside its instance.
 //! - `loader`: reads the rows, or the receipts, of many birds together.
 //! - `trust`: whether another instance of a bird may have run unnoticed.
 //! - `outage`: whether the store works. `history`: whether it still has what it has confirmed.
 
+mod at_risk;
 mod committer;
 pub(crate) mod firing;
 pub(crate) mod gate;

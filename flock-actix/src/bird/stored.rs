@@ -211,8 +211,13 @@ impl<T> Stored<T> {
     /// Sets a reminder, or replaces the one with this name. When it is due, the bird wakes and
     /// receives [`Reminder`].
     ///
-    /// The reminder commits with this turn. A firing is removed in the commit of its handler's
-    /// changes, so they take effect once.
+    /// The reminder commits with this turn, and doesn't fire before that. A firing is removed in the
+    /// commit of its handler's changes, so they take effect once. A handler that awaits should
+    /// therefore change the state only after its last await: see
+    /// [`Event::ReminderCutOff`](crate::Event::ReminderCutOff).
+    ///
+    /// `hatch` may set the same reminder each time. One that is due then still fires, and a periodic
+    /// one that counts from now keeps its rhythm.
     ///
     /// # Errors
     /// Nothing has changed after any of these:

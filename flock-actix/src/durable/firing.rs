@@ -25,6 +25,8 @@ pub(crate) type Outcome = Box<dyn FnMut(&mut Context<'_>) -> Poll<Result<(), Fai
 
 pub(super) struct Firing {
     pub(super) reminder: StoredReminder,
+    /// What has replaced the reminder while it was due. It follows in place of the next period.
+    pub(super) successor: Option<StoredReminder>,
     /// `None` while the handler's first turn runs.
     pub(super) outcome: Option<(Outcome, Waker)>,
     /// Whether the reminder has been replaced by what follows it.
@@ -36,9 +38,20 @@ pub(super) struct Firing {
 }
 
 impl Firing {
-    pub(super) fn new(reminder: StoredReminder, now: i64) -> Self {
+    pub(super) fn new(
+        reminder: StoredReminder,
+        successor: Option<StoredReminder>,
+        now: i64,
+    ) -> Self {
         let deadline = now.saturating_add(micros(HANDLE_WITHIN));
-        Self { reminder, outcome: None, is_advanced: false, is_overruled: false, deadline }
+        Self {
+            reminder,
+            successor,
+            outcome: None,
+            is_advanced: false,
+            is_overruled: false,
+            deadline,
+        }
     }
 
     pub(super) fn poll(&mut self, now: i64) -> Poll<Result<(), Failure>> {

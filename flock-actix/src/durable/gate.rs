@@ -160,6 +160,16 @@ impl Gate {
         self.committed.load(Ordering::Acquire)
     }
 
+    pub(super) fn may_have_committed(&self, version: u64) -> bool {
+        let state = lock(&self.state);
+        let landed = state.flight.as_ref().filter(|it| it.may_have_landed);
+        version <= landed.map_or(self.last_committed(), |it| it.number)
+    }
+
+    pub(super) fn species(&self) -> String {
+        lock(&self.state).species.clone()
+    }
+
     /// Tells this instance from the others on the nest.
     pub(super) const fn id(&self) -> i64 {
         self.stamps
@@ -270,6 +280,15 @@ impl Gate {
             || state.next.as_ref().is_some_and(|(version, _)| version.weight >= MAX_WEIGHT)
             || oldest.is_some_and(|since| self.storage.now().since(since) >= MAX_LAG);
         state.is_stalled
+    }
+
+    /// Whether this version has yet to be committed. If so, the bird's task is woken after the next
+    /// attempt.
+    pub(super) fn stalls_for(&self, version: u64) -> bool {
+        let mut state = lock(&self.state);
+        let stalls = self.last_committed() < version;
+        state.is_stalled |= stalls;
+        stalls
     }
 
     /// Call this when a turn writes a receipt that the bird looked for at this time.

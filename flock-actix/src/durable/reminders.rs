@@ -1,5 +1,6 @@
 //! The reminders of one durable bird. They are part of its record, so they commit with its state.
 
+use std::collections::BTreeSet;
 use std::time::{Duration, SystemTime};
 
 use bytes::Bytes;
@@ -13,6 +14,9 @@ use crate::error::RequestError;
 /// The shortest period of a reminder. Firing is expensive: it takes a commit, or a message to every
 /// nest.
 pub(crate) const MIN_PERIOD: Duration = Duration::from_millis(100);
+
+/// How far a bird's reading of the clock may be from Flock's, in microseconds.
+const ABOUT_NOW: u64 = 1_000_000;
 
 /// When a reminder of a [durable](crate::Stored) bird fires. Convert it from a `SystemTime`, or
 /// from a `Duration`, which counts from now.
@@ -74,6 +78,23 @@ pub(crate) struct StoredReminder {
     /// is then the whole message.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) is_return: bool,
+    #[serde(skip)]
+    pub(super) setting: Setting,
+}
+
+/// How this instance has set a reminder. That isn't stored, and doesn't count in comparisons.
+#[derive(Clone, Copy, Debug, Default, Eq)]
+pub(super) struct Setting {
+    /// The version that commits the reminder. 0 if it was loaded.
+    pub(super) version: u64,
+    /// Whether its time was given as a span from now.
+    is_relative: bool,
+}
+
+impl PartialEq for Setting {
+    fn eq(&self, _: &Self) -> bool {
+        true
+    }
 }
 
 /// The value of a reminder that is delivered as `Due<T>`.
@@ -116,7 +137,9 @@ impl StoredReminder {
             First::At(at) => micros(at.duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default()),
             First::After(time) => now.saturating_add(micros(time)),
         };
-        Self { name, due, every: when.every.map(micros), value, retry: None, is_return: false }
+        let setting = Setting { version: 0, is_relative: matches!(when.first, First::After(_)) };
+        let every = when.every.map(micros);
+        Self { name, due, every, value, retry: None, is_return: false, setting }
     }
 
     /// Makes a reminder from the fields of `ReminderAction::Set`.
@@ -135,7 +158,17 @@ impl StoredReminder {
             value,
             retry: None,
             is_return: false,
+            setting: Setting::default(),
         }
+    }
+
+    /// Whether this periodic reminder differs from `old` only in that it counts from now.
+    pub(super) fn only_postpones(&self, old: &Self, now: i64) -> bool {
+        // The handle `Reminders` takes no span, so its callers write `SystemTime::now() + period`.
+        let is_a_period_away =
+            |every: i64| now.saturating_add(every).abs_diff(self.due) < ABOUT_NOW;
+        let counts_from_now = |every| self.setting.is_relative || is_a_period_away(every);
+        self.every == old.every && self.due >= old.due && self.every.is_some_and(counts_from_now)
     }
 
     pub(crate) fn fires_at(&self) -> i64 {
@@ -170,7 +203,8 @@ impl StoredReminder {
     }
 }
 
-/// The reminders of a bird, ordered by the time at which they fire.
+/// The reminders of a bird, ordered by the time at which they fire. A name occurs twice if its
+/// reminder was replaced while it was due, and has yet to fire.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct ReminderList(Vec<StoredReminder>);
 
@@ -199,15 +233,28 @@ impl ReminderList {
 
     /// Fails if there is no room for a reminder with this name.
     pub(crate) fn check_room(&self, name: &BirdName) -> Result<(), RequestError> {
-        let has_room =
-            self.own().count() < MAX_REMINDERS || self.0.iter().any(|it| it.name == *name);
+        let has_room = self.named(name).next().is_some() || self.count() < MAX_REMINDERS;
         has_room.then_some(()).ok_or(RequestError::TooManyReminders)
     }
 
-    /// Replaces the reminder with this name. `None` removes it.
-    pub(crate) fn put(&mut self, name: &BirdName, reminder: Option<StoredReminder>) {
+    /// How many reminders count towards the bird's limit.
+    pub(super) fn count(&self) -> usize {
+        self.own().map(|it| &it.name).collect::<BTreeSet<_>>().len()
+    }
+
+    pub(super) fn named(&self, name: &BirdName) -> impl Iterator<Item = &StoredReminder> {
+        self.0.iter().filter(move |it| it.name == *name)
+    }
+
+    /// The reminder that has replaced this one while it was due.
+    pub(super) fn successor_of(&self, old: &StoredReminder) -> Option<StoredReminder> {
+        self.named(&old.name).find(|it| it.due > old.due).cloned()
+    }
+
+    /// Replaces the reminders with this name.
+    pub(crate) fn put(&mut self, name: &BirdName, new: impl IntoIterator<Item = StoredReminder>) {
         self.0.retain(|it| it.name != *name);
-        if let Some(reminder) = reminder {
+        for reminder in new {
             let place = self.0.partition_point(|it| it.fires_at() <= reminder.fires_at());
             self.0.insert(place, reminder);
         }

@@ -10,6 +10,7 @@ use bytes::Bytes;
 use flock_proto::{BirdName, Event, Histogram, Time};
 use tokio::time::{sleep, timeout};
 
+use crate::durable::at_risk::Warnings;
 use crate::durable::committer::{Abandoned, Committer, Lane};
 use crate::durable::history::History;
 use crate::durable::loader::Loader;
@@ -47,6 +48,7 @@ pub(crate) struct Storage {
     pub(super) committer: Committer,
     pub(crate) outboxes: Outboxes,
     pub(crate) deletions: AnnouncedDeletions,
+    pub(super) warnings: Warnings,
     /// When this nest opened the store, by its own clock.
     pub(crate) opened: Time,
     rows: Arc<Loader<BirdName>>,
@@ -90,6 +92,7 @@ impl Storage {
             committer: Committer::default(),
             outboxes: Outboxes::default(),
             deletions: AnnouncedDeletions::default(),
+            warnings: Warnings::default(),
             opened: clock.now(),
             rows: Loader::new(),
             receipts: Loader::new(),

@@ -23,6 +23,7 @@ use std::task::Waker;
 
 use bytes::Bytes;
 
+use crate::durable::at_risk::AtRisk;
 use crate::durable::firing::Firing;
 use crate::durable::gate::{Gate, HeldAnswer};
 use crate::durable::receipts::{Deed, Receipts};
@@ -84,6 +85,7 @@ struct Books {
     changes: Changes,
     post: Post,
     firing: Option<Firing>,
+    at_risk: AtRisk,
     /// The reminder that was firing when the instance ended.
     interrupted: Option<StoredReminder>,
     held: Vec<HeldAnswer>,
@@ -136,6 +138,7 @@ impl Turns {
             changes: Changes::default(),
             post: Post::default(),
             firing: None,
+            at_risk: AtRisk::default(),
             interrupted: None,
             held: Vec::new(),
             published: 0,
@@ -300,6 +303,9 @@ impl Turns {
     /// Call this after a poll of the actor that didn't panic.
     pub(crate) fn end_poll(&self) {
         self.end_turn();
+        if let Some(firing) = self.books.borrow().firing.as_ref().filter(|it| it.is_advanced) {
+            self.gate.storage().warnings.warn_once(&self.gate, &firing.reminder);
+        }
         self.publish();
     }
 

@@ -125,8 +125,13 @@ impl Pump {
                 self.may_have_waited = true;
                 return admission.begin(Need::Row, turns, &self.entry, task);
             }
-            turns.fire(task.waker(), |due| alarm::handle(due, (bird, ctx), plane, in_flight));
             self.idle.iter_mut().for_each(|idle| idle.quiet_ticks = 0);
+            let handle = |due: &_| alarm::handle(due, (bird, ctx), plane, in_flight);
+            if turns.fire(task.waker(), handle).is_pending() {
+                // Messages wait, too, or they could replace the reminder again and again.
+                self.may_have_waited = true;
+                return;
+            }
         }
         let version = turns.version();
         self.handle_messages(bird, ctx, task);

@@ -305,8 +305,9 @@ impl StoredBird {
         self.instance.as_ref().is_some_and(|it| !it.turns.is_committed())
     }
 
-    /// Reports why the last instance ended, if it was for the store's sake.
+    /// Reports why the last instance ended, if it was for the store's sake, and what that has cut off.
     pub(super) fn report_halt(&mut self) {
+        self.instance.iter().for_each(|it| it.turns.report_cut_handlers());
         let halt = self.instance.as_ref().and_then(|it| it.turns.halt());
         self.was_superseded = matches!(halt, Some(Halt::Superseded));
         let bird = self.entry.name.clone();

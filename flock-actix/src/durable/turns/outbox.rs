@@ -139,7 +139,10 @@ impl Turns {
         }
         self.change(|books| {
             books.open.post.given_up.push((to.clone(), number));
-            back.into_iter().for_each(|it| books.put_reminder(&it.name.clone(), Some(it)));
+            if let Some(mut back) = back {
+                back.setting.version = self.version.get() + 1;
+                books.put_reminder(&back.name.clone(), [back]);
+            }
         });
         let committed = self.committed();
         self.end_poll();

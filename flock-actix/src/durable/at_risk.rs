@@ -1,0 +1,70 @@
+//! The handlers of reminders that have removed their firing with their first turn, and take more turns.
+//! Nothing repeats such a handler, so the nest reports the pattern, and each one that is cut off.
+
+use std::collections::HashSet;
+use std::sync::Mutex;
+
+use flock_proto::{BirdName, Event};
+
+use crate::durable::gate::Gate;
+use crate::durable::reminders::StoredReminder;
+use crate::runtime::lock;
+
+/// The handlers of one instance whose last turns may not be committed, oldest first.
+#[derive(Default)]
+pub(super) struct AtRisk(Vec<Handler>);
+
+struct Handler {
+    reminder: BirdName,
+    /// The versions that commit its first turn, and its last.
+    first: u64,
+    last: Option<u64>,
+}
+
+impl AtRisk {
+    pub(super) fn begin(&mut self, gate: &Gate, reminder: BirdName, first: u64) {
+        self.0.retain(|it| !it.is_complete(gate));
+        self.0.push(Handler { reminder, first, last: None });
+    }
+
+    /// Notes the last turn of the running handler, if that is at risk.
+    pub(super) fn finish(&mut self, last: u64) {
+        self.0.last_mut().map(|it| it.last.get_or_insert(last));
+    }
+
+    /// Reports the running handler, if that is at risk, although its instance goes on.
+    pub(super) fn give_up(&mut self, gate: &Gate) {
+        self.0.pop_if(|it| it.last.is_none()).into_iter().for_each(|it| it.report(gate));
+    }
+
+    /// Call this when the instance has ended, and its gate commits nothing more.
+    pub(super) fn report(&mut self, gate: &Gate) {
+        let is_cut = |it: &Handler| !it.is_complete(gate) && gate.may_have_committed(it.first);
+        self.0.drain(..).filter(is_cut).for_each(|it| it.report(gate));
+    }
+}
+
+impl Handler {
+    fn is_complete(&self, gate: &Gate) -> bool {
+        self.last.is_some_and(|last| last == self.first || last <= gate.last_committed())
+    }
+
+    fn report(self, gate: &Gate) {
+        let (bird, reminder) = (gate.name().clone(), self.reminder);
+        gate.storage().report(Event::ReminderCutOff { bird, reminder });
+    }
+}
+
+/// The handlers that this nest has warned of, by the wire names of their species and message.
+#[derive(Default)]
+pub(super) struct Warnings(Mutex<HashSet<(String, Option<String>)>>);
+
+impl Warnings {
+    pub(super) fn warn_once(&self, gate: &Gate, reminder: &StoredReminder) {
+        let handler = (gate.species(), reminder.value.as_ref().map(|it| it.message.clone()));
+        if lock(&self.0).insert(handler) {
+            let (bird, reminder) = (gate.name().clone(), reminder.name.clone());
+            gate.storage().report(Event::HandlerAtRisk { bird, reminder });
+        }
+    }
+}
