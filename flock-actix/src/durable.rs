@@ -20,6 +20,7 @@
 //!   number and age on this nest.
 //! - `reminders`: the reminders of one bird. `firing`: the one that is being handled.
 //!   `at_risk`: the handlers that nothing repeats.
+//! - `warnings`: risky patterns in a bird's code.
 //! - `row_end`: stops or erases a row from outside its instance.
 //! - `loader`: reads the rows, or the receipts, of many birds together.
 //! - `trust`: whether another instance of a bird may have run unnoticed.
@@ -42,3 +43,4 @@ pub(crate) mod storage;
 pub(crate) mod trust;
 pub(crate) mod turns;
 pub(crate) mod version;
+mod warnings;

@@ -1,14 +1,9 @@
 //! The handlers of reminders that have removed their firing with their first turn, and take more turns.
-//! Nothing repeats such a handler, so the nest reports the pattern, and each one that is cut off.
-
-use std::collections::HashSet;
-use std::sync::Mutex;
+//! Nothing repeats such a handler, so the nest reports each one that is cut off.
 
 use flock_proto::{BirdName, Event};
 
 use crate::durable::gate::Gate;
-use crate::durable::reminders::StoredReminder;
-use crate::runtime::lock;
 
 /// The handlers of one instance whose last turns may not be committed, oldest first.
 #[derive(Default)]
@@ -52,19 +47,5 @@ impl Handler {
     fn report(self, gate: &Gate) {
         let (bird, reminder) = (gate.name().clone(), self.reminder);
         gate.storage().report(Event::ReminderCutOff { bird, reminder });
-    }
-}
-
-/// The handlers that this nest has warned of, by the wire names of their species and message.
-#[derive(Default)]
-pub(super) struct Warnings(Mutex<HashSet<(String, Option<String>)>>);
-
-impl Warnings {
-    pub(super) fn warn_once(&self, gate: &Gate, reminder: &StoredReminder) {
-        let handler = (gate.species(), reminder.value.as_ref().map(|it| it.message.clone()));
-        if lock(&self.0).insert(handler) {
-            let (bird, reminder) = (gate.name().clone(), reminder.name.clone());
-            gate.storage().report(Event::HandlerAtRisk { bird, reminder });
-        }
     }
 }

@@ -10,7 +10,6 @@ use bytes::Bytes;
 use flock_proto::{BirdName, Event, Histogram, Time};
 use tokio::time::{sleep, timeout};
 
-use crate::durable::at_risk::Warnings;
 use crate::durable::committer::{Abandoned, Committer, Lane};
 use crate::durable::history::History;
 use crate::durable::loader::Loader;
@@ -20,6 +19,7 @@ use crate::durable::outboxes::Outboxes;
 use crate::durable::reminders::since_1970;
 use crate::durable::row_end::AnnouncedDeletions;
 use crate::durable::trust::Trust;
+use crate::durable::warnings::Warnings;
 use crate::runtime::clock::{Clock, SystemClock};
 use crate::runtime::lock;
 use crate::runtime::panics::caught;

@@ -57,6 +57,9 @@ pub(crate) struct Turns {
     is_polled: Cell<bool>,
     is_halted: Cell<bool>,
     is_closed: Cell<bool>,
+    /// The turn since which a future holds a guard of the state or the map. The open turn can't be
+    /// sealed until the guard is dropped, so it takes in all that happens meanwhile.
+    guarded_since: Cell<Option<u64>>,
     /// The number of the newest sealed version.
     version: Cell<u64>,
     /// Whether a version or an answer waits to go to the gate.
@@ -153,6 +156,7 @@ impl Turns {
             is_polled: Cell::new(false),
             is_halted: Cell::new(false),
             is_closed: Cell::new(false),
+            guarded_since: Cell::new(None),
             version: Cell::new(0),
             has_unpublished: Cell::new(false),
             count: Arc::default(),
@@ -212,7 +216,13 @@ impl Turns {
 
     #[inline]
     pub(crate) fn is_committed(&self) -> bool {
-        self.version.get() == self.gate.last_committed()
+        self.version.get() == self.gate.last_committed() && !self.is_guarded()
+    }
+
+    /// Whether a guard keeps the open turn from ending. Nothing tells when the guard is dropped.
+    #[inline]
+    pub(crate) fn is_guarded(&self) -> bool {
+        self.guarded_since.get().is_some()
     }
 
     /// Whether the bird is in the store, or will be with its next commit.
@@ -304,7 +314,7 @@ impl Turns {
     pub(crate) fn end_poll(&self) {
         self.end_turn();
         if let Some(firing) = self.books.borrow().firing.as_ref().filter(|it| it.is_advanced) {
-            self.gate.storage().warnings.warn_once(&self.gate, &firing.reminder);
+            self.gate.storage().warnings.warn_of_handler(&self.gate, &firing.reminder);
         }
         self.publish();
     }
@@ -331,7 +341,7 @@ impl Turns {
         }
         let mut books = self.books.borrow_mut();
         books.interrupted = books.firing.as_ref().map(|firing| firing.reminder.clone());
-        let rest = (
+        let mut rest = (
             std::mem::take(&mut books.open),
             books.state.take(),
             books.firing.take(),
@@ -344,6 +354,12 @@ impl Turns {
         let first = self.dropped.get().map(|(first, _)| first);
         self.dropped.set(first.or(rest.0.has_changes().then_some(last)).map(|first| (first, last)));
         drop(books);
+        if let Some(first) = self.guarded_since.take() {
+            self.dropped.set(Some((first, u64::MAX)));
+            for held in rest.0.waiters.drain(..) {
+                let _ = caught(|| (held.release)(Err(self.undone(held.since))));
+            }
+        }
         self.is_halted.set(true);
         self.next_turn();
         self.gate.forget_task();
@@ -365,6 +381,8 @@ impl Turns {
     /// Whether this turn may have seen changes that were dropped.
     pub(crate) fn was_dropped(&self, turn: u64) -> bool {
         self.dropped.get().is_some_and(|(first, last)| (first..=last).contains(&turn))
+            // A future that shares the state can outlive the instance, and go on changing it.
+            || (self.is_closed.get() && self.books.borrow().open.has_changes())
     }
 
     /// The error for a call whose answer may show dropped changes. `since` is the version before the
@@ -401,7 +419,14 @@ impl Turns {
 
     fn seal(&self) {
         self.follow_firing();
-        let Some(encoded) = self.encode() else { return };
+        let Some(encoded) = self.encode() else {
+            if !self.is_guarded() {
+                self.guarded_since.set(Some(self.count.load(Ordering::Relaxed)));
+                self.gate.storage().warnings.warn_of_guard(&self.gate);
+                self.gate.wake_task();
+            }
+            return;
+        };
         let books = &mut *self.books.borrow_mut();
         let (state, entries) = match encoded {
             Ok(encoded) => encoded,
@@ -410,6 +435,9 @@ impl Turns {
                 return self.set_halt(books, Halt::NotEncodable { why, is_reported: false });
             }
         };
+        if self.guarded_since.take().is_some() {
+            self.gate.wake_task();
+        }
         let open = std::mem::take(&mut books.open);
         self.version.set(self.version.get() + u64::from(open.has_changes()));
         books.record.state = state.or(books.record.state.take());
@@ -460,14 +488,15 @@ impl Turns {
         }
     }
 
-    /// Holds an answer until the newest sealed version is committed.
+    /// Holds an answer until all that it could have seen is committed.
     pub(crate) fn hold(
         &self,
         since: u64,
         release: impl FnOnce(Result<(), CallError>) + Send + 'static,
     ) {
         let held = HeldAnswer { since, needs: self.version.get(), release: Box::new(release) };
-        self.books.borrow_mut().held.push(held);
+        let books = &mut *self.books.borrow_mut();
+        if self.is_guarded() { &mut books.open.waiters } else { &mut books.held }.push(held);
         self.has_unpublished.set(true);
     }
 

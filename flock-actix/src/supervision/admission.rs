@@ -25,10 +25,10 @@ use crate::durable::trust::Epoch;
 use crate::durable::turns::Turns;
 use crate::error::CallError;
 use crate::store::StoreError;
-use crate::supervision::stored_bird::fail_waiting_calls;
 
-/// How often a waiting bird looks whether its store has been failing for too long.
-const LOOK_EVERY: Duration = Duration::from_millis(100);
+/// How often a waiting bird looks whether its store has been failing for too long, and whether a
+/// guard of its state was dropped.
+pub(super) const LOOK_EVERY: Duration = Duration::from_millis(100);
 
 pub(super) struct Admission {
     /// The epoch of trust in which the instance last saw its row.
@@ -122,7 +122,7 @@ impl Admission {
             self.check.take_if(|(need, _)| *need != Need::Row);
         }
         let is_full = !turns.is_committed() && turns.gate().is_full();
-        if self.check.is_none() && !is_full {
+        if self.check.is_none() && !is_full && !turns.is_guarded() {
             self.look = None;
             return true;
         }
@@ -253,4 +253,11 @@ fn look_up_receipts(turns: &Turns, entry: &BirdEntry) -> Check {
         let values = storage.patiently(|| storage.receipts(gate.name(), &keys)).await?;
         Ok(Finding::Receipts(keys, values))
     })
+}
+
+/// Fails the calls in the inbox of a bird that can't take them because its store fails. Casts go on
+/// waiting, as nobody would learn of their loss.
+pub(super) fn fail_waiting_calls(entry: &BirdEntry, error: &StoreError) {
+    let calls = entry.with(|state| state.withdraw(|inbox| inbox.take_if(|it| it.info().is_call)));
+    fail_all(calls, &CallError::NotStored { reason: error.to_string() });
 }

@@ -328,7 +328,7 @@ impl Restarter {
         .await?;
         if let Some(created) = self.stored::<B>().and_then(StoredBird::creation) {
             // `start` may return only when the bird is in the store.
-            self.unless_ended(created).await?.map_err(|_| InstanceEnd::Outdated)?;
+            self.unless_ended(created).await??;
         }
         self.announce(instance, ended)
     }

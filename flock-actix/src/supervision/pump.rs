@@ -176,7 +176,8 @@ impl Pump {
             {
                 return;
             }
-            if B::DURABLE && self.durable.as_ref().is_some_and(|it| it.turns.is_heavy()) {
+            let must_yield = |it: &Durable| it.turns.is_heavy() || it.turns.is_guarded();
+            if B::DURABLE && self.durable.as_deref().is_some_and(must_yield) {
                 break;
             }
             let (envelope, more) = self.entry.pop(task.waker());

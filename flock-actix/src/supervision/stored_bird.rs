@@ -28,6 +28,7 @@ use crate::durable::turns::{Halt, Turns};
 use crate::error::{CallError, RequestError};
 use crate::runtime::panics::caught;
 use crate::store::{Row, Status, StoreError, StoreErrorKind};
+use crate::supervision::admission::{LOOK_EVERY, fail_waiting_calls};
 
 /// The pause before a failed attempt to stop or erase a row is repeated.
 const MARK_AGAIN_AFTER: Duration = Duration::from_millis(100);
@@ -191,9 +192,20 @@ impl StoredBird {
     }
 
     /// If the instance's first turn creates the row, returns a future for its commit.
-    pub(super) fn creation(&self) -> Option<impl Future<Output = Result<(), CallError>> + use<>> {
-        let Loaded { turns, .. } = self.instance.as_ref().filter(|it| self.is_created_by(it))?;
-        Some(turns.gate().committed(turns.version()))
+    pub(super) fn creation(&self) -> Option<impl Future<Output = Result<(), InstanceEnd>> + use<>> {
+        let turns = self.instance.as_ref().filter(|it| self.is_created_by(it))?.turns.clone();
+        let patience = Instant::now() + self.entry.home.settings.hatch_timeout;
+        Some(async move {
+            while turns.is_guarded() {
+                if Instant::now() >= patience || turns.is_halted() {
+                    let why = "its first state can't be stored, as a future holds its guard";
+                    return Err(InstanceEnd::NotHatched(why.into()));
+                }
+                sleep(LOOK_EVERY).await;
+                turns.end_poll();
+            }
+            turns.gate().committed(turns.version()).await.map_err(|_| InstanceEnd::Outdated)
+        })
     }
 
     /// Call this before the bird hatches again.
@@ -420,11 +432,4 @@ async fn find(
         None => Some(Vec::new()),
     };
     Ok(entries.map(|entries| Found { row, entries, epoch, is_over }))
-}
-
-/// Fails the calls in the inbox of a bird that can't take them because its store fails. Casts go on
-/// waiting, as nobody would learn of their loss.
-pub(super) fn fail_waiting_calls(entry: &BirdEntry, error: &StoreError) {
-    let calls = entry.with(|state| state.withdraw(|inbox| inbox.take_if(|it| it.info().is_call)));
-    fail_all(calls, &CallError::NotStored { reason: error.to_string() });
 }
