@@ -20,7 +20,7 @@
 //!   number and age on this nest.
 //! - `reminders`: the reminders of one bird. `firing`: the one that is being handled.
 //!   `at_risk`: the handlers that nothing repeats.
-//! - `warnings`: risky patterns in a bird's code.
+//! - `warnings`: risky patterns in a bird's code. `headroom`: birds that come near their limits.
 //! - `row_end`: stops or erases a row from outside its instance.
 //! - `loader`: reads the rows, or the receipts, of many birds together.
 //! - `trust`: whether another instance of a bird may have run unnoticed.
@@ -30,6 +30,7 @@ mod at_risk;
 mod committer;
 pub(crate) mod firing;
 pub(crate) mod gate;
+pub(crate) mod headroom;
 pub(crate) mod history;
 mod loader;
 mod outage;

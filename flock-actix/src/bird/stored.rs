@@ -17,6 +17,7 @@ use crate::delivery::DataPlane;
 use crate::delivery::bird_entry::BirdEntry;
 use crate::delivery::due::encode_value;
 use crate::delivery::reminders::Reminder;
+use crate::durable::headroom::Limit;
 use crate::durable::record::State;
 use crate::durable::reminders::{Schedule, StoredReminder, Value};
 use crate::durable::turns::Turns;
@@ -143,9 +144,12 @@ impl Hatching {
             }
         };
         let value = Rc::new(RefCell::new(value));
-        let shared = value.clone();
-        turns
-            .set_state(version, Box::new(move || Some(encode(&*shared.try_borrow().ok()?, limit))));
+        let (shared, gate) = (value.clone(), turns.gate().clone());
+        let encode = move || {
+            let encoded = encode(&*shared.try_borrow().ok()?, limit);
+            Some(encoded.inspect(|bytes| Limit::StateBytes.watch(&gate, bytes.len(), limit)))
+        };
+        turns.set_state(version, Box::new(encode));
         Ok(Stored { value, turns, entry: self.entry.clone() })
     }
 

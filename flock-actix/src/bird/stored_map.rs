@@ -14,6 +14,8 @@ use xxhash_rust::xxh3::xxh3_64;
 
 use crate::bird::Hatching;
 use crate::codec::{self, Format};
+use crate::durable::gate::Gate;
+use crate::durable::headroom::Limit;
 use crate::durable::turns::Turns;
 use crate::store::Changes;
 
@@ -93,8 +95,9 @@ impl Hatching {
         let map =
             Rc::new(RefCell::new(Map { entries, is_cleared: false, removed, changed, sizes }));
         let (shared, limit) = (map.clone(), plane.settings.snapshot_bytes);
+        let gate = turns.gate().clone();
         turns.set_map(Box::new(move || {
-            let changes = shared.try_borrow_mut().ok()?.take_changes(limit);
+            let changes = shared.try_borrow_mut().ok()?.take_changes(&gate, limit);
             Some(changes.map_err(|why| {
                 format!("the bird's map can't be stored, and the change is undone: {why}")
             }))
@@ -155,7 +158,7 @@ impl<K: Ord + Clone, V> StoredMap<K, V> {
 
 impl<K: Ord + Serialize + DeserializeOwned, V: Serialize + DeserializeOwned> Map<K, V> {
     /// Encodes what the open turn has changed. After an error, the map must not be used again.
-    fn take_changes(&mut self, max_value: usize) -> Result<Changes, String> {
+    fn take_changes(&mut self, gate: &Gate, max_value: usize) -> Result<Changes, String> {
         let count = self.removed.len() + self.changed.len();
         if count > MAX_CHANGES_PER_TURN {
             return Err(format!("one turn can change {MAX_CHANGES_PER_TURN} entries, not {count}"));
@@ -172,6 +175,7 @@ impl<K: Ord + Serialize + DeserializeOwned, V: Serialize + DeserializeOwned> Map
         let changed = std::mem::take(&mut self.changed);
         for (key, value) in changed.iter().filter_map(|key| self.entries.get_key_value(key)) {
             let value = encode(value, max_value, "a value")?;
+            Limit::ValueBytes.watch(gate, value.len(), max_value);
             changes.entries.insert(encode(key, MAX_KEY, "a key")?, Some(value));
         }
         let mut bytes = 0;
@@ -183,7 +187,11 @@ impl<K: Ord + Serialize + DeserializeOwned, V: Serialize + DeserializeOwned> Map
             return Err(format!("one turn can change {MAX_BYTES_PER_TURN} bytes, not {bytes}"));
         }
         match (self.entries.len(), self.sizes.sum) {
-            (..=MAX_ENTRIES, ..=MAX_BYTES) => Ok(changes),
+            (entries @ ..=MAX_ENTRIES, bytes @ ..=MAX_BYTES) => {
+                Limit::Entries.watch(gate, entries, MAX_ENTRIES);
+                Limit::MapBytes.watch(gate, bytes, MAX_BYTES);
+                Ok(changes)
+            }
             (entries, bytes) => Err(format!(
                 "it would have {entries} entries and {bytes} bytes, but the limits are {MAX_ENTRIES} and {MAX_BYTES}"
             )),

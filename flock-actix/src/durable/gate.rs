@@ -14,6 +14,7 @@ use std::time::Duration;
 use flock_proto::{BirdName, Time};
 use tokio::sync::oneshot;
 
+use crate::durable::headroom::Reported;
 use crate::durable::history::Lineage;
 use crate::durable::reminders::PendingChange;
 use crate::durable::storage::Storage;
@@ -43,6 +44,7 @@ pub(crate) struct Gate {
     committed: AtomicU64,
     /// Whether the gate was closed or has got a change of reminders. Saves the bird's thread a lock.
     has_news: AtomicBool,
+    pub(super) near_limits: Reported,
     state: Mutex<State>,
 }
 
@@ -142,6 +144,7 @@ impl Gate {
             base,
             committed: AtomicU64::new(0),
             has_news: AtomicBool::new(false),
+            near_limits: Reported::default(),
             state: Mutex::new(State { species, ..State::default() }),
         })
     }

@@ -10,6 +10,8 @@ use flock_proto::BirdName;
 use serde::{Deserialize, Serialize, Serializer};
 
 use crate::codec::{self, Format};
+use crate::durable::gate::Gate;
+use crate::durable::headroom::Limit;
 use crate::durable::reminders::{Schedule, StoredReminder, Value};
 use crate::error::OutboxError;
 
@@ -194,11 +196,18 @@ impl Load {
     }
 
     /// Checks an outbox that would have this load, of which `one` is for the receiver `to`.
-    pub(super) fn check(self, to: &BirdName, one: Self) -> Result<(), OutboxError> {
+    pub(super) fn check(self, gate: &Gate, to: &BirdName, one: Self) -> Result<(), OutboxError> {
         let exceeds = |it: Self, most: Self| it.letters > most.letters || it.bytes > most.bytes;
         if exceeds(one, MAX_LOAD_OF_ONE) {
             return Err(OutboxError::FullFor(to.clone()));
         }
-        if exceeds(self, MAX_LOAD) { Err(OutboxError::Full) } else { Ok(()) }
+        if exceeds(self, MAX_LOAD) {
+            return Err(OutboxError::Full);
+        }
+        Limit::Letters.watch(gate, self.letters, MAX_LOAD.letters);
+        Limit::OutboxBytes.watch(gate, self.bytes, MAX_LOAD.bytes);
+        Limit::LettersForOne.watch(gate, one.letters, MAX_LOAD_OF_ONE.letters);
+        Limit::BytesForOne.watch(gate, one.bytes, MAX_LOAD_OF_ONE.bytes);
+        Ok(())
     }
 }

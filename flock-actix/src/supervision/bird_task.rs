@@ -26,7 +26,7 @@ use crate::supervision::checkpointer::Checkpointer;
 use crate::supervision::failures::Failures;
 use crate::supervision::hatch::Hatch;
 use crate::supervision::hatch_reports;
-use crate::supervision::instance::Instance;
+use crate::supervision::instance::{Fault, Instance};
 use crate::supervision::restart_limit::CrashLog;
 use crate::supervision::stored_bird::{Loaded, StoredBird};
 use crate::supervision::watchdog::RunningBird;
@@ -105,6 +105,8 @@ impl<B: Bird> Running<B> {
             end => {
                 if matches!(end, InstanceEnd::Crashed(_)) && instance.was_reminded() {
                     restarter.crashes().excuse_next();
+                } else if matches!(end, InstanceEnd::Crashed(_)) && instance.has_overflowed() {
+                    restarter.crashes().excuse_overflow();
                 }
                 drop(instance);
                 end
@@ -376,6 +378,9 @@ impl Restarter {
         self.merge_into(&instance);
         // The bird handles no message yet, because its phase isn't `Running`.
         match instance.poll(RunningBird::of::<B>(self.entry()), cx) {
+            Poll::Ready(Err(Fault::Panic(why))) if instance.has_overflowed() => {
+                Err(InstanceEnd::NotHatched(why))
+            }
             Poll::Ready(Err(fault)) => Err(fault.into()),
             polled => Ok((instance, polled.is_ready())),
         }

@@ -95,6 +95,11 @@ impl<B: Bird> Instance<B> {
             || self.turns().is_some_and(|turns| turns.interrupted().is_some())
     }
 
+    /// Whether a turn has left a state that can't be stored.
+    pub(super) fn has_overflowed(&self) -> bool {
+        matches!(self.turns().and_then(|turns| turns.halt()), Some(Halt::NotEncodable { .. }))
+    }
+
     /// Polls the actor. Ready when the bird has stopped itself, or can't go on.
     #[inline]
     pub(super) fn poll(&mut self, running: RunningBird, cx: &mut TaskContext<'_>) -> Poll<Ended> {
@@ -166,7 +171,7 @@ impl<B: Bird> Instance<B> {
         self.turns().inspect(|turns| turns.close());
         match halt {
             Halt::Deleted => Ok(()),
-            // A caller's message can't ground the bird. The bird's own timer would repeat for ever.
+            // The bird's own timer may do the same again, so the next hatch needs a pause.
             Halt::NotEncodable { why, is_reported: false } => Err(Fault::Panic(why)),
             Halt::NotEncodable { .. } | Halt::Superseded => Err(Fault::Outdated),
         }

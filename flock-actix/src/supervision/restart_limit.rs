@@ -15,7 +15,8 @@ pub(super) struct CrashLog {
     window: Duration,
     times: VecDeque<Time>,
     rng: Rng,
-    is_next_excused: bool,
+    /// Set if the next crash doesn't count. The bird then waits as after this many crashes.
+    excuse: Option<u32>,
 }
 
 impl CrashLog {
@@ -33,20 +34,27 @@ impl CrashLog {
         let mut times: Vec<_> = recent.map(at).map(Time::from_micros).collect();
         times.sort_unstable();
         let rng = Rng::new(seed ^ now.as_micros());
-        Self { limit: limit as usize, window, times: times.into(), rng, is_next_excused: false }
+        Self { limit: limit as usize, window, times: times.into(), rng, excuse: None }
     }
 
     /// Makes the next crash not count, because it has interrupted a reminder. The pauses of that
     /// reminder limit such crashes, and an outage that its handler meets must not ground the bird.
     pub(super) const fn excuse_next(&mut self) {
-        self.is_next_excused = true;
+        self.excuse = Some(1);
+    }
+
+    /// Makes the next crash not count, because the bird's own future has left a state that can't be
+    /// stored. Only a running bird can take the call that trims it. The longer pause limits how often
+    /// that future fails again.
+    pub(super) const fn excuse_overflow(&mut self) {
+        self.excuse = Some(4);
     }
 
     /// Records a crash. Returns how long the bird must wait before it hatches again, or `None` if it
     /// has exceeded its restart limit. `first` is the wait after a single crash.
     pub(super) fn record(&mut self, now: Time, first: Duration) -> Option<Duration> {
-        if std::mem::take(&mut self.is_next_excused) {
-            return Some(self.backoff(1, first));
+        if let Some(crashes) = self.excuse.take() {
+            return Some(self.backoff(crashes, first));
         }
         self.times.push_back(now);
         // Keep at most `limit + 1` crashes, which is enough to tell that the limit was exceeded.

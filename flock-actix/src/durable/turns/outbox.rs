@@ -74,7 +74,7 @@ impl Turns {
         let sealed = books.record.outbox.iter().flat_map(|it| it.letters_to(to)).map(|it| &it.body);
         let open = books.open.post.sent.iter().filter(|it| it.0 == *to).map(|it| &it.1.body);
         let one = Load::of(sealed.chain(open).chain([&letter.body]));
-        Load::of(books.unsettled().chain([&letter.body])).check(to, one)?;
+        Load::of(books.unsettled().chain([&letter.body])).check(&self.gate, to, one)?;
         drop(books);
         self.change(|books| books.open.post.sent.push((to.clone(), letter)));
         Ok(())

@@ -3,10 +3,11 @@
 use std::sync::atomic::Ordering;
 use std::task::{Poll, Waker};
 
-use flock_proto::{BirdName, Event};
+use flock_proto::{BirdName, Event, MAX_REMINDERS};
 
 use crate::durable::firing::{Failure, Firing, Outcome};
 use crate::durable::gate::HeldAnswer;
+use crate::durable::headroom::Limit;
 use crate::durable::reminders::{PendingChange, ReminderList, StoredReminder};
 use crate::durable::turns::{Books, Turns};
 use crate::error::{CallError, RequestError};
@@ -63,6 +64,7 @@ impl Turns {
         };
         if self.reminders(|list| list.named(name).ne(new.iter().flatten())) {
             self.change(|books| books.put_reminder(name, new.into_iter().flatten()));
+            Limit::Reminders.watch(&self.gate, self.reminders(ReminderList::count), MAX_REMINDERS);
         }
         Ok(())
     }

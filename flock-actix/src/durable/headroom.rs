@@ -1,0 +1,52 @@
+//! Reports that a bird comes near one of its limits, while its changes are still accepted.
+
+use std::sync::atomic::{AtomicU16, Ordering};
+
+use flock_proto::Event;
+
+use crate::durable::gate::Gate;
+
+/// What grows over a bird's life.
+#[derive(Clone, Copy)]
+pub(crate) enum Limit {
+    StateBytes,
+    Entries,
+    MapBytes,
+    ValueBytes,
+    Reminders,
+    Letters,
+    OutboxBytes,
+    LettersForOne,
+    BytesForOne,
+}
+
+/// The limits that an instance has reported, with one bit for each.
+#[derive(Default)]
+pub(super) struct Reported(AtomicU16);
+
+impl Limit {
+    /// Reports the first time that the instance with this gate uses four fifths of this limit.
+    #[inline]
+    pub(crate) fn watch(self, gate: &Gate, used: usize, most: usize) {
+        let bit = 1 << self as u16;
+        if used >= most - most / 5 && gate.near_limits.0.fetch_or(bit, Ordering::Relaxed) & bit == 0
+        {
+            let (bird, what) = (gate.name().clone(), self.unit());
+            gate.storage().report(Event::NearLimit { bird, what, used, most });
+        }
+    }
+
+    const fn unit(self) -> &'static str {
+        match self {
+            Self::StateBytes => "bytes of state",
+            Self::Entries => "entries in its map",
+            Self::MapBytes => "bytes in its map",
+            Self::ValueBytes => "bytes in a value of its map",
+            Self::Reminders => "reminders",
+            Self::Letters => "messages in its outbox",
+            Self::OutboxBytes => "bytes in its outbox",
+            Self::LettersForOne => "messages for one receiver",
+            Self::BytesForOne => "bytes of messages for one receiver",
+        }
+    }
+}
