@@ -36,6 +36,7 @@
 //! - `commands`: the commands that wait for an instance.
 //! - `first_calls`: which calls start a bird on demand.
 //! - `stored_names`: finds and wakes the birds that sleep in the store.
+//! - `deletions`: tells a bird's nest to erase the row when the bird is stopped.
 //! - `reminders`: delivers reminders. `due`: the message of a reminder with a value.
 //! - `firings`: the reminders that an instance must handle before it moves.
 //! - `reminders_in_progress`: whether a crash has interrupted the handler of a reminder.

@@ -11,6 +11,7 @@ use std::sync::{Arc, Mutex};
 use std::task::Waker;
 use std::time::Duration;
 
+use bytes::Bytes;
 use flock_proto::{BirdName, Time};
 use tokio::sync::oneshot;
 
@@ -212,19 +213,20 @@ impl Gate {
         self.is_outdated().then_some("the store has lost commits that it had confirmed").or(late)
     }
 
-    /// Reads the row, and returns whether it is still this instance's. If not, closes the gate.
+    /// Reads the row, and returns its record if it is still this instance's. If not, closes the gate.
     pub(crate) async fn check_row(
         self: &Arc<Self>,
         newest: impl Fn() -> u64,
-    ) -> Result<bool, StoreError> {
+    ) -> Result<Option<Bytes>, StoreError> {
         let (storage, oldest) = (&self.storage, self.last_committed());
         storage.patiently(|| storage.history.verify(storage)).await?;
-        let stamp = storage.load_patiently(&self.name).await?.map(|row| row.stamp);
+        let row = storage.load_patiently(&self.name).await?;
+        let stamp = row.as_ref().map(|row| row.stamp);
         let is_own = self.is_own(stamp, oldest..=newest()) && !self.is_outdated();
         if !is_own {
             self.close(self.obstacle().map_or_else(superseded, Into::into));
         }
-        Ok(is_own)
+        Ok(is_own.then(|| row.map(|row| row.record).unwrap_or_default()))
     }
 
     /// Whether a row with this stamp is one of this instance's `versions`.

@@ -81,7 +81,7 @@ fn outbox_of(row: &Row) -> Option<Box<Outbox>> {
 /// Removes the letters whose fate is known from the row, and returns the rest of the outbox.
 ///
 /// The next bird of this name may have read the row already. Its first commit must not be refused, so
-/// the row keeps its stamp. That bird then sends the letters again, which their receivers recognise.
+/// the row keeps its stamp. That bird may send the letters again, which their receivers recognise.
 async fn commit(
     plane: &Arc<DataPlane>,
     storage: &Arc<Storage>,
@@ -102,14 +102,16 @@ async fn commit(
             return is_written.then(|| rest.unwrap_or_else(|| Outbox::new(id)));
         };
         // A return must not be overwritten. And a user's store may have taken the write for a repeat.
-        if is_written || (gives_up && row.status != Status::Deleted) {
-            let (base, species) = (Base::of(Some(&row)), SpeciesId::of(&row.species));
-            let gate = Gate::new(storage.clone(), name.clone(), row.species, base);
-            is_written |= gate.commit_alone(version).await.is_ok();
-            // If this fails, an instance learns of the new stamp with its next commit.
-            let _ = plane.check_row(name, species, PATIENCE).await;
-        } else {
-            is_written = Gate::in_place(storage.clone(), &row).commit_alone(version).await.is_ok();
+        let gate = match is_written || (gives_up && row.status != Status::Deleted) {
+            true => {
+                Gate::new(storage.clone(), name.clone(), row.species.clone(), Base::of(Some(&row)))
+            }
+            false => Gate::in_place(storage.clone(), &row),
+        };
+        is_written |= gate.commit_alone(version).await.is_ok();
+        if row.status != Status::Live {
+            // If this fails, the next bird only learns of the change later.
+            let _ = plane.check_row(name, SpeciesId::of(&row.species), PATIENCE).await;
         }
     }
 }

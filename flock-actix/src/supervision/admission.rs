@@ -224,8 +224,11 @@ impl Admission {
         let storage = turns.gate().storage();
         let epoch = storage.trust.epoch(storage.now());
         Box::pin(async move {
-            let is_own = turns.gate().check_row(|| turns.version()).await?;
-            Ok(if is_own { Finding::OwnRow(epoch, messages) } else { Finding::OtherRow })
+            let Some(record) = turns.gate().check_row(|| turns.version()).await? else {
+                return Ok(Finding::OtherRow);
+            };
+            turns.follow_inherited_outbox(&record);
+            Ok(Finding::OwnRow(epoch, messages))
         })
     }
 }

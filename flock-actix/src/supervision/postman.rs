@@ -42,7 +42,7 @@ async fn deliver(turns: &Turns, plane: &Arc<DataPlane>, to: &BirdName) {
         let era = storage.history.era(storage);
         if era != checked {
             match turns.gate().check_row(|| turns.version()).await {
-                Ok(true) => checked = era,
+                Ok(Some(_)) => checked = era,
                 Err(_) if !turns.is_halted() && !plane.is_closed() => continue,
                 _ => return,
             }

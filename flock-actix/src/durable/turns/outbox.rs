@@ -6,6 +6,7 @@ use std::sync::Arc;
 use flock_proto::BirdName;
 
 use crate::durable::outbox::{Letter, Load, Outbox};
+use crate::durable::record::Record;
 use crate::durable::reminders::StoredReminder;
 use crate::durable::turns::{Books, Turns};
 use crate::error::OutboxError;
@@ -58,6 +59,15 @@ impl Turns {
         // The letters of an earlier bird of this name must not give this one a row.
         if self.has_row() {
             self.serve_all(&mut self.books.borrow_mut());
+        }
+    }
+
+    /// Until this bird has a row, `sleepers` delivers the letters of the earlier bird of its name.
+    /// `record` is what that has left of them.
+    pub(crate) fn follow_inherited_outbox(&self, record: &[u8]) {
+        if !self.has_row() && self.books.borrow().record.outbox.is_some() {
+            self.books.borrow_mut().record.outbox =
+                Record::decode(record).ok().and_then(|it| it.outbox);
         }
     }
 
