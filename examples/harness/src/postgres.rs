@@ -55,10 +55,7 @@ impl Postgres {
 
     /// Starts a server with these further lines in `postgresql.conf`, such as `fsync = on`.
     pub fn start_with(settings: &str) -> Result<Self> {
-        let mut server = Self { process: None, port: 5432, dir: TempDir::new()? };
-        if server.dir.path().metadata()?.uid() == 0 {
-            chown(server.dir.path(), Some(NOBODY), Some(NOBODY))?;
-        }
+        let mut server = Self::without_data()?;
         let options = ["--username=postgres", "--auth=trust", "--no-sync", "--encoding=UTF8"];
         output(server.postgres_command("initdb")?.args(options))?;
         // With `mmap`, a killed server leaves nothing in /dev/shm.
@@ -66,6 +63,25 @@ impl Postgres {
             .configure("fsync = off\nlisten_addresses = ''\ndynamic_shared_memory_type = mmap")?;
         server.configure(settings)?;
         server.restart()?;
+        Ok(server)
+    }
+
+    /// Starts a server that has this one's data, and replicates it asynchronously. The query
+    /// `SELECT pg_promote()` makes it a primary.
+    pub fn start_standby(&self) -> Result<Self> {
+        let mut standby = Self::without_data()?;
+        let options = ["--pgdata=data", "--write-recovery-conf", "--checkpoint=fast", "--no-sync"];
+        let mut copy = standby.postgres_command("pg_basebackup")?;
+        output(copy.args(options).args(["--dbname", &self.url()]))?;
+        standby.restart()?;
+        Ok(standby)
+    }
+
+    fn without_data() -> Result<Self> {
+        let server = Self { process: None, port: 5432, dir: TempDir::new()? };
+        if server.dir.path().metadata()?.uid() == 0 {
+            chown(server.dir.path(), Some(NOBODY), Some(NOBODY))?;
+        }
         Ok(server)
     }
 

@@ -1,7 +1,7 @@
 //! The flock and the store that the tests run on.
 
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
 use flock_actix::store::{
@@ -14,6 +14,7 @@ use tokio::sync::watch;
 
 use crate::birds::{Do, List, Step, Vault};
 use crate::clerk::Clerk;
+use crate::till::Till;
 
 /// A timeout that is long enough even on a busy machine.
 pub(crate) const PATIENCE: Duration = Duration::from_secs(60);
@@ -60,6 +61,8 @@ pub(crate) struct Valve {
     pub(crate) memory: MemoryStore,
     commits: watch::Sender<Commits>,
     held: Arc<AtomicUsize>,
+    /// How long a commit takes to reach the store.
+    distance: Duration,
     /// The writes of the last commit.
     pub(crate) last: Arc<Mutex<Vec<Write>>>,
 }
@@ -105,6 +108,9 @@ impl Store for Valve {
 
     fn commit<'a>(&'a self, flock: &'a str, writes: &'a [Write]) -> StoreFuture<'a, Vec<bool>> {
         Box::pin(async move {
+            if !self.distance.is_zero() {
+                tokio::time::sleep(self.distance).await;
+            }
             self.wait_while(Commits::Wait).await;
             if *self.commits.borrow() == Commits::Fail {
                 return Err(StoreError::new(StoreErrorKind::Unavailable, "the disk is full"));
@@ -165,7 +171,7 @@ impl Store for Valve {
     }
 }
 
-/// Nests with the species [`List`], [`Vault`] and [`Clerk`], on a [`Valve`].
+/// Nests with the species [`List`], [`Vault`], [`Clerk`] and [`Till`], on a [`Valve`].
 pub(crate) struct Bench {
     pub(crate) flock: TestFlock,
     pub(crate) store: Valve,
@@ -190,9 +196,37 @@ impl Bench {
         let shared = (store.clone(), diary.clone());
         let flock = TestFlock::with(nests, move |nest| {
             let nest = nest.store(shared.0.clone()).data(shared.1.clone());
-            more(nest.species::<List>().species::<Vault>().species::<Clerk>())
+            more(nest.species::<List>().species::<Vault>().species::<Clerk>().species::<Till>())
         });
         Self { flock: flock.await, store, diary }
+    }
+
+    /// Two nests on one store. The second has the returned valve, and is this far from the store.
+    pub(crate) async fn with_second_valve(distance: Duration) -> (Self, Valve) {
+        let second = Arc::new(OnceLock::<Valve>::new());
+        let shared = second.clone();
+        let describe = move |nest: Builder| match shared.get() {
+            Some(valve) => nest.store(valve.clone()),
+            None => nest,
+        };
+        let mut bench = Self::with(1, describe).await;
+        let valve = Valve { memory: bench.store.memory.clone(), distance, ..Valve::default() };
+        second.set(valve.clone()).unwrap();
+        bench.flock.start_nest("nest-1").await;
+        bench.flock.agree().await;
+        (bench, valve)
+    }
+
+    /// The id of a list that runs on this nest.
+    pub(crate) async fn id_on(&self, nest: &str) -> u64 {
+        let home = |id| self.nest(0).nest_for::<List>(&format!("list-{id}"), &[]);
+        let find = |nest| (0..100).find(|id| home(*id).is_ok_and(|it| it.as_str() == nest));
+        eventually(async || find("nest-0").and(find("nest-1")).is_some()).await;
+        find(nest).unwrap()
+    }
+
+    pub(crate) fn till(&self, nest: usize, id: u64) -> BirdRef<Till> {
+        self.nest(nest).by_id::<Till>(id).unwrap()
     }
 
     pub(crate) fn nest(&self, number: usize) -> &Flock {
@@ -216,6 +250,13 @@ impl Bench {
             sum += value.expect("the metric exists").parse::<f64>().unwrap();
         }
         sum
+    }
+
+    /// Waits until a commit has failed that began after this call.
+    pub(crate) async fn another_commit_fails(&self) {
+        let errors = async || self.metric("flock_store_errors_total{operation=\"commit\"}").await;
+        let before = errors().await;
+        eventually(async || errors().await > before + 1.0).await;
     }
 
     /// Cuts two nests off from each other, and waits until each has declared the other dead.
@@ -262,6 +303,11 @@ pub(crate) async fn eventually(mut holds: impl AsyncFnMut() -> bool) {
 pub(crate) async fn until(events: &mut Events, wanted: impl Fn(&Event) -> bool) {
     let wait = async { while !wanted(&events.recv().await.expect("the nest runs")) {} };
     tokio::time::timeout(PATIENCE, wait).await.expect("the event occurs in time");
+}
+
+/// Waits for an event whose text has these words.
+pub(crate) async fn until_told(events: &mut Events, words: &str) {
+    until(events, |event| event.to_string().contains(words)).await;
 }
 
 /// Whether a future is still pending after the other tasks and threads have had time to finish it.

@@ -8,20 +8,30 @@
 //! - `reminders`: reminders that commit with the state. `deploy`: a species that becomes durable.
 //! - `clerk`: a bird with an outbox and a map. `outbox`, `map`: their tests.
 //! - `keys`: calls with an idempotency key. `fresh`: reads that the store confirms.
+//! - `reuse`: names that are used again. `deletions`: requests that erase once, and leave nothing.
+//! - `till`: a bird with a feed, slow reminders and a shared state. `effects`: nothing leaves before
+//!   its commit. `limits`: birds that outgrow their limits.
+//! - `failover`: a store that loses commits.
 
 mod bench;
 mod birds;
 mod clerk;
+mod deletions;
 mod deploy;
+mod effects;
 mod ends;
 mod evolution;
+mod failover;
 mod fresh;
 mod gate;
 mod keys;
+mod limits;
 mod lives;
 mod map;
 mod names;
 mod outages;
 mod outbox;
 mod reminders;
+mod reuse;
 mod rivals;
+mod till;

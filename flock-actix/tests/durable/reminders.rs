@@ -8,6 +8,7 @@ use flock_actix::testing::TestClock;
 use crate::bench::*;
 use crate::birds::Step::*;
 use crate::birds::*;
+use crate::till::*;
 
 async fn has_no_reminder(bench: &Bench, name: &str) {
     eventually(async || bench.store.row(name).await.is_some_and(|it| it.wake_at.is_none())).await;
@@ -136,4 +137,81 @@ async fn a_wake_up_that_comes_too_late_does_not_start_a_deleted_bird_on_demand()
     bench.all_asleep().await;
     read(&bench.list(0, 2)).await;
     assert_eq!(bench.diary.lines("hatch"), ["hatch 1 Start", "hatch 2 Start"]);
+}
+
+async fn sleepy_tills() -> (Bench, TestClock) {
+    let clock = TestClock::default();
+    let shared = clock.clone();
+    (Bench::with(1, move |nest| nest.clock(&shared).idle_after::<Till>(SOON)).await, clock)
+}
+
+#[actix::test]
+async fn hatch_does_not_replace_the_reminder_that_has_woken_the_bird() {
+    for id in [HOURLY, ONCE] {
+        let (bench, clock) = sleepy_tills().await;
+        ring(&bench.till(0, id), Ring::Count).await.unwrap();
+        for round in 1..=2 {
+            bench.all_asleep().await;
+            clock.set_ahead((HOUR + HOUR / 4) * round);
+            bench.diary.has("fired", round as usize).await;
+        }
+        bench.all_asleep().await;
+        assert_eq!(bench.diary.lines("fired").len(), 2);
+    }
+}
+
+#[actix::test]
+async fn hatch_does_not_postpone_the_periodic_reminder_of_a_bird_that_wakes_often() {
+    let (bench, clock) = sleepy_tills().await;
+    let mut dues = Vec::new();
+    for quarter in 0..3 {
+        clock.set_ahead(HOUR / 4 * quarter);
+        ring(&bench.till(0, HOURLY), Ring::Count).await.unwrap();
+        bench.all_asleep().await;
+        dues.push(bench.store.row(&format!("till-{HOURLY}")).await.unwrap().wake_at.unwrap());
+    }
+    assert_eq!(dues, [dues[0]; 3]);
+    assert_eq!(bench.store.memory.commits(), 1);
+}
+
+#[actix::test]
+async fn a_periodic_reminder_that_hatch_sets_through_the_handle_fires_between_sleeps() {
+    let (bench, _) = sleepy_tills().await;
+    ring(&bench.till(0, BY_HANDLE), Ring::Count).await.unwrap();
+    bench.diary.has("fired", 3).await;
+}
+
+#[actix::test]
+async fn a_handler_that_writes_before_its_await_gets_a_warning_and_each_loss_is_reported() {
+    let bench = Bench::with(1, |nest| nest.drain_timeout(SOON)).await;
+    let mut events = bench.nest(0).events();
+    for id in 1..=2 {
+        ring(&bench.till(0, id), Ring::Charge).await.unwrap();
+        has_no_reminder(&bench, &format!("till-{id}")).await;
+    }
+    until_told(&mut events, "charge of till-1 changes the state before an await").await;
+    ring(&bench.till(0, 1), Ring::Panic).await.unwrap_err();
+    until_told(&mut events, "charge of till-1 was cut off").await;
+    let _ = bench.nest(0).leave().await;
+    until_told(&mut events, "charge of till-2 was cut off").await;
+}
+
+#[actix::test]
+async fn a_handler_is_reported_as_cut_off_if_its_last_turn_is_refused_but_not_if_it_is_stored() {
+    let bench = Bench::new(1).await;
+    let mut events = bench.nest(0).events();
+    ring(&bench.till(0, 1), Ring::Charge).await.unwrap();
+    has_no_reminder(&bench, "till-1").await;
+    bench.store.overwrite(bench.store.row("till-1").await.unwrap()).await;
+    bench.diary.note("go on");
+    until_told(&mut events, "charge of till-1 was cut off").await;
+
+    ring(&bench.till(0, 2), Ring::Charge).await.unwrap();
+    eventually(async || ring(&bench.till(0, 2), Ring::Count).await == Ok(1)).await;
+    ring(&bench.till(0, 2), Ring::Panic).await.unwrap_err();
+    until(&mut events, |event| {
+        assert!(!event.to_string().contains("charge of"), "{event}");
+        matches!(event, Event::Crashed { .. })
+    })
+    .await;
 }
