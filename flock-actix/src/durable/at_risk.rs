@@ -22,6 +22,10 @@ impl AtRisk {
         self.0.push(Handler { reminder, first, last: None });
     }
 
+    pub(super) fn is_running(&self) -> bool {
+        self.0.last().is_some_and(|it| it.last.is_none())
+    }
+
     /// Notes the last turn of the running handler, if that is at risk.
     pub(super) fn finish(&mut self, last: u64) {
         self.0.last_mut().map(|it| it.last.get_or_insert(last));

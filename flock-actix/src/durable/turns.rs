@@ -313,7 +313,9 @@ impl Turns {
     /// Call this after a poll of the actor that didn't panic.
     pub(crate) fn end_poll(&self) {
         self.end_turn();
-        if let Some(firing) = self.books.borrow().firing.as_ref().filter(|it| it.is_advanced) {
+        if let Some(firing) = self.books.borrow().firing.as_ref()
+            && self.books.borrow().at_risk.is_running()
+        {
             self.gate.storage().warnings.warn_of_handler(&self.gate, &firing.reminder);
         }
         self.publish();

@@ -139,6 +139,17 @@ async fn a_wake_up_that_comes_too_late_does_not_start_a_deleted_bird_on_demand()
     assert_eq!(bench.diary.lines("hatch"), ["hatch 1 Start", "hatch 2 Start"]);
 }
 
+#[actix::test]
+async fn a_reminder_from_a_late_turn_fires_again_after_its_handler_has_panicked() {
+    let bench = Bench::new(1).await;
+    let list = bench.list(0, 1);
+    for step in [Push(1), Push(2), Remind(13, Duration::ZERO)] {
+        run(&list, [step]).await.unwrap();
+    }
+    bench.diary.has("fired", 3).await;
+    assert_eq!(read(&list).await, [1, 2, 13]);
+}
+
 async fn sleepy_tills() -> (Bench, TestClock) {
     let clock = TestClock::default();
     let shared = clock.clone();

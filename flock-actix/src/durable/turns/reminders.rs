@@ -95,7 +95,9 @@ impl Turns {
     /// Postpones a reminder that an earlier instance didn't finish, unless it has changed since.
     pub(crate) fn back_off(&self, reminder: &StoredReminder) {
         if self.reminders(|list| list.all().contains(reminder)) {
-            let again = reminder.again(self.gate.storage().system_time());
+            let mut again = reminder.again(self.gate.storage().system_time());
+            // This instance has loaded the reminder, and has versions of its own.
+            again.setting.version = 0;
             let successor = self.reminders(|list| list.successor_of(reminder));
             let both = successor.into_iter().chain([again]);
             self.change(|books| books.put_reminder(&reminder.name, both));
