@@ -65,8 +65,9 @@ impl EndRequest {
             {
                 let (bird, within) = ((&self.name, species), patience.min(self.time_left()? / 2));
                 // This fails for a bird that is stuck, can't hatch or runs on an older nest.
-                let deletion = (request, self.deadline);
-                let _ = deletions::announce(self.flock.plane(), bird, deletion, within).await;
+                let (nest, deletion) =
+                    ((self.flock.plane(), &*self.storage), (request, self.deadline));
+                let _ = deletions::announce(nest, bird, deletion, within).await;
             }
             match self.stop_registered().await {
                 Ok(()) => was_running = true,
