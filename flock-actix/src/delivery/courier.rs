@@ -62,13 +62,27 @@ impl Courier<'_> {
             let why = "it is so old that its receiver may have forgotten it".into();
             return self.give_up(first, Failure { why, may_have_arrived: true }, false).await;
         }
-        let answer = self.send(first, 0);
+        // If the store loses the receipt of the letter before, this one must not cover the gap.
+        let (history, rollbacks) = (&self.storage.history, self.storage.history.rollbacks());
+        let before = history.last_delivered(self.storage, self.outbox, self.to);
+        let answer = self.send(first, before.unwrap_or(0));
         let others: Vec<_> = others
             .iter()
             .zip(letters)
             .map(|(it, before)| (it.number, self.send(it, before.number)))
             .collect();
         let (mut answer, mut attempts) = (answer.await, 1);
+        if let (Err(CallError::Overloaded), Some(before)) = (&answer, before) {
+            match self.mark().await {
+                Some(mark) if mark.number < before => {
+                    history.note_rollback(self.storage, self.to, rollbacks);
+                    return Round::Failed;
+                }
+                // A letter in between was withdrawn, or delivered by another nest.
+                Some(mark) if !mark.allows(before) => answer = self.send(first, 0).await,
+                _ => {}
+            }
+        }
         while answer == Err(CallError::Crashed) && attempts < ATTEMPTS_THAT_CRASH {
             (answer, attempts) = (self.send(first, 0).await, attempts + 1);
         }
@@ -84,12 +98,12 @@ impl Courier<'_> {
             }
             Err(_) => return Round::Failed,
         }
-        let (mut last, mut count) = (first.number, 1);
+        let mut last = self.delivered(first.number);
         for (number, answer) in others {
             if answer.await != Ok(true) {
                 break;
             }
-            (last, count) = (number, count + 1);
+            last = self.delivered(number);
         }
         #[cfg(feature = "testing")]
         if self.plane.settings.delivers_twice.load(Ordering::Relaxed) {
@@ -97,15 +111,21 @@ impl Courier<'_> {
                 let _ = self.send(letter, 0).await;
             }
         }
-        self.delivered(last, count)
+        Round::Delivered(last)
     }
 
-    /// Notes that `count` letters have arrived, up to the one with this number.
-    fn delivered(&self, number: u64, count: u64) -> Round {
+    /// Notes that the letter with this number has arrived, and returns the number.
+    fn delivered(&self, number: u64) -> u64 {
         let (to, outbox, at) = (self.to.clone(), self.outbox, self.storage.now());
         self.storage.history.note_delivery(Delivery { to, outbox, number, at });
-        self.storage.counters.delivered_letters.fetch_add(count, Ordering::Relaxed);
-        Round::Delivered(number)
+        self.storage.counters.delivered_letters.fetch_add(1, Ordering::Relaxed);
+        number
+    }
+
+    /// Reads the receiver's receipt for this outbox. `None` if that fails.
+    async fn mark(&self) -> Option<Mark> {
+        let receipt = self.storage.receipt(self.to, Mark::key(self.outbox)).await.ok()?;
+        Mark::decode(receipt.as_ref()).ok()
     }
 
     /// Reports a letter whose return, or loss, is committed.
@@ -171,7 +191,7 @@ impl Courier<'_> {
             _ => self.withdraw_in_store(letter).await,
         };
         match is_handled {
-            Some(true) => self.delivered(letter.number, 1),
+            Some(true) => Round::Delivered(self.delivered(letter.number)),
             Some(false) => Round::GivenUp(failure),
             None => Round::Failed,
         }
@@ -183,8 +203,7 @@ impl Courier<'_> {
         for _ in 0..WRITES {
             // In this order, so that the store refuses the write if the receipt has changed.
             let row = self.storage.load(self.to).await.ok()?;
-            let receipt = self.storage.receipt(self.to, key.clone()).await.ok()?;
-            if let Some(is_handled) = Mark::decode(receipt.as_ref()).ok()?.fate_of(number) {
+            if let Some(is_handled) = self.mark().await?.fate_of(number) {
                 return Some(is_handled);
             }
             let receipts = [(key.clone(), Mark { number, is_withdrawn: true }.encode())].into();

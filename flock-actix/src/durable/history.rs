@@ -76,6 +76,13 @@ pub(crate) struct Delivery {
     pub(crate) at: Time,
 }
 
+impl Delivery {
+    /// Whether its receipt can't have expired.
+    fn is_remembered(&self, now: Time) -> bool {
+        now.since(self.at) < MARK_LIFE / 4
+    }
+}
+
 impl Lineage {
     /// Whether a row with this stamp is older than the last commit. A foreign stamp proves nothing.
     fn is_lost(&self, stamp: Option<i64>, now: Time) -> bool {
@@ -132,6 +139,18 @@ impl History {
         deliveries.truncate(MAX_WITNESSES);
     }
 
+    /// The number of the last letter that this nest has delivered on this way, if it is a witness.
+    pub(crate) fn last_delivered(
+        &self,
+        storage: &Storage,
+        outbox: u64,
+        to: &BirdName,
+    ) -> Option<u64> {
+        let deliveries = &lock(&self.state).deliveries;
+        let last = deliveries.iter().find(|it| (it.outbox, &it.to) == (outbox, to))?;
+        last.is_remembered(storage.now()).then_some(last.number)
+    }
+
     /// Compares commits with the stamp of a row that was read after them.
     pub(crate) fn compare(&self, storage: &Storage, lineage: &Lineage, stamp: Option<i64>) {
         if lineage.is_lost(stamp, storage.now()) {
@@ -140,7 +159,7 @@ impl History {
     }
 
     /// Does nothing if the nest has seen more than `known` rollbacks, as this loss is part of those.
-    fn note_rollback(&self, storage: &Storage, bird: &BirdName, known: u64) {
+    pub(crate) fn note_rollback(&self, storage: &Storage, bird: &BirdName, known: u64) {
         let mut state = lock(&self.state);
         if self.rollbacks.compare_exchange(known, known + 1, SeqCst, SeqCst).is_ok() {
             *state = State { last_rollback: Some(storage.now()), ..State::default() };
@@ -197,7 +216,7 @@ impl History {
                 self.compare(storage, lineage, row.map(|row| row.stamp));
             }
         }
-        deliveries.retain(|it| storage.now().since(it.at) < MARK_LIFE / 4);
+        deliveries.retain(|it| it.is_remembered(storage.now()));
         if !deliveries.is_empty() {
             let keys = deliveries.iter().map(|it| (it.to.clone(), Mark::key(it.outbox)));
             let marks = store.receipts(flock, &keys.collect::<Vec<_>>()).await?;

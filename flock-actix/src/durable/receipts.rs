@@ -42,6 +42,8 @@ pub(crate) enum Deed {
     /// The start request with this key has created its bird. Written again when the bird ends.
     Start(u64),
     Deletion(u64),
+    /// The name's deletion marker is from a build that writes these receipts.
+    Marker,
 }
 
 impl Deed {
@@ -49,6 +51,7 @@ impl Deed {
         let (kind, id) = match self {
             Self::Start(key) => (b"s", key),
             Self::Deletion(request) => (b"d", request),
+            Self::Marker => (b"m", 0),
         };
         [&kind[..], &id.to_le_bytes()].concat().into()
     }

@@ -28,10 +28,13 @@ impl Version {
     /// A bird with this status. Of `record` remains what such a bird keeps.
     pub(crate) fn new(number: u64, status: Status, record: Record) -> Self {
         let clears_entries = status == Status::Deleted && record.has_map;
-        let deeds = match record.birth {
+        let mut deeds = match record.birth {
             Birth::Start(key) if status != Status::Live => Deed::Start(key).changes(),
             _ => Changes::default(),
         };
+        if status == Status::Deleted {
+            deeds.absorb(Deed::Marker.changes());
+        }
         let content = match status {
             Status::Live => Content::Record(record),
             Status::Stopped => Content::Record(record.stopped()),
@@ -48,7 +51,8 @@ impl Version {
             Some(row) => (row.status, Content::Columns(row.wake_at, row.record.clone())),
             None => (Status::Deleted, Content::MARKER),
         };
-        Self { number: 1, status, content, changes: Changes::default(), weight: 0 }
+        let changes = if row.is_none() { Deed::Marker.changes() } else { Changes::default() };
+        Self { number: 1, status, content, changes, weight: 0 }
     }
 
     /// Puts changes in front of those of this version.

@@ -90,25 +90,34 @@ async fn commit(
     rollbacks: u64,
 ) -> Option<Box<Outbox>> {
     let gives_up = attempts.iter().any(|it| matches!(it.round, Round::GivenUp(_)));
-    let mut is_written = false;
+    // The stamp and the status of the row that was written.
+    let mut written = None;
     loop {
         let row = storage.load_patiently(name).await.ok()??;
         // The store has gone back, and may have lost the receipts.
         if storage.history.rollbacks() != rollbacks {
             return None;
         }
+        // The next bird has taken the outbox over.
+        if row.status == Status::Live && written.is_some_and(|(_, status)| status != Status::Live) {
+            return Some(Outbox::new(id));
+        }
         let Some(version) = settle(&row, id, attempts, storage.earliest_time()) else {
             let rest = outbox_of(&row).filter(|it| it.id == id);
-            return is_written.then(|| rest.unwrap_or_else(|| Outbox::new(id)));
+            return written.map(|_| rest.unwrap_or_else(|| Outbox::new(id)));
         };
         // A return must not be overwritten. And a user's store may have taken the write for a repeat.
-        let gate = match is_written || (gives_up && row.status != Status::Deleted) {
+        let gate = match written == Some((row.stamp, row.status))
+            || (gives_up && row.status != Status::Deleted)
+        {
             true => {
                 Gate::new(storage.clone(), name.clone(), row.species.clone(), Base::of(Some(&row)))
             }
             false => Gate::in_place(storage.clone(), &row),
         };
-        is_written |= gate.commit_alone(version).await.is_ok();
+        if gate.commit_alone(version).await.is_ok() {
+            written = Some((row.stamp, row.status));
+        }
         if row.status != Status::Live {
             // If this fails, the next bird only learns of the change later.
             let _ = plane.check_row(name, SpeciesId::of(&row.species), PATIENCE).await;

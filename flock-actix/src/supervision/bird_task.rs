@@ -22,6 +22,7 @@ use crate::delivery::effects::{InstanceEnd, InstanceOrder};
 use crate::delivery::pulse::Thaw;
 use crate::delivery::species::{Permit, Species};
 use crate::flock::Flock;
+use crate::supervision::admission::LOOK_EVERY;
 use crate::supervision::checkpointer::Checkpointer;
 use crate::supervision::failures::Failures;
 use crate::supervision::hatch::Hatch;
@@ -323,14 +324,20 @@ impl Restarter {
             Err(InstanceEnd::NotHatched(format!("it took longer than {time:?}")))
         })?;
         let mut bird = Some(bird);
-        let (instance, ended) = poll_fn(|cx| match bird.take() {
+        let (mut instance, mut ended) = poll_fn(|cx| match bird.take() {
             Some(bird) => Poll::Ready(self.first_poll(bird, cx)),
             None => Poll::Pending,
         })
         .await?;
-        if let Some(created) = self.stored::<B>().and_then(StoredBird::creation) {
-            // `start` may return only when the bird is in the store.
-            self.unless_ended(created).await??;
+        if let Some(turns) = self.stored::<B>().and_then(StoredBird::creating) {
+            // `start` may return only when the bird is in the store. A future from `started` may keep
+            // the first turn open.
+            while turns.is_guarded() && !ended {
+                let ran = self.unless_ended(timeout(LOOK_EVERY, instance.run(&entry))).await?;
+                ended = ran.ok().transpose()?.is_some();
+            }
+            let created = turns.gate().committed(turns.version());
+            self.unless_ended(created).await?.map_err(|_| InstanceEnd::Outdated)?;
         }
         self.announce(instance, ended)
     }

@@ -72,9 +72,9 @@ impl<B: Bird> Instance<B> {
         loaded: Option<&Loaded>,
     ) -> Self {
         let (mut ctx, in_flight) = (Context::new(), Rc::<LazyInFlight>::default());
-        if let Some(Loaded { turns, has_row, .. }) = loaded {
+        if let Some(Loaded { turns, has_row, era, .. }) = loaded {
             turns.end_hatching(*has_row);
-            postman::start(turns, &entry.home);
+            postman::start(turns, &entry.home, *era);
             in_flight.get_or_init(|| InFlight::durable(turns.clone()));
         }
         ctx.spawn(Pump::new::<B>(entry, in_flight.clone(), checkpointer, loaded));

@@ -1,6 +1,7 @@
 //! Delivers the outbox of a durable bird that is awake, with one task for each receiver. `sleepers`
 //! looks after the outboxes of other birds.
 
+use std::cell::Cell;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
@@ -19,13 +20,16 @@ const LAST_PAUSE: Duration = Duration::from_secs(5);
 /// How long the removal of a delivered letter waits for a commit that the bird makes anyway.
 const TIDY_AFTER: Duration = Duration::from_millis(100);
 
-/// Begins to deliver the letters that the instance has loaded, and those that it will send.
-pub(super) fn start(turns: &Rc<Turns>, plane: &Arc<DataPlane>) {
+/// Begins to deliver the letters that the instance has loaded, and those that it will send. `era` is
+/// the one in which it has read its row.
+pub(super) fn start(turns: &Rc<Turns>, plane: &Arc<DataPlane>, era: u64) {
+    let checked = Rc::new(Cell::new(era));
     let (weak, plane) = (Rc::downgrade(turns), Arc::downgrade(plane));
     turns.start_deliveries(Box::new(move |to| {
         if let Some((turns, plane)) = weak.upgrade().zip(plane.upgrade()) {
+            let checked = checked.clone();
             actix_rt::spawn(async move {
-                deliver(&turns, &plane, &to).await;
+                deliver(&turns, &plane, &to, &checked).await;
                 turns.tidy_after(sleep(TIDY_AFTER)).await;
             });
         }
@@ -34,15 +38,14 @@ pub(super) fn start(turns: &Rc<Turns>, plane: &Arc<DataPlane>) {
 
 /// Runs until the receiver has no letter left. After the instance has ended, it stops at the first
 /// failure.
-async fn deliver(turns: &Turns, plane: &Arc<DataPlane>, to: &BirdName) {
+async fn deliver(turns: &Turns, plane: &Arc<DataPlane>, to: &BirdName, checked: &Cell<u64>) {
     let (storage, mut window, mut pause) = (turns.gate().storage(), WINDOW, FIRST_PAUSE);
-    let mut checked = storage.history.era(storage);
     while let Some((outbox, letters)) = turns.next_letters(to, window).await {
         // After an interruption, the store may no longer have these letters.
         let era = storage.history.era(storage);
-        if era != checked {
+        if era != checked.get() {
             match turns.gate().check_row(|| turns.version()).await {
-                Ok(Some(_)) => checked = era,
+                Ok(Some(_)) => checked.set(era),
                 Err(_) if !turns.is_halted() && !plane.is_closed() => continue,
                 _ => return,
             }

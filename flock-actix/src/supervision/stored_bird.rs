@@ -28,7 +28,7 @@ use crate::durable::turns::{Halt, Turns};
 use crate::error::{CallError, RequestError};
 use crate::runtime::panics::caught;
 use crate::store::{Row, Status, StoreError, StoreErrorKind};
-use crate::supervision::admission::{LOOK_EVERY, fail_waiting_calls};
+use crate::supervision::admission::fail_waiting_calls;
 
 /// The pause before a failed attempt to stop or erase a row is repeated.
 const MARK_AGAIN_AFTER: Duration = Duration::from_millis(100);
@@ -62,6 +62,8 @@ pub(super) struct Loaded {
     pub(super) has_row: bool,
     /// The epoch of trust in which the row was read.
     pub(super) epoch: Option<Epoch>,
+    /// The store's era at that time.
+    pub(super) era: u64,
 }
 
 /// What the store has under a bird's name.
@@ -69,6 +71,7 @@ pub(super) struct Found {
     row: Option<Row>,
     entries: Vec<(Bytes, Bytes)>,
     epoch: Option<Epoch>,
+    era: u64,
     /// Whether the start request of the registry's record has created its bird, which has ended since.
     is_over: bool,
 }
@@ -130,7 +133,7 @@ impl StoredBird {
     pub(super) fn open(
         &mut self,
         species: &Species,
-        Found { row, entries, epoch, is_over }: Found,
+        Found { row, entries, epoch, era, is_over }: Found,
         args: &Bytes,
         (why, is_first_hatch): (Why, bool),
     ) -> Result<(), InstanceEnd> {
@@ -177,7 +180,7 @@ impl StoredBird {
         let gate =
             Gate::new(self.storage.clone(), self.entry.name.clone(), species.name.into(), base);
         let args = record.args.clone();
-        let loaded = Loaded { turns: Turns::new(gate, record, entries), args, has_row, epoch };
+        let loaded = Loaded { turns: Turns::new(gate, record, entries), args, has_row, epoch, era };
         if self.is_created_by(&loaded) {
             loaded.turns.write();
         }
@@ -191,21 +194,9 @@ impl StoredBird {
         !instance.has_row && self.origin.request.is_some()
     }
 
-    /// If the instance's first turn creates the row, returns a future for its commit.
-    pub(super) fn creation(&self) -> Option<impl Future<Output = Result<(), InstanceEnd>> + use<>> {
-        let turns = self.instance.as_ref().filter(|it| self.is_created_by(it))?.turns.clone();
-        let patience = Instant::now() + self.entry.home.settings.hatch_timeout;
-        Some(async move {
-            while turns.is_guarded() {
-                if Instant::now() >= patience || turns.is_halted() {
-                    let why = "its first state can't be stored, as a future holds its guard";
-                    return Err(InstanceEnd::NotHatched(why.into()));
-                }
-                sleep(LOOK_EVERY).await;
-                turns.end_poll();
-            }
-            turns.gate().committed(turns.version()).await.map_err(|_| InstanceEnd::Outdated)
-        })
+    /// The turns of the instance, if the first of them creates the row.
+    pub(super) fn creating(&self) -> Option<Rc<Turns>> {
+        Some(self.instance.as_ref().filter(|it| self.is_created_by(it))?.turns.clone())
     }
 
     /// Call this before the bird hatches again.
@@ -415,13 +406,23 @@ async fn find(
     request: Option<u64>,
     is_first_hatch: bool,
 ) -> Result<Option<Found>, StoreError> {
+    let era = storage.history.era(storage);
     // A rollback that is noticed later would supersede this instance, too.
     storage.history.verify(storage).await?;
     let epoch = storage.trust.epoch(storage.now());
     let row = storage.load(name).await?;
     let may_be_over = row.as_ref().map_or(!is_first_hatch, |row| row.status != Status::Live);
     let is_over = match request.filter(|_| may_be_over) {
-        Some(key) => storage.receipt(name, Deed::Start(key).key()).await?.is_some(),
+        Some(key) => {
+            let keys = [Deed::Start(key), Deed::Marker].map(Deed::key);
+            let is_marker = row.as_ref().is_some_and(|row| row.status == Status::Deleted);
+            match storage.receipts(name, &keys).await?[..] {
+                [Some(_), _] => true,
+                // A marker of version 0.1.2 may be this bird's, which must not come back.
+                [None, None] => is_marker && !is_first_hatch,
+                _ => false,
+            }
+        }
         None => false,
     };
     if is_over && storage.load(name).await? != row {
@@ -431,5 +432,5 @@ async fn find(
         Some(row) => storage.entries(row).await?,
         None => Some(Vec::new()),
     };
-    Ok(entries.map(|entries| Found { row, entries, epoch, is_over }))
+    Ok(entries.map(|entries| Found { row, entries, epoch, era, is_over }))
 }

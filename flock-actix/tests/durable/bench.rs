@@ -65,6 +65,8 @@ pub(crate) struct Valve {
     distance: Duration,
     /// The writes of the last commit.
     pub(crate) last: Arc<Mutex<Vec<Write>>>,
+    /// The key of the receipt that was written last.
+    pub(crate) last_receipt: Arc<Mutex<Bytes>>,
 }
 
 impl Valve {
@@ -116,6 +118,9 @@ impl Store for Valve {
                 return Err(StoreError::new(StoreErrorKind::Unavailable, "the disk is full"));
             }
             *self.last.lock().unwrap() = writes.to_vec();
+            for key in writes.iter().flat_map(|write| write.changes.receipts.keys()) {
+                *self.last_receipt.lock().unwrap() = key.clone();
+            }
             let accepted = self.memory.commit(flock, writes).await;
             self.wait_while(Commits::LandAndWait).await;
             accepted

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use flock_actix::store::{Row, Store, Write};
+use flock_actix::store::{Receipt, Row, Store, Write};
 use flock_actix::{CallError, Follow};
 use harness::Postgres;
 
@@ -161,4 +161,18 @@ async fn a_message_is_sent_again_if_only_the_commit_of_its_receiver_is_lost() {
     bench.another_commit_fails().await;
     bench.store.set(Commits::Pass);
     eventually(async || desk(&receiver).await.book.numbers == [0, 1]).await;
+}
+
+#[actix::test]
+async fn a_later_message_does_not_hide_that_the_delivery_of_an_earlier_one_is_lost() {
+    let bench = Bench::new(1).await;
+    transfer(&bench, 1).await;
+    assert_eq!(received(&bench).await, [1]);
+    let key = bench.store.last_receipt.lock().unwrap().clone();
+    let mut undo = back_to(&bench, bench.store.row("clerk-2").await.unwrap()).await;
+    undo.changes.receipts.insert(key, Receipt { value: vec![0; 9].into(), life: Duration::ZERO });
+    apply(&bench, undo).await;
+    transfer(&bench, 2).await;
+    eventually(async || knows_of_loss(&bench)).await;
+    assert_eq!(received(&bench).await, [1, 2]);
 }

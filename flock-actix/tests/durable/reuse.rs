@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use flock_actix::store::{Status, Store};
+use flock_actix::store::{Status, Store, Write};
 
 use crate::bench::*;
 use crate::birds::Step::*;
@@ -56,4 +56,20 @@ async fn the_first_write_succeeds_after_the_earlier_birds_marker_has_expired() {
     assert_eq!(bench.store.row("list-1").await, None);
     assert_eq!(push(&list, 2).await, Ok(vec![2]));
     assert_eq!(bench.store.row("list-1").await.unwrap().status, Status::Live);
+}
+
+#[actix::test]
+async fn a_bird_that_version_0_1_2_has_started_and_deleted_does_not_come_back() {
+    let (mut bench, second) = Bench::with_second_valve(Duration::ZERO).await;
+    let name = format!("list-{}", bench.id_on("nest-1").await);
+    bench.nest(0).start::<Vault>(&name, "ada".into()).await.unwrap();
+    // That version leaves a bare marker, and no receipts.
+    let mut erase: Write = second.last.lock().unwrap()[0].clone();
+    (erase.seen, erase.row.stamp) = (Some(erase.row.stamp), 7);
+    (erase.row.status, erase.row.record) = (Status::Deleted, Default::default());
+    erase.changes.receipts.values_mut().for_each(|receipt| receipt.life = Duration::ZERO);
+    assert_eq!(second.commit("test", &[erase]).await, Ok(vec![true]));
+    bench.flock.kill(1).await;
+    bench.all_asleep().await;
+    assert_eq!(bench.store.row(&name).await.unwrap().status, Status::Deleted);
 }
