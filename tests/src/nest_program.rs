@@ -155,6 +155,10 @@ async fn serve(
     if let Some(rooms) = orders.rooms {
         builder = crate::room_bird::host(builder, rooms);
     }
+    #[cfg(feature = "since-0-1-2")]
+    if let Some(store) = orders.store {
+        builder = crate::journal_bird::host(builder, store);
+    }
     #[cfg(feature = "http")]
     if orders.serves_http {
         builder = builder.http("127.0.0.1:0");
@@ -322,6 +326,10 @@ async fn answer(flock: &Flock, state: &Arc<State>, command: Command) -> Value {
         Command::Room(command) => crate::room_bird::answer(flock, command).await,
         #[cfg(not(feature = "since-0-1-1"))]
         Command::Room(_) => Value::Null,
+        #[cfg(feature = "since-0-1-2")]
+        Command::Journal(name, command) => crate::journal_bird::answer(flock, name, command).await,
+        #[cfg(not(feature = "since-0-1-2"))]
+        Command::Journal(..) => Value::Null,
         #[cfg(feature = "http")]
         Command::HttpAddress => json!(flock.http_address()),
         #[cfg(not(feature = "http"))]

@@ -33,6 +33,8 @@ pub struct Orders {
     pub key: Option<String>,
     /// If set, the nest runs `RoomBird`s. Needs version 0.1.1 or later.
     pub rooms: Option<RoomOrders>,
+    /// The URL of a store. If set, the nest runs `JournalBird`s. Needs version 0.1.2 or later.
+    pub store: Option<String>,
     /// Whether the nest serves HTTP on a free port of the loopback. Needs the feature `http`.
     pub serves_http: bool,
 }
@@ -65,6 +67,7 @@ impl Orders {
             leave_timeout: None,
             key: None,
             rooms: None,
+            store: None,
             serves_http: false,
         }
     }
@@ -207,6 +210,8 @@ pub enum Command {
     Health,
     /// A command for `RoomBird`s. Needs version 0.1.1 or later.
     Room(RoomCommand),
+    /// A command for the `JournalBird` of this name. Needs version 0.1.2 or later.
+    Journal(String, JournalCommand),
     /// Where the nest serves HTTP. Needs the feature `http`. Answer: `String`.
     HttpAddress,
 }
@@ -242,6 +247,69 @@ pub struct RoomLog {
     pub saved_visits: u64,
     /// For each bird, the name and period of the last reminder that it handled.
     pub reminded: BTreeMap<String, (String, Option<Duration>)>,
+}
+
+/// A command for a `JournalBird`. The answer is a `Result<_, String>`, of `()` unless stated.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub enum JournalCommand {
+    /// Start the bird with this title.
+    Start(String),
+    /// Stop the bird.
+    Stop,
+    /// Delete the bird.
+    Delete,
+    /// Add a line with a keyed call. Result: the line's number, from 1.
+    Write {
+        /// The call's idempotency key.
+        key: String,
+        /// The text.
+        line: String,
+    },
+    /// Make the bird add a line to another bird, through its outbox.
+    Post {
+        /// The receiver's name.
+        to: String,
+        /// The text. If it comes back, the sender adds it after `returned: `.
+        line: String,
+    },
+    /// Make the bird set a periodic reminder with this value.
+    Remind(String),
+    /// Make a fresh read. Result: `Journal`.
+    Read,
+    /// Follow the bird from now on, and be present under this name.
+    Follow(String),
+    /// What this nest has got from the bird's feed. Result: `Followed`.
+    Followed,
+}
+
+/// All that a `JournalBird` holds.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Journal {
+    /// The bird's arguments.
+    pub title: String,
+    /// The nest that runs the bird.
+    pub nest: String,
+    /// The values of its map.
+    pub lines: Vec<String>,
+    /// Number of messages in its outbox.
+    pub outbox: usize,
+    /// Number of its reminders.
+    pub reminders: usize,
+    /// The reminders that have fired, each as `VALUE on NEST`.
+    pub reminded: BTreeSet<String>,
+}
+
+/// A follower's view of a `JournalBird`.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub struct Followed {
+    /// The lines of the last snapshot and of the events since.
+    pub lines: Vec<String>,
+    /// Number of lines that came as events.
+    pub events: usize,
+    /// Who is present.
+    pub present: BTreeMap<String, ()>,
+    /// Why the feed has ended.
+    pub end: Option<String>,
 }
 
 /// The results of calls at a steady pace.

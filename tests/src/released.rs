@@ -9,8 +9,12 @@ use anyhow::{Context as _, ensure};
 
 use crate::cargo;
 
-/// The folder below the target directory where the releases are unpacked and built.
+/// The folder below the target directory where the releases are unpacked.
 const FOLDER: &str = "released";
+
+/// The releases are built in the target directory itself, so that they share dependencies with the
+/// workspace.
+const BUILDS: &str = "";
 
 /// A released version of Flock.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -19,17 +23,20 @@ pub enum Release {
     V0_1_0,
     /// Version 0.1.1.
     V0_1_1,
+    /// Version 0.1.2.
+    V0_1_2,
 }
 
 impl Release {
-    const ALL: [Self; 2] = [Self::V0_1_0, Self::V0_1_1];
+    const ALL: [Self; 3] = [Self::V0_1_0, Self::V0_1_1, Self::V0_1_2];
+    const NEWEST: Self = Self::ALL[Self::ALL.len() - 1];
 
     /// The version in the environment variable `FLOCK_RELEASE`, or else the newest.
     ///
     /// # Panics
     /// If that version isn't released.
     pub fn tested() -> Self {
-        let Ok(version) = std::env::var("FLOCK_RELEASE") else { return Self::V0_1_1 };
+        let Ok(version) = std::env::var("FLOCK_RELEASE") else { return Self::NEWEST };
         let release = Self::ALL.into_iter().find(|release| release.version() == version);
         release.unwrap_or_else(|| {
             panic!("FLOCK_RELEASE={version}: must be one of {:?}", Self::ALL.map(Self::version))
@@ -37,7 +44,7 @@ impl Release {
     }
 
     /// The program `nest-under-test`, built with this version. The first call in a checkout takes
-    /// about a minute.
+    /// up to a minute.
     ///
     /// # Panics
     /// If the program can't be built.
@@ -54,10 +61,12 @@ impl Release {
         }
     }
 
-    const fn version(self) -> &'static str {
+    /// The version number, as its nests report it.
+    pub const fn version(self) -> &'static str {
         match self {
             Self::V0_1_0 => "0.1.0",
             Self::V0_1_1 => "0.1.1",
+            Self::V0_1_2 => "0.1.2",
         }
     }
 
@@ -66,6 +75,7 @@ impl Release {
         match self {
             Self::V0_1_0 => "0810eca",
             Self::V0_1_1 => "de0757b9",
+            Self::V0_1_2 => "fded7f6c",
         }
     }
 
@@ -75,7 +85,8 @@ impl Release {
     }
 
     fn build(self) -> anyhow::Result<String> {
-        let program = cargo::build(&self.package(), FOLDER, released_crates(self)?)?;
+        let options = released_crates(self)?.into_iter().chain(["--bins".into()]);
+        let program = cargo::build(&self.package(), BUILDS, options)?;
         program.into_os_string().into_string().ok().context("the program's path isn't UTF-8")
     }
 }
@@ -93,7 +104,7 @@ pub fn released_nest() -> &'static str {
 /// If the tests can't be built, or one fails. The error contains their output.
 pub fn test_released() -> anyhow::Result<()> {
     let oldest = Release::V0_1_0;
-    cargo::run("test", &oldest.package(), FOLDER, released_crates(oldest)?).map(drop)
+    cargo::run("test", &oldest.package(), BUILDS, released_crates(oldest)?).map(drop)
 }
 
 fn kept() -> PathBuf {

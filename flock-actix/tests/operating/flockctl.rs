@@ -4,10 +4,12 @@
 //! - `looking`, `acting`: the commands that use the API.
 //! - `failures`: what it says if it can't reach or use a nest.
 //! - `stores`: exports and imports.
+//! - `released`: what scripts for a released version rely on.
 
 mod acting;
 mod diary;
 mod failures;
 mod looking;
 mod program;
+mod released;
 mod stores;

@@ -12,6 +12,7 @@
 //! - `works`: tests that call the API at run time.
 //! - `v0_1_1`: what version 0.1.1 has added, including HTTP routes and metrics. The modules above
 //!   cover version 0.1.0.
+//! - `v0_1_2`: what version 0.1.2 has added, including the trait `Store` and the `FLOCK_*` variables.
 //!
 //! An assignment to a function pointer (`let _: fn(&Flock) -> &str = Flock::name;`) checks the
 //! exact signature. A `match` names all fields of a variant, because an additional field would
@@ -49,6 +50,7 @@ mod nests;
 mod testing;
 mod traits;
 mod v0_1_1;
+mod v0_1_2;
 mod works;
 
 /// Checks the type of an expression, and returns its value.

@@ -7,10 +7,10 @@
 //! - `routes`: the HTTP routes. `routes.json` lists the fields of their responses.
 //! - `metrics`: the metrics. `metrics.txt` lists their names, types and labels.
 
-mod birds;
+pub(crate) mod birds;
 mod data;
 #[cfg(all(feature = "metrics", feature = "testing"))]
-mod metrics;
+pub(crate) mod metrics;
 mod nests;
 #[cfg(all(feature = "http", feature = "testing"))]
-mod routes;
+pub(crate) mod routes;

@@ -12,6 +12,7 @@ mod many;
 mod mixed_feeds;
 mod mixed_flock;
 mod mixed_links;
+mod mixed_store;
 mod moving;
 mod networks;
 mod rolling_deploy;

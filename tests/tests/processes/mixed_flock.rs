@@ -1,4 +1,4 @@
-//! Tests what version 0.1.1 has added, in a flock of that version and the current build: birds on
+//! Tests what version 0.1.1 has added, in a flock of a released and the current build: birds on
 //! demand, idle ends, reminders, labels and the live page.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -117,7 +117,7 @@ fn the_live_page_of_each_build_shows_the_nests_and_birds_of_the_other() {
     let rooms = rooms("watched", 40);
     ask::<()>(&nests, "current", RoomCommand::Remind(rooms.clone(), 1000 * SOON));
     let homes = nests.one_life_each(&rooms, SOON);
-    let versions = [env!("CARGO_PKG_VERSION"), "0.1.1"];
+    let versions = [env!("CARGO_PKG_VERSION"), Release::tested().version()];
     for ((nest, other), version) in BOTH_WAYS.into_iter().zip(versions) {
         let address: String = nests.nest(nest).ask(Command::HttpAddress);
         await_json(&address, "nests", |all| {
@@ -139,10 +139,10 @@ fn flock(idle_after: Option<Duration>) -> Nests {
     nests
 }
 
-/// Starts a nest. It runs version 0.1.1 if its name begins with "released".
+/// Starts a nest. It runs the released build if its name begins with "released".
 fn join(nests: &mut Nests, name: &str, label: &str, idle_after: Option<Duration>) {
     let is_released = name.starts_with("released");
-    let build = if is_released { Build::Of(Release::V0_1_1) } else { Build::Current };
+    let build = if is_released { Build::Released } else { Build::Current };
     let rooms = Some(RoomOrders { labels: vec![label.to_owned()], idle_after });
     nests.join_of(build, name, |orders| Orders { rooms, serves_http: true, ..orders });
     nests.agree();

@@ -16,6 +16,8 @@ use crate::programs::{BIRDS, Ended, NEST, TempFolder};
 const FORMAT_1: &str = include_str!("../fixtures/format-1.txt");
 /// A file of version 0.1.0, with user-0001 at 41, user-0002 at 7, and robin at `i64::MAX`.
 const SQLITE: &[u8] = include_bytes!("../fixtures/version-0.1.0.db");
+/// A store of version 0.1.2, with user-0001 at 42, user-0002 at 8, and user-0003 at 1.
+const STORE: &[u8] = include_bytes!("../fixtures/version-0.1.2.db");
 
 /// The users of [`SQLITE`] in format 1.
 const TEXT: &str = r#"flock ticker positions format 1
@@ -34,6 +36,13 @@ fn three_nests_open_an_old_file_at_once_and_count_on_after_a_kill() {
         }
         assert!(fs::read(&file).unwrap() == content, "{name} has changed");
     }
+}
+
+#[test]
+fn tickers_count_on_in_a_store_of_version_0_1_2() {
+    let (_temp, file) = file_with("released.db", STORE);
+    let mut nest = Ended::spawn(nest().arg("--store").arg(&file));
+    assert_eq!(next_positions(&nest.address()), [43, 9, 2]);
 }
 
 #[test]

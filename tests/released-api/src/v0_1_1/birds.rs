@@ -14,7 +14,7 @@ use crate::birds::{Add, Deaf};
 use crate::{gives, is};
 
 /// Time-out, longer than any step takes even on a busy machine.
-pub(super) const PATIENCE: Duration = Duration::from_secs(30);
+pub(crate) const PATIENCE: Duration = Duration::from_secs(30);
 
 /// Sets the reminder "air" for this time.
 #[derive(Message, Serialize, Deserialize)]

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
+use flock_actix::Flock;
 use flock_actix::testing::TestFlock;
 
 use super::birds::{PATIENCE, Room};
@@ -20,16 +21,21 @@ async fn all_released_metrics_are_exported_with_their_types_and_labels() {
         // The call to `room-0` fails, and thus adds a series with an error.
         assert_eq!(room.send(Add(1)).deadline(PATIENCE).await.is_ok(), n > 0);
     }
+    await_exported(flock.nest(0), RELEASED).await;
+}
+
+/// Waits until the nest exports these metrics, which are in the notation of [`RELEASED`].
+pub(crate) async fn await_exported(nest: &Flock, released: &str) {
     // Some series appear only after the first ping.
     let begun = Instant::now();
     loop {
-        let text = flock.nest(0).metrics().await;
+        let text = nest.metrics().await;
         let exported: Vec<_> = text.lines().map(words).collect();
         let is_exported = |line: &&str| {
             let wanted: BTreeSet<_> = line.split(' ').map(str::to_owned).collect();
             exported.iter().any(|words| words.is_superset(&wanted))
         };
-        let missing: Vec<_> = RELEASED.lines().filter(|line| !is_exported(line)).collect();
+        let missing: Vec<_> = released.lines().filter(|line| !is_exported(line)).collect();
         if missing.is_empty() {
             return;
         }

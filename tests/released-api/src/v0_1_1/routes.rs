@@ -1,6 +1,6 @@
 //! The HTTP routes, their parameters, and the fields of their JSON. Later versions may add more.
 
-mod shapes;
+pub(crate) mod shapes;
 
 use std::io::{BufRead as _, BufReader};
 use std::time::{Duration, Instant, SystemTime};
@@ -15,7 +15,7 @@ use super::birds::{AirAt, PATIENCE, Room};
 use crate::birds::Add;
 use shapes::Shapes;
 
-const TOKEN: &str = "0123456789abcdef";
+pub(crate) const TOKEN: &str = "0123456789abcdef";
 
 #[tokio::test]
 async fn the_probes_and_the_page_are_at_their_released_paths() {
@@ -41,7 +41,7 @@ async fn the_probes_and_the_page_are_at_their_released_paths() {
 #[tokio::test(flavor = "multi_thread")]
 async fn the_json_api_has_all_released_routes_and_fields() {
     let flock = TestFlock::with(2, watched).await;
-    let (nest, mut shapes) = (flock.nest(0), Shapes::released());
+    let (nest, mut shapes) = (flock.nest(0), Shapes::of(include_str!("routes.json")));
     let cursor = overflow_journals(nest).await;
     start_birds(nest).await;
     read_events(nest, &cursor, &mut shapes);
@@ -160,15 +160,15 @@ fn act(nest: &Flock, shapes: &mut Shapes, action: &str, name: &str) {
 
 type Response = ureq::http::Response<ureq::Body>;
 
-fn get(nest: &Flock, route: &str) -> Value {
+pub(crate) fn get(nest: &Flock, route: &str) -> Value {
     json_of(request(nest, "GET", route, ""))
 }
 
-fn json_of(response: Response) -> Value {
+pub(crate) fn json_of(response: Response) -> Value {
     serde_json::from_reader(response.into_body().into_reader()).expect("the body is JSON")
 }
 
-fn request(nest: &Flock, method: &str, route: &str, body: &str) -> Response {
+pub(crate) fn request(nest: &Flock, method: &str, route: &str, body: &str) -> Response {
     let client = ureq::Agent::config_builder().http_status_as_error(false).proxy(None);
     let client = client.timeout_global(Some(PATIENCE)).build().new_agent();
     let request = ureq::http::Request::builder()
@@ -185,7 +185,7 @@ fn request(nest: &Flock, method: &str, route: &str, body: &str) -> Response {
 
 /// Repeats `attempt` until it succeeds.
 #[track_caller]
-fn until<T>(mut attempt: impl FnMut() -> Result<T, String>) -> T {
+pub(crate) fn until<T>(mut attempt: impl FnMut() -> Result<T, String>) -> T {
     let begun = Instant::now();
     loop {
         match attempt() {

@@ -1,4 +1,4 @@
-//! Compares JSON responses with the released shapes in `routes.json`.
+//! Compares JSON responses with released shapes, such as those in `routes.json`.
 //!
 //! A shape has the structure of its response, with the name of a type in place of each value. A
 //! field whose name ends with `?` may be null or absent. A response may have additional fields.
@@ -8,14 +8,14 @@ use std::collections::BTreeSet;
 use serde_json::Value;
 
 /// The released shapes, and which of their values no response has contained yet.
-pub(super) struct Shapes {
+pub(crate) struct Shapes {
     released: Value,
     unseen: BTreeSet<String>,
 }
 
 impl Shapes {
-    pub(super) fn released() -> Self {
-        let released = serde_json::from_str(include_str!("../routes.json")).expect("valid JSON");
+    pub(crate) fn of(json: &str) -> Self {
+        let released = serde_json::from_str(json).expect("valid JSON");
         let mut unseen = BTreeSet::new();
         leaves(&released, "", &mut unseen);
         Self { released, unseen }
@@ -25,12 +25,12 @@ impl Shapes {
     ///
     /// # Panics
     /// If a released field is missing or has another type.
-    pub(super) fn check(&mut self, name: &str, response: &Value) {
+    pub(crate) fn check(&mut self, name: &str, response: &Value) {
         compare(&self.released[name], response, &format!("/{name}"), &mut self.unseen);
     }
 
     /// The paths of the values that were null, absent or in an empty list in all responses.
-    pub(super) fn unseen(&self) -> impl Iterator<Item = &str> {
+    pub(crate) fn unseen(&self) -> impl Iterator<Item = &str> {
         self.unseen.iter().map(String::as_str)
     }
 }

@@ -1,0 +1,70 @@
+//! The examples open what they have stored in version 0.1.2. The tour has such a test of its own.
+//!
+//! `examples.sqlite` never changes. The birds of three examples have written it, each in the flock of
+//! its name, and the ticker has added its own table.
+
+#[path = "../../../../examples/bank/src/account.rs"]
+mod bank;
+#[path = "../../../../examples/chat/src/room.rs"]
+mod chat;
+#[allow(unreachable_pub, reason = "the starter doesn't use the workspace's lints")]
+#[path = "../../../../examples/starter/src/room.rs"]
+mod starter;
+#[path = "../../../../examples/ticker/src/store.rs"]
+mod ticker;
+
+use flock_actix::{Bird, Flock};
+use harness::{PATIENCE, TempDir};
+use serde_json::json;
+
+#[tokio::test]
+async fn the_bank_has_its_balances_and_keys() {
+    let main = include_str!("../../../../examples/bank/src/main.rs");
+    let (nest, _folder) = open::<bank::Account>(main).await;
+    let account = |id: u32| nest.by_id::<bank::Account>(id).unwrap();
+    let repeat = account(1).send(bank::Pay { payee: 2, cents: 250 }).once("rent");
+    assert_eq!(json!(repeat.deadline(PATIENCE).await.unwrap()), "Paid");
+    for (id, expected) in [(1, (9750, 1, 1, 0)), (2, (10_250, 0, 0, 1))] {
+        let book = account(id).send(bank::Show).deadline(PATIENCE).await.unwrap().book;
+        assert_eq!((book.cents, book.paid, book.declined, book.received), expected);
+    }
+}
+
+#[tokio::test]
+async fn the_chat_has_its_lines() {
+    let main = include_str!("../../../../examples/chat/src/main.rs");
+    let (nest, _folder) = open::<chat::Room>(main).await;
+    let history = nest.bird::<chat::Room>("room/lobby").unwrap().send(chat::History);
+    let line = &json!(history.deadline(PATIENCE).await.unwrap())["lines"][0];
+    assert_eq!([&line["id"], &line["author"], &line["text"]], ["1", "ada", "Grüße 🐦"]);
+    assert!(line["at"].as_u64() > Some(0), "{line}");
+}
+
+#[tokio::test]
+async fn the_starter_has_its_users() {
+    let main = include_str!("../../../../examples/starter/src/main.rs");
+    let (nest, _folder) = open::<starter::Room>(main).await;
+    let join = nest.by_id::<starter::Room>(7).unwrap().send(starter::Join("bob".into()));
+    assert_eq!(join.deadline(PATIENCE).await.unwrap(), ["ada", "bob"]);
+}
+
+#[tokio::test]
+async fn the_ticker_has_its_positions() {
+    let (path, _folder) = copy();
+    assert_eq!(ticker::Store::open(&path).unwrap().load("ada".into()).await.unwrap(), 41);
+}
+
+/// Starts a nest of the flock that this source of a program names.
+async fn open<B: Bird>(main: &str) -> (Flock, TempDir) {
+    let (_, rest) = main.split_once("Flock::builder(\"").expect("the program builds a nest");
+    let ((flock, _), (path, folder)) = (rest.split_once('"').unwrap(), copy());
+    let nest = Flock::builder(flock).species::<B>().store(format!("sqlite:{path}"));
+    (nest.local().await.unwrap(), folder)
+}
+
+fn copy() -> (String, TempDir) {
+    let folder = TempDir::new().unwrap();
+    let path = folder.path().join("examples.db").display().to_string();
+    std::fs::write(&path, include_bytes!("examples.sqlite")).unwrap();
+    (path, folder)
+}
