@@ -1,5 +1,9 @@
 # What `run` and `long` share: timed steps, the set-up of the machine, and the check of the tour.
 
+# A clean checkout builds everything once, so incremental caches would only take several GB of disk. Later runs must
+# choose the same, or cargo would build all crates of the workspace again.
+compgen -G "${CARGO_TARGET_DIR:-target}/debug/incremental/*" >/dev/null || export CARGO_INCREMENTAL=0
+
 times=()
 failed=0
 

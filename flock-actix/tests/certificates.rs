@@ -332,8 +332,7 @@ fn certificates_and_keys_are_read_in_all_pem_variants_and_errors_name_other_form
 /// Runs the commands from the documentation without changes.
 #[tokio::test]
 async fn the_openssl_commands_in_the_documentation_make_working_certificates() {
-    if Command::new("openssl").arg("version").output().is_err() {
-        eprintln!("skipped: there is no openssl");
+    if !flock_browser::is_available("openssl", Command::new("openssl").arg("version")) {
         return;
     }
     let book = include_str!("../../docs/security.md");
