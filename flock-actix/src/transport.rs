@@ -10,7 +10,7 @@
 //!   `half_open`: limits for connections that haven't completed the handshake.
 //! - `handshake`: a new connection, and its encryption. `hello`: the frames with which two nests
 //!   introduce themselves. `admission`: whether a peer is admitted. `store_check`: whether it has
-//!   the same store.
+//!   the same store. `name_check`: whether it may have its name.
 //! - `send_buffer`: appends frames to a link, and writes them in batches. `reader`: dispatches
 //!   received frames. `frame`: splits a byte stream into frames.
 //! - `keep_alive`: notices dead connections.
@@ -33,6 +33,7 @@ mod link_choice;
 mod link_table;
 mod links;
 mod log_limiter;
+mod name_check;
 mod partition;
 mod reader;
 mod send_buffer;

@@ -71,6 +71,7 @@ pub use crate::base::time::{Clock, Hlc, Time};
 pub use crate::bugs::{Bug, plant};
 pub use crate::calls::call_route::{Callee, Local, MAX_CALL_HOPS, Step, pass_on, route};
 pub use crate::calls::pending_calls::{Pending, Timeout};
+pub use crate::interface::claim::{Claim, Holder, NameRefusal};
 pub use crate::interface::demand::{
     Firing, MAX_REMINDER_VALUE, Origin, ReminderAction, ReminderRequest, reminder_backoff,
 };

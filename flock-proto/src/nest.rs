@@ -15,7 +15,7 @@
 //!
 //! The topics about nests, which can't reach any bird:
 //!
-//! - `membership`: cards, joining, the view, and this nest's share of the ring.
+//! - `membership`: cards, names, joining, the view, and this nest's share of the ring.
 //! - `connections`: seeds, the start time of the join, and whether the process behind a broken link
 //!   is dead.
 //!
@@ -81,10 +81,11 @@ pub use crate::nest::io::peers::LostNest;
 use crate::nest::leave::Leave;
 use crate::nest::membership::card_gossip::Gossip;
 use crate::nest::membership::join::Joining;
+use crate::nest::membership::names::Names;
 use crate::nest::membership::rebalance::Balance;
 use crate::nest::membership::views::Views;
 pub use crate::nest::moves::{Move, MoveReason};
-use crate::{Effect, Input, Time};
+use crate::{Effect, Input, NestState, Time};
 
 /// The state machine of one nest. It has no sockets, threads or clock of its own: a driver passes
 /// in inputs and the time, and carries out the effects.
@@ -92,6 +93,7 @@ use crate::{Effect, Input, Time};
 pub struct Nest {
     io: Io,
     joining: Joining,
+    names: Names,
     balance: Balance,
     probes: Probes,
     seeds: Seeds,
@@ -108,6 +110,9 @@ impl Nest {
     /// Several calls may pass the same `now`. If it is earlier than in a previous call, the
     /// previous time is used.
     pub fn handle(&mut self, now: Time, input: Input) {
+        if self.io.state() == NestState::Joining {
+            self.seeds.discount_pause(self.io.now(), self.deadline(), now);
+        }
         self.io.advance_to(now);
         if self.io.peers().has_left {
             return;

@@ -7,7 +7,7 @@ use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
 use actix::Addr;
-use flock_proto::{Answer, Event, Input, Nest, ReqId, Time};
+use flock_proto::{Answer, Claim, Event, Input, NameRefusal, Nest, Peer, ReqId, Time};
 use tokio::sync::{mpsc, oneshot, watch};
 
 use crate::control::events::Hub;
@@ -270,6 +270,16 @@ impl ControlSink for Core {
 
     fn on_event(&self, event: Event) {
         self.events.report(self.clock.now(), event);
+    }
+
+    fn judge_claim(&self, peer: Peer) -> oneshot::Receiver<Result<(), NameRefusal>> {
+        let ((answer, answered), clock) = (oneshot::channel(), self.clock);
+        let run = move |actor: &mut NestActor| {
+            // Sending fails if the handshake has stopped waiting.
+            let _ = answer.send(actor.nest().judge_claim(clock.now(), Claim::of(&peer)));
+        };
+        self.send([CoreMessage::Run(Box::new(run))]);
+        answered
     }
 
     fn is_full(&self) -> bool {

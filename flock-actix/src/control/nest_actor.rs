@@ -168,6 +168,7 @@ impl NestActor {
         let mut events = Vec::new();
         for effect in effects.drain(..) {
             match effect {
+                Effect::Tell(Event::NameTaken(name)) => self.links.report_name_taken(&name),
                 Effect::Tell(event) => {
                     self.notify_watchers(&event);
                     if matches!(event, Event::Merged(_) | Event::Conflict { .. }) {

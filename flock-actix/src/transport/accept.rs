@@ -92,7 +92,7 @@ impl Links {
         let named = connection.incoming.check_name(&hello.nest);
         let named = named.map_err(|why| Refusal::new(Reason::OTHER_NAME, why));
         let admitted = match named {
-            Ok(()) => self.admit_with_store(&hello).await,
+            Ok(()) => self.check_hello(&hello).await,
             refused => refused,
         };
         if let Err(refusal) = admitted {
@@ -169,7 +169,7 @@ impl Links {
         }
     }
 
-    pub(super) fn report_name_taken(&self, name: &NestName) {
+    pub(crate) fn report_name_taken(&self, name: &NestName) {
         self.counts.count_refusal(Reason::NAME_TAKEN.label());
         self.control.on_event(Event::NameTaken(name.clone()));
     }

@@ -1,13 +1,11 @@
-//! Decides whether to admit a peer. The checks include the peer's name and clock.
+//! Decides whether to admit a peer. The checks include its flock, version and clock.
 
-use std::time::Duration;
-
-use flock_proto::{Config, Hlc, NestId, NestName, NestState, Peer, Via};
+use flock_proto::{Hlc, NestId, NestState};
 
 use crate::runtime::lock;
 use crate::transport::frame::WIRE;
 use crate::transport::hello::{Hello, LinkKind, Reason, Refusal};
-use crate::transport::links::{Links, OpenLinks};
+use crate::transport::links::Links;
 
 /// The maximum number of excluded incarnations that are remembered. If the oldest comes again, the
 /// protocol core excludes it again.
@@ -22,14 +20,6 @@ pub(super) struct ClockOffsets {
     /// The offset of the operating system's clock. Only set if that clock has jumped since the nest
     /// started. After a jump, either offset may be the correct one.
     pub(super) system: Option<i64>,
-}
-
-/// A running nest whose name another nest claims.
-struct Holder {
-    address: String,
-    state: NestState,
-    /// The time since its last frame. `None` without a direct link.
-    silent_for: Option<Duration>,
 }
 
 impl Links {
@@ -56,24 +46,15 @@ impl Links {
         if let Some(ahead_ms) = self.skew(hello) {
             return refuse(Reason::CLOCK, self.describe_skew(ahead_ms));
         }
-        if hello.nest == me.nest {
-            return Err(self.namesake(hello));
-        }
         self.check_excluded(hello)?;
         let open = lock(&self.open);
         if open.count() >= self.config.most_links {
             return refuse(Reason::CROWDED, "this nest has too many links already".into());
         }
-        if let Some(holder) = self.name_holder(&hello.nest, hello.id, &open) {
-            return Err(taken(hello, Some(holder.state), holder.silent_for));
-        }
         let is_control = hello.link == LinkKind::Control;
         if is_control && open.control.get(&hello.id).is_some_and(|it| it.peer.name != hello.nest) {
             let why = "another nest already has the same incarnation number";
             return Err(Refusal::outdated(why, hello.id));
-        }
-        if let Some(&above) = open.known.get(&hello.nest).filter(|&&known| known > hello.id) {
-            return Err(Refusal::outdated("a later incarnation of the same nest is known", above));
         }
         if is_control && open.dialling.contains(&hello.address) && me.id < hello.id {
             let why = "both nests dialled at the same time, and the other connection is used";
@@ -102,51 +83,6 @@ impl Links {
             Some(NestState::Up | NestState::Leaving) => Ok(()),
             _ => Err(Refusal::new(Reason::EXCLUDED, why)),
         }
-    }
-
-    /// Returns the refusal for a peer that has this nest's own name.
-    fn namesake(&self, hello: &Hello) -> Refusal {
-        let view = self.view.load();
-        let state = view.my_state();
-        if state == Some(NestState::Joining) && hello.id < view.me() {
-            // Both nests are joining under the same name. The peer started first, so it wins the
-            // name.
-            return Refusal::new(
-                Reason::BUSY,
-                "this nest is joining under the same name, and started later",
-            );
-        }
-        taken(hello, state, Some(Duration::ZERO))
-    }
-
-    /// The state of the running nest that has the peer's name at another address. A link to the
-    /// peer would replace that nest, whichever side has dialled.
-    pub(super) fn holder_elsewhere(&self, peer: &Peer, open: &OpenLinks) -> Option<NestState> {
-        let holder = self.name_holder(&peer.name, peer.id, open)?;
-        (holder.address != peer.address).then_some(holder.state)
-    }
-
-    /// Returns the running nest that has this name, unless its ID is `id`.
-    ///
-    /// If this nest has a direct link to the holder, the holder counts as running until its
-    /// heartbeats time out. Without such a link, the holder counts as running while it is reachable
-    /// through a relay.
-    fn name_holder(&self, name: &NestName, id: NestId, open: &OpenLinks) -> Option<Holder> {
-        let view = self.view.load();
-        let member = view.members().iter().find(|it| it.name == *name && it.id != id);
-        // A linked nest isn't a member yet while its card is on the way.
-        let state = member.map_or(NestState::Joining, |it| it.state);
-        let mut links = open.control.values();
-        if let Some(link) = links.find(|it| it.peer.name == *name && it.peer.id != id) {
-            let nests = u32::try_from(open.control.len()).unwrap_or(u32::MAX);
-            let (_, silence) = Config::default().heartbeat_times(nests);
-            let silent_for = self.now().since(link.received_at());
-            let address = link.peer.address.clone();
-            let holder = Holder { address, state, silent_for: Some(silent_for) };
-            return (silent_for < silence).then_some(holder);
-        }
-        let relayed = member.filter(|it| matches!(it.via, Via::Relay(_)));
-        relayed.map(|it| Holder { address: it.address.to_string(), state, silent_for: None })
     }
 
     /// Sets the clock offsets used in future handshakes. Applies
@@ -184,17 +120,4 @@ impl Links {
         let (me, most) = (lock(&self.me).nest.clone(), self.config.max_skew);
         format!("your clock is {off} ms {way} that of {me}, and clocks may differ by {most:?}")
     }
-}
-
-/// Builds a `NAME_TAKEN` refusal. Sets `soon_free` if the name's holder is leaving, or is still
-/// joining and may fail to join.
-fn taken(hello: &Hello, state: Option<NestState>, silent_for: Option<Duration>) -> Refusal {
-    let (soon_free, does) = match state {
-        Some(NestState::Leaving) => (true, "is leaving"),
-        Some(NestState::Joining) => (true, "is joining"),
-        _ => (false, "is running"),
-    };
-    let why = format!("another nest named {} {does}", hello.nest);
-    let silent_ms = silent_for.map(|span| u64::try_from(span.as_millis()).unwrap_or(u64::MAX));
-    Refusal { soon_free, silent_ms, ..Refusal::new(Reason::NAME_TAKEN, why) }
 }

@@ -86,8 +86,8 @@ impl Links {
         let me = self.id();
         let (by, connection) = self.handshake_with(at, LinkKind::Control, None).await?;
         let link = self.connection(&by, true);
-        if self.id() == me && !self.open_control(&link, Some(address), connection) {
-            return Err(other("another running nest has the name of the nest at this address"));
+        if self.id() == me {
+            self.open_control(&link, Some(address), connection);
         }
         Ok(())
     }

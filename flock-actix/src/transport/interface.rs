@@ -10,7 +10,8 @@ use std::pin::Pin;
 use std::sync::Arc;
 
 use flock_proto::wire::TraceContext;
-use flock_proto::{Event, Input, NestId, Time};
+use flock_proto::{Event, Input, NameRefusal, NestId, Peer, Time};
+use tokio::sync::oneshot;
 
 /// Identifies one link of a nest. The nest never uses an id twice.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -139,6 +140,9 @@ pub(crate) trait ControlSink: Send + Sync + 'static {
 
     /// Reports an event to users and to the log.
     fn on_event(&self, event: Event);
+
+    /// Asks the protocol core whether this peer may have its name, after all earlier inputs.
+    fn judge_claim(&self, peer: Peer) -> oneshot::Receiver<Result<(), NameRefusal>>;
 
     /// Whether the protocol core's queue is full. In that case, control links aren't read until
     /// there is room again, which slows down their peers (backpressure).

@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex, Weak};
 use std::time::Duration;
 
 use arc_swap::ArcSwap;
-use flock_proto::{Input, NestId, NestName, NestState, Peer, Time, View};
+use flock_proto::{Input, NestId, Peer, Time, View};
 use tokio::task::AbortHandle;
 
 use crate::runtime::lock;
@@ -27,9 +27,6 @@ use crate::transport::store_check::Unproven;
 /// A leaving nest shuts down only after the conditions of `wait_to_leave` have held continuously
 /// for this many milliseconds. The delay gives peers time to finish opening a link.
 const QUIET_MS: u32 = 20;
-
-/// Maximum number of nest names whose latest incarnation is remembered.
-const MAX_KNOWN: usize = 10_000;
 
 pub(crate) struct Links {
     pub(super) me: Mutex<Identity>,
@@ -63,8 +60,6 @@ pub(super) struct OpenLinks {
     /// Incoming data links, and links that are flushing their last frames before closing.
     pub(super) others: Vec<Arc<Connection>>,
     pub(super) dialling: BTreeSet<String>,
-    /// The latest known incarnation of each nest name.
-    pub(super) known: BTreeMap<NestName, NestId>,
     pub(super) failed: BTreeMap<NestId, Time>,
     /// Peers that have left but are still in the published view. These peers must not be dialled. A
     /// new link would break when the peer exits, and its pending calls would fail even if the peer
@@ -163,7 +158,13 @@ impl Links {
     /// opened under the old id.
     pub(crate) fn rename(&self, id: NestId) {
         lock(&self.me).id = id;
+        let control = std::mem::take(&mut lock(&self.open).control);
         self.close_all(false);
+        // The last frames may say that this nest was up, which makes its peers keep its name for it.
+        for link in control.into_values() {
+            lock(&self.open).others.push(link.clone());
+            self.drain(link);
+        }
     }
 
     /// Closes all links for good, and stops accepting connections.
@@ -274,24 +275,15 @@ impl Links {
     ///
     /// If both nests dialled at the same time, the existing link may be the one to keep. In this
     /// case the new connection is dropped.
-    ///
-    /// Returns `false`, and drops the connection, if another running nest has the peer's name.
     pub(super) fn open_control(
         self: &Arc<Self>,
         link: &Arc<Connection>,
         dialled: Option<String>,
         connection: NewConnection,
-    ) -> bool {
+    ) {
         let me = self.id();
         let peer = &link.peer;
         let mut open = lock(&self.open);
-        if let Some(holder) = self.holder_elsewhere(peer, &open) {
-            drop(open);
-            if holder == NestState::Up {
-                self.report_name_taken(&peer.name);
-            }
-            return false;
-        }
         let stays = open.control.get(&peer.id).is_some_and(|old| {
             // Both nests may have dialled at the same time, and may see the two links in different
             // orders. If each nest kept the later link, both links might be closed. So both nests
@@ -301,29 +293,17 @@ impl Links {
                 && old.dialled == (me < peer.id)
         });
         if open.closed || stays {
-            return true;
+            return;
         }
-        if open.known.len() < MAX_KNOWN || open.known.contains_key(&peer.name) {
-            let known = open.known.entry(peer.name.clone()).or_default();
-            *known = peer.id.max(*known);
-        }
-        let is_former =
-            |id: &NestId, old: &mut Arc<Connection>| old.peer.name == peer.name && *id != peer.id;
-        let former: Vec<_> = open.control.extract_if(.., is_former).collect();
         open.departed.remove(&peer.id);
         let replaced = open.control.insert(peer.id, link.clone());
         open.others.extend(replaced.clone());
         drop(open);
-        for (peer, old) in former {
-            self.close_link(&old);
-            self.control.on_input(Input::LinkClosed { peer });
-        }
         self.control.on_input(Input::LinkOpened { peer: peer.clone(), dialled });
         self.clone().run(link, connection);
         if let Some(replaced) = replaced {
             self.drain(replaced);
         }
-        true
     }
 
     /// Opens a data link that a peer dialled, on the runtime of the calling thread. If the peer has

@@ -40,7 +40,7 @@ pub enum Input {
         frame: Bytes,
     },
     /// A control link is open. If it replaces an earlier link to the same nest, no `LinkClosed` is
-    /// sent for the earlier link.
+    /// sent for the earlier link. The nest hangs up if another nest has the peer's name.
     LinkOpened {
         /// The nest at the other end.
         peer: Peer,
@@ -81,8 +81,8 @@ pub enum Input {
     },
     /// A peer rejected this joining nest, because another nest has the same name.
     NameTaken {
-        /// Whether the name may soon be free, because its current holder is leaving or still
-        /// joining.
+        /// Whether the name may soon be free, because its current holder is leaving, still joining
+        /// or unreachable.
         soon_free: bool,
         /// The time since the peer last received anything from the name's current holder, if known.
         silent_for: Option<Duration>,

@@ -3,12 +3,14 @@
 //! - `seeds.rs`: which addresses are dialled, and what happens if no seed accepts this nest.
 //! - `hints.rs`: addresses from the store, which are seeds for a while.
 //! - `name_claim.rs`: how a joining nest waits while another nest has its name.
+//! - `pauses.rs`: time in which the process doesn't run isn't time spent waiting for the seeds.
 //! - `probes.rs`: whether the process behind a broken link is dead.
 //!
 //! The links themselves are in `io/links.rs`.
 
 pub(crate) mod hints;
 mod name_claim;
+mod pauses;
 pub(super) mod probes;
 mod seeds;
 
@@ -23,8 +25,10 @@ use crate::{NestName, Time};
 /// The addresses at which this nest looks for its flock, and how that search is going.
 #[derive(Debug, Default)]
 pub(crate) struct Seeds {
-    /// When this nest began to join.
+    /// When this nest began to join, plus the length of its pauses.
     since: Time,
+    /// How often the process has paused during this join.
+    pauses: u8,
     first_contact: Option<Time>,
     /// Until when this nest must not form a flock. Set when a link closes before its peer has
     /// become a member, because that peer may belong to an existing flock.
@@ -48,7 +52,7 @@ impl Seeds {
         Self { since: now, ..Self::default() }
     }
 
-    /// When this nest began to join.
+    /// When this nest began to join, plus the length of its pauses.
     pub(super) const fn since(&self) -> Time {
         self.since
     }
@@ -64,7 +68,8 @@ impl Seeds {
 
     /// Handles a link that has closed before the nest at `address` became a member.
     pub(super) fn on_cut_off(&mut self, io: &mut Io, address: &str) {
-        self.cut_off_until = io.now() + io.config.form_after;
+        // However short `form_after` is, the seeds are dialled once more.
+        self.cut_off_until = io.now() + io.config.form_after.max(2 * io.config.redial_every);
         if io.me.seeds.is_empty() && io.peers().is_first_join() {
             // Dial the peer back to learn why it hung up, for example because this nest's name is
             // taken. Only the accepting side of a handshake can send a refusal.
@@ -74,7 +79,7 @@ impl Seeds {
 
     /// Restarts the search, for a nest that was already up.
     pub(super) const fn begin_again(&mut self, now: Time) {
-        (self.since, self.first_contact) = (now, None);
+        (self.since, self.pauses, self.first_contact) = (now, 0, None);
     }
 
     /// Forgets which nests the seeds led to, because the links to them are gone.

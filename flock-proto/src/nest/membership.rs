@@ -2,6 +2,7 @@
 //!
 //! - `join.rs`: when a joining nest may come up.
 //! - `card_gossip.rs`: gossip of cards, the metadata that each nest publishes.
+//! - `names.rs`: which nest may have a name.
 //! - `admission.rs`: keeping out nests that would run durable birds without their store.
 //! - `views.rs`: from the list of members to the view.
 //! - `rebalance.rs`, `plain_ring.rs`: when this nest takes its share, and when the ring's rule
@@ -13,6 +14,7 @@
 pub(super) mod admission;
 pub(super) mod card_gossip;
 pub(super) mod join;
+pub(super) mod names;
 mod plain_ring;
 pub(super) mod rebalance;
 pub(super) mod views;

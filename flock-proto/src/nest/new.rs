@@ -7,6 +7,7 @@ use crate::nest::connections::probes::Probes;
 use crate::nest::io::Io;
 use crate::nest::membership::card_gossip::Gossip;
 use crate::nest::membership::join::Joining;
+use crate::nest::membership::names::Names;
 use crate::nest::membership::rebalance::Balance;
 use crate::nest::membership::views::Views;
 use crate::nest::requests::Requests;
@@ -30,6 +31,7 @@ impl Nest {
             seeds: Seeds::new(now),
             probes: Probes::default(),
             joining: Joining::default(),
+            names: Names::default(),
             balance: Balance::new(io.me.weight, &io.config),
             io,
         };

@@ -126,7 +126,11 @@ impl World {
             Effect::Route { name, route } => self.on_route(host, &name, route),
             Effect::Answer { req, answer } => self.on_answer(host, req, answer),
             // A real process would exit here.
-            Effect::NameTaken | Effect::KeptOut { .. } => self.vacate(host),
+            Effect::NameTaken => {
+                self.close_links_of(host, Duration::ZERO);
+                self.vacate(host);
+            }
+            Effect::KeptOut { .. } => self.vacate(host),
             Effect::Publish(view) => {
                 let before = self.hosts[host].body.view.clone();
                 self.checks.on_view(host, before.as_deref(), &view);
@@ -269,7 +273,6 @@ impl World {
         it.armed = Time::NEVER;
         it.timers.clear();
         it.control.clear();
-        it.known.clear();
         let body = std::mem::take(&mut it.body);
         for (name, entry) in &body.table {
             if entry.state.lives() {

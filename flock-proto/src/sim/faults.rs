@@ -58,7 +58,7 @@ impl World {
     }
 
     /// Tells the checks that live nests may be declared dead from now on.
-    fn note_torn(&mut self) {
+    pub fn note_torn(&mut self) {
         self.facts.on_torn(self.now);
         self.checks.torn = true;
         self.checks.on_fault();
@@ -197,6 +197,12 @@ impl World {
                 link.lanes.iter_mut().for_each(|lane| lane.slow = span);
             }
         }
+    }
+
+    /// Lets handshakes accept any name for a while. A real one does so if its nest answers late, or
+    /// learns of a namesake just after it has answered.
+    pub fn skip_name_checks(&mut self, span: Duration) {
+        self.names_unchecked_until = self.now + span;
     }
 
     /// Freezes a process for a while. Does nothing within six seconds of the previous freeze,

@@ -42,8 +42,6 @@ pub(super) struct Host {
     pub(super) timers: BTreeSet<Time>,
     /// The control links that this host regards as open, by peer.
     pub(super) control: NestMap<LinkId>,
-    /// The nest ID last seen on each other host, recorded whenever a link to that host opens.
-    pub(super) known: BTreeMap<usize, NestId>,
 }
 
 impl Host {
@@ -63,7 +61,6 @@ impl Host {
             armed: Time::NEVER,
             timers: BTreeSet::new(),
             control: NestMap::new(),
-            known: BTreeMap::new(),
         }
     }
 

@@ -8,7 +8,7 @@ use crate::sim::host::Later;
 use crate::sim::net::{LinkId, LinkKind};
 use crate::sim::queue::QueuedEvent;
 use crate::sim::world::World;
-use crate::{DialFailure, Input, NestId, NestState, Peer, Via};
+use crate::{Claim, DialFailure, Input, NameRefusal, NestId, Peer};
 
 /// How long to wait before a connection attempt is repeated, as in TCP.
 const SYN_AGAIN: Duration = Duration::from_secs(1);
@@ -79,17 +79,19 @@ impl World {
             self.feed(host, fail(false, "the peer has the same incarnation ID", address));
             return self.feed(host, Input::Outdated { above: id });
         }
-        if let Some(soon_free) = self.namesake_seen(host, target) {
-            self.feed(host, fail(false, "another nest has this nest's name", address));
-            return self.feed(host, Input::NameTaken { soon_free, silent_for: None });
-        }
         let most = self.config.max_clock_skew;
         if !self.hosts[host].agrees_with(&self.hosts[target], most) {
             return self.feed(host, fail(false, "the clocks differ", address));
         }
-        if let Some(&above) = self.hosts[target].known.get(&host).filter(|&&known| known > id) {
-            self.feed(host, fail(false, "a later incarnation is known", address));
-            return self.feed(host, Input::Outdated { above });
+        if let Some(refusal) = self.refusal_by(target, &self.peer(host, id)) {
+            self.feed(host, fail(false, "the peer knows another nest of this name", address));
+            return match refusal {
+                NameRefusal::Taken { by, silent_for } => {
+                    self.feed(host, Input::NameTaken { soon_free: by.may_go_soon(), silent_for })
+                }
+                NameRefusal::Outdated { above } => self.feed(host, Input::Outdated { above }),
+                NameRefusal::Yielded => {}
+            };
         }
         for known in self.net.between(LinkKind::Control, host, target) {
             let Some(link) = self.net.link(known) else { continue };
@@ -109,30 +111,15 @@ impl World {
             link.open[1] = true;
         }
         self.hosts[target].control.insert(id, link);
-        self.hosts[target].known.insert(host, id);
         self.later(delay, host, Later::Welcome(link));
         let peer = self.peer(host, id);
         self.feed(target, Input::LinkOpened { peer, dialled: None });
     }
 
-    /// Checks whether `target` knows another nest with the same name as the nest on `host`.
-    ///
-    /// - `None`: the name is free.
-    /// - `Some(true)`: a joining or leaving nest has the name, so it may soon be free.
-    /// - `Some(false)`: a nest that is up has the name.
-    fn namesake_seen(&self, host: usize, target: usize) -> Option<bool> {
-        let name = &self.hosts[host].name;
-        let mut others =
-            self.hosts.iter().zip(0..).filter(|(it, at)| it.name == *name && *at != host);
-        others.next()?;
-        let view = self.hosts[target].nest.as_ref()?.view();
-        let mut members = view.members().iter();
-        let there = |id: &NestId| self.by_id.get(id) != Some(&host);
-        let member = members.find(|it| it.name == *name && there(&it.id) && it.via != Via::Nothing);
-        let links = self.hosts[target].control.values().filter_map(|&link| self.net.link(link));
-        let mut linked = links.flat_map(|link| link.ends).map(|(at, _)| at);
-        let is_linked = linked.any(|at| at != host && self.hosts[at].name == *name);
-        member.map(|it| it.state != NestState::Up).or(is_linked.then_some(true))
+    /// Asks the nest on `host` about a peer's name. No simulated nest advertises a wrong address.
+    fn refusal_by(&self, host: usize, peer: &Peer) -> Option<NameRefusal> {
+        let nest = self.nest(host).filter(|_| self.now >= self.names_unchecked_until)?;
+        nest.judge_claim(self.local(host), Claim::proven(peer)).err()
     }
 
     pub(super) fn on_welcome(&mut self, host: usize, id: LinkId) {
@@ -142,7 +129,7 @@ impl World {
         let has_hung_up = !link.open[1];
         // The link is invalid if the dialling nest has changed its incarnation since it dialled.
         let is_wanted = self.hosts[host].id() == Some(me);
-        if has_hung_up || !is_wanted || self.namesake_seen(target, host).is_some() {
+        if has_hung_up || !is_wanted {
             if has_hung_up {
                 self.net.remove(id);
             } else {
@@ -158,7 +145,6 @@ impl World {
             link.open[0] = true;
         }
         self.hosts[host].control.insert(other, id);
-        self.hosts[host].known.insert(target, other);
         let peer = self.peer(target, other);
         self.feed(host, Input::LinkOpened { peer, dialled: Some(Self::address(target)) });
     }

@@ -38,6 +38,8 @@ pub struct World {
     /// One in this many frames stalls for 200 to 1,000 ms, and delays all later frames on its link.
     /// 0 disables stalls.
     pub(super) stalls: u64,
+    /// Until this time, handshakes accept any name.
+    pub(super) names_unchecked_until: Time,
     /// One in this many hatches takes up to two more seconds. 0 disables slow hatches.
     pub(super) slow_hatches: u64,
     /// When the simulated database outage ends. Birds can't hatch until then.
@@ -100,6 +102,7 @@ impl World {
             queue: Queue::default(),
             effects: Vec::new(),
             stalls: 0,
+            names_unchecked_until: Time::default(),
             slow_hatches: 0,
             store_back: Time::default(),
             standby: 0,

@@ -4,7 +4,10 @@
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
-use flock_proto::{Event, Hlc, Input, Member, NestId, NestName, NestState, Via, View};
+use flock_proto::{
+    Event, Hlc, Input, Member, NameRefusal, NestId, NestName, NestState, Peer, Via, View,
+};
+use tokio::sync::oneshot;
 
 use crate::runtime::clock::Clock;
 use crate::runtime::host::Host;
@@ -23,7 +26,13 @@ pub(super) struct Heard {
     pub(super) closed: Mutex<Vec<Vec<u8>>>,
     /// The data links over which frames were received, one entry per frame.
     pub(super) links: Mutex<Vec<Arc<dyn DataLink>>>,
+    /// The core's answer to every claim of a name.
+    pub(super) refusal: Mutex<Option<NameRefusal>>,
+    /// If set, the claims stay here without an answer.
+    pub(super) unanswered: Mutex<Option<Vec<Question>>>,
 }
+
+type Question = oneshot::Sender<Result<(), NameRefusal>>;
 
 impl ControlSink for Heard {
     fn on_input(&self, input: Input) {
@@ -32,6 +41,15 @@ impl ControlSink for Heard {
 
     fn on_event(&self, event: Event) {
         lock(&self.events).push(event);
+    }
+
+    fn judge_claim(&self, _: Peer) -> oneshot::Receiver<Result<(), NameRefusal>> {
+        let (answer, answered) = oneshot::channel();
+        match &mut *lock(&self.unanswered) {
+            Some(unanswered) => unanswered.push(answer),
+            None => answer.send(lock(&self.refusal).map_or(Ok(()), Err)).unwrap(),
+        }
+        answered
     }
 
     fn is_full(&self) -> bool {

@@ -1,11 +1,14 @@
 //! Which peers are admitted, and which of two links to one peer stays open.
 
+use std::time::Duration;
+
 use bytes::BytesMut;
-use flock_proto::{DialFailure, Event, Hlc, Input, NestId, Time};
+use flock_proto::{DialFailure, Event, Hlc, Holder, Input, NameRefusal, NestId, Time};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
 use crate::runtime::clock::Clock;
+use crate::runtime::lock;
 use crate::transport::hello::{HandshakeFrame, Reason};
 use crate::transport::tests::fixture::{
     FOREIGN, answered, body, body_of, control, stranger, until,
@@ -125,66 +128,63 @@ async fn a_nest_that_also_speaks_this_version_is_welcome() {
 }
 
 #[tokio::test]
-async fn a_second_nest_with_the_name_of_a_running_one_is_refused() {
-    let (a, b) = (body("a", 1).await, body("b", 2).await);
-    a.is_linked_to(&b).await;
-    let newcomer = body("b", 3).await;
-    let refusals = |expected| {
-        newcomer
-            .inputs(|i| matches!(i, Input::NameTaken { soon_free, .. } if *soon_free == expected))
-    };
-    // The refusal says `soon_free` while `b` isn't a member, because its join may still fail.
-    newcomer.links.dial(a.address.clone());
-    until(|| refusals(true) == 1).await;
-    a.knows(&[&b]);
-    newcomer.links.dial(a.address.clone());
-    until(|| refusals(false) == 1).await;
-    assert_eq!(a.events(), [Event::NameTaken(b.name.clone())]);
-    assert_eq!(newcomer.opened(), 0);
+async fn a_nest_whose_name_is_taken_learns_what_the_holder_does() {
+    let (a, silence) = (body("a", 1).await, Some(Duration::from_millis(7)));
+    for (by, may_go) in [(Holder::Joining, true), (Holder::Running, false)] {
+        *lock(&a.heard.refusal) = Some(NameRefusal::Taken { by, silent_for: silence });
+        let b = body("b", 2).await;
+        b.links.dial(a.address.clone());
+        until(|| b.is_taken()).await;
+        let Some(Input::NameTaken { soon_free, silent_for }) = lock(&b.heard.inputs).pop() else {
+            panic!("the refusal isn't the last input");
+        };
+        assert_eq!((soon_free, silent_for), (may_go, silence));
+        assert_eq!(a.events(), Vec::from_iter((!may_go).then(|| Event::NameTaken(b.name.clone()))));
+        assert_eq!(a.opened() + b.opened(), 0);
+    }
 }
 
 #[tokio::test]
-async fn a_dialled_nest_with_the_name_of_a_running_one_does_not_replace_it() {
-    let (a, b) = (body("a", 1).await, body("b", 2).await);
-    a.is_linked_to(&b).await;
-    a.knows(&[&b]);
-    let newcomer = body("b", 3).await;
-    a.links.dial(newcomer.address.clone());
-    until(|| a.inputs(|i| matches!(i, Input::DialFailed { .. })) == 1).await;
-    assert_eq!((a.opened(), a.closed()), (1, 0));
-    assert_eq!(a.events(), [Event::NameTaken(b.name.clone())]);
+async fn a_link_opens_if_the_core_is_too_busy_to_judge_the_name() {
+    let a = body("a", 1).await;
+    *lock(&a.heard.unanswered) = Some(Vec::new());
+    let answer = say(&a.address, &HandshakeFrame::Hello(stranger("b", 2)).encode()).await;
+    assert!(matches!(answer, Some(HandshakeFrame::Welcome(_))));
 }
 
 #[tokio::test]
-async fn a_nest_with_the_name_of_the_one_it_dials_is_refused() {
-    let (a, other) = (body("a", 1).await, body("a", 2).await);
-    other.links.dial(a.address.clone());
-    until(|| other.is_taken()).await;
-}
-
-#[tokio::test]
-async fn the_next_incarnation_is_admitted_once_the_previous_one_is_gone() {
-    let (a, b) = (body("a", 1).await, body("b", 2).await);
+async fn the_link_of_a_namesake_closes_no_other_link() {
+    let (a, b, twin) = (body("a", 1).await, body("b", 2).await, body("b", 3).await);
     a.is_linked_to(&b).await;
-    drop(b);
-    until(|| a.closed() == 1).await;
-    let b = body("b", 3).await;
-    b.links.dial(a.address.clone());
+    a.links.dial(twin.address.clone());
     until(|| a.opened() == 2).await;
+    a.links.disconnect(twin.id);
+    a.links.send(b.id, &control("still linked"));
+    until(|| b.frames() == [control("still linked")]).await;
+    assert_eq!(a.closed(), 0);
 }
 
 #[tokio::test]
 async fn an_outdated_incarnation_learns_the_latest_one() {
-    let (a, b) = (body("a", 1).await, body("b", 5).await);
-    a.is_linked_to(&b).await;
-    drop(b);
-    until(|| a.closed() == 1).await;
-    let b = body("b", 4).await;
+    let (a, b) = (body("a", 1).await, body("b", 4).await);
+    *lock(&a.heard.refusal) = Some(NameRefusal::Outdated { above: NestId(5) });
     b.links.dial(a.address.clone());
     until(|| b.inputs(|i| matches!(i, Input::Outdated { above: NestId(5) })) == 1).await;
+    *lock(&a.heard.refusal) = None;
     b.links.rename(NestId(6));
-    b.links.dial(a.address.clone());
-    until(|| a.opened() == 2).await;
+    b.is_linked_to(&a).await;
+}
+
+#[tokio::test]
+async fn a_nest_that_takes_a_new_id_still_sends_its_last_frames() {
+    let (a, b) = (body("a", 1).await, body("b", 2).await);
+    a.is_linked_to(&b).await;
+    let frames = [control("first"), control("last")];
+    frames.iter().for_each(|frame| a.links.send(b.id, frame));
+    a.links.rename(NestId(3));
+    until(|| b.closed() == 1).await;
+    assert_eq!(b.frames(), frames);
+    assert_eq!(a.closed(), 0);
 }
 
 #[tokio::test]

@@ -8,10 +8,8 @@ use std::time::Duration;
 
 use crate::nest::connections::Seeds;
 use crate::nest::io::Io;
-use crate::nest::io::peers::Peers;
 use crate::nest::io::timers::Timer;
-use crate::wire::Card;
-use crate::{Effect, Me, NestId, NestName, NestState, Time};
+use crate::{Effect, Time};
 
 /// The state of a joining nest that waits for its name, because another nest still has it.
 #[derive(Debug)]
@@ -23,13 +21,13 @@ pub(crate) struct NameWait {
     unclear_since: Time,
     /// Until this time this nest must not form a flock of its own. It was rejected recently because
     /// its name is taken, so a flock probably exists.
-    until: Time,
+    pub(super) until: Time,
 }
 
 impl Seeds {
     /// Handles a "name taken" rejection: schedules a retry, and fails the join if the name's holder
-    /// is alive or the wait has timed out. `soon_free` is true if the holder is leaving or still
-    /// joining. `silent_for` is the time since the holder's last message, if known.
+    /// is alive or the wait has timed out. `soon_free` is true if the holder may soon be
+    /// gone. `silent_for` is the time since the holder's last message, if known.
     pub(crate) fn on_name_taken(
         &mut self,
         io: &mut Io,
@@ -95,27 +93,6 @@ impl Seeds {
     pub(crate) fn refused_until(&self) -> Time {
         let wait = self.name_wait.as_ref();
         wait.map(|wait| wait.until).unwrap_or_default()
-    }
-
-    /// Whether `card` describes another nest that is trying to join under this nest's name.
-    ///
-    /// Among such rivals, the nest with the greatest ID gets the name. The others retry under new
-    /// IDs, which are greater than the winner's. They wait before retrying, so that all nests learn
-    /// of the winner first.
-    pub(crate) fn is_rival(peers: &Peers, me: &Me, card: &Card) -> bool {
-        peers.is_first_join()
-            && card.state == NestState::Joining
-            && !card.left
-            && *card.address != *me.address
-    }
-
-    /// Whether nest `id` has lost its name to a nest with a greater ID at another address. This
-    /// nest may know of the winner from its card, or only from a link.
-    pub(crate) fn has_lost_name(peers: &Peers, id: NestId, name: &NestName, address: &str) -> bool {
-        let card = peers.roster.named(name).map(|card| (card.id, &*card.address));
-        let linked = peers.links.values().map(|link| &link.peer).filter(|peer| peer.name == *name);
-        let mut namesakes = linked.map(|peer| (peer.id, &*peer.address)).chain(card);
-        namesakes.any(|(other, at)| other > id && at != address)
     }
 }
 

@@ -424,7 +424,9 @@ mod tests {
         for (seed, state) in [("there:1", NestState::Joining), ("10.0.0.7:1", NestState::Up)] {
             let mut nest = nest(&[seed], true);
             nest.io.config.resolve_for = Duration::from_secs(40);
-            nest.handle(START + Duration::from_secs(3), Input::Tick);
+            while nest.io.now() < START + Duration::from_secs(3) {
+                nest.handle(nest.deadline(), Input::Tick);
+            }
             assert_eq!(nest.state(), state, "{seed}");
         }
     }

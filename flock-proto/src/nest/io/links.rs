@@ -9,12 +9,14 @@ use crate::membership::{Ping, ping_in};
 use crate::nest::io::Io;
 use crate::nest::io::timers::Timer;
 use crate::wire::{Card, Frame, Heartbeat, Knows, Roster, Suspected};
-use crate::{Features, NestId, NestName, Peer, Time, wire};
+use crate::{Features, NestId, NestName, NestState, Peer, Time, wire};
 
 /// An open control link.
 #[derive(Debug)]
 pub(crate) struct Link {
     pub(crate) peer: Peer,
+    /// The state that the peer has last sent. A nest that rejoins counts as up.
+    pub(crate) state: NestState,
     pub(crate) last_received: Time,
     pub(crate) last_sent: Time,
     /// When this nest last sent the metadata of all nests to the peer.
@@ -28,6 +30,7 @@ impl Link {
     pub(crate) fn new(peer: Peer, now: Time) -> Self {
         Self {
             peer,
+            state: NestState::Joining,
             last_received: now,
             last_sent: now,
             cards_at: None,

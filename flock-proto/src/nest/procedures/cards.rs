@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use crate::nest::Nest;
-use crate::nest::connections::Seeds;
 use crate::nest::membership::admission::{Verdict, judge};
+use crate::nest::membership::names::Names;
 use crate::wire::{Card, Roster};
 use crate::{Answer, Effect, Member, NestId, NestState, Profile, ReqId};
 
@@ -15,6 +15,9 @@ impl Nest {
         if own.is_some_and(|card| self.io.peers().is_linked(from) && !self.admit(card)) {
             return;
         }
+        if let Some(card) = own {
+            Names::on_own_card(&mut self.io, card);
+        }
         let mut of_lost = false;
         for card in roster.cards {
             // Never store received metadata that carries this nest's own name. React only if it
@@ -22,7 +25,7 @@ impl Nest {
             if card.name == self.io.me.name {
                 let is_forgotten =
                     card.id == self.io.id() && card.left && !self.io.peers().has_left;
-                if card.id > self.io.id() && Seeds::is_rival(self.io.peers(), &self.io.me, &card) {
+                if Names::must_yield_to(&self.io, &card) {
                     // Let the rival join first, and try again later.
                     self.seeds.wait_for_name(&mut self.io);
                     self.on_outdated(card.id);
@@ -41,6 +44,9 @@ impl Nest {
             let id = card.id;
             let calls = self.balance.is_called_by(self.io.peers(), id, card.rebalances);
             let is_new = self.io.peers_mut().roster.put(card);
+            if is_new {
+                self.names.on_new_card(&self.io, id);
+            }
             if is_new && calls {
                 self.balance.on_called(&mut self.io);
             }

@@ -1,10 +1,9 @@
 //! Confirms the joins of other nests, with the `Held` message.
 
 use crate::nest::Nest;
-use crate::nest::connections::Seeds;
 use crate::nest::membership::join::Joining;
 use crate::wire::{Frame, Held};
-use crate::{Member, NestId, NestState};
+use crate::{NestId, NestState};
 
 impl Nest {
     pub(crate) fn send_held_to_joiners(&mut self) {
@@ -17,11 +16,9 @@ impl Nest {
     /// message carries this nest's version vector and the list of nests that are up. The joining
     /// nest needs both to become `Up`.
     pub(super) fn send_held(&mut self, to: NestId) {
-        let may_join = |it: &Member| {
-            it.state == NestState::Joining
-                && !Seeds::has_lost_name(self.io.peers(), to, &it.name, &it.address)
-        };
-        if !self.io.view().member(to).is_some_and(may_join)
+        let view = self.io.view().clone();
+        let joiner = view.member(to).filter(|it| it.state == NestState::Joining);
+        if !joiner.is_some_and(|it| self.names.clear_for(&mut self.io, it))
             || (self.io.state() == NestState::Joining && !Joining::may_form(&self.io, &self.seeds))
         {
             return;

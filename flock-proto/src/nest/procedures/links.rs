@@ -4,11 +4,24 @@ use crate::bugs::{Bug, planted};
 use crate::collections::nest_map::without;
 use crate::membership::Swim;
 use crate::nest::Nest;
-use crate::nest::connections::Seeds;
 use crate::nest::io::links::Link;
-use crate::{DialFailure, Effect, NestId, NestName, NestState, Peer, Time, wire};
+use crate::nest::membership::names::Names;
+use crate::{
+    Claim, DialFailure, Effect, Event, Holder, NameRefusal, NestId, NestName, NestState, Peer,
+    Time, wire,
+};
 
 impl Nest {
+    /// Decides whether a peer may have its name. A driver asks during a handshake, so that it can
+    /// tell the peer the reason. The nest judges again when the link opens.
+    ///
+    /// # Errors
+    ///
+    /// Fails with the reason for which the driver should refuse the peer.
+    pub fn judge_claim(&self, now: Time, claim: Claim<'_>) -> Result<(), NameRefusal> {
+        self.names.judge(&self.io, now, claim)
+    }
+
     pub(crate) fn on_link_opened(&mut self, peer: Peer, dialled: Option<String>) {
         let Peer { id, name, address } = peer.clone();
         if id == self.io.id() {
@@ -19,6 +32,11 @@ impl Nest {
                 self.on_outdated(id);
             }
             return;
+        }
+        match self.judge_claim(self.io.now(), Claim::proven(&peer)) {
+            // An outdated peer learns of the later incarnation by gossip.
+            Ok(()) | Err(NameRefusal::Outdated { .. }) => self.names.on_link_opened(id, &name),
+            Err(refusal) => return self.refuse_link(peer, dialled, refusal),
         }
         for address in dialled.into_iter().chain([address]) {
             self.seeds.on_reached(&mut self.io, address, name.clone());
@@ -44,6 +62,19 @@ impl Nest {
         self.birds.repeat_to(&mut self.io, id);
     }
 
+    fn refuse_link(&mut self, peer: Peer, dialled: Option<String>, refusal: NameRefusal) {
+        let why = format!("another nest has the name {}", peer.name);
+        self.io.emit(Effect::HangUp { peer: peer.id, why: why.clone() });
+        // The refused link may have replaced an earlier one.
+        self.on_link_closed(peer.id);
+        if matches!(refusal, NameRefusal::Taken { by: Holder::Running, .. }) {
+            self.io.report(Event::NameTaken(peer.name));
+        }
+        if let Some(address) = dialled {
+            self.on_dial_failed(&address, DialFailure::Other, why);
+        }
+    }
+
     pub(crate) fn on_link_closed(&mut self, id: NestId) {
         let Some(link) = self.io.peers_mut().links.remove(&id) else { return };
         self.io.peers_mut().note_change();
@@ -51,19 +82,24 @@ impl Nest {
         let Peer { name, address, .. } = &link.peer;
         if !self.io.peers().alive().contains(&id) {
             self.seeds.on_cut_off(&mut self.io, address);
-        } else if !Seeds::has_lost_name(self.io.peers(), id, name, address) {
+        } else if !Names::is_outbid(&self.io, Claim::proven(&link.peer)) {
             // Don't probe a nest that has lost its name. It is backing off under a new, greater ID,
             // and a new link would let it replace the winner.
             self.probes.begin(&mut self.io, id, address);
+        }
+        self.names.on_link_closed(&self.io, &link);
+        // The join of a namesake may have waited for this.
+        let namesake = self.io.peers().roster.named(name).filter(|it| *it.address != **address);
+        if let Some(namesake) = namesake.map(|card| card.id) {
+            self.send_held(namesake);
         }
     }
 
     /// Handles a restarted nest, whose new ID is `id`. Closes the links to its earlier
     /// incarnations, and declares those incarnations dead.
     fn drop_earlier_incarnations(&mut self, id: NestId, name: &NestName) {
-        let links = self.io.peers().links.iter();
-        let earlier = links.filter(|(other, link)| **other < id && link.peer.name == *name);
-        for old in earlier.map(|(other, _)| *other).collect::<Vec<_>>() {
+        let linked = Names::links_of(&self.io, name).map(|link| link.peer.id);
+        for old in linked.filter(|other| *other < id).collect::<Vec<_>>() {
             self.io.peers_mut().links.remove(&old);
             self.io.emit(Effect::HangUp { peer: old, why: format!("{name} was restarted") });
             self.declare_down(old);
@@ -81,6 +117,7 @@ impl Nest {
     pub(crate) fn on_dial_failed(&mut self, address: &str, how: DialFailure, why: String) {
         self.io.peers_mut().dialing.remove(address);
         if how == DialFailure::Closed {
+            self.names.on_port_closed(address);
             let cards = self.io.peers().roster.cards().filter(|card| &*card.address == address);
             for id in cards.map(|card| card.id).collect::<Vec<_>>() {
                 self.probes.answer_probers(&mut self.io, id, true);
