@@ -6,17 +6,18 @@
 //! - `corpus`: malformed frames.
 //! - `relay`: records what honest nests send, for replay attacks.
 //! - `attackers`: one thread for each kind of attack.
+//! - `handles`: which file handles of a nest are leaked.
 //!
 //! The bench doesn't test forged but well-formed frames if the flock has no key or the attacker
 //! knows the key. Nests can't tell such frames from real ones.
 
 mod attackers;
 mod corpus;
+mod handles;
 pub(super) mod peer;
 mod relay;
 
 use std::collections::BTreeMap;
-use std::fs;
 use std::sync::atomic::Ordering;
 use std::thread;
 use std::time::{Duration, Instant};
@@ -28,6 +29,7 @@ use flock_tests::{Nest, Nests};
 use serde::Serialize;
 
 use self::attackers::Field;
+use self::handles::Handles;
 use self::peer::Key;
 use self::relay::Relay;
 use super::{AS_NEST, Bench, Options, Progress, Report, thousands};
@@ -206,12 +208,15 @@ fn report(figures: &Figures) -> Report {
 #[derive(Clone, Copy, Debug)]
 struct Usage {
     rss_kib: u64,
-    fds: u64,
+    handles: Handles,
 }
 
-fn usage(nest: &Nest) -> anyhow::Result<Usage> {
-    let fds = fs::read_dir(format!("/proc/{}/fd", nest.pid()))?.count() as u64;
-    Ok(Usage { rss_kib: crate::calls::meter::status_kb(nest.pid(), "VmRSS:")?, fds })
+fn usage(nests: &Nests, relay: &Relay) -> anyhow::Result<Vec<Usage>> {
+    let pids: Vec<_> = nests.all().map(Nest::pid).collect();
+    let each = pids.iter().zip(Handles::of(&pids, &relay.ports())?).map(|(&pid, handles)| {
+        Ok(Usage { rss_kib: crate::calls::meter::status_kb(pid, "VmRSS:")?, handles })
+    });
+    each.collect()
 }
 
 fn half(options: &Options, keyed: bool, progress: &Progress) -> anyhow::Result<Half> {
@@ -233,7 +238,7 @@ fn half(options: &Options, keyed: bool, progress: &Progress) -> anyhow::Result<H
     for nest in ["nest-2", "nest-1", "nest-0"] {
         flock.pace(nest, CALM)?;
     }
-    let fresh: Vec<_> = flock.nests.all().map(usage).collect::<Result<_, _>>()?;
+    let fresh = usage(&flock.nests, &field.relay)?;
     let turn = Duration::from_secs(seconds / 2) / TURNS;
     let fire = turn.saturating_sub(CALM).saturating_sub(REST);
     let mut half = Half::default();
@@ -259,7 +264,7 @@ fn half(options: &Options, keyed: bool, progress: &Progress) -> anyhow::Result<H
                     // Use the memory after the first attack as the baseline. The first attack may
                     // add memory, because it fills buffers and loads code pages. Later attacks must
                     // not.
-                    before = flock.nests.all().map(usage).collect::<anyhow::Result<Vec<_>>>()?;
+                    before = usage(&flock.nests, &field.relay)?;
                 }
             }
             anyhow::Ok(())
@@ -288,7 +293,7 @@ fn half(options: &Options, keyed: bool, progress: &Progress) -> anyhow::Result<H
         return Ok(half);
     }
     measured?;
-    flock.settle(&fresh, &before, &mut half)?;
+    flock.settle(&field.relay, &fresh, &before, &mut half)?;
     flock.examine(&mut half)?;
     Ok(half)
 }
@@ -366,15 +371,22 @@ impl Flock {
 
     /// Waits until memory use and open file handles are back at their baseline, or the timeout
     /// expires.
-    fn settle(&self, fresh: &[Usage], before: &[Usage], half: &mut Half) -> anyhow::Result<()> {
+    fn settle(
+        &self,
+        relay: &Relay,
+        fresh: &[Usage],
+        before: &[Usage],
+        half: &mut Half,
+    ) -> anyhow::Result<()> {
         let begun = Instant::now();
+        let (peers, cores) =
+            (fresh.len() as u64 - 1, thread::available_parallelism()?.get() as u64);
         loop {
             (half.rss_ratio, half.grown_kib, half.fds_leaked) = (0.0, 0, 0);
-            for ((nest, fresh), before) in self.nests.all().zip(fresh).zip(before) {
-                let now = usage(nest)?;
+            for ((now, fresh), before) in usage(&self.nests, relay)?.iter().zip(fresh).zip(before) {
                 half.grown_kib = half.grown_kib.max(now.rss_kib.saturating_sub(fresh.rss_kib));
                 half.rss_ratio = half.rss_ratio.max(now.rss_kib as f64 / before.rss_kib as f64);
-                half.fds_leaked += now.fds.saturating_sub(fresh.fds);
+                half.fds_leaked += now.handles.leaked_since(fresh.handles, peers, cores);
             }
             if half.fds_leaked == 0 && half.rss_ratio <= RSS_RATIO || begun.elapsed() > SETTLED {
                 return Ok(());

@@ -21,6 +21,7 @@ pub(super) struct Relay {
     address: String,
     target: Arc<OnceLock<String>>,
     overheard: Overheard,
+    ports: Arc<Mutex<Vec<u16>>>,
 }
 
 impl Relay {
@@ -29,20 +30,29 @@ impl Relay {
         let address = listener.local_addr()?.to_string();
         let (target, overheard) = (Arc::<OnceLock<String>>::default(), Overheard::default());
         let (to, heard) = (Arc::clone(&target), Arc::clone(&overheard));
+        let ports = Arc::new(Mutex::new(vec![listener.local_addr()?.port()]));
+        let used = Arc::clone(&ports);
         thread::spawn(move || {
             for caller in listener.incoming().map_while(Result::ok) {
                 // Connections that arrive before the target is set are closed.
                 if let Some(nest) = to.get().and_then(|to| TcpStream::connect(to).ok()) {
+                    let port = nest.local_addr().map(|it| it.port());
+                    used.lock().unwrap_or_else(PoisonError::into_inner).extend(port);
                     // If this fails, the connection is closed.
                     let _ = join(&caller, &nest, &heard);
                 }
             }
         });
-        Ok(Self { address, target, overheard })
+        Ok(Self { address, target, overheard, ports })
     }
 
     pub(super) fn address(&self) -> &str {
         &self.address
+    }
+
+    /// The port on which the proxy listens, and those from which it has connected.
+    pub(super) fn ports(&self) -> Vec<u16> {
+        self.ports.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
     pub(super) fn lead_to(&self, target: &str) {
