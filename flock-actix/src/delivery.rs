@@ -40,6 +40,7 @@
 //! - `reminders`: delivers reminders. `due`: the message of a reminder with a value.
 //! - `firings`: the reminders that an instance must handle before it moves.
 //! - `reminders_in_progress`: whether a crash has interrupted the handler of a reminder.
+//! - `blame`: whether a follower's repeated message has caused a crash.
 //! - `species`: the species that this nest can run, and the limit on their hatches.
 //! - `ending`: why an instance ends. `save_limit`: how many birds may save their state at once.
 //! - `pulse`: notices that this process was frozen.
@@ -56,6 +57,7 @@
 mod ageing;
 pub(crate) mod bird_entry;
 pub(crate) mod bird_table;
+pub(crate) mod blame;
 pub(crate) mod boxed_call;
 pub(crate) mod checkpoint_requests;
 pub(crate) mod claims;

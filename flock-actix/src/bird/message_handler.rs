@@ -205,7 +205,7 @@ fn follow<B: Bird>(
     call: EncodedCall,
 ) {
     let hears = |message| B::HANDLERS.iter().any(|handler| handler.id == message);
-    DataPlane::on_follow(call, hears, &mut |inner| {
+    DataPlane::on_follow(call, hears, in_flight, &mut |inner| {
         run_encoded(inner.info.message, inner, bird, ctx, in_flight);
     });
 }
@@ -283,6 +283,9 @@ fn handle<B: Hears<M>, M: Wire>(
     }
     // actix runs a `ResponseFuture` outside the actor, where no crash interrupts it.
     reminder.take_if(|_| (&response as &dyn Any).is::<Option<ResponseFuture<M::Result>>>());
+    if let Some(blame) = in_flight.get().and_then(|it| it.blame.take()) {
+        blame.watch::<B, M::Result>(&mut response);
+    }
     let span = spans::are_on().then(|| traced_response::instrument::<B, M::Result>(&mut response));
     let saw_undone =
         turns.and_then(|it| gated_answers::watch_future::<M::Result>(it, &mut response));

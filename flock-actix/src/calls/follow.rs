@@ -22,8 +22,8 @@ impl<B: Publishes> BirdRef<B> {
     /// has returned: in order, with no gap and no duplicate.
     ///
     /// After a crash, a move, a partition or a lag, Flock sends the message again, and the follower
-    /// gets a new snapshot. So the message must be safe to repeat. The bird stays awake while it has
-    /// followers.
+    /// gets a new snapshot. So the message must be safe to repeat. If it panics then, the follower
+    /// ends. The bird stays awake while it has followers.
     ///
     /// Await the request for a stream, or [forward](FollowRequest::forward_to) the items to an
     /// actor. See [`Feed`](crate::Feed) for an example.

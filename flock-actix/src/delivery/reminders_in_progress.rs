@@ -31,6 +31,11 @@ impl RemindersInProgress {
         InProgress(count.clone())
     }
 
+    /// Another handle to the same count.
+    pub(crate) fn share(&self) -> Self {
+        Self(self.0.get_or_init(Rc::default).clone().into())
+    }
+
     pub(crate) fn any(&self) -> bool {
         self.0.get().is_some_and(|count| count.get() > 0)
     }

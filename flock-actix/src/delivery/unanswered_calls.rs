@@ -12,6 +12,7 @@ use serde::de::DeserializeOwned;
 use tokio::sync::{Notify, oneshot};
 
 use crate::delivery::bird_entry::BirdEntry;
+use crate::delivery::blame::Blame;
 use crate::delivery::envelope::CallInfo;
 use crate::delivery::inbox::Verdict;
 use crate::delivery::open_calls::{GroupId, NO_MESSAGE, OpenCalls};
@@ -46,6 +47,8 @@ pub(crate) struct InFlight {
     /// Snapshots from duplicate instances of this bird, for example from the other side of a
     /// network partition. They are merged before the next message is handled.
     pub(crate) merges: RefCell<Vec<Bytes>>,
+    /// Set during the first turn of a follower's repeated message.
+    pub(crate) blame: Cell<Option<Rc<Blame>>>,
     pub(crate) reminders: RemindersInProgress,
     /// Set if the bird is durable.
     pub(crate) turns: Option<Rc<Turns>>,

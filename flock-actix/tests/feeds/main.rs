@@ -2,7 +2,7 @@
 //!
 //! - `birds`, `bench`: the birds of these tests, and the helpers that place and read them.
 //! - `order`: snapshots and events. `commits`: the events of durable birds.
-//! - `recovery`: crashes, moves, kills, partitions and stops.
+//! - `recovery`: crashes, moves, kills, partitions and stops. `panics`: messages that panic when repeated.
 //! - `limits`: slow followers, and refusals.
 //! - `presence`: who is there. `actors`: followers that are actors or birds. `topics`: `Topic`.
 //! - `browsers`: followers behind actix-web. `other_builds`: callers that disagree with the bird.
@@ -15,6 +15,7 @@ mod commits;
 mod limits;
 mod order;
 mod other_builds;
+mod panics;
 mod presence;
 mod recovery;
 mod topics;

@@ -13,6 +13,7 @@ use tokio::sync::Semaphore;
 use tokio::time::{sleep, timeout};
 
 use crate::delivery::DataPlane;
+use crate::delivery::courier::ATTEMPTS_THAT_CRASH;
 use crate::delivery::envelope::CallInfo;
 use crate::delivery::feeds::follower::{Follower, Request, Start};
 use crate::delivery::feeds::mirror::Seat;
@@ -62,6 +63,8 @@ struct Waiting {
     follower: Weak<Follower>,
     /// When a new follower stops trying. `None` for a returning one, which never does.
     until: Option<Time>,
+    /// How many of its calls have ended in a crash that they may have caused.
+    crashes: u32,
 }
 
 impl Waiting {
@@ -92,7 +95,7 @@ impl FollowCalls {
     /// Queues the first call of a follower.
     pub(super) fn begin(&self, plane: &Arc<DataPlane>, follower: &Arc<Follower>) {
         let until = Some(plane.now() + plane.settings.call_deadline);
-        let waiting = Waiting { follower: Arc::downgrade(follower), until };
+        let waiting = Waiting { follower: Arc::downgrade(follower), until, crashes: 0 };
         self.change(plane, &key(&follower.request), |queue| queue.new.push_back(waiting));
     }
 
@@ -106,7 +109,7 @@ impl FollowCalls {
         let (mut bird, mut waiting) = (None, Vec::new());
         for (follower, _) in followers.into_iter().filter(|(it, ticket)| it.lose_seat(*ticket)) {
             bird.get_or_insert_with(|| key(&follower.request));
-            waiting.push(Waiting { follower: Arc::downgrade(&follower), until: None });
+            waiting.push(Waiting { follower: Arc::downgrade(&follower), until: None, crashes: 0 });
         }
         let Some(bird) = bird else { return };
         self.change(plane, &bird, |queue| {
@@ -201,7 +204,7 @@ fn key(request: &Request) -> Key {
 
 async fn work(plane: Arc<DataPlane>, key: Key) {
     let calls = &plane.feeds.calls;
-    while let Some((waiting, inherited)) = calls.next(&key) {
+    while let Some((mut waiting, inherited)) = calls.next(&key) {
         let permit = match waiting.until {
             None => calls.returns.acquire().await.ok(),
             Some(_) => None,
@@ -210,11 +213,12 @@ async fn work(plane: Arc<DataPlane>, key: Key) {
             calls.give_back(&key, inherited);
             continue;
         };
-        let outcome = call(&plane, &follower, inherited.clone()).await;
+        let outcome = call(&plane, &follower, inherited.clone(), &mut waiting.crashes).await;
         drop(permit);
         calls.give_back(&key, inherited.filter(|_| outcome.is_err()));
         if let Err(FollowError::Call(error)) = &outcome
             && is_passing(error)
+            && waiting.crashes < ATTEMPTS_THAT_CRASH
         {
             drop(follower);
             sleep(calls.on_failure(&plane, &key, waiting, error)).await;
@@ -264,11 +268,12 @@ fn pause(failures: u32, jitter: u64) -> Duration {
     pause - pause * (jitter % 128) as u32 / 256
 }
 
-/// Makes one call. Returns what [`Follower::start`] needs.
+/// Makes one call, and adds to `crashes` if it crashes. Returns what [`Follower::start`] needs.
 async fn call(
     plane: &Arc<DataPlane>,
     follower: &Arc<Follower>,
     inherited: Option<Inherited>,
+    crashes: &mut u32,
 ) -> Result<(Seat, Start, Hlc), FollowError> {
     let Request { bird, species, why_not_started, message, body, presence } = &follower.request;
     let (feeds, within) = (&plane.feeds, plane.settings.call_deadline);
@@ -282,17 +287,24 @@ async fn call(
         replaces,
         presence: presence.as_deref().cloned(),
         inherited,
+        gives_up: replaces.is_some(),
     })?;
     let info = CallInfo { made, ..CallInfo::new(plane.me(), *species, FOLLOW) };
-    let accepted =
-        match plane.call_encoded::<FollowAnswer>(bird.as_str(), info, &call, within).await {
-            Ok(answer) => answer.map_err(refused)?,
-            Err(CallError::NotHeard) => return Err(FollowError::OldNest),
-            Err(CallError::NoSuchBird) if let Some(why) = why_not_started => {
-                return Err(why(plane, bird.hash64(), *species).into());
-            }
-            Err(error) => return Err(error.into()),
-        };
+    let answer = plane.call_encoded::<FollowAnswer>(bird.as_str(), info, &call, within).await;
+    *crashes += match answer {
+        // The cause is certain, and each further attempt would cost all followers a snapshot.
+        Ok(Err(Refusal::Panicked)) => ATTEMPTS_THAT_CRASH,
+        Err(CallError::Crashed) => 1,
+        _ => 0,
+    };
+    let accepted = match answer {
+        Ok(answer) => answer.map_err(refused)?,
+        Err(CallError::NotHeard) => return Err(FollowError::OldNest),
+        Err(CallError::NoSuchBird) if let Some(why) = why_not_started => {
+            return Err(why(plane, bird.hash64(), *species).into());
+        }
+        Err(error) => return Err(error.into()),
+    };
     let line = accepted.session.map(|session| feeds.lines.open(plane, session));
     let line_ends = async {
         if let Some(line) = line {
@@ -310,6 +322,7 @@ async fn call(
 fn refused(refusal: Refusal) -> FollowError {
     match refusal {
         Refusal::NotHeard => CallError::NotHeard.into(),
+        Refusal::Panicked => CallError::Crashed.into(),
         Refusal::NoFeed => FollowError::NoFeed,
         Refusal::TooManyFollowers(most) => FollowError::TooManyFollowers { most },
         Refusal::TooManyPresent => FollowError::TooManyPresent,

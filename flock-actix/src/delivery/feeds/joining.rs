@@ -1,6 +1,7 @@
 //! Handles the call with which a follower begins: runs the user's message, and makes the follower's
 //! events begin where its handler has returned.
 
+use std::rc::Rc;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -9,6 +10,7 @@ use tokio::sync::oneshot;
 
 use crate::codec;
 use crate::delivery::DataPlane;
+use crate::delivery::blame::Blame;
 use crate::delivery::boxed_call::BoxedCall;
 use crate::delivery::envelope::{CallInfo, EncodedCall, Envelope};
 use crate::delivery::feeds::source::{Join, Source, Step};
@@ -16,6 +18,7 @@ use crate::delivery::feeds::wire::{
     self, Accepted, FollowAnswer, FollowCall, MAX_SNAPSHOT, Refusal,
 };
 use crate::delivery::reply::ReplyTo;
+use crate::delivery::unanswered_calls::LazyInFlight;
 use crate::error::CallError;
 
 type Snapshot = oneshot::Receiver<Result<Bytes, CallError>>;
@@ -26,6 +29,7 @@ impl DataPlane {
     pub(crate) fn on_follow(
         call: EncodedCall,
         hears: fn(MessageId) -> bool,
+        in_flight: &LazyInFlight,
         handle: &mut dyn FnMut(BoxedCall),
     ) {
         let EncodedCall { info, body, reply, .. } = call;
@@ -41,7 +45,11 @@ impl DataPlane {
         let Some((inner, mut snapshot)) = plane.inner_call(&info, &follow) else {
             return reply.fail(CallError::Overloaded);
         };
-        handle(inner);
+        let mut reply = Some(reply);
+        let refuse =
+            || reply.take().into_iter().for_each(|it| answer(it, Ok(Err(Refusal::Panicked))));
+        let blame = first_turn(&follow, in_flight, || handle(inner), refuse);
+        let Some(reply) = reply else { return };
         let early = match snapshot.try_recv() {
             Ok(Err(error)) => return reply.fail(error),
             early => early.ok(),
@@ -66,6 +74,11 @@ impl DataPlane {
                     Err(error)
                 }
                 (snapshot, _) => Err(snapshot.err().unwrap_or(CallError::Interrupted)),
+            };
+            let outcome = match (outcome, blame.and_then(|it| it.has_panicked())) {
+                (Err(CallError::Crashed), Some(true)) => Ok(Err(Refusal::Panicked)),
+                (Err(CallError::Crashed), Some(false)) => Err(CallError::Interrupted),
+                (outcome, _) => outcome,
             };
             // Many large snapshots at once would fill the buffer that other answers need.
             while let Some(link) = reply.link.as_ref().filter(|it| it.is_over_high_water()) {
@@ -104,6 +117,25 @@ impl DataPlane {
             Envelope::Typed(_) => None,
         }
     }
+}
+
+/// Runs the handler of the user's message. If the message is a repeat, watches it for panics.
+fn first_turn(
+    follow: &FollowCall,
+    in_flight: &LazyInFlight,
+    handle: impl FnOnce(),
+    on_panic: impl FnOnce(),
+) -> Option<Rc<Blame>> {
+    if follow.replaces.is_none() {
+        handle();
+        return None;
+    }
+    let in_flight = in_flight.get_or_init(Rc::default);
+    let blame = Blame::new(&in_flight.reminders, follow.gives_up);
+    in_flight.blame.set(Some(blame.clone()));
+    blame.run(handle, on_panic);
+    in_flight.blame.set(None);
+    Some(blame)
 }
 
 fn check_size(snapshot: Bytes) -> Result<Bytes, CallError> {

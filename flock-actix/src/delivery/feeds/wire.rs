@@ -43,6 +43,9 @@ pub(super) struct FollowCall {
     pub(super) presence: Option<Presence>,
     /// Who was present in the feed that the calling nest has lost.
     pub(super) inherited: Option<Inherited>,
+    /// Whether the follower ends if this call keeps failing with `Crashed`. In 0.1.2 it doesn't.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(super) gives_up: bool,
 }
 
 pub(super) type Inherited = (FeedId, Record);
@@ -87,6 +90,8 @@ pub(super) enum Refusal {
     TooManyFollowers(usize),
     TooManyPresent,
     BadPresence(String),
+    /// The repeated message has panicked. Version 0.1.2 can't decode this, which ends its follower, too.
+    Panicked,
 }
 
 /// Identifies an outlet: the nest that has it, and its number there.
@@ -156,6 +161,7 @@ mod tests {
         let (session, feed, one) = (Session(NestId(7), 8), (NestId(7), 9), Bytes::from("\x01"));
         let list = Record::list([("ada".into(), one.clone())].into());
         let follow = FollowCall {
+            gives_up: false,
             bird: BirdName::new("room").unwrap(),
             message: 2,
             body: one.clone(),

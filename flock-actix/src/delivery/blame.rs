@@ -1,0 +1,78 @@
+//! Tells whether a follower's repeated message has caused a crash, or was only interrupted by one.
+//!
+//! A crash makes all followers return, so a message that panics would be repeated until the bird is
+//! grounded. Instead its follower ends, and the crash doesn't count, because no user made that call.
+
+use std::any::Any;
+use std::cell::Cell;
+use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
+use std::pin::Pin;
+use std::rc::Rc;
+use std::task::{Context, Poll};
+
+use actix::{Actor, ActorFuture, ActorResponse, AtomicResponse, ResponseActFuture};
+
+use crate::delivery::reminders_in_progress::{InProgress, RemindersInProgress};
+
+/// Watches the handler of one repeated message.
+pub(crate) struct Blame {
+    excuses: RemindersInProgress,
+    /// Whether the follower ends after a few crashes. Otherwise only the restart limit ends them.
+    gives_up: bool,
+    /// Whether a panic in any turn of the handler is noticed.
+    sees_all: Cell<bool>,
+    has_panicked: Cell<bool>,
+    /// Excuses any crash during a future that can't be watched.
+    excuse: Cell<Option<InProgress>>,
+}
+
+impl Blame {
+    pub(super) fn new(excuses: &RemindersInProgress, gives_up: bool) -> Rc<Self> {
+        let (sees_all, has_panicked, excuse) = Default::default();
+        Rc::new(Self { excuses: excuses.share(), gives_up, sees_all, has_panicked, excuse })
+    }
+
+    /// Runs a turn of the handler. If it panics, calls `on_panic` and lets the panic go on.
+    pub(super) fn run<T>(&self, turn: impl FnOnce() -> T, on_panic: impl FnOnce()) -> T {
+        let _excuse = self.excuses.begin();
+        catch_unwind(AssertUnwindSafe(turn)).unwrap_or_else(|panic| {
+            self.has_panicked.set(true);
+            on_panic();
+            resume_unwind(panic)
+        })
+    }
+
+    /// Watches the later turns. `response` must be the handler's result, wrapped in an `Option`.
+    #[cold]
+    pub(crate) fn watch<B: Actor, R: 'static>(self: Rc<Self>, response: &mut dyn Any) {
+        // actix keeps the futures of these two private.
+        let is_hidden = response.is::<Option<AtomicResponse<B, R>>>()
+            || response.is::<Option<ActorResponse<B, R>>>();
+        self.excuse.set((is_hidden && self.gives_up).then(|| self.excuses.begin()));
+        if let Some(response) = response.downcast_mut::<Option<ResponseActFuture<B, R>>>() {
+            self.sees_all.set(true);
+            *response = response.take().map(|future| Box::pin(Watched(future, self)) as _);
+        }
+    }
+
+    /// Whether the handler has panicked. `None` if that can't be told.
+    pub(super) fn has_panicked(&self) -> Option<bool> {
+        (self.has_panicked.get() || self.sees_all.get()).then_some(self.has_panicked.get())
+    }
+}
+
+struct Watched<B, R>(ResponseActFuture<B, R>, Rc<Blame>);
+
+impl<B: Actor, R> ActorFuture<B> for Watched<B, R> {
+    type Output = R;
+
+    fn poll(
+        self: Pin<&mut Self>,
+        bird: &mut B,
+        ctx: &mut B::Context,
+        task: &mut Context<'_>,
+    ) -> Poll<R> {
+        let Self(future, blame) = self.get_mut();
+        blame.run(|| future.as_mut().poll(bird, ctx, task), || ())
+    }
+}
