@@ -29,6 +29,7 @@
 //! - `deadlines`: enforces deadlines, retries messages and expires entries.
 //! - `ageing`: the entries without an instance, which `deadlines` checks.
 //! - `relay`: forwards calls between other nests, and tracks them.
+//! - `unproven`: sends back the calls of members that may have another store.
 //!
 //! Birds:
 //!
@@ -94,6 +95,7 @@ pub(crate) mod stored_names;
 pub(crate) mod terms;
 pub(crate) mod unanswered_calls;
 pub(crate) mod undelivered;
+mod unproven;
 
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
@@ -117,6 +119,7 @@ use crate::delivery::pulse::Pulse;
 use crate::delivery::relay::Forwarded;
 use crate::delivery::send::Parked;
 use crate::delivery::species::{Species, SpeciesTable};
+use crate::delivery::unproven::Unproven;
 use crate::durable::storage::Storage;
 use crate::error::CallError;
 use crate::older;
@@ -234,6 +237,7 @@ pub(crate) struct DataPlane {
     /// Former ids of this nest. Calls made under these ids still get their answers.
     former: Mutex<Vec<NestId>>,
     forwarded: Mutex<Forwarded>,
+    pub(crate) unproven: Unproven,
     /// Links to peers that have left the flock, each with a deadline. Our calls over such a link
     /// don't fail when it closes, because the peer may have forwarded them. The peer has until the
     /// deadline to report where each call went. After that, the unreported calls fail.
@@ -293,6 +297,7 @@ impl DataPlane {
             waiting: AtomicUsize::new(0),
             former: Mutex::default(),
             forwarded: Mutex::default(),
+            unproven: Unproven::default(),
             parted: Mutex::default(),
             side_thread: OnceLock::new(),
             side_jobs: Arc::default(),

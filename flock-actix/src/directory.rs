@@ -3,23 +3,27 @@
 //!
 //! Each nest writes a row with a random id before it dials or accepts, and names that id in its
 //! handshakes. A peer that can't see the row has another store. An id of the store itself wouldn't
-//! do, because a copy of a file has the same one.
+//! do, because a copy of a file has the same one. A copy also has the rows of the original's nests, so
+//! both nests must look, or else one must see the other's row being renewed.
 //!
 //! The table never decides who is alive: its rows are only addresses to try.
 //!
 //! - `listing`: what one reading of the table shows.
+//! - `standing`: whether the nests of the store have accepted this one.
 
 mod listing;
+pub(crate) mod standing;
 
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
 use flock_proto::NestName;
 use tokio::sync::Notify;
-use tokio::time::{sleep, timeout};
+use tokio::time::{Instant, sleep, timeout};
 
 pub(crate) use crate::directory::listing::Listing;
+use crate::directory::standing::Standing;
 use crate::runtime::lock;
 use crate::store::{MARKER_LIFE, NestRow, Store, StoreError, StoreErrorKind, StoreFuture};
 
@@ -48,6 +52,9 @@ pub(crate) struct Directory {
     store: Arc<dyn Store>,
     flock: String,
     row: NestRow,
+    /// When the row was first written.
+    entered: OnceLock<Instant>,
+    pub(crate) standing: Mutex<Standing>,
     /// Whether the row was withdrawn. Locked during each write, so that no renewal overtakes the
     /// withdrawal.
     is_withdrawn: tokio::sync::Mutex<bool>,
@@ -67,7 +74,7 @@ pub(crate) struct Directory {
 pub(crate) enum Proof {
     Found,
     Missing,
-    /// The store is away or slow.
+    /// The store is away or slow, or the row has yet to be renewed.
     Postponed,
 }
 
@@ -77,6 +84,8 @@ impl Directory {
             store,
             flock,
             row,
+            entered: OnceLock::new(),
+            standing: Mutex::default(),
             is_withdrawn: tokio::sync::Mutex::new(false),
             listing: Mutex::default(),
             readings: AtomicU64::new(0),
@@ -106,6 +115,7 @@ impl Directory {
     /// start together at least one finds the other.
     pub(crate) async fn enter(&self) -> Result<(), StoreError> {
         self.announce().await?;
+        self.entered.get_or_init(Instant::now);
         self.read().await.map(drop)
     }
 
@@ -144,8 +154,15 @@ impl Directory {
 
     /// Looks for the row with this id. Needs [`maintain`](Self::maintain) to run, but doesn't call
     /// the store itself, so the control thread may await it.
-    pub(crate) async fn prove(&self, id: u64) -> Proof {
-        if self.listing().has(id) {
+    ///
+    /// Unless the check `is_mutual`, the row must have been written since this nest started.
+    pub(crate) async fn prove(&self, id: u64, is_mutual: bool) -> Proof {
+        let is_found = || match (self.listing(), self.entered.get()) {
+            (listing, _) if is_mutual => listing.has(id),
+            (listing, Some(&entered)) => listing.written_after(entered).any(|row| row.id == id),
+            (_, None) => false,
+        };
+        if is_found() {
             return Proof::Found;
         }
         // Only a reading that begins now counts. The row may be younger than the one in progress.
@@ -162,8 +179,8 @@ impl Directory {
             }
         };
         match timeout(PROVE_WITHIN, next).await {
-            Ok(true) if self.listing().has(id) => Proof::Found,
-            Ok(true) => Proof::Missing,
+            _ if is_found() => Proof::Found,
+            Ok(true) if !self.listing().has(id) => Proof::Missing,
             _ => Proof::Postponed,
         }
     }
@@ -190,10 +207,12 @@ impl Directory {
 
     async fn read(&self) -> Result<Arc<Listing>, StoreError> {
         let number = self.readings.fetch_add(1, Ordering::SeqCst) + 1;
+        let begun = Instant::now();
         let rows = in_time(self.store.nests(&self.flock)).await;
-        let listing = rows.map(|rows| Arc::new(Listing::new(rows, &self.row)));
+        let listing = rows.map(|rows| Arc::new(Listing::new(rows, &self.row, begun)));
         if let Ok(listing) = &listing {
             *lock(&self.listing) = listing.clone();
+            lock(&self.standing).on_listing(listing.addresses(), begun);
         }
         *lock(&self.last_reading) = (number, listing.is_ok());
         self.reading_finished.notify_waiters();

@@ -7,14 +7,12 @@ use flock_actix::store::{NestRow, Store};
 use flock_actix::testing::MemoryStore;
 use flock_actix::{Builder, Flock, StartError};
 
-use crate::common::{
-    Add, Counter, PATIENCE, counter, eventually, in_time, lone, seed, until, up, why,
-};
+use crate::common::{Add, Counter, PATIENCE, counter, eventually, in_time, lone, seed, up};
 
-const FLOCK: &str = "shop";
+pub(crate) const FLOCK: &str = "shop";
 
 /// A nest without seeds that doesn't wait for other nests, except for those in the store.
-fn nest(name: &str, store: &MemoryStore) -> Builder {
+pub(crate) fn nest(name: &str, store: &MemoryStore) -> Builder {
     lone(FLOCK).name(name).store(store.clone())
 }
 
@@ -30,7 +28,7 @@ async fn rows(store: &MemoryStore) -> Vec<NestRow> {
     store.nests(FLOCK).await.expect("rows").into_iter().map(|it| it.row).collect()
 }
 
-async fn copy_of(store: &MemoryStore) -> MemoryStore {
+pub(crate) async fn copy_of(store: &MemoryStore) -> MemoryStore {
     let copy = MemoryStore::new();
     for row in rows(store).await {
         copy.announce(FLOCK, &row).await.expect("written");
@@ -145,19 +143,4 @@ async fn nests_without_a_store_join_and_call_but_do_not_bridge_two_stores() {
     assert_eq!(counter(&bare, "robin").send(Add(0)).await.map(drop), Ok(()));
     let text = refusal(joiner("two", &MemoryStore::new(), &bare)).await;
     assert!(text.contains("different stores"), "{text}");
-}
-
-#[tokio::test]
-async fn a_store_that_is_away_postpones_the_check_which_later_parts_the_nests() {
-    let store = MemoryStore::new();
-    let one = up(nest("one", &store)).await;
-    let copy = copy_of(&store).await;
-    store.set_away(true);
-    let two = up(joiner("two", &copy, &one)).await;
-    assert_eq!(two.nests().await.len(), 2);
-    let mut events = one.events();
-    store.set_away(false);
-    assert!(until(&mut events, why).await.contains("copies of one file"));
-    let sizes = async || (one.nests().await.len(), two.nests().await.len());
-    eventually("two flocks", async || sizes().await == (1, 1)).await;
 }

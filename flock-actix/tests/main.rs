@@ -42,3 +42,4 @@ mod room;
 mod router;
 mod runtimes;
 mod standby;
+mod unproven;

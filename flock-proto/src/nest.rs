@@ -181,6 +181,7 @@ impl Nest {
                 self.on_dial_failed(&address, how, why);
             }
             Input::Hints(addresses) => self.seeds.on_hints(&mut self.io, addresses),
+            Input::SharesStore(peer) => Seeds::on_shares_store(&mut self.io, peer),
             Input::Outdated { above } => self.on_outdated(above),
             Input::NameTaken { soon_free, silent_for } => {
                 self.seeds.on_name_taken(&mut self.io, soon_free, silent_for)

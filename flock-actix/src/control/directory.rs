@@ -24,7 +24,7 @@ pub(crate) fn start(core: &Arc<Core>, links: &Arc<Links>, executors: &Executors,
         let maintained = directory.maintain(|listing| {
             core.on_input(hints(listing));
             if let Some(links) = links.upgrade() {
-                links.check_postponed(listing);
+                links.check_relayed(listing);
             }
         });
         tokio::select! {

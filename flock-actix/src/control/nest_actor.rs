@@ -333,6 +333,9 @@ impl NestActor {
 
     fn update_status(&self) {
         lock(&self.core.status).update(&self.nest, self.plane.now());
+        let view = self.nest.view();
+        let members = view.members().iter().map(|member| member.id);
+        self.plane.unproven.set(members.filter(|&id| self.nest.is_unproven(id)).collect());
         self.renew_trust(|nest| {
             let listed = self.links.directory().map(|directory| directory.fresh_nests());
             status::contact(nest, listed.as_deref().unwrap_or_default())

@@ -27,6 +27,8 @@ pub(crate) struct Status {
     /// Each seed and the result of dialling it. Empty unless this nest is the only member.
     pub(crate) unreached_seeds: Vec<(String, String)>,
     pub(crate) lost: Vec<LostNest>,
+    /// The members that may have another store.
+    pub(crate) unproven: Vec<NestName>,
     /// The state of each known nest, and when this nest saw it enter that state.
     pub(crate) states: BTreeMap<NestName, (&'static str, Time)>,
 }
@@ -41,6 +43,8 @@ impl Status {
             if view.members().len() > 1 { Vec::new() } else { nest.other_seeds() };
         self.lacks_species = nest.lacks_species();
         self.lost = nest.lost_nests();
+        let unproven = view.members().iter().filter(|it| nest.is_unproven(it.id));
+        self.unproven = unproven.map(|it| it.name.clone()).collect();
         self.unplaced = if older::may_include_0_1_0(&view) { 0 } else { nest.unplaced() };
         let members = view.members().iter().map(|member| {
             let state = match member.state {

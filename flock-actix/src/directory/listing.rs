@@ -1,11 +1,12 @@
 //! What one reading of the table of nests shows. The rows are outside data: their number is
 //! limited, and their texts are checked.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
 use flock_proto::{MAX_HINTS, NestName};
+use tokio::time::Instant;
 
 use crate::store::{ListedNest, NestRow};
 
@@ -20,14 +21,16 @@ const MAX_ROWS: usize = 1024;
 #[derive(Debug, Default)]
 pub(crate) struct Listing {
     /// Includes rows that aren't fresh: a nest that can't reach the store still shares it.
-    ids: BTreeSet<u64>,
+    rows: BTreeMap<u64, ListedNest>,
+    /// When the reading began.
+    begun: Option<Instant>,
     /// The names in the fresh rows.
     pub(super) names: Arc<[NestName]>,
     addresses: Vec<String>,
 }
 
 impl Listing {
-    pub(super) fn new(mut rows: Vec<ListedNest>, own: &NestRow) -> Self {
+    pub(super) fn new(mut rows: Vec<ListedNest>, own: &NestRow, begun: Instant) -> Self {
         rows.retain(|it| it.row.id != own.id);
         rows.sort_by_key(|it| it.age);
         rows.truncate(MAX_ROWS);
@@ -40,14 +43,22 @@ impl Listing {
             .filter(|&it| NestName::new(it).is_ok() && Some(it) != own.address.as_ref())
             .filter(|&it| seen.insert(it));
         Self {
-            ids: rows.iter().map(|it| it.row.id).collect(),
             names: fresh().filter_map(|row| NestName::new(&row.name).ok()).collect(),
             addresses: addresses.take(MAX_HINTS).cloned().collect(),
+            rows: rows.into_iter().map(|it| (it.row.id, it)).collect(),
+            begun: Some(begun),
         }
     }
 
     pub(crate) fn has(&self, id: u64) -> bool {
-        self.ids.contains(&id)
+        self.rows.contains_key(&id)
+    }
+
+    /// The rows that were certainly written after `time`. In a copy of a store, the rows of the
+    /// original's nests only grow older.
+    pub(crate) fn written_after(&self, time: Instant) -> impl Iterator<Item = &NestRow> {
+        let span = self.begun.map_or(Duration::ZERO, |it| it.saturating_duration_since(time));
+        self.rows.values().filter(move |it| it.age < span).map(|it| &it.row)
     }
 
     /// The addresses in the fresh rows, the youngest first.
@@ -78,7 +89,7 @@ mod tests {
             row(7, Some("young:1"), 40),
             row(8, Some("young:1"), 50),
         ];
-        let listing = Listing::new(rows, &own.row);
+        let listing = Listing::new(rows, &own.row, Instant::now());
         assert_eq!(listing.addresses(), ["young:1", "older:1"]);
         let names: Vec<_> = listing.names.iter().map(NestName::as_str).collect();
         assert_eq!(names, ["nest-2", "nest-5", "nest-6", "nest-7", "nest-8", "nest-3"]);
@@ -88,7 +99,7 @@ mod tests {
     #[test]
     fn of_a_huge_table_the_youngest_rows_are_used() {
         let rows = (1..5000).map(|id| row(id, Some(&format!("host:{id}")), 5000 - id));
-        let listing = Listing::new(rows.collect(), &row(0, None, 0).row);
+        let listing = Listing::new(rows.collect(), &row(0, None, 0).row, Instant::now());
         assert_eq!((listing.names.len(), listing.addresses().len()), (MAX_ROWS, MAX_HINTS));
         assert!(listing.has(4999) && !listing.has(1));
     }

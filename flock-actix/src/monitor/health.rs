@@ -25,7 +25,8 @@ pub struct Health {
     /// state of other nests.
     pub alive: bool,
     /// Becomes true once all members have acknowledged this nest. Becomes false again when the nest
-    /// begins to leave. See also [`Builder::ready_when_alone`](crate::Builder::ready_when_alone).
+    /// begins to leave. See also [`Builder::ready_when_alone`](crate::Builder::ready_when_alone)
+    /// and [`Problem::Refused`].
     pub ready: bool,
     /// What is wrong at the moment. A nest can be ready even if it has problems.
     pub problems: Vec<Problem>,
@@ -109,6 +110,16 @@ pub enum Problem {
         /// How long the thread has been blocked.
         time: Duration,
     },
+    /// The nests that already ran on this nest's store refuse it, for example because its key is
+    /// wrong. It isn't ready until one of them accepts it, or all have ended.
+    #[non_exhaustive]
+    Refused {
+        /// The address of each such nest, and the reason.
+        by: Vec<(String, String)>,
+    },
+    /// These members may have another store. This nest neither calls them nor takes their calls.
+    /// While one of them is up, birds can't move.
+    UnprovenStore(Vec<NestName>),
 }
 
 impl Flock {
@@ -124,12 +135,17 @@ impl Flock {
             (self.parts().leave.has_begun(), !status.unreached_seeds.is_empty());
         let cut: Vec<_> =
             status.lost.into_iter().filter(|it| !it.has_ended).map(|it| it.name).collect();
+        let directory = self.parts().directory.as_ref();
+        let refusals = directory.map(|it| lock(&it.standing).refusals()).unwrap_or_default();
+        let is_refused = !refusals.is_empty();
         let problems = [
             (!alive).then_some(Problem::Stuck),
             (!status.has_settled).then_some(Problem::Joining),
             leaves.then_some(Problem::Leaving),
             (!cut.is_empty()).then_some(Problem::CutOff(cut)),
             is_alone.then_some(Problem::Alone { seeds: status.unreached_seeds }),
+            is_refused.then_some(Problem::Refused { by: refusals }),
+            (!status.unproven.is_empty()).then_some(Problem::UnprovenStore(status.unproven)),
             status.lacks_quorum.then_some(Problem::NoQuorum),
             status.lacks_species.then_some(Problem::UnknownSpecies),
             (status.unplaced > 0).then_some(Problem::NoEligibleNest { birds: status.unplaced }),
@@ -153,6 +169,7 @@ impl Flock {
         let ready = alive
             && status.has_settled
             && !leaves
+            && !is_refused
             && (!is_alone || plane.settings.ready_when_alone);
         Health { alive, ready, problems }
     }
@@ -175,6 +192,19 @@ impl fmt::Display for Problem {
                     f,
                     "this nest is cut off from {}; either the network is partitioned, or the \
                      machines are down",
+                    Shown(&names)
+                )
+            }
+            Self::Refused { by } => {
+                write!(f, "the nests that run on this nest's store refuse it")?;
+                by.iter().try_for_each(|(at, why)| write!(f, "; {}: {}", Shown(at), Shown(why)))
+            }
+            Self::UnprovenStore(nests) => {
+                let names = nests.iter().map(NestName::as_str).collect::<Vec<_>>().join(", ");
+                write!(
+                    f,
+                    "this nest ignores members that may not have its store: {}; stop them if they \
+                     use another store or a copy",
                     Shown(&names)
                 )
             }

@@ -188,11 +188,12 @@ impl Links {
         }
         for (at, failed) in &failures {
             let peer = if *at == address { at.clone() } else { format!("{address} ({at})") };
+            self.note_failed_dial(&address, failed);
             match failed {
                 DialFailed::Handshake(HandshakeError::Distrusted(why)) => {
                     self.refused("credentials", peer, why.clone())
                 }
-                DialFailed::Unfit(Refusal { code, why, .. }) => {
+                DialFailed::Unfit(Refusal { code, why, unproven: None, .. }) => {
                     self.refused(code.label(), peer, why.clone());
                 }
                 DialFailed::Refused(Refusal { code: Reason::CROWDED, .. }) => {}
@@ -305,7 +306,7 @@ impl Links {
         let frame = HandshakeFrame::Hello(hello.clone()).encode();
         connection.outgoing.write_all(&frame).await.map_err(HandshakeError::from)?;
         match connection.read_frame(HandshakeFrame::decode).await? {
-            HandshakeFrame::Refusal(refusal) => Err(DialFailed::Refused(refusal)),
+            HandshakeFrame::Refusal(refusal) => Err(self.check_refuser(refusal).await),
             // The welcome echoes the nonce to show that it answers this hello. The nonce isn't a
             // secret, so a counter is enough.
             HandshakeFrame::Welcome(mut by)

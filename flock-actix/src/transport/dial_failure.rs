@@ -44,6 +44,7 @@ impl DialFailed {
             Self::Network(e) if e.kind() == io::ErrorKind::ConnectionRefused => DialFailure::Closed,
             Self::Network(e) if e.kind() == io::ErrorKind::NotFound => DialFailure::Unresolved,
             Self::Handshake(Mismatch(_) | Refused(_) | Distrusted(_)) => DialFailure::Barred,
+            Self::Unfit(it) | Self::Refused(it) if it.unproven.is_some() => DialFailure::Unproven,
             Self::Unfit(_) => DialFailure::Barred,
             Self::Network(_) | Self::Handshake(_) => DialFailure::Other,
             Self::Refused(Refusal { code, .. }) => match *code {
@@ -67,6 +68,8 @@ impl DialFailed {
             DialFailure::Excluded
         } else if kinds().any(|how| how == DialFailure::Barred) {
             DialFailure::Barred
+        } else if kinds().any(|how| how == DialFailure::Unproven) {
+            DialFailure::Unproven
         } else if kinds().any(|how| how == DialFailure::Unresolved) {
             DialFailure::Unresolved
         } else if others.all(|how| how == DialFailure::Closed) {

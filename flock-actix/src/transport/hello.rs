@@ -69,6 +69,10 @@ pub(crate) struct Hello {
     /// The id of the sender's row in its store's table of nests. `None` if it has no store.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) store: Option<u64>,
+    /// Whether the nests of the sender's store have accepted it. `None` if it has no store, or runs
+    /// version 0.1.2, which opens links without a check while its store is away.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) accepted: Option<bool>,
 }
 
 /// A numeric code that says why a nest refuses a link. Later versions may add codes.
@@ -87,7 +91,7 @@ impl Reason {
     /// The nest dialled itself.
     pub(crate) const MYSELF: Self = Self(5);
     /// The refused nest lost a tie-break. Either both nests dialled at the same time, or both are
-    /// joining under the same name.
+    /// joining under the same name. See also [`Refusal::unproven`].
     pub(crate) const BUSY: Self = Self(6);
     /// The hello can't be decoded.
     pub(crate) const UNREADABLE: Self = Self(7);
@@ -133,11 +137,22 @@ pub(crate) struct Refusal {
     /// that is known.
     #[serde(default)]
     pub(crate) silent_ms: Option<u64>,
+    /// For [`Reason::BUSY`]: the refusing nest can't tell yet whether the two share a store. Holds the
+    /// id of its own row. A new code wouldn't do, because older nests take those as final.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) unproven: Option<u64>,
 }
 
 impl Refusal {
     pub(crate) fn new(code: Reason, why: impl Into<String>) -> Self {
-        Self { code, why: why.into(), above: NestId(0), soon_free: false, silent_ms: None }
+        Self {
+            code,
+            why: why.into(),
+            above: NestId(0),
+            soon_free: false,
+            silent_ms: None,
+            unproven: None,
+        }
     }
 
     /// Creates a refusal that tells the peer to choose an incarnation higher than `above`.
@@ -249,6 +264,7 @@ impl Identity {
             worker: None,
             traces: false,
             store: None,
+            accepted: None,
         }
     }
 }

@@ -22,7 +22,7 @@ use crate::transport::link_table::LinkTable;
 use crate::transport::log_limiter::LogLimiter;
 use crate::transport::partition::Partition;
 use crate::transport::send_buffer::{SendBuffer, WriteCounts};
-use crate::transport::store_check::Unproven;
+use crate::transport::store_check::Proofs;
 
 /// A leaving nest shuts down only after the conditions of `wait_to_leave` have held continuously
 /// for this many milliseconds. The delay gives peers time to finish opening a link.
@@ -42,7 +42,7 @@ pub(crate) struct Links {
     pub(super) outgoing: ArcSwap<LinkTable>,
     pub(super) open: Mutex<OpenLinks>,
     pub(super) clock: Mutex<ClockOffsets>,
-    pub(super) unproven: Mutex<Unproven>,
+    pub(super) proofs: Mutex<Proofs>,
     pub(crate) counts: LinkCounts,
     /// Counts the writes to data links, and their bytes.
     pub(crate) written: Arc<WriteCounts>,
@@ -107,7 +107,7 @@ impl Links {
             outgoing: ArcSwap::default(),
             open: Mutex::default(),
             clock: Mutex::default(),
-            unproven: Mutex::default(),
+            proofs: Mutex::default(),
             counts: LinkCounts::default(),
             written: Arc::default(),
             refused_peers: LogLimiter::new(now),
@@ -224,6 +224,7 @@ impl Links {
         let mut hello = lock(&self.me).hello(link, clock, nonce);
         hello.traces = self.config.reads_traces;
         hello.store = self.directory().map(|directory| directory.id());
+        hello.accepted = self.directory().map(|it| lock(&it.standing).is_accepted());
         hello
     }
 

@@ -1,35 +1,46 @@
 //! Refuses peers that have another store. `directory` explains the proof.
 //!
-//! If the store is away during a handshake, the link opens. The peer is then checked against the
-//! next readings of the table.
+//! No link opens without a proof. While the store is away, a new peer is told to try again. A proof
+//! holds for as long as both processes run, so members reconnect whatever happens to the store.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
-use std::time::Duration;
 
-use flock_proto::{NestId, Time};
+use flock_proto::{DialFailure, Input, NestId};
+use tokio::time::Instant;
 
+use crate::directory::standing::Answer;
 use crate::directory::{Directory, Listing, Proof};
 use crate::runtime::lock;
+use crate::transport::dial_failure::DialFailed;
 use crate::transport::hello::{Hello, Reason, Refusal};
 use crate::transport::links::Links;
 
-/// How long the row of a linked peer may be missing. It may have expired while the store was away,
-/// and the peer needs a moment to write it again.
-const MISSING_FOR: Duration = Duration::from_secs(5);
+/// How many proofs are remembered. The one that was used longest ago goes first.
+const MAX_PROOFS: usize = 4096;
 
 /// The cause and its remedy, for the operators of both nests.
 const OTHER_STORE: &str = "the two nests use different stores, or copies of one file; give all \
                            nests of a flock the same store";
 
-/// The peers whose checks were postponed. Limited by the number of links.
-#[derive(Debug, Default)]
-pub(super) struct Unproven(BTreeMap<NestId, Postponed>);
+const UNPROVEN: &str = "the nests can't tell yet whether they share a store; check that both can \
+                        reach it, and that neither uses a copy";
 
-#[derive(Debug)]
-struct Postponed {
-    row: u64,
-    missing_since: Option<Time>,
+/// What this nest has found out about the stores of its peers.
+#[derive(Debug, Default)]
+pub(super) struct Proofs {
+    /// The rows that handshakes have found, the latest first.
+    rows: VecDeque<u64>,
+    /// Since when each member has been known. `None` once its row has been renewed.
+    members: BTreeMap<NestId, Option<Instant>>,
+}
+
+impl Proofs {
+    fn remember(&mut self, row: u64) {
+        self.rows.retain(|it| *it != row);
+        self.rows.push_front(row);
+        self.rows.truncate(MAX_PROOFS);
+    }
 }
 
 impl Links {
@@ -55,43 +66,72 @@ impl Links {
     /// Checks that the sender of this hello or welcome has this nest's store, if both have one.
     pub(super) async fn check_store(&self, peer: &Hello) -> Result<(), Refusal> {
         let (Some(directory), Some(row)) = (self.directory(), peer.store) else { return Ok(()) };
-        // The check of the control link covers the data links, so calls never wait for the store.
-        if lock(&self.open).control.contains_key(&peer.id) {
-            return Ok(());
-        }
-        match directory.prove(row).await {
-            Proof::Found => Ok(()),
-            Proof::Missing => Err(Refusal::new(Reason::OTHER_STORE, OTHER_STORE)),
-            Proof::Postponed => {
-                let Unproven(peers) = &mut *lock(&self.unproven);
-                if peers.len() >= self.config.most_links {
-                    return Err(Refusal::new(Reason::CROWDED, "too many nests await the store"));
-                }
-                peers.entry(peer.id).or_insert(Postponed { row, missing_since: None });
+        let is_proven = lock(&self.open).control.contains_key(&peer.id);
+        let is_proven = is_proven || lock(&self.proofs).rows.contains(&row);
+        let is_mutual = peer.accepted.is_some();
+        match if is_proven { Proof::Found } else { directory.prove(row, is_mutual).await } {
+            Proof::Found => {
+                lock(&self.proofs).remember(row);
+                let is_starting = peer.accepted == Some(false);
+                let answer = if is_starting { Answer::NoObjection } else { Answer::Accepts };
+                lock(&directory.standing).on_answer(&peer.address, answer);
                 Ok(())
             }
+            Proof::Missing => Err(Refusal::new(Reason::OTHER_STORE, OTHER_STORE)),
+            Proof::Postponed => Err(Refusal {
+                unproven: Some(directory.id()),
+                ..Refusal::new(Reason::BUSY, UNPROVEN)
+            }),
         }
     }
 
-    /// Makes the postponed checks, and closes the links to peers that fail them.
-    pub(crate) fn check_postponed(&self, listing: &Listing) {
-        let (now, mut failed) = (self.now(), Vec::new());
-        lock(&self.unproven).0.retain(|&peer, check| {
-            if listing.has(check.row) {
-                return false;
+    /// Turns a refusal into a failed dial. If the peer couldn't check the store, this nest may still
+    /// see that the two differ.
+    pub(super) async fn check_refuser(&self, refusal: Refusal) -> DialFailed {
+        if let (Some(directory), Some(row)) = (self.directory(), refusal.unproven)
+            && directory.prove(row, true).await == Proof::Missing
+        {
+            return DialFailed::Unfit(Refusal::new(Reason::OTHER_STORE, OTHER_STORE));
+        }
+        DialFailed::Refused(refusal)
+    }
+
+    /// Notes whether a nest of this nest's store has refused it at this address.
+    pub(super) fn note_failed_dial(&self, address: &str, failed: &DialFailed) {
+        let Some(directory) = self.directory() else { return };
+        let is_stranger = matches!(failed, DialFailed::Refused(it) | DialFailed::Unfit(it)
+            if matches!(it.code, Reason::OTHER_FLOCK | Reason::OTHER_STORE));
+        let answer = match failed.how() {
+            _ if is_stranger => Answer::NoObjection,
+            DialFailure::Closed | DialFailure::Myself => Answer::NoObjection,
+            DialFailure::Barred | DialFailure::Excluded | DialFailure::Unproven => {
+                Answer::Refuses(failed.to_string())
             }
-            let has_time = now < *check.missing_since.get_or_insert(now) + MISSING_FOR;
-            failed.extend((!has_time).then_some(peer));
-            has_time
-        });
-        for peer in failed {
-            let link = lock(&self.open).control.get(&peer).cloned();
-            if let Some(link) = link {
-                let who = format!("{} at {}", link.peer.name, link.peer.address);
-                self.refused(Reason::OTHER_STORE.label(), who, OTHER_STORE.into());
-                self.on_end(&link);
+            _ => Answer::Silence,
+        };
+        lock(&directory.standing).on_answer(address, answer);
+    }
+
+    /// Proves the store of members that no handshake reaches. Their row must have been written since
+    /// they became members, because an older one may be a copy, or that of an earlier run.
+    pub(crate) fn check_relayed(&self, listing: &Listing) {
+        let view = self.view.load();
+        let before = std::mem::take(&mut lock(&self.proofs).members);
+        // Linked members too, because a link may open again and again without carrying a frame.
+        for member in view.members().iter().filter(|it| it.id != view.me()) {
+            let mut since = before.get(&member.id).copied().unwrap_or(Some(Instant::now()));
+            let is_its = |name: &str, address: Option<&str>| {
+                name == member.name.as_str() && address == Some(&member.address)
+            };
+            if since
+                .take_if(|it| {
+                    listing.written_after(*it).any(|row| is_its(&row.name, row.address.as_deref()))
+                })
+                .is_some()
+            {
+                self.control.on_input(Input::SharesStore(member.id));
             }
-            self.disconnect(peer);
+            lock(&self.proofs).members.insert(member.id, since);
         }
     }
 }

@@ -73,6 +73,8 @@ pub enum Input {
     /// store, the most recent first. They replace all earlier hints, and expire unless they are
     /// repeated every few seconds. Only the first [`MAX_HINTS`](crate::MAX_HINTS) are used.
     Hints(Vec<String>),
+    /// This member has written to this nest's store, so the two may talk through a relay.
+    SharesStore(NestId),
     /// A handshake showed that the peer knows a greater incarnation (`NestId`) under this nest's
     /// name. This nest must choose a new incarnation.
     Outdated {
@@ -350,6 +352,8 @@ pub enum DialFailure {
     Unresolved,
     /// Any other error, such as a timeout. The next dial may succeed.
     Other,
+    /// A nest answered, but one of the two can't tell yet whether they share a store.
+    Unproven,
 }
 
 /// Why no other nest holds a bird's checkpoint.

@@ -383,6 +383,11 @@ impl Nest {
         self.birds.parts().reminders.reminders_of(name)
     }
 
+    /// Whether this member may have another store, so that this nest doesn't talk to it.
+    pub fn is_unproven(&self, member: NestId) -> bool {
+        self.io.peers().is_unproven(member)
+    }
+
     /// Lists the seeds that lead to other nests, each with the result of its last dial.
     pub fn other_seeds(&self) -> Vec<(String, String)> {
         self.seeds.other_seeds(&self.io)

@@ -2,6 +2,7 @@
 //!
 //! - `timers.rs`: the list of timers.
 //! - `peers.rs`, `hosts.rs`: what this nest knows about the nests of its flock.
+//! - `proofs.rs`: which of them may have another store.
 //! - `frames.rs`: sending, receiving and relaying frames.
 //! - `links.rs`, `dials.rs`: the open links, and the addresses that are being dialled.
 //! - `clocks.rs`, `flock_time.rs`: the time for timestamps and fencing tokens.
@@ -15,6 +16,7 @@ mod frames;
 mod hosts;
 pub(super) mod links;
 pub(super) mod peers;
+mod proofs;
 #[cfg(test)]
 pub(super) mod testing;
 pub(super) mod timers;
@@ -51,7 +53,7 @@ impl Io {
         let id = NestId::draw(&mut rng, now);
         let swim = Swim::new(id, me.name.clone(), config.swim, rng.next_u64());
         Self {
-            peers: Peers::new(id, swim, own_profile(&me, &config)),
+            peers: Peers::new(id, swim, own_profile(&me, &config), config.has_store),
             clocks: Clocks::new(config.max_clock_skew),
             timers: Timers::new(now, &config),
             counters: Counters::default(),

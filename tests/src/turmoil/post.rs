@@ -375,8 +375,11 @@ impl Users {
 fn is_expected(error: &StartError) -> bool {
     match error {
         StartError::NameTaken(_) | StartError::Bind { .. } | StartError::Store(_) => true,
-        // Being refused by the seeds is expected only if this host's clock is set wrong.
-        StartError::NotJoined { seeds } => seeds.values().any(|why| why.contains("your clock is")),
+        // Being refused by the seeds is expected only if this host's clock is set wrong, or if the
+        // store is away for 10 s.
+        StartError::NotJoined { seeds } => seeds
+            .values()
+            .any(|why| why.contains("your clock is") || why.contains("can't tell yet")),
         _ => false,
     }
 }

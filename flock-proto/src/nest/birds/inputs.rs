@@ -71,6 +71,7 @@ impl Birds {
             | Input::Reached { .. }
             | Input::DialFailed { .. }
             | Input::Hints(_)
+            | Input::SharesStore(_)
             | Input::Outdated { .. }
             | Input::NameTaken { .. }
             | Input::Leave { .. }

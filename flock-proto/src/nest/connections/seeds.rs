@@ -21,7 +21,18 @@ const LAST_REMINDER: Duration = Duration::from_secs(3600);
 /// moment to find each other. Capped by [`Config::form_after`](crate::Config::form_after).
 const GRACE: Duration = Duration::from_secs(5);
 
+/// How long a starting nest waits for a peer that can't check its store. Then it counts as refused.
+const PROOF_WITHIN: Duration = Duration::from_secs(10);
+
 impl Seeds {
+    pub(crate) fn on_shares_store(io: &mut Io, peer: NestId) {
+        io.peers_mut().note_proof(peer);
+    }
+
+    pub(crate) fn is_proof_overdue(&self, io: &Io) -> bool {
+        io.peers().is_first_join() && io.now() >= self.since() + PROOF_WITHIN
+    }
+
     pub(crate) fn on_hints(&mut self, io: &mut Io, addresses: Vec<String>) {
         let others = addresses.into_iter().filter(|address| *address != io.me.address);
         self.hints.renew(io.now(), others);
@@ -57,7 +68,8 @@ impl Seeds {
         peers.links.values().any(|link| link.peer.address == address)
     }
 
-    /// Until when this nest must not form a flock, because a hint may lead to one.
+    /// Until when this nest must not form a flock, because a hint may lead to one, or a nest that
+    /// is still checking the store.
     pub(crate) fn awaits_hints_until(&self, peers: &Peers, config: &Config) -> Time {
         if !config.has_store {
             return Time::default();
@@ -65,9 +77,13 @@ impl Seeds {
         let is_definite = |failure: &Failure| {
             matches!(failure.how, DialFailure::Closed | DialFailure::Myself | DialFailure::Barred)
         };
-        self.hints.awaited_until(self.since(), |address| {
+        let unproven = peers.failed.values().filter(|it| it.how == DialFailure::Unproven);
+        let next_dials =
+            unproven.filter(|_| peers.is_first_join()).map(|it| it.retry_at + config.dial_for);
+        let hints = self.hints.awaited_until(self.since(), |address| {
             Self::is_linked_at(peers, address) || peers.failed.get(address).is_some_and(is_definite)
-        })
+        });
+        next_dials.fold(hints, Time::max)
     }
 
     /// Until when this nest must not form a flock, because the host name of a seed may yet resolve
@@ -255,12 +271,15 @@ impl Seeds {
             self.give_up(io, barred);
             return false;
         }
+        // `dial_missing` repeats these dials.
+        let mut failed = addresses.iter().filter_map(|address| io.peers().failed.get(address));
+        let awaits_proof = failed.any(|it| it.how == DialFailure::Unproven);
         let is_open = |address: &&String| !io.peers().failed.contains_key(*address);
         let open: Vec<&String> = addresses.iter().filter(is_open).collect();
         for address in &open {
             io.dial(address);
         }
-        open.is_empty()
+        open.is_empty() && !awaits_proof
     }
 
     /// Notes that a link has opened.

@@ -30,7 +30,7 @@ impl Io {
             self.counters.replication_received += bytes.len() as u64;
         }
         match Frame::decode(bytes) {
-            Ok(frame) => return Some((header, frame)),
+            Ok(frame) => return self.peers.takes(&header, &frame).then_some((header, frame)),
             Err(FrameError::Kind(_)) => self.counters.unknown_frames += 1,
             Err(error) => self.on_bad_frame(from, &error),
         }

@@ -48,10 +48,17 @@ pub(crate) struct Peers {
     pub(crate) profiles: NestMap<Arc<Profile>>,
     /// The linked peers and members against which this nest has no objection.
     pub(crate) admitted: BTreeSet<NestId>,
+    /// The nests that are known to have this nest's store, or none. `None` if this nest has none.
+    pub(super) proven: Option<BTreeSet<NestId>>,
 }
 
 impl Peers {
-    pub(super) fn new(id: NestId, swim: Swim, profile: Option<Arc<Profile>>) -> Self {
+    pub(super) fn new(
+        id: NestId,
+        swim: Swim,
+        profile: Option<Arc<Profile>>,
+        has_store: bool,
+    ) -> Self {
         Self {
             id,
             state: NestState::Joining,
@@ -69,6 +76,7 @@ impl Peers {
             profile,
             profiles: NestMap::new(),
             admitted: BTreeSet::new(),
+            proven: has_store.then(BTreeSet::new),
         }
     }
 
@@ -111,7 +119,7 @@ impl Peers {
     /// The relay is the first linked peer that has its own link to `to`, judging by the `unlinked`
     /// list that each nest publishes. Always choosing the same peer keeps the frames in order.
     pub(super) fn relay_to(&self, to: NestId) -> Option<NestId> {
-        if !self.alive().contains(&to) {
+        if !self.alive().contains(&to) || self.is_unproven(to) {
             return None;
         }
         self.linked().find(|&over| {

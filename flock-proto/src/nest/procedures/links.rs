@@ -129,6 +129,8 @@ impl Nest {
         if how == DialFailure::Excluded {
             self.joining.on_excluded(&mut self.io, &mut self.seeds, address, &why);
             self.io.note_failure(address, DialFailure::Barred, why);
+        } else if how == DialFailure::Unproven && self.seeds.is_proof_overdue(&self.io) {
+            self.io.note_failure(address, DialFailure::Barred, why);
         } else {
             self.io.note_failure(address, how, why);
         }

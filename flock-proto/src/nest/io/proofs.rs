@@ -1,0 +1,46 @@
+//! Keeps a relay from connecting nests that may have different stores.
+//!
+//! The driver opens no link between such nests. But a nest without a store has links to both, and so
+//! may one of version 0.1.2. An *unproven* nest has no route: it gets no `Held`, no seal and no call,
+//! so it can't come up or take over birds.
+
+use crate::nest::io::peers::Peers;
+use crate::wire::{Frame, Header};
+use crate::{DialFailure, NestId};
+
+impl Peers {
+    /// Notes that a peer has this nest's store, or none. That holds through partitions and outages.
+    pub(crate) fn note_proof(&mut self, peer: NestId) {
+        let Some(proven) = &mut self.proven else { return };
+        if proven.insert(peer) {
+            proven.retain(|id| self.links.contains_key(id) || self.roster.card(*id).is_some());
+            self.changed = true;
+        }
+    }
+
+    /// Whether this peer may have another store than this nest, in a flock with durable species.
+    pub(crate) fn is_unproven(&self, peer: NestId) -> bool {
+        let Some(proven) = &self.proven else { return false };
+        if peer == self.id || proven.contains(&peer) || self.links.contains_key(&peer) {
+            return false;
+        }
+        // Only a handshake shows the store of a nest that just calls.
+        let failure = self.roster.card(peer).and_then(|card| self.failed.get(&*card.address));
+        let may_have_store = self.profiles.get(&peer).is_none_or(|it| !it.durable.is_empty())
+            || failure
+                .is_some_and(|it| matches!(it.how, DialFailure::Barred | DialFailure::Unproven));
+        let mut profiles = self.profile.iter().chain(self.profiles.values());
+        may_have_store && profiles.any(|it| !it.durable.is_empty())
+    }
+
+    /// Whether to handle this frame. An unproven nest may only introduce itself.
+    pub(super) fn takes(&mut self, header: &Header, frame: &Frame) -> bool {
+        if header.hops == 0 {
+            // Not when the link opens, because the dialling nest makes its check after that.
+            self.note_proof(header.author);
+            return true;
+        }
+        matches!(frame, Frame::Knows(_) | Frame::Profile(_) | Frame::Swim(_))
+            || !self.is_unproven(header.author)
+    }
+}
