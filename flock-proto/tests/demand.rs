@@ -222,7 +222,8 @@ fn a_state_that_meets_an_idle_end_is_merged_by_the_next_instance() {
 
 #[test]
 fn a_state_that_an_idle_bird_has_saved_is_not_merged_again_on_another_nest() {
-    tell(|it| {
+    // In one run of about 40, the loser's state reaches the winner inside a bird that moves.
+    tell_often(150, |it| {
         it.isolate(0);
         it.world.run(12 * SECOND);
         let calls = [0, 1].map(|from| it.world.call(from, &it.bird));

@@ -44,6 +44,10 @@ impl Birds {
     pub(super) fn on_listed_ended(&mut self, io: &mut Io, from: NestId, ended: Ended) {
         // The fence can't wait with the rest of the message, which a later `Seal` may discard.
         self.fences.on_ended_elsewhere(io, &mut self.instances, &ended.name, from, ended.fence);
+        if ended.left.is_some() {
+            // Even if this nest drops the state, it may arrive as part of a bird that moves here.
+            self.merges.saved.note_rival(io, &ended.name);
+        }
         let after = Dot { origin: from, seq: ended.after };
         self.elsewhere.buffer_end(from, ended);
         self.finish_early_ends(io);

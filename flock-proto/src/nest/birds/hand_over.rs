@@ -155,6 +155,9 @@ impl Birds {
         self.moves.count_done(io, &instance.name);
         self.fences.forget_lost_fence(&instance.name);
         self.drop_handover(io, &instance.name, Route::To(from), Vec::new());
+        // A loser's state wasn't reported while the bird was here. The bird may have taken it
+        // along, but its new nest must learn that this nest repeats it.
+        self.report_lost_instance(io, &instance.name);
     }
 
     /// Cancels a hand-over that nest `from` has declined because the bird was stopped or lost a

@@ -32,8 +32,14 @@ impl SavedStates {
     }
 
     /// Notes that a losing instance of this bird has left a state, which its nest will repeat.
-    pub(crate) fn note_rival(&mut self, io: &Io, name: &BirdName) {
-        self.add(name, &[], io.now() + io.config.aftermath).has_rival = true;
+    /// If the bird has gone idle before this news, the members get its list now.
+    pub(crate) fn note_rival(&mut self, io: &mut Io, name: &BirdName) {
+        let saved = self.add(name, &[], io.now() + io.config.aftermath);
+        let was_known = std::mem::replace(&mut saved.has_rival, true);
+        if !was_known && !saved.past.is_empty() {
+            let view = io.view().clone();
+            self.send(io, name, view.others());
+        }
     }
 
     /// Records the states that a local bird has saved.
