@@ -10,12 +10,15 @@
 //!
 //! - `scenario_runner`: runs a scenario, step by step.
 //! - `scenes`: short series of actions that aim at a rare window.
+//! - `stale_instances`: scenes that leave an instance of a durable bird with an outdated state.
 //! - `faults`: network faults.
 //! - `store`: the store of durable birds, and its faults.
 //! - `post`: a host, and the software that runs on it.
 //! - `birds`: the actors, which log what they handle.
 //! - `followers`: users who follow birds.
 //! - `guests`: users who call birds on demand, durable or not.
+//! - `readers`: users who follow durable birds.
+//! - `landlords`: users who start, stop and delete durable birds under the same names.
 //! - `ledger`: logs requests and calls with their results, and writes the trace.
 //! - `expected_state`: which names must have a bird after all requests.
 //! - `one_order`: whether the answers to starts and stops fit one order.
@@ -27,13 +30,16 @@ mod expected_state;
 mod faults;
 mod followers;
 mod guests;
+mod landlords;
 mod ledger;
 mod one_order;
 mod panics;
 mod post;
+mod readers;
 mod rest;
 mod scenario_runner;
 mod scenes;
+mod stale_instances;
 mod store;
 
 use std::fmt;
@@ -137,6 +143,24 @@ tally! {
     lost_answers,
     /// Writes that the store refused, because the row had changed.
     refused_writes,
+    /// Calls of several turns that a durable bird acknowledged.
+    long_writes,
+    /// Events that followers got from durable birds.
+    durable_events,
+    /// Durable birds that were started under the name of a stopped or deleted one.
+    reused_names,
+    /// Durable birds that were deleted.
+    deletions,
+    /// Deletions that were still open when the next bird of the name had answered.
+    overtaken_deletions,
+    /// Nests that crashed while a durable bird hatched under a name that was used before.
+    crashed_hatches,
+    /// Nests that were frozen while others changed their durable birds.
+    freezes,
+    /// Changes by a nest that the flock doesn't know of.
+    unnoticed_writes,
+    /// Committed changes that the store has lost.
+    lost_changes,
 }
 
 impl Tally {

@@ -3,10 +3,12 @@
 //! - This file: birds that requests start and stop. They publish each call. Their argument is the
 //!   number of the start request.
 //! - `on_demand`: birds that calls start, with idle ends, reminders and checkpoints.
-//! - `diary`: a durable bird.
+//! - `diary`: a durable bird on demand.
+//! - `tenant`: a durable bird that requests start, stop and delete.
 
 pub(super) mod diary;
 pub(super) mod on_demand;
+pub(super) mod tenant;
 
 use std::time::Duration;
 
@@ -243,9 +245,9 @@ macro_rules! hears_all {
 hears_all!(Steady as "steady");
 hears_all!(Fussy as "fussy");
 
-/// Whether calls start this bird, instead of requests.
-pub(super) fn is_on_demand(bird: &str) -> bool {
-    !bird.starts_with("steady") && !bird.starts_with("fussy")
+/// Whether this bird is of a species in this file. `expected_state` covers only these.
+pub(super) fn is_listener(bird: &str) -> bool {
+    bird.starts_with("steady") || bird.starts_with("fussy")
 }
 
 /// A message to a bird.

@@ -92,9 +92,9 @@ impl Faults {
         self.begin(sim, Spell { fault, pairs, until: millis, rough: true });
     }
 
-    /// Cuts one host off from all others.
-    pub(super) fn split(&mut self, sim: &mut Sim<'_>, rng: &mut Rng, hosts: &[usize], millis: u64) {
-        let pairs = one_against_all(rng, hosts);
+    /// Cuts this host off from all others.
+    pub(super) fn isolate(&mut self, sim: &mut Sim<'_>, host: usize, millis: u64) {
+        let pairs = (0..self.hosts.len()).filter(|it| *it != host).map(|it| (host, it)).collect();
         self.begin(sim, Spell { fault: Fault::Cut, pairs, until: millis, rough: true });
     }
 

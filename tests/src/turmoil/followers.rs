@@ -5,7 +5,7 @@ use std::time::Duration;
 use flock_actix::{BirdRef, Flock, Follow, Hears, Publishes};
 use tokio::task::spawn_local;
 
-use super::birds::{Fussy, Handled, Peek, Steady, is_on_demand};
+use super::birds::{Fussy, Handled, Peek, Steady, is_listener};
 use super::ledger;
 use super::scenario_runner::ScenarioRunner;
 
@@ -27,7 +27,7 @@ impl ScenarioRunner<'_> {
             0..=1 => {
                 // Most names have no bird, so prefer those that have.
                 let running: Vec<_> =
-                    ledger::perches().into_keys().filter(|bird| !is_on_demand(bird)).collect();
+                    ledger::perches().into_keys().filter(|bird| is_listener(bird)).collect();
                 let chosen = self.rng.pick(&running).cloned().filter(|_| !self.rng.one_in(8));
                 let bird = chosen.unwrap_or_else(|| self.some_bird());
                 (0..=self.rng.below(3)).for_each(|_| self.add_follower(bird.clone()));

@@ -5,7 +5,7 @@ use std::time::Duration;
 use flock_actix::{CallError, Flock};
 use tokio::task::spawn_local;
 
-use super::birds::diary::{Diary, Insist, Line, Visit};
+use super::birds::diary::{Diary, Dwell, Insist, Line, Visit};
 use super::birds::on_demand::{Hoard, Hoarder, Lodge, Lodger};
 use super::expected_state::LATE;
 use super::ledger::{self, Errand};
@@ -57,7 +57,7 @@ impl ScenarioRunner<'_> {
         });
     }
 
-    /// Sometimes calls or stops a durable bird, or makes the store fail.
+    /// Sometimes calls, follows or stops a durable bird, or makes the store fail.
     pub(super) fn durable_step(&mut self) {
         let Some(user) = self.some_up() else { return };
         let diary = self.rng.below(IDS);
@@ -74,16 +74,18 @@ impl ScenarioRunner<'_> {
                 let hosts = self.posts.iter().map(|post| post.name()).collect();
                 self.store.as_ref().expect("durable birds have a store").fail(&mut self.rng, hosts);
             }
+            61..=64 if self.has_followers => self.add_reader(diary),
             _ => {}
         }
     }
 
     pub(super) fn some_errand(&mut self, user: usize, diary: u64) {
         let number = ledger::next_call();
-        let line = match self.rng.below(8) {
+        let line = match self.rng.below(9) {
             0..=2 => None,
             3..=4 => Some(Line::Plain(number)),
             5..=6 => Some(Line::Sent(number, self.rng.below(IDS))),
+            7 => Some(Line::Closed(number)),
             _ => Some(Line::Planned(number, ledger::now() + self.rng.below(REMIND_WITHIN))),
         };
         let errand = Errand { diary, line, is_careful: self.rng.one_in(2) };
@@ -106,11 +108,11 @@ impl ScenarioRunner<'_> {
         let within = if errand.is_careful && errand.line.is_some() { INSIST_FOR } else { WITHIN };
         let bird = format!("diary-{}", errand.diary);
         let call = ledger::called(self.posts[user].name(), &bird, true, within);
-        let known = ledger::errand_begins(call, errand);
+        let begun = ledger::errand_begins(call, errand);
         self.posts[user].with_nest(move |nest| {
             let answer = visit(nest, call, errand, millis(within));
             spawn_local(async move {
-                ledger::errand_ends(call, errand, known, answer.await.as_deref());
+                ledger::errand_ends(call, errand, begun, answer.await.as_deref());
             });
         });
         call
@@ -128,7 +130,7 @@ impl ScenarioRunner<'_> {
     }
 }
 
-fn visit(
+pub(super) fn visit(
     nest: &Flock,
     call: u64,
     Errand { diary, line, is_careful }: Errand,
@@ -137,10 +139,19 @@ fn visit(
     let bird = nest.by_id::<Diary>(diary).expect("the id is valid");
     async move {
         let answer = match line {
+            Some(Line::Closed(number)) => {
+                let reply = bird.send(Dwell(number));
+                let answer = match is_careful {
+                    true => reply.once(number.to_string()).deadline(within).await,
+                    false => reply.deadline(within).await,
+                };
+                ledger::unnoted_call_ended(call, answer.as_ref().err());
+                return answer;
+            }
             Some(line) if is_careful => {
                 let key = format!("{line:?}");
                 let answer = bird.send(Insist(line)).once(key).deadline(within).await;
-                ledger::keyed_call_ended(call, answer.as_ref().err());
+                ledger::unnoted_call_ended(call, answer.as_ref().err());
                 return answer;
             }
             None if is_careful => bird.send(Visit { call, line }).fresh().deadline(within).await,

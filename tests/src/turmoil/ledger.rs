@@ -11,11 +11,15 @@
 //! - `feeds`: followers and presence.
 //! - `on_demand`: saves, checkpoints and reminders of birds that aren't durable.
 //! - `diaries`: the answers of durable birds.
+//! - `commits`: what the store has of them.
+//! - `readers`: their followers.
 
 mod calls;
+mod commits;
 mod diaries;
 mod feeds;
 mod on_demand;
+mod readers;
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -28,10 +32,12 @@ use super::expected_state::{Requests, Times, Wish};
 use super::{Broken, Tally};
 use calls::Call;
 pub(super) use calls::{
-    call, call_ended, call_given_up, call_handled, called, keyed_call_ended, next_call, open_calls,
+    call, call_ended, call_given_up, call_handled, called, host_freezes, next_call, open_calls,
+    unnoted_call_ended,
 };
+pub(super) use commits::{committed, store_goes_back, stored_reminder_fires};
 pub(super) use diaries::{
-    Errand, check_letters, diary_may_stop, errand_begins, errand_ends, line_written,
+    Errand, check_letters, diary_may_stop, errand_begins, errand_ends, line_written, set_stranger,
     unanswered_line, unhandled_line,
 };
 pub(super) use feeds::{
@@ -41,6 +47,9 @@ pub(super) use feeds::{
 pub(super) use on_demand::{
     checkpoint_confirmed, double_fault, hoarder_hatches, lodger_changes, lodger_loads,
     lodger_saves, open_reminder, reminder_confirmed, reminder_fires, set_torn,
+};
+pub(super) use readers::{
+    check_readers, drop_readers, reader_begins, reader_behind, reader_ends, reader_gets,
 };
 
 /// The maximum number of times that a nest restarts a crashed bird within [`RESTART_WINDOW`].
@@ -70,6 +79,8 @@ pub(super) struct Ledger {
     strict: bool,
     calls: BTreeMap<u64, Call>,
     last_call: u64,
+    /// When the last freeze of each host ends.
+    thaws: BTreeMap<String, u64>,
     lives: BTreeMap<u64, Life>,
     last_life: u64,
     /// For each bird and nest, the times at which the nest restarted the bird after crashes. The
@@ -84,6 +95,8 @@ pub(super) struct Ledger {
     feeds: feeds::Feeds,
     promises: on_demand::Promises,
     diaries: diaries::Diaries,
+    commits: commits::Commits,
+    readers: readers::Readers,
 }
 
 #[derive(Clone, Debug)]
@@ -105,6 +118,7 @@ impl Ledger {
             strict: true,
             calls: BTreeMap::new(),
             last_call: 0,
+            thaws: BTreeMap::new(),
             lives: BTreeMap::new(),
             last_life: 0,
             restarts: BTreeMap::new(),
@@ -114,6 +128,8 @@ impl Ledger {
             feeds: feeds::Feeds::default(),
             promises: on_demand::Promises::default(),
             diaries: diaries::Diaries::default(),
+            commits: commits::Commits::default(),
+            readers: readers::Readers::default(),
         }
     }
 

@@ -10,10 +10,12 @@ use flock_actix::testing::TestClock;
 use flock_actix::turmoil::Host;
 use flock_actix::{Builder, ClusterKey, Event, Flock, RequestError, StartError};
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
+use tokio::sync::oneshot;
 use tokio::task::{JoinHandle, spawn_local};
 
 use super::birds::diary::Diary;
 use super::birds::on_demand::{Hoarder, Lodger};
+use super::birds::tenant::Tenant;
 use super::birds::{Fussy, Steady};
 use super::{ledger, store};
 
@@ -210,6 +212,36 @@ impl Post {
         });
     }
 
+    /// Like [`Self::with_handle`], for a task with a result. There is none if the nest dies first.
+    pub(super) fn ask<T: 'static>(
+        &self,
+        act: impl AsyncFnOnce(Flock) -> T + 'static,
+    ) -> oneshot::Receiver<T> {
+        let (answer, answered) = oneshot::channel();
+        // The send fails if nobody waits any more.
+        self.with_handle(async move |nest| drop(answer.send(act(nest).await)));
+        answered
+    }
+
+    pub(super) fn store(&self) -> Option<&store::Client> {
+        self.0.store.as_ref()
+    }
+
+    /// Stops the nest's birds and its control thread for this many milliseconds.
+    pub(super) fn freeze(&self, millis: u64) {
+        let Some(host) = self.0.state.borrow().host.clone() else { return };
+        ledger::host_freezes(self.name(), millis);
+        self.with_nest(move |_| host.freeze(Duration::from_millis(millis)));
+    }
+
+    /// A further nest for this host. It shares the flock's diaries, but neither knows of the other.
+    pub(super) fn stranger(&self) -> Option<Builder> {
+        let nest = Flock::builder("canaries").in_turmoil(self.0.state.borrow().host.as_ref()?);
+        let nest = nest.name("unknown").insecure().bind(format!("0.0.0.0:{}", PORT + 1));
+        let nest = nest.advertise(format!("{}:{}", self.name(), PORT + 1));
+        Some(nest.store(self.store()?.for_a_stranger()).species::<Diary>())
+    }
+
     /// Silently drops one of the host's connections, like a firewall that has lost its state.
     /// Returns `false` if the host has no connection.
     pub(super) fn forget_connection(&self) -> bool {
@@ -310,7 +342,12 @@ impl Users {
             None => nest.insecure(),
         };
         let nest = match self.post.0.store.clone() {
-            Some(store) => nest.store(store).species::<Diary>().idle_after::<Diary>(IDLE_AFTER),
+            Some(store) => nest
+                .store(store)
+                .species::<Diary>()
+                .idle_after::<Diary>(IDLE_AFTER)
+                .species::<Tenant>()
+                .idle_after::<Tenant>(IDLE_AFTER),
             None => nest,
         };
         nest.in_turmoil(&self.host)

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use tokio::task::spawn_local;
 
-use super::birds::{Message, is_on_demand};
+use super::birds::{Message, is_listener};
 use super::guests::IDS;
 use super::ledger::{self, Errand};
 use super::post::{Look, Post, Stage};
@@ -12,7 +12,7 @@ use super::scenario_runner::ScenarioRunner;
 use super::store;
 
 /// Time-out for the flock to settle after the last fault, in milliseconds.
-const PATIENCE: u64 = 60_000;
+pub(super) const PATIENCE: u64 = 60_000;
 
 /// For this many milliseconds after the last fault, connections may still stall and links may
 /// break.
@@ -29,12 +29,16 @@ impl ScenarioRunner<'_> {
         self.faults.clear_up(&mut self.sim);
         self.store.iter().for_each(store::Server::clear_up);
         self.set_clocks_right();
+        self.landlords.finish();
         for host in 0..self.posts.len() {
             if self.dark[host] || (self.posts[host].stage() == Stage::Out && self.up().len() < 3) {
                 self.start(host);
             }
         }
         self.run(STALLED.max(self.unnoticed.saturating_sub(ledger::now())));
+        if !self.run_until(PATIENCE, |it| it.landlords.finish()) && !ledger::is_broken() {
+            return ledger::broken("L4", "a tenant doesn't answer".into());
+        }
         let Some(looks) = self.until_in_order() else { return };
         ledger::note("at rest", format_args!("{} birds", birds_of(&looks).len()));
         for post in &self.posts {
@@ -50,6 +54,7 @@ impl ScenarioRunner<'_> {
         self.call_everyone(&birds_of(&looks));
         if self.store.is_some() {
             self.read_diaries();
+            self.dismiss_readers();
         }
         // Check again: the calls above must not have broken any invariant.
         self.until_in_order();
@@ -111,7 +116,7 @@ impl ScenarioRunner<'_> {
     }
 
     /// Reads all durable birds until their letters and reminders have taken effect (invariant L10).
-    fn read_diaries(&mut self) {
+    pub(super) fn read_diaries(&mut self) {
         let end = ledger::now() + PATIENCE;
         // A second round shows the letters that the first one has missed at their senders.
         let mut rounds = 0;
@@ -145,7 +150,7 @@ impl ScenarioRunner<'_> {
 
     /// Revives the grounded birds on demand, whose reminders and letters would wait otherwise.
     fn revive_guests(post: &Post, look: &Look) {
-        for (bird, _) in look.birds.iter().filter(|it| is_on_demand(it.0) && it.1.1.is_some()) {
+        for (bird, _) in look.birds.iter().filter(|it| !is_listener(it.0) && it.1.1.is_some()) {
             let bird = bird.clone();
             post.with_nest(move |nest| drop(spawn_local(nest.revive(&bird).into_future())));
         }
@@ -198,7 +203,7 @@ impl ScenarioRunner<'_> {
 /// checked that all reports list the same birds.
 fn birds_of(looks: &BTreeMap<String, Look>) -> Birds {
     let birds = looks.values().next().map(|look| look.birds.clone()).unwrap_or_default();
-    birds.into_iter().filter(|(bird, _)| !is_on_demand(bird)).collect()
+    birds.into_iter().filter(|(bird, _)| is_listener(bird)).collect()
 }
 
 /// Checks the nests' reports (`looks`), and returns the first violation. All nests must see the
@@ -250,7 +255,7 @@ fn misplaced(birds: &Birds) -> Option<(&'static str, String)> {
             return Some(("I1", format!("{bird} runs on {lives:?}")));
         }
         let may_sleep =
-            lives.is_empty() && (bird.starts_with("lodger") || bird.starts_with("diary"));
+            lives.is_empty() && ["lodger", "diary", "tenant"].iter().any(|it| bird.starts_with(it));
         if lives != must && !may_sleep {
             return Some(("L3", format!("{bird} runs on {lives:?} instead of {must:?}")));
         }

@@ -10,6 +10,7 @@ use turmoil::Sim;
 use super::birds::{self, Fussy, Message, Noted, Steady};
 use super::expected_state::Wish;
 use super::faults::Faults;
+use super::landlords::Landlords;
 use super::ledger::Errand;
 use super::panics::Watch;
 use super::post::{Post, Refusal, Setup, Stage};
@@ -109,7 +110,7 @@ pub(super) struct ScenarioRunner<'a> {
     /// The time until which a bird may have two instances, or have lost its checkpoint.
     torn: u64,
     /// Whether this phase has only mild faults. Mild faults never make a bird run on two nests.
-    gentle: bool,
+    pub(super) gentle: bool,
     /// Whether users follow birds. Feeds make calls of their own, so only the other scenarios can
     /// check the exact number of pending calls.
     pub(super) has_followers: bool,
@@ -117,6 +118,7 @@ pub(super) struct ScenarioRunner<'a> {
     pub(super) store: Option<store::Server>,
     /// The keyed calls so far, which users may repeat.
     pub(super) keyed: Vec<Errand>,
+    pub(super) landlords: Landlords,
 }
 
 impl<'a> ScenarioRunner<'a> {
@@ -157,6 +159,7 @@ impl<'a> ScenarioRunner<'a> {
             has_followers: false,
             store,
             keyed: Vec::new(),
+            landlords: Landlords::default(),
         }
     }
 
@@ -184,12 +187,22 @@ impl<'a> ScenarioRunner<'a> {
         while ledger::now() < end && !ledger::is_broken() {
             self.faults.pass(&mut self.sim);
             self.judge_calm();
-            self.store.iter().for_each(store::Server::step);
+            self.store.iter_mut().for_each(store::Server::step);
+            self.landlords.step();
             if let Err(error) = self.sim.step() {
                 ledger::broken("hosts run on", error.to_string());
             }
             ledger::set_now(self.sim.elapsed().as_millis() as u64);
         }
+    }
+
+    /// Runs the simulation until `is_done`, but at most for this long. Returns whether it is done.
+    pub(super) fn run_until(&mut self, millis: u64, is_done: impl Fn(&Self) -> bool) -> bool {
+        let end = ledger::now() + millis;
+        while !is_done(self) && ledger::now() < end && !ledger::is_broken() {
+            self.run(10);
+        }
+        is_done(self)
     }
 
     fn judge_calm(&mut self) {
@@ -213,12 +226,7 @@ impl<'a> ScenarioRunner<'a> {
     }
 
     fn run_phase(&mut self) {
-        if !self.gentle && self.rng.one_in(2) {
-            self.crash_during_a_join();
-        }
-        if !self.gentle && self.store.is_some() && self.rng.one_in(3) {
-            self.rivalry();
-        }
+        self.play_scenes();
         let steps = 20 + self.rng.below(80);
         for _ in 0..steps {
             self.random_step();

@@ -2,10 +2,37 @@
 
 use super::expected_state::Wish;
 use super::guests::IDS;
-use super::post::Stage;
+use super::landlords::Landlords;
+use super::ledger;
+use super::post::{Post, Stage};
 use super::scenario_runner::ScenarioRunner;
+use super::store::Fault;
 
 impl ScenarioRunner<'_> {
+    /// Plays the scenes with which a phase begins.
+    pub(super) fn play_scenes(&mut self) {
+        let is_hard_on_durable_birds = !self.gentle && self.store.is_some();
+        if is_hard_on_durable_birds {
+            match self.rng.below(5) {
+                0 => self.freeze(),
+                1 => self.strangers(),
+                2..=3 => self.failover(),
+                _ => {}
+            }
+        }
+        if self.store.is_some() {
+            self.landlords = Landlords::begin(&self.posts);
+        }
+        if !self.gentle && self.rng.one_in(2) {
+            self.crash_during_a_join();
+        } else if is_hard_on_durable_birds {
+            self.crash_during_a_hatch();
+        }
+        if is_hard_on_durable_birds && self.rng.one_in(3) {
+            self.rivalry();
+        }
+    }
+
     /// Makes all nests start and stop a few birds in quick succession, mostly while a nest joins or
     /// leaves.
     pub(super) fn contest(&mut self, user: usize) {
@@ -26,20 +53,34 @@ impl ScenarioRunner<'_> {
     }
 
     /// Splits the flock until each side runs its own instances. All nests then call one durable bird,
-    /// up to the heal and beyond.
-    pub(super) fn rivalry(&mut self) {
-        let (up, diary, millis) = (self.up(), self.rng.below(IDS), 7_000 + self.rng.below(2_000));
-        self.faults.split(&mut self.sim, &mut self.rng, &up, millis);
+    /// up to the heal and beyond. One side may commit while the other waits for a confirmation.
+    fn rivalry(&mut self) {
+        let Some(loner) = self.some_up() else { return };
+        let (diary, millis) = (self.rng.below(IDS), 7_000 + self.rng.below(4_000));
+        self.faults.isolate(&mut self.sim, loner, millis);
         self.run(7_000);
-        for _ in 0..15 {
+        if !self.rng.one_in(3) {
+            self.posts.iter().filter_map(Post::store).for_each(|it| it.suffer(Fault::Hangs, 4_000));
+        }
+        for _ in 0..25 {
             self.up().into_iter().for_each(|user| self.some_errand(user, diary));
             let pause = self.rng.below(300);
             self.run(pause);
         }
     }
 
+    /// Waits for a durable bird to hatch under a name that was used before, and crashes its nest.
+    fn crash_during_a_hatch(&mut self) {
+        self.run_until(4_000, |it| it.landlords.hatching_host().is_some());
+        self.run(50);
+        if let Some(victim) = self.landlords.hatching_host().filter(|_| self.up().len() > 2) {
+            ledger::did(|did| did.crashed_hatches += 1);
+            self.crash(victim);
+        }
+    }
+
     /// Lets a nest join, and crashes another one while long calls hold up the moves of its birds.
-    pub(super) fn crash_during_a_join(&mut self) {
+    fn crash_during_a_join(&mut self) {
         let Some(user) = self.some_up() else { return };
         (0..IDS).for_each(|id| self.hoard(user, id, 3_000));
         self.come_back();

@@ -1,26 +1,28 @@
 //! The store that the nests of a scenario share, and its faults.
 //!
 //! An operation travels to the store and back, so it may take effect after its nest has died or has
-//! given it up. The scenario applies the operations between its steps, on a runtime of the store's
-//! own, because the clocks of the hosts' runtimes can't be compared.
+//! given it up. The scenario applies the operations between its steps.
+//!
+//! - `tables`: the content of the store, which can go back in time.
 
-use std::collections::BTreeMap;
-use std::pin::Pin;
+mod tables;
+
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 use flock_actix::BirdName;
 use flock_actix::store::{
-    Bytes, DueQuery, ListedBird, ListedNest, NestRow, Row, Store, StoreError, StoreErrorKind,
-    StoreFuture, WakeUp, Write,
+    Bytes, DueQuery, ListedBird, ListedNest, NestRow, Row, Status, Store, StoreError,
+    StoreErrorKind, StoreFuture, WakeUp, Write,
 };
 use flock_actix::testing::MemoryStore;
 use flock_proto::Rng;
-use tokio::runtime::Runtime;
 use tokio::sync::oneshot;
-use tokio::time::{Instant, sleep};
+use tokio::time::sleep;
 
 use super::ledger;
+use tables::Tables;
 
 /// The longest way to a healthy store or back, in milliseconds.
 const LATENCY: u64 = 4;
@@ -28,17 +30,22 @@ const LATENCY: u64 = 4;
 /// How long after its failure a write may still be applied, in milliseconds.
 const LATE: u64 = 3_000;
 
+/// How long after it was applied a write may fail, in milliseconds.
+const HANG: u64 = 1_500;
+
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Fault {
+pub(super) enum Fault {
     /// The way to the store and the way back each take up to this many milliseconds.
     Slow(u64),
     /// Operations fail without an effect.
     Away,
     /// Half of the operations fail. A write that fails was applied, will be applied, or never is.
     LosesAnswers,
+    /// Half of the writes are applied at once, and fail much later.
+    Hangs,
 }
 
-type Operation = Pin<Box<dyn Future<Output = ()> + Send>>;
+type Operation = Box<dyn FnOnce(&mut Tables) + Send>;
 
 /// What is between the nests and the store.
 #[derive(Default)]
@@ -48,21 +55,21 @@ struct Way {
     sent: u64,
     /// Each host's fault, and when it ends.
     faults: BTreeMap<String, (Fault, u64)>,
+    /// Until this time, a failover keeps all hosts from the store.
+    away_until: u64,
+    /// The names whose last commit was a deletion.
+    erased: BTreeSet<String>,
 }
 
 /// The store, as the scenario sees it.
 pub(super) struct Server {
     client: Client,
-    runtime: Runtime,
-    begun: Instant,
+    tables: Tables,
 }
 
 impl Server {
     pub(super) fn new() -> Self {
-        let mut runtime = tokio::runtime::Builder::new_current_thread();
-        let runtime = runtime.enable_time().start_paused(true).build().expect("a runtime starts");
-        let begun = runtime.block_on(async { Instant::now() });
-        Self { client: Client::default(), runtime, begun }
+        Self { client: Client::default(), tables: Tables::new() }
     }
 
     /// The store for the nests of this host.
@@ -71,25 +78,33 @@ impl Server {
     }
 
     /// Applies the operations that have arrived.
-    pub(super) fn step(&self) {
+    pub(super) fn step(&mut self) {
         let now = ledger::now();
         let next = || {
             let mut way = self.client.way();
             way.operations.first_entry().filter(|it| it.key().0 <= now).map(|it| it.remove())
         };
         while let Some(operation) = next() {
-            self.runtime.block_on(async {
-                tokio::time::advance(Duration::from_millis(now) - self.begun.elapsed()).await;
-                operation.await;
-            });
+            operation(&mut self.tables);
         }
+    }
+
+    /// Fails over to a standby that lacks the changes from the time `since` on. It answers after
+    /// `away` milliseconds. The operations that are on their way are lost.
+    pub(super) fn go_back(&mut self, since: u64, away: u64) {
+        ledger::note("store", format_args!("goes back to {since} ms, and is away for {away} ms"));
+        self.tables.go_back(since);
+        let mut way = self.client.way();
+        way.operations.clear();
+        way.away_until = ledger::now() + away;
     }
 
     /// Starts a fault for one of these hosts, or for all.
     pub(super) fn fail(&self, rng: &mut Rng, mut hosts: Vec<&str>) {
-        let fault = match rng.below(4) {
+        let fault = match rng.below(5) {
             0 => Fault::Slow(20 + rng.below(900)),
             1 => Fault::Away,
+            2 => Fault::Hangs,
             _ => Fault::LosesAnswers,
         };
         if rng.one_in(3) {
@@ -97,10 +112,8 @@ impl Server {
         }
         let longest = if rng.one_in(4) { 12_000 } else { 3_000 };
         let millis = 200 + rng.below(longest);
-        ledger::note("store", format_args!("{fault:?} for {hosts:?} for {millis} ms"));
         ledger::did(|did| did.store_faults += 1);
-        let until = ledger::now() + millis;
-        self.client.way().faults.extend(hosts.iter().map(|&host| (host.into(), (fault, until))));
+        hosts.iter().for_each(|host| self.client(host).suffer(fault, millis));
     }
 
     /// Ends all faults.
@@ -109,11 +122,19 @@ impl Server {
     }
 }
 
+impl Drop for Server {
+    /// A commit that is on its way holds a client, and thereby itself.
+    fn drop(&mut self) {
+        self.client.way().operations.clear();
+    }
+}
+
 /// The store, as the nests of one host see it.
 #[derive(Clone, Default)]
 pub(super) struct Client {
     host: String,
-    rows: MemoryStore,
+    /// Whether this client has a table of nests to itself.
+    is_stranger: bool,
     way: Arc<Mutex<Way>>,
 }
 
@@ -124,6 +145,46 @@ impl std::fmt::Debug for Client {
 }
 
 impl Client {
+    pub(super) fn for_a_stranger(&self) -> Self {
+        Self { host: "unknown".into(), is_stranger: true, way: self.way.clone() }
+    }
+
+    /// Starts a fault for this host.
+    pub(super) fn suffer(&self, fault: Fault, millis: u64) {
+        ledger::note("store", format_args!("{fault:?} for {} for {millis} ms", self.host));
+        self.way().faults.insert(self.host.clone(), (fault, ledger::now() + millis));
+    }
+
+    pub(super) fn has_erased(&self, name: &str) -> bool {
+        self.way().erased.contains(name)
+    }
+
+    fn fault(&self) -> Option<Fault> {
+        let way = self.way();
+        let mut faults =
+            [(Fault::Away, way.away_until)].into_iter().chain(way.faults.get(&self.host).copied());
+        faults.find(|(_, until)| ledger::now() < *until).map(|(fault, _)| fault)
+    }
+
+    /// The flock under which this client's nests are listed.
+    fn listed_as(&self, flock: &str) -> String {
+        if self.is_stranger { "strangers" } else { flock }.into()
+    }
+
+    fn note_verdict(&self, write: &Write, is_accepted: bool) {
+        let verb = if is_accepted { "accepts" } else { "refuses" };
+        let (name, status) = (&write.row.name, write.row.status);
+        ledger::note("store", format_args!("{verb} {name} from {}: {status:?}", self.host));
+        if !is_accepted {
+            return ledger::did(|did| did.refused_writes += 1);
+        }
+        ledger::committed(write);
+        match status {
+            Status::Deleted => self.way().erased.insert(name.to_string()),
+            _ => self.way().erased.remove(name.as_str()),
+        };
+    }
+
     fn way(&self) -> MutexGuard<'_, Way> {
         self.way.lock().expect("no panic happens under this lock")
     }
@@ -132,16 +193,22 @@ impl Client {
     fn run<T, F>(
         &self,
         lost: StoreErrorKind,
-        operation: impl FnOnce(MemoryStore) -> F,
+        operation: impl FnOnce(MemoryStore) -> F + Clone + Send + 'static,
     ) -> StoreFuture<'_, T>
     where
         T: Send + 'static,
         F: Future<Output = Result<T, StoreError>> + Send + 'static,
     {
-        let operation = operation(self.rows.clone());
+        self.travel(lost, move |tables| tables.apply(lost == WRITE, operation))
+    }
+
+    fn travel<T: Send + 'static>(
+        &self,
+        lost: StoreErrorKind,
+        operation: impl FnOnce(&mut Tables) -> Result<T, StoreError> + Send + 'static,
+    ) -> StoreFuture<'_, T> {
         Box::pin(async move {
-            let fault = self.way().faults.get(&self.host).copied();
-            let fault = fault.filter(|(_, until)| ledger::now() < *until).map(|(fault, _)| fault);
+            let fault = self.fault();
             let latency = if let Some(Fault::Slow(millis)) = fault { millis } else { LATENCY };
             let (there, back) = (ledger::below(latency), ledger::below(latency));
             let failure = match fault {
@@ -154,11 +221,18 @@ impl Client {
                     }
                     lost
                 }
-                _ => {
-                    let answer = self.send(there, operation).await;
-                    sleep(Duration::from_millis(back)).await;
-                    return answer.expect("the store outlives the nests");
+                Some(Fault::Hangs) if lost == WRITE && ledger::below(2) == 0 => {
+                    drop(self.send(there, operation));
+                    sleep(Duration::from_millis(ledger::below(HANG))).await;
+                    lost
                 }
+                _ => match self.send(there, operation).await {
+                    Ok(answer) => {
+                        sleep(Duration::from_millis(back)).await;
+                        return answer;
+                    }
+                    Err(_) => lost,
+                },
             };
             sleep(Duration::from_millis(1 + there + back)).await;
             Err(StoreError::new(failure, "a simulated fault"))
@@ -168,14 +242,14 @@ impl Client {
     fn send<T: Send + 'static>(
         &self,
         millis: u64,
-        operation: impl Future<Output = T> + Send + 'static,
+        operation: impl FnOnce(&mut Tables) -> T + Send + 'static,
     ) -> oneshot::Receiver<T> {
         let (answer, answered) = oneshot::channel();
         let mut way = self.way();
         way.sent += 1;
         let key = (ledger::now() + millis, way.sent);
         // The send fails if the nest has stopped waiting.
-        way.operations.insert(key, Box::pin(async { drop(answer.send(operation.await)) }));
+        way.operations.insert(key, Box::new(|tables| drop(answer.send(operation(tables)))));
         answered
     }
 }
@@ -185,24 +259,21 @@ const WRITE: StoreErrorKind = StoreErrorKind::OutcomeUnknown;
 
 impl Store for Client {
     fn open(&self) -> StoreFuture<'_, ()> {
-        self.run(READ, |rows| async move { rows.open().await })
+        self.run(READ, move |rows| async move { rows.open().await })
     }
 
     fn load<'a>(&'a self, flock: &'a str, names: &'a [BirdName]) -> StoreFuture<'a, Vec<Row>> {
         let (flock, names) = (flock.to_owned(), names.to_vec());
-        self.run(READ, |rows| async move { rows.load(&flock, &names).await })
+        self.run(READ, move |rows| async move { rows.load(&flock, &names).await })
     }
 
     fn commit<'a>(&'a self, flock: &'a str, writes: &'a [Write]) -> StoreFuture<'a, Vec<bool>> {
-        let (flock, writes, host) = (flock.to_owned(), writes.to_vec(), self.host.clone());
-        let commit = self.run(WRITE, |rows| async move {
-            let accepted = rows.commit(&flock, &writes).await?;
-            for (Write { row, .. }, &is_accepted) in writes.iter().zip(&accepted) {
-                let verb = if is_accepted { "accepts" } else { "refuses" };
-                let (name, status) = (&row.name, row.status);
-                ledger::note("store", format_args!("{verb} {name} from {host}: {status:?}"));
-                ledger::did(|did| did.refused_writes += u64::from(!is_accepted));
-            }
+        let (flock, writes, client) = (flock.to_owned(), Arc::<[_]>::from(writes), self.clone());
+        let commit = self.travel(WRITE, move |tables| {
+            let batch = writes.clone();
+            let accepted =
+                tables.apply(true, move |rows| async move { rows.commit(&flock, &batch).await })?;
+            writes.iter().zip(&accepted).for_each(|(write, it)| client.note_verdict(write, *it));
             Ok(accepted)
         });
         Box::pin(async move {
@@ -223,7 +294,7 @@ impl Store for Client {
         limit: usize,
     ) -> StoreFuture<'a, Vec<(Bytes, Bytes)>> {
         let (flock, name, after) = (flock.to_owned(), name.clone(), after.to_vec());
-        self.run(READ, |rows| async move { rows.entries(&flock, &name, &after, limit).await })
+        self.run(READ, move |rows| async move { rows.entries(&flock, &name, &after, limit).await })
     }
 
     fn receipts<'a>(
@@ -232,12 +303,12 @@ impl Store for Client {
         wanted: &'a [(BirdName, Bytes)],
     ) -> StoreFuture<'a, Vec<Option<Bytes>>> {
         let (flock, wanted) = (flock.to_owned(), wanted.to_vec());
-        self.run(READ, |rows| async move { rows.receipts(&flock, &wanted).await })
+        self.run(READ, move |rows| async move { rows.receipts(&flock, &wanted).await })
     }
 
     fn due<'a>(&'a self, flock: &'a str, query: &'a DueQuery) -> StoreFuture<'a, Vec<WakeUp>> {
         let (flock, query) = (flock.to_owned(), query.clone());
-        self.run(READ, |rows| async move { rows.due(&flock, &query).await })
+        self.run(READ, move |rows| async move { rows.due(&flock, &query).await })
     }
 
     fn list<'a>(
@@ -248,29 +319,28 @@ impl Store for Client {
         limit: usize,
     ) -> StoreFuture<'a, Vec<ListedBird>> {
         let (flock, species, after) = (flock.to_owned(), species.to_owned(), after.cloned());
-        self.run(
-            READ,
-            |rows| async move { rows.list(&flock, &species, after.as_ref(), limit).await },
-        )
+        self.run(READ, move |rows| async move {
+            rows.list(&flock, &species, after.as_ref(), limit).await
+        })
     }
 
     fn announce<'a>(&'a self, flock: &'a str, nest: &'a NestRow) -> StoreFuture<'a, ()> {
-        let (flock, nest) = (flock.to_owned(), nest.clone());
-        self.run(WRITE, |rows| async move { rows.announce(&flock, &nest).await })
+        let (flock, nest) = (self.listed_as(flock), nest.clone());
+        self.run(WRITE, move |rows| async move { rows.announce(&flock, &nest).await })
     }
 
     fn withdraw<'a>(&'a self, flock: &'a str, id: u64) -> StoreFuture<'a, ()> {
-        let flock = flock.to_owned();
-        self.run(WRITE, |rows| async move { rows.withdraw(&flock, id).await })
+        let flock = self.listed_as(flock);
+        self.run(WRITE, move |rows| async move { rows.withdraw(&flock, id).await })
     }
 
     fn nests<'a>(&'a self, flock: &'a str) -> StoreFuture<'a, Vec<ListedNest>> {
-        let flock = flock.to_owned();
-        self.run(READ, |rows| async move { rows.nests(&flock).await })
+        let flock = self.listed_as(flock);
+        self.run(READ, move |rows| async move { rows.nests(&flock).await })
     }
 
     fn expire<'a>(&'a self, flock: &'a str, older_than: Duration) -> StoreFuture<'a, ()> {
         let flock = flock.to_owned();
-        self.run(WRITE, |rows| async move { rows.expire(&flock, older_than).await })
+        self.run(WRITE, move |rows| async move { rows.expire(&flock, older_than).await })
     }
 }

@@ -24,6 +24,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::fmt;
 use std::io;
 use std::net::SocketAddr;
+use std::pin::pin;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -71,6 +72,8 @@ struct State {
     /// [`expect_acks_within`](Writing::expect_acks_within) is ignored, so dead connections stay
     /// open for minutes.
     is_stubborn: bool,
+    /// Until this time, the actors of the host's nests don't run.
+    frozen_until: Instant,
     traffic: Traffic,
 }
 
@@ -108,6 +111,7 @@ impl Host {
             conns: BTreeMap::new(),
             forgotten: BTreeSet::new(),
             is_stubborn: false,
+            frozen_until: Instant::now(),
             outbox: VecDeque::new(),
             traffic: Traffic { digest: 0xcbf2_9ce4_8422_2325, ..Traffic::default() },
         };
@@ -123,6 +127,26 @@ impl Host {
     /// What this host has sent so far.
     pub fn traffic(&self) -> Traffic {
         lock(&self.0.state).traffic
+    }
+
+    /// Stops the birds and the control thread of each nest on this host for a while. The clocks and
+    /// the sockets go on. Call this on the host.
+    pub fn freeze(&self, duration: Duration) {
+        lock(&self.0.state).frozen_until = Instant::now() + duration;
+    }
+
+    /// Polls `future` only while this host isn't frozen.
+    pub(crate) async fn unless_frozen<F: Future>(&self, future: F) -> F::Output {
+        let (mut future, mut thaw) = (pin!(future), pin!(tokio::time::sleep(Duration::ZERO)));
+        std::future::poll_fn(|task| {
+            let until = lock(&self.0.state).frozen_until;
+            if Instant::now() < until {
+                thaw.as_mut().reset(until);
+                std::task::ready!(thaw.as_mut().poll(task));
+            }
+            future.as_mut().poll(task)
+        })
+        .await
     }
 
     /// Simulates a firewall in front of this host that forgets one open connection, chosen at

@@ -55,7 +55,7 @@ pub(super) fn start(host: Host, workers: usize) -> Threads {
     NUMBER.set(0);
     let tasks = Tasks::default();
     let executor = Executor { runtime: Handle::current(), tasks: Some(tasks.clone()) };
-    let executors = Executors::new(host, executor.clone(), executor, Vec::new());
+    let executors = Executors::new(host.clone(), executor.clone(), executor, Vec::new());
     let (jobs, mut to_do) = mpsc::unbounded_channel::<Job>();
     let (end, ended) = watch::channel(false);
     tokio::task::spawn_local(async move {
@@ -65,7 +65,10 @@ pub(super) fn start(host: Host, workers: usize) -> Threads {
                 job();
             }
         };
-        actors.run_until(work).await;
+        match host {
+            Host::Turmoil(host) => host.unless_frozen(actors.run_until(work)).await,
+            Host::Machine(_) => actors.run_until(work).await,
+        }
         drop(actors);
         tasks.end();
         end.send_replace(true);

@@ -1,7 +1,12 @@
 //! A durable bird on demand. Each change adds a line to its state, and each answer has all lines.
+//! It publishes each line.
+
+use std::time::Duration;
 
 use actix::prelude::*;
-use flock_actix::{Bird, ById, Due, Flock, Hatching, Retry, Stored, StoredMap, Undelivered, bird};
+use flock_actix::{
+    Bird, ById, Due, Feed, Flock, Hatching, Publishes, Retry, Stored, StoredMap, Undelivered, bird,
+};
 use serde::{Deserialize, Serialize};
 
 use super::{Instance, Noted};
@@ -22,6 +27,9 @@ pub(in crate::turmoil) enum Line {
     /// The turn has also set a reminder for this time of the scenario.
     Planned(u64, u64),
     Reminded(u64),
+    /// The first turn of a handler, whose last turn writes `Closed`.
+    Opened(u64),
+    Closed(u64),
 }
 
 /// Adds the line, if there is one.
@@ -37,24 +45,46 @@ pub(in crate::turmoil) struct Visit {
 #[rtype(result = "Vec<Line>")]
 pub(in crate::turmoil) struct Insist(pub(in crate::turmoil) Line);
 
+/// Adds `Opened`, and `Closed` in a later turn. Sent with or without a key.
+#[derive(Message, Serialize, Deserialize)]
+#[rtype(result = "Vec<Line>")]
+pub(in crate::turmoil) struct Dwell(pub(in crate::turmoil) u64);
+
+/// Asks for the snapshot with which a follower starts.
+#[derive(Message, Serialize, Deserialize)]
+#[rtype(result = "Vec<Line>")]
+pub(in crate::turmoil) struct Browse;
+
+/// The value of a reminder whose handler writes in a later turn.
+#[derive(Serialize, Deserialize)]
+struct Slow(u64);
+
 #[derive(Message, Serialize, Deserialize)]
 #[rtype(result = "()")]
 struct Letter(u64);
 
 pub(in crate::turmoil) struct Diary {
+    id: u64,
     instance: Instance,
     lines: Stored<Vec<Line>>,
     /// The same lines by their position, to check that the map commits with the state.
     copies: StoredMap<u64, Line>,
+    feed: Feed<Self>,
     flock: Flock,
 }
 
 bird!(Diary as "diary", durable {
-    Visit, Insist, Letter, Undelivered<Letter> as "return", Due<u64> as "due"
+    Visit, Insist, Dwell, Browse, Letter, Undelivered<Letter> as "return",
+    Due<u64> as "due", Due<Slow> as "slow"
 });
 
 impl Actor for Diary {
     type Context = Context<Self>;
+}
+
+impl Publishes for Diary {
+    type Event = Line;
+    type Presence = ();
 }
 
 impl ById for Diary {
@@ -64,16 +94,22 @@ impl ById for Diary {
 impl Bird for Diary {
     type Args = u64;
 
-    async fn hatch(_: u64, bird: &Hatching) -> anyhow::Result<Self> {
+    async fn hatch(id: u64, bird: &Hatching) -> anyhow::Result<Self> {
         let (lines, copies) = (bird.state::<Vec<Line>>()?, bird.map::<u64, Line>()?);
         if !copies.read().values().eq(lines.read().iter()) {
             ledger::broken("I23", format!("the map of {} differs from its state", bird.name()));
         }
-        Ok(Self { instance: Instance::begin(bird), lines, copies, flock: bird.flock() })
+        let (feed, flock) = (bird.feed()?, bird.flock());
+        Ok(Self { id, instance: Instance::begin(bird), lines, copies, feed, flock })
     }
 }
 
 impl Diary {
+    fn write_later(&self, line: Line) -> impl ActorFuture<Self, Output = ()> + use<> {
+        let pause = tokio::time::sleep(Duration::from_millis(ledger::below(400)));
+        pause.into_actor(self).map(move |(), diary, _| diary.write(line))
+    }
+
     fn write(&mut self, line: Line) {
         match line {
             Line::Sent(number, to) => {
@@ -81,7 +117,11 @@ impl Diary {
                 self.lines.send(&to, Letter(number)).expect("the outbox has room");
             }
             Line::Planned(number, at) => {
-                let set = self.lines.remind_with(&number.to_string(), system_time(at), &number);
+                let (name, at) = (number.to_string(), system_time(at));
+                let set = match number % 3 {
+                    0 => self.lines.remind_with(&name, at, &Slow(number)),
+                    _ => self.lines.remind_with(&name, at, &number),
+                };
                 set.expect("the bird has few reminders");
             }
             _ => {}
@@ -89,6 +129,7 @@ impl Diary {
         ledger::line_written(self.instance.number, line);
         self.copies.insert(self.lines.read().len() as u64, line);
         self.lines.write().push(line);
+        self.feed.publish(&line);
         if let Line::Doomed(_) = line {
             std::panic::panic_any(WANTED);
         }
@@ -112,6 +153,21 @@ impl Handler<Insist> for Diary {
     }
 }
 
+impl Handler<Dwell> for Diary {
+    type Result = ResponseActFuture<Self, Vec<Line>>;
+    fn handle(&mut self, Dwell(number): Dwell, _: &mut Context<Self>) -> Self::Result {
+        self.write(Line::Opened(number));
+        Box::pin(self.write_later(Line::Closed(number)).map(|(), it, _| it.lines.read().clone()))
+    }
+}
+
+impl Handler<Browse> for Diary {
+    type Result = MessageResult<Browse>;
+    fn handle(&mut self, _: Browse, _: &mut Context<Self>) -> Self::Result {
+        MessageResult(self.lines.read().clone())
+    }
+}
+
 impl Handler<Letter> for Diary {
     type Result = ();
     fn handle(&mut self, Letter(number): Letter, _: &mut Context<Self>) {
@@ -130,7 +186,16 @@ impl Handler<Undelivered<Letter>> for Diary {
 impl Handler<Due<u64>> for Diary {
     type Result = Result<(), Retry>;
     fn handle(&mut self, due: Due<u64>, _: &mut Context<Self>) -> Self::Result {
+        ledger::stored_reminder_fires(self.id, due.value);
         self.write(Line::Reminded(due.value));
         Ok(())
+    }
+}
+
+impl Handler<Due<Slow>> for Diary {
+    type Result = ResponseActFuture<Self, Result<(), Retry>>;
+    fn handle(&mut self, due: Due<Slow>, _: &mut Context<Self>) -> Self::Result {
+        ledger::stored_reminder_fires(self.id, due.value.0);
+        Box::pin(self.write_later(Line::Reminded(due.value.0)).map(|(), _, _| Ok(())))
     }
 }

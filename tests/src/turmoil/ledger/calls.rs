@@ -40,6 +40,15 @@ impl Ledger {
     }
 }
 
+/// Records that the calls which this host makes from now on can't end for this many milliseconds.
+pub(in crate::turmoil) fn host_freezes(host: &str, millis: u64) {
+    with(|ledger| {
+        ledger.note(host, format_args!("is frozen for {millis} ms"));
+        ledger.did.freezes += 1;
+        ledger.thaws.insert(host.into(), ledger.now + millis);
+    });
+}
+
 /// The number that the next call gets.
 pub(in crate::turmoil) fn next_call() -> u64 {
     with(|ledger| ledger.last_call + 1)
@@ -56,7 +65,7 @@ pub(in crate::turmoil) fn called(host: &str, bird: &str, is_call: bool, within: 
             bird: bird.into(),
             is_call,
             made,
-            deadline: made + within,
+            deadline: (made + within).max(ledger.thaws.get(host).copied().unwrap_or(0)),
             handled: Vec::new(),
             outcome: None,
             orphan: false,
@@ -136,9 +145,9 @@ pub(in crate::turmoil) fn call_ended(number: u64, outcome: Result<Noted, CallErr
     });
 }
 
-/// Records the end of a keyed call, and checks that it is in time. Its handler may have run any
-/// number of times.
-pub(in crate::turmoil) fn keyed_call_ended(number: u64, error: Option<&CallError>) {
+/// Records the end of a call whose handler doesn't report to the log, and checks that it is in time.
+/// The handler of a keyed call may run any number of times.
+pub(in crate::turmoil) fn unnoted_call_ended(number: u64, error: Option<&CallError>) {
     with(|ledger| {
         let Some(call) = ledger.calls.remove(&number) else { return };
         let said = error.map_or("answered".into(), |error| format!("{error:?}"));

@@ -22,6 +22,19 @@ pub(super) struct Diaries {
     stops: BTreeMap<u64, u64>,
     /// When each line was first asked for.
     asked: BTreeMap<Line, u64>,
+    /// The letters whose senders' commits the store has lost. They may have been on their way.
+    lost_letters: BTreeSet<u64>,
+    /// Whether a nest that the flock doesn't know of may have changed the diaries.
+    has_stranger: bool,
+}
+
+/// What was true when a call began.
+#[derive(Clone, Copy)]
+pub(in crate::turmoil) struct Begun {
+    /// How many lines the answer must have at least.
+    known: usize,
+    failovers: u64,
+    may_see_lost_lines: bool,
 }
 
 /// A call to a diary.
@@ -34,14 +47,24 @@ pub(in crate::turmoil) struct Errand {
     pub(in crate::turmoil) is_careful: bool,
 }
 
-/// Records that a call is made. Returns how many lines of the diary were answered before.
-pub(in crate::turmoil) fn errand_begins(number: u64, errand: Errand) -> usize {
+/// Records that a call is made.
+pub(in crate::turmoil) fn errand_begins(number: u64, errand: Errand) -> Begun {
     with(|ledger| {
         ledger.note("", format_args!("#{number} is {errand:?}"));
-        let Diaries { histories, asked, .. } = &mut ledger.diaries;
+        let Diaries { histories, asked, has_stranger, .. } = &mut ledger.diaries;
         errand.line.into_iter().for_each(|line| _ = asked.entry(line).or_insert(ledger.now));
-        histories.get(&errand.diary).map_or(0, Vec::len)
+        let is_from_memory = errand.line.is_none() && !errand.is_careful;
+        let history = histories.get(&errand.diary).filter(|_| !(is_from_memory && *has_stranger));
+        Begun {
+            known: history.map_or(0, Vec::len),
+            failovers: ledger.commits.failovers,
+            may_see_lost_lines: is_from_memory && ledger.commits.is_unnoticed(ledger.now),
+        }
     })
+}
+
+pub(in crate::turmoil) fn set_stranger(has_stranger: bool) {
+    with(|ledger| ledger.diaries.has_stranger = has_stranger);
 }
 
 pub(in crate::turmoil) fn line_written(life: u64, line: Line) {
@@ -56,16 +79,16 @@ pub(in crate::turmoil) fn diary_may_stop(diary: u64, until: u64) {
     with(|ledger| ledger.diaries.stops.insert(diary, until));
 }
 
-/// Checks the result of a call. `known` is the result of [`errand_begins`].
+/// Checks the result of a call.
 pub(in crate::turmoil) fn errand_ends(
     number: u64,
     errand: Errand,
-    known: usize,
+    begun: Begun,
     outcome: Result<&[Line], &CallError>,
 ) {
     with(|ledger| {
         let checked = match outcome {
-            Ok(lines) => ledger.take_answer(errand, known, lines),
+            Ok(lines) => ledger.take_answer(errand, begun, lines),
             Err(error) => ledger.diaries.take_error(errand, error),
         };
         if let Err((invariant, what)) = checked {
@@ -77,7 +100,13 @@ pub(in crate::turmoil) fn errand_ends(
 type Checked = Result<(), (&'static str, String)>;
 
 impl Ledger {
-    fn take_answer(&mut self, errand: Errand, known: usize, lines: &[Line]) -> Checked {
+    fn take_answer(&mut self, errand: Errand, begun: Begun, lines: &[Line]) -> Checked {
+        let spans_failover = begun.failovers < self.commits.failovers;
+        let may_be_lost = spans_failover || begun.may_see_lost_lines;
+        if !self.commits.check(errand.diary, lines, may_be_lost).map_err(|what| ("I26", what))? {
+            return Ok(());
+        }
+        let known = if spans_failover { 0 } else { begun.known };
         self.diaries.extend(errand.diary, lines)?;
         let Some(line) = errand.line else {
             self.did.reads += 1;
@@ -92,11 +121,21 @@ impl Ledger {
         // A line occurs once in the history, so the answers to a key are equal if they end with it.
         let is_repeat = !self.diaries.answered.insert(line);
         *if is_repeat { &mut self.did.repeats } else { &mut self.did.writes } += 1;
+        self.did.long_writes += u64::from(matches!(line, Line::Closed(_)));
         Ok(())
     }
 }
 
 impl Diaries {
+    /// Forgets a line that the store has lost. Its key, letter or reminder may take effect again.
+    pub(super) fn lose(&mut self, diary: u64, line: Line) {
+        self.histories.entry(diary).or_default().retain(|it| *it != line);
+        self.written.remove(&line);
+        if let Line::Sent(number, _) = line {
+            self.lost_letters.insert(number);
+        }
+    }
+
     /// Checks that an answer agrees with all others, and adds its new lines to the history.
     fn extend(&mut self, diary: u64, lines: &[Line]) -> Checked {
         let history = self.histories.entry(diary).or_default();
@@ -104,11 +143,18 @@ impl Diaries {
             return Err(("I23", format!("{old:?} was answered, but {new:?} has its place now")));
         }
         for &line in lines.iter().skip(history.len()) {
-            if history.contains(&line) {
+            // The repeat of a keyed call sends a lost letter anew.
+            let may_repeat = matches!(line, Line::Received(it) if self.lost_letters.contains(&it));
+            if history.contains(&line) && !may_repeat {
                 return Err(("I24", format!("{line:?} took effect twice")));
             }
             if matches!(line, Line::Doomed(_)) || self.refused.contains(&line) {
                 return Err(("I23", format!("{line:?} took effect, although its call failed")));
+            }
+            if let Line::Closed(number) = line
+                && !history.contains(&Line::Opened(number))
+            {
+                return Err(("I23", format!("{line:?} took effect without the turn before it")));
             }
             history.push(line);
         }
@@ -116,20 +162,21 @@ impl Diaries {
     }
 
     fn take_error(&mut self, errand: Errand, error: &CallError) -> Checked {
-        if matches!(error, CallError::KeyReused | CallError::Unfinished) {
-            return Err(("I24", format!("failed with {error:?}")));
-        }
-        let is_refused = matches!(
-            error,
+        let Some(last) = errand.line else { return Ok(()) };
+        let first = if let Line::Closed(number) = last { Line::Opened(number) } else { last };
+        let line = match error {
+            CallError::Unfinished if first != last => return Ok(()),
+            CallError::KeyReused | CallError::Unfinished => {
+                return Err(("I24", format!("failed with {error:?}")));
+            }
+            // An error says nothing about other calls with the same key.
+            _ if errand.is_careful => return Ok(()),
             CallError::NotStored { .. }
-                | CallError::NotHatched { .. }
-                | CallError::NoSuchBird
-                | CallError::Grounded { .. }
-                | CallError::Crashed
-        );
-        // An error says nothing about other calls with the same key.
-        let Some(line) = errand.line.filter(|_| is_refused && !errand.is_careful) else {
-            return Ok(());
+            | CallError::NotHatched { .. }
+            | CallError::NoSuchBird
+            | CallError::Grounded { .. } => first,
+            CallError::Crashed | CallError::Interrupted => last,
+            _ => return Ok(()),
         };
         self.refused.insert(line);
         match self.has(errand.diary, line) {
@@ -168,7 +215,7 @@ impl Diaries {
             Line::Sent(number, receiver) if receiver == to => Some(number),
             _ => None,
         });
-        let sent: Vec<u64> = sent.collect();
+        let sent: Vec<u64> = sent.filter(|it| !self.lost_letters.contains(it)).collect();
         let kept = sent.iter().filter(|number| !self.has(from, Line::Returned(**number)));
         let kept: Vec<u64> = kept.copied().collect();
         let got = lines(to).filter_map(|line| match *line {
@@ -187,7 +234,9 @@ impl Diaries {
         let ids = || self.histories.keys().copied();
         let pairs = ids().flat_map(|from| ids().map(move |to| (from, to)));
         let sent = pairs.map(|(from, to)| self.check_letters(from, to)).sum::<Result<_, _>>()?;
-        match self.count(|line| matches!(line, Line::Received(_))) == sent {
+        let is_letter =
+            |line: &Line| matches!(line, Line::Received(it) if !self.lost_letters.contains(it));
+        match self.count(is_letter) == sent {
             true => Ok(sent),
             false => Err("a letter has arrived, although its turn wasn't committed".into()),
         }

@@ -66,6 +66,7 @@ pub(in crate::turmoil) fn follower_ends(number: u64, why: impl Display) {
 /// Drops the followers of a host whose process has died.
 pub(in crate::turmoil) fn followers_gone(host: &str) {
     with(|ledger| ledger.feeds.followers.retain(|_, follower| follower.host != host));
+    with(|ledger| ledger.readers.drop_those_on(host));
 }
 
 pub(in crate::turmoil) fn followers() -> Vec<u64> {

@@ -1,0 +1,134 @@
+//! Scenes that leave an instance of a durable bird with a state that the store no longer has. Each
+//! begins at rest, when the nests answer reads from memory.
+
+use std::time::Duration;
+
+use flock_actix::Flock;
+
+use super::birds::diary::Line;
+use super::guests::{IDS, visit};
+use super::ledger::{self, Errand};
+use super::post::Post;
+use super::scenario_runner::ScenarioRunner;
+use super::store::{self, Fault};
+
+/// Long enough for the other nests to take over the birds of a frozen one, in milliseconds.
+const FROZEN_FOR: u64 = 10_000;
+
+/// How long birds may show lost changes once the store answers again, in milliseconds.
+const NOTICED_WITHIN: u64 = 5_000;
+
+impl ScenarioRunner<'_> {
+    /// Freezes a diary's nest until others have changed the diary. Only the end of the nest's lease
+    /// tells the old instance that it must not answer from memory.
+    pub(super) fn freeze(&mut self) {
+        let diary = self.rng.below(IDS);
+        self.write(diary, Line::Plain);
+        self.run(500);
+        let nests = ledger::perches().remove(&format!("diary-{diary}")).unwrap_or_default();
+        let Some(host) = self.posts.iter().position(|it| nests.contains(it.name())) else { return };
+        self.faults.isolate(&mut self.sim, host, FROZEN_FOR);
+        self.posts[host].freeze(FROZEN_FOR);
+        // This read wakes the bird's task first, so that it runs before the control thread does.
+        let read = Errand { diary, line: None, is_careful: false };
+        self.errand(host, read);
+        self.run(FROZEN_FOR - 1_000);
+        for user in self.up().into_iter().filter(|it| *it != host) {
+            self.errand(user, Errand { line: Some(Line::Plain(ledger::next_call())), ..read });
+        }
+        self.run(900);
+        self.errand(host, read);
+        self.run(200);
+    }
+
+    /// Lets a nest that the flock doesn't know of change the diaries. Only fresh reads must see that.
+    /// A second such nest builds on commits whose confirmations the flock doesn't get.
+    pub(super) fn strangers(&mut self) {
+        self.stranger();
+        self.posts.iter().filter_map(Post::store).for_each(|it| it.suffer(Fault::Hangs, 10_000));
+        self.stranger();
+    }
+
+    fn stranger(&mut self) {
+        let Some(post) = self.some_up().map(|it| self.posts[it].clone()) else { return };
+        let host = post.clone();
+        ledger::set_stranger(true);
+        let done = post.ask(async move |nest| {
+            let stranger = host.stranger().expect("the host is up, and has a store");
+            let stranger = stranger.join().await.expect("a nest without peers starts");
+            for diary in 0..IDS {
+                let later = async {
+                    tokio::time::sleep(Duration::from_millis(150)).await;
+                    let is_answered = write_through(&stranger, diary).await;
+                    ledger::did(|did| did.unnoticed_writes += u64::from(is_answered));
+                };
+                tokio::join!(write_through(&nest, diary), later);
+            }
+        });
+        self.run_until(60_000, |_| !done.is_empty());
+        self.store.iter().for_each(store::Server::clear_up);
+        self.read_diaries();
+        ledger::set_stranger(false);
+    }
+
+    /// Makes the store lose its newest commits. Some diaries are called all the time, and the others
+    /// only after their nests must have noticed.
+    pub(super) fn failover(&mut self) {
+        if self.has_followers {
+            (0..IDS).for_each(|diary| self.add_reader(diary));
+        }
+        self.exchange_letters();
+        self.keep_busy(IDS, 300);
+        let since = ledger::now();
+        let (lag, away) = (self.rng.below(2_500), 100 + self.rng.below(3_000));
+        // One nest loses the store first, so that the letters for its diaries stay in their outboxes.
+        if let Some(first) = self.some_up().and_then(|it| self.posts[it].store()) {
+            first.suffer(Fault::Away, lag + 200);
+        }
+        self.exchange_letters();
+        self.keep_busy(IDS, lag);
+        self.store.as_mut().expect("durable birds have a store").go_back(since, away);
+        ledger::store_goes_back(since, ledger::now() + away + NOTICED_WITHIN);
+        let busy = self.rng.below(IDS);
+        self.keep_busy(busy, away + NOTICED_WITHIN);
+        ledger::check_readers();
+        for diary in 0..IDS {
+            let Some(user) = self.some_up() else { return };
+            self.errand(user, Errand { diary, line: None, is_careful: false });
+        }
+        self.exchange_letters();
+    }
+
+    /// Calls the first `diaries` diaries for at least this many milliseconds.
+    fn keep_busy(&mut self, diaries: u64, millis: u64) {
+        for _ in 0..millis.div_ceil(200) {
+            if let Some(user) = self.some_up().filter(|_| diaries > 0) {
+                let diary = self.rng.below(diaries);
+                self.some_errand(user, diary);
+            }
+            self.run(200);
+        }
+    }
+
+    fn exchange_letters(&mut self) {
+        (0..IDS).for_each(|from| self.write(from, |call| Line::Sent(call, IDS - 1 - from)));
+    }
+
+    fn write(&mut self, diary: u64, line: impl Fn(u64) -> Line) {
+        let Some(user) = self.some_up() else { return };
+        self.errand(
+            user,
+            Errand { diary, line: Some(line(ledger::next_call())), is_careful: false },
+        );
+    }
+}
+
+/// Returns whether the call was answered.
+async fn write_through(nest: &Flock, diary: u64) -> bool {
+    let call = ledger::called(nest.name(), &format!("diary-{diary}"), true, 5_000);
+    let errand = Errand { diary, line: Some(Line::Plain(call)), is_careful: false };
+    let begun = ledger::errand_begins(call, errand);
+    let answer = visit(nest, call, errand, Duration::from_secs(5)).await;
+    ledger::errand_ends(call, errand, begun, answer.as_deref());
+    answer.is_ok()
+}
