@@ -1,10 +1,10 @@
-//! Two durable species that keep a list of numbers. They have no code for storage.
+//! Two durable species that keep a list of numbers, and publish each. They have no code for storage.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use actix::prelude::*;
-use flock_actix::{Bird, ById, HatchWhy, Hatching, Stored, bird};
+use flock_actix::{Bird, ById, Feed, HatchWhy, Hatching, Publishes, Stored, bird};
 use serde::{Deserialize, Serialize};
 use tokio::time::sleep;
 
@@ -20,10 +20,10 @@ pub(crate) static SUPERSEDED: AtomicU64 = AtomicU64::new(0);
 const PAUSE: Duration = Duration::from_millis(1);
 
 /// Starts on demand, and ends when it is idle.
-pub(crate) struct Sleeper(List);
+pub(crate) struct Sleeper(List<Self>);
 
 /// Is started by a request, and has no idle time.
-pub(crate) struct Resident(List);
+pub(crate) struct Resident(List<Self>);
 
 /// What the handler has seen, and the name of its nest.
 pub(crate) type Answer = (View, String);
@@ -55,20 +55,22 @@ impl ById for Sleeper {
     const PREFIX: &str = "sleeper-";
 }
 
-struct List {
+struct List<B: Publishes> {
+    feed: Feed<B>,
     numbers: Stored<Vec<u64>>,
     nest: String,
 }
 
-impl List {
+impl<B: Publishes<Event = u64>> List<B> {
     fn hatch(bird: &Hatching) -> anyhow::Result<Self> {
         SUPERSEDED.fetch_add(u64::from(bird.why() == HatchWhy::Superseded), Ordering::Relaxed);
-        Ok(Self { numbers: bird.state()?, nest: bird.flock().name().into() })
+        Ok(Self { feed: bird.feed()?, numbers: bird.state()?, nest: bird.flock().name().into() })
     }
 
     fn act(&mut self, action: Action) {
         if let Some(number) = action.number() {
             self.numbers.write().push(number);
+            self.feed.publish(&number);
         }
         assert!(!matches!(action, Action::AppendAndPanic(_)), "{ORDERED_PANIC}");
     }
@@ -89,6 +91,11 @@ macro_rules! keep_a_list {
     ($($species:ident),*) => {$(
         impl Actor for $species {
             type Context = Context<Self>;
+        }
+
+        impl Publishes for $species {
+            type Event = u64;
+            type Presence = ();
         }
 
         impl Bird for $species {

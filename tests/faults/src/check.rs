@@ -12,7 +12,7 @@ use std::fmt;
 use std::time::Duration;
 
 use crate::history::{History, RecordedCall};
-use crate::protocol::{Action, Outcome, View};
+use crate::protocol::{Action, Outcome, Sighting, View};
 
 /// What must hold for each bird.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -44,6 +44,13 @@ pub enum Rule {
     Conserved,
     /// The deposits from one payer arrive in the order in which it has sent them.
     InOrder,
+    /// A bird that was started exists. It has what a stopped bird of its name has answered, and nothing
+    /// of a deleted one.
+    Reused,
+    /// A follower always has a beginning of the list, and in the end all of it.
+    Followed,
+    /// After the store has lost commits, birds and followers return to what it has.
+    Forgotten,
 }
 
 /// What the checker has found.
@@ -61,8 +68,11 @@ pub(crate) fn check(history: &History, lists: &[Vec<u64>]) -> Findings {
     for (bird, list) in lists.iter().enumerate() {
         let entries: Vec<_> = history.entries.iter().filter(|it| it.call.bird == bird).collect();
         findings.check_numbers(bird, list, &entries);
-        findings.check_views(list, &entries);
+        findings.check_views(list, &entries, history.sightings.iter().filter(|it| it.bird == bird));
         findings.check_freshness(history, &entries);
+    }
+    for case in history.tenancies.iter().filter_map(|it| it.contradiction()) {
+        findings.add(Rule::Reused, case);
     }
     for (first, repeat) in &history.repeats {
         if matches!(repeat, Outcome::Answered { .. } | Outcome::KeyReused)
@@ -104,7 +114,12 @@ impl Findings {
         }
     }
 
-    fn check_views(&mut self, list: &[u64], entries: &[&RecordedCall]) {
+    fn check_views<'a>(
+        &mut self,
+        list: &[u64],
+        entries: &[&RecordedCall],
+        sightings: impl Iterator<Item = &'a Sighting>,
+    ) {
         let sent = by_number(entries);
         // For each beginning of the list: its view, and when the last of its numbers was sent.
         let mut beginnings = vec![(View::default(), Duration::ZERO)];
@@ -112,6 +127,11 @@ impl Findings {
             let (view, last) = beginnings[length];
             let time = sent.get(number).map_or(last, |entry| entry.time.start.max(last));
             beginnings.push((view.then(*number), time));
+        }
+        for seen in sightings {
+            if beginnings.get(seen.view.length).is_none_or(|(view, _)| *view != seen.view) {
+                self.add(Rule::Followed, format_args!("{seen:?}"));
+            }
         }
         for entry in entries {
             let Some(seen) = entry.view() else { continue };
@@ -158,7 +178,7 @@ fn by_number<'a>(entries: &[&'a RecordedCall]) -> HashMap<u64, &'a RecordedCall>
 
 impl Rule {
     /// All rules.
-    pub const ALL: [Self; 12] = [
+    pub const ALL: [Self; 15] = [
         Self::Kept,
         Self::Once,
         Self::Sent,
@@ -171,6 +191,9 @@ impl Rule {
         Self::Linearizable,
         Self::Conserved,
         Self::InOrder,
+        Self::Reused,
+        Self::Followed,
+        Self::Forgotten,
     ];
 }
 
@@ -190,6 +213,9 @@ impl fmt::Display for Rule {
             Self::Linearizable => "birds whose history isn't linearizable",
             Self::Conserved => "transfers and sums that are wrong",
             Self::InOrder => "accounts with deposits out of order",
+            Self::Reused => "names whose next bird is missing or has a wrong state",
+            Self::Followed => "followers that disagree with the stored list",
+            Self::Forgotten => "lost commits that are still in use",
         })
     }
 }

@@ -6,14 +6,15 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use anyhow::{Result, ensure};
+use anyhow::{Context as _, Result, ensure};
 use harness::retry;
 use rand::rngs::Xoshiro256PlusPlus;
 use rand::{RngExt as _, SeedableRng as _};
 
 use crate::cluster::{Cluster, PLACES};
 use crate::history::{History, RecordedCall};
-use crate::nest::{Pending, lock};
+use crate::landlord::Tenancy;
+use crate::nest::{Nest, Pending, lock};
 use crate::protocol::{ACCOUNTS, Action, BIRDS, Call, Kind, Order, Outcome, Transfer, Way, Work};
 
 const CLIENTS_PER_NEST: usize = 8;
@@ -21,6 +22,9 @@ const CLIENTS_PER_NEST: usize = 8;
 /// These repeat their calls through a second nest. They are separate, because they wait while either
 /// is frozen.
 const KEYED_CLIENTS_PER_NEST: usize = 3;
+
+/// These start, stop and delete birds through all nests.
+const LANDLORDS: usize = 12;
 
 /// The longest pause of a client between two calls. It leaves the machine time for other tests.
 const PAUSE_MS: u64 = 60;
@@ -66,6 +70,10 @@ impl<'a> Clients<'a> {
                 let random = Xoshiro256PlusPlus::seed_from_u64(seeds.random());
                 scope.spawn(move || self.keep_calling(place, has_keys, random));
             }
+            for _ in 0..LANDLORDS {
+                let random = Xoshiro256PlusPlus::seed_from_u64(seeds.random());
+                scope.spawn(move || self.keep_letting(random));
+            }
             work()
         })
     }
@@ -82,6 +90,16 @@ impl<'a> Clients<'a> {
         }
     }
 
+    fn keep_letting(&self, mut random: Xoshiro256PlusPlus) {
+        let is_over = || self.is_over.load(Ordering::Relaxed);
+        while !is_over() {
+            let name = format!("tenant-{}", self.new_number());
+            let tenancy = Tenancy::run(self.cluster, name, &mut random, is_over);
+            lock(&self.history).tenancies.push(tenancy);
+            thread::sleep(Duration::from_millis(PAUSE_MS));
+        }
+    }
+
     fn call_with_key(&self, places: [usize; 2], call: Call) {
         let mut made = places.into_iter().filter_map(|it| Some(self.wait(self.begin(it, call)?)));
         if let (Some(first), repeat) = (made.next(), made.next()) {
@@ -91,7 +109,7 @@ impl<'a> Clients<'a> {
 
     fn transfer(&self, places: [usize; 2], random: &mut Xoshiro256PlusPlus) {
         let transfer = Transfer {
-            id: self.next_number.fetch_add(1, Ordering::Relaxed),
+            id: self.new_number(),
             payer: random.random_range(0..ACCOUNTS),
             payee: random.random_range(0..=ACCOUNTS),
             cents: random.random_range(1..1000),
@@ -103,7 +121,7 @@ impl<'a> Clients<'a> {
     }
 
     fn random_call(&self, random: &mut Xoshiro256PlusPlus) -> Call {
-        let number = self.next_number.fetch_add(1, Ordering::Relaxed);
+        let number = self.new_number();
         let action = match random.random_range(0..100) {
             0..3 => Action::AppendAndPanic(number),
             3..60 => Action::Append(number),
@@ -131,9 +149,26 @@ impl<'a> Clients<'a> {
         (0..BIRDS).filter_map(|bird| self.begin(place, read(bird))).collect()
     }
 
+    pub(crate) fn new_number(&self) -> u64 {
+        self.next_number.fetch_add(1, Ordering::Relaxed)
+    }
+
+    /// Makes calls through this nest until one is answered.
+    pub(crate) fn insist(&self, nest: &Nest, call: impl Fn() -> Call) -> Result<()> {
+        retry(|| {
+            let entry = self.wait(self.begin_on(nest, call()).context("the nest has ended")?);
+            lock(&self.history).entries.push(entry.clone());
+            entry.view().map(drop).context(entry)
+        })
+    }
+
     /// Returns `None` if the place has no running nest.
     fn begin(&self, place: usize, call: Call) -> Option<Open> {
-        let (nest, begun) = (self.cluster.nest(place), self.now());
+        self.begin_on(&self.cluster.nest(place), call)
+    }
+
+    fn begin_on(&self, nest: &Nest, call: Call) -> Option<Open> {
+        let begun = self.now();
         let pending = nest.begin(&Order::Call(call)).ok()?;
         Some(Open { call, via: nest.name.clone(), begun, pending })
     }

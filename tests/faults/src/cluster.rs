@@ -9,7 +9,9 @@ use harness::{Postgres, TempDir, retry};
 
 use crate::Plan;
 use crate::nest::{Nest, lock};
-use crate::protocol::{ACCOUNTS, BIRDS, Book, Order, Settings, Tally, is_resident};
+use crate::protocol::{
+    ACCOUNTS, BIRDS, Book, FOLLOWED, Link, Order, Settings, Sighting, Tally, View, is_resident,
+};
 
 pub(crate) const PLACES: [usize; 3] = [0, 1, 2];
 
@@ -29,6 +31,8 @@ pub(crate) struct Cluster {
     names_used: AtomicUsize,
     /// The sum over the nests that have ended.
     earlier: Mutex<Tally>,
+    /// What the followers in those nests have seen.
+    sightings: Mutex<Vec<Sighting>>,
     url: String,
     pub(crate) postgres: Option<Mutex<Postgres>>,
     _folder: TempDir,
@@ -45,6 +49,7 @@ impl Cluster {
             nests: Vec::new(),
             names_used: AtomicUsize::new(0),
             earlier: Mutex::default(),
+            sightings: Mutex::default(),
             url: postgres.as_ref().map_or_else(file, Postgres::url),
             postgres: postgres.map(Mutex::new),
             _folder: folder,
@@ -56,6 +61,8 @@ impl Cluster {
         for bird in (0..BIRDS).filter(|bird| is_resident(*bird)) {
             cluster.insist::<()>(&Order::Start(bird))?;
         }
+        // Nests that start together are in doubt at first, which would hide what the first faults test.
+        cluster.wait_for_trust()?;
         Ok(cluster)
     }
 
@@ -108,6 +115,74 @@ impl Cluster {
         })?
     }
 
+    /// Waits until the nests answer reads from memory. No client may run.
+    pub(crate) fn wait_for_trust(&self) -> Result<()> {
+        let rows_read = || {
+            PLACES
+                .into_iter()
+                .map(|it| self.nest(it).ask::<u64>(&Order::RowsRead))
+                .sum::<Result<u64>>()
+        };
+        retry(|| {
+            let before = rows_read()?;
+            (0..BIRDS).filter(|it| is_resident(*it)).try_for_each(|it| self.list(it).map(drop))?;
+            ensure!(rows_read()? == before, "the nests keep asking the store");
+            Ok(())
+        })
+    }
+
+    /// Waits until each follower shows the list that `wanted` gives for its bird.
+    pub(crate) fn wait_for_followers(&self, wanted: impl Fn(usize) -> Result<View>) -> Result<()> {
+        retry(|| {
+            for bird in FOLLOWED {
+                let wanted = wanted(bird)?;
+                for nest in PLACES.map(|place| self.nest(place)) {
+                    let (shown, name) =
+                        (nest.ask::<Option<View>>(&Order::Shown(bird))?, &nest.name);
+                    ensure!(
+                        shown == Some(wanted),
+                        "{name} shows bird {bird} as {shown:?} instead of {wanted:?}"
+                    );
+                }
+            }
+            Ok(())
+        })
+    }
+
+    /// Starts a nest that shares the residents with the flock, but neither knows of the other.
+    pub(crate) fn stranger(&self) -> Result<Nest> {
+        let settings =
+            Settings { name: self.new_name(), store: self.url.clone(), is_stranger: true };
+        Nest::start(&self.plan, &settings)
+    }
+
+    pub(crate) fn set_links(&self, link: Link) -> Result<()> {
+        PLACES.into_iter().try_for_each(|place| self.nest(place).ask(&Order::SetLink(link)))
+    }
+
+    /// Executes SQL statements in one transaction of the store.
+    pub(crate) fn execute(&self, sql: &str) -> Result<()> {
+        // The transaction may collide with those of the nests.
+        retry(|| match &self.postgres {
+            Some(postgres) => lock(postgres)
+                .query(&format!("BEGIN ISOLATION LEVEL REPEATABLE READ; {sql} COMMIT"))
+                .map(drop),
+            None => {
+                let file = rusqlite::Connection::open(self.url.trim_start_matches("sqlite:"))?;
+                Ok(file.execute_batch(&format!("BEGIN IMMEDIATE; {sql} COMMIT"))?)
+            }
+        })
+    }
+
+    pub(crate) fn list(&self, bird: usize) -> Result<Vec<u64>> {
+        self.insist(&Order::List(bird))
+    }
+
+    /// What the followers have seen in the nests that have ended.
+    pub(crate) fn take_sightings(&self) -> Vec<Sighting> {
+        std::mem::take(&mut lock(&self.sightings))
+    }
+
     /// The sum over all nests that have ever run.
     pub(crate) fn tally(&self) -> Result<Tally> {
         let mut sum = *lock(&self.earlier);
@@ -122,7 +197,7 @@ impl Cluster {
         self.kill(&PLACES)?;
         self.refill(0, false)?;
         self.wait_for_flock(&[0])?;
-        (0..BIRDS).map(|bird| self.insist(&Order::List(bird))).collect()
+        (0..BIRDS).map(|bird| self.list(bird)).collect()
     }
 
     /// Reads each account's book through the first nest, after all outboxes have become empty.
@@ -136,7 +211,7 @@ impl Cluster {
     }
 
     /// Repeats an order to the first nest until it succeeds.
-    fn insist<T: serde::de::DeserializeOwned>(&self, order: &Order) -> Result<T> {
+    pub(crate) fn insist<T: serde::de::DeserializeOwned>(&self, order: &Order) -> Result<T> {
         retry(|| self.nest(0).ask::<Result<T, String>>(order)?.map_err(|why| anyhow!(why)))
             .with_context(|| format!("{order:?} keeps failing"))
     }
@@ -144,6 +219,7 @@ impl Cluster {
     fn keep_tally(&self, place: usize) -> Result<()> {
         let tally = self.nest(place).ask(&Order::Tally)?;
         *lock(&self.earlier) += tally;
+        lock(&self.sightings).extend(self.nest(place).ask::<Vec<Sighting>>(&Order::Sightings)?);
         Ok(())
     }
 
@@ -152,6 +228,7 @@ impl Cluster {
     }
 
     fn spawn(&self, name: String) -> Result<Arc<Nest>> {
-        Nest::start(&self.plan, &Settings { name, store: self.url.clone() }).map(Arc::new)
+        Nest::start(&self.plan, &Settings { name, store: self.url.clone(), is_stranger: false })
+            .map(Arc::new)
     }
 }

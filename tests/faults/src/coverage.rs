@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use crate::cluster::Store;
 use crate::faults::Fault;
 use crate::history::{History, RecordedCall};
-use crate::protocol::{ACCOUNTS, Action, Kind, Outcome, Tally, Way};
+use crate::protocol::{ACCOUNTS, Action, Kind, Letting, Outcome, Tally, Way};
 
 const MIN_ACKNOWLEDGED: u64 = 1000;
 
@@ -61,6 +61,12 @@ impl Coverage {
             payees.filter(|it| *it == ACCOUNTS).count() as u64,
             1,
         );
+        let starts_after = |end| history.tenancies.iter().map(|it| it.starts_after(end)).sum();
+        all.show("starts of a name after its stop", starts_after(Letting::Stop), MIN_EACH);
+        all.show("starts of a name after its deletion", starts_after(Letting::Delete), MIN_EACH);
+        let events = history.sightings.iter().filter(|it| it.is_event).count();
+        all.show("events that followers got", events as u64, 10 * MIN_EACH);
+        all.show("commits whose confirmation was lost", tally.lost_confirmations, 1);
         all.show("idle ends", tally.idle_ends, 1);
         all.show("superseded instances", tally.superseded, 1);
         for fault in Fault::all(store) {

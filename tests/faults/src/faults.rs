@@ -14,7 +14,7 @@ use crate::clients::Clients;
 use crate::cluster::{Cluster, PLACES, Store};
 use crate::history::RecordedCall;
 use crate::nest::{Nest, lock};
-use crate::protocol::{Order, Outcome};
+use crate::protocol::{Action, BIRDS, Call, Link, Order, Outcome, Way, is_resident};
 
 /// How many appends each nest must acknowledge before a fault ends, and before the next begins.
 const APPENDS: usize = 60;
@@ -25,6 +25,7 @@ const LONGEST_CALM: usize = 1500;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Fault {
+    Stranger,
     Freeze,
     Cut,
     KillOne,
@@ -35,17 +36,26 @@ pub(crate) enum Fault {
 }
 
 impl Fault {
-    /// The freeze is first, because nests that have seen no fault answer reads without the store.
-    pub(crate) const fn all(store: Store) -> [Self; 6] {
+    /// The first two need nests that have seen no fault, which answer reads without the store.
+    pub(crate) const fn all(store: Store) -> [Self; 7] {
         let outage = match store {
             Store::Sqlite => Self::FreezeWriter,
             Store::Postgres => Self::KillStore,
         };
-        [Self::Freeze, Self::Cut, Self::KillOne, Self::Replace, outage, Self::KillAll]
+        [
+            Self::Stranger,
+            Self::Freeze,
+            Self::Cut,
+            Self::KillOne,
+            Self::Replace,
+            outage,
+            Self::KillAll,
+        ]
     }
 
     pub(crate) const fn text(self) -> &'static str {
         match self {
+            Self::Stranger => "nests that changed birds without the flock's knowledge",
             Self::Freeze => "freezes of a nest until it was declared dead",
             Self::Cut => "cuts until both sides had declared each other dead",
             Self::KillOne => "kills of one nest",
@@ -101,7 +111,11 @@ impl<'a> Faults<'a> {
     fn cause(&mut self, fault: Fault, place: usize) -> Result<()> {
         let others: Vec<_> = PLACES.into_iter().filter(|other| *other != place).collect();
         match fault {
-            Fault::Freeze => self.freeze(place, &others),
+            Fault::Stranger => self.stranger(place),
+            Fault::Freeze => {
+                let earlier = self.counts.get(&fault).copied().unwrap_or(0);
+                self.freeze(place, &others, earlier.is_multiple_of(2))
+            }
             Fault::Cut => self.cut(place, &others),
             Fault::KillOne => {
                 self.cluster.kill(&[place])?;
@@ -121,8 +135,30 @@ impl<'a> Faults<'a> {
         }
     }
 
-    fn freeze(&self, place: usize, others: &[usize]) -> Result<()> {
+    /// Only a fresh read or a write makes the flock's instance notice what the stranger has done.
+    fn stranger(&self, place: usize) -> Result<()> {
+        let (clients, nest, begun) = (self.clients, self.cluster.nest(place), self.clients.now());
+        let read = |bird| clients.insist(&nest, || Call::plain(bird, Way::Fresh, Action::Read));
+        let mut quiet = (BIRDS / 2..BIRDS).filter(|bird| is_resident(*bird));
+        let stranger = self.cluster.stranger()?;
+        for bird in quiet.clone() {
+            let append = || Call::plain(bird, Way::Direct, Action::Append(clients.new_number()));
+            clients.insist(&stranger, append)?;
+            read(bird)?;
+        }
+        stranger.kill();
+        // An append that has timed out may have taken effect late.
+        quiet.try_for_each(read)?;
+        clients.note_cut(begun..clients.now());
+        Ok(())
+    }
+
+    fn freeze(&self, place: usize, others: &[usize], birds_thaw_first: bool) -> Result<()> {
         let nest = self.cluster.nest(place);
+        // Only the end of its lease then tells the nest's birds that they may be superseded.
+        if birds_thaw_first {
+            nest.ask::<()>(&Order::Stall(true))?;
+        }
         // SQLite has one writer at a time. If that is the frozen nest, nothing can supersede it.
         freeze_when(&nest, false)?;
         let superseded = (self.cluster.wait_for_flock(others))
@@ -130,7 +166,8 @@ impl<'a> Faults<'a> {
         // The nest finds these reads when it thaws, before it can learn that it was declared dead.
         let reads = self.clients.begin_reads(place);
         nest.thaw()?;
-        self.clients.finish(reads);
+        nest.ask::<()>(&Order::Stall(false))?;
+        self.clients.finish(reads.into_iter().chain(self.clients.begin_reads(place)));
         superseded
     }
 
@@ -151,7 +188,11 @@ impl<'a> Faults<'a> {
         cluster.wait_for_flock(&[place])?;
         cluster.wait_for_flock(others)?;
         // Both sides reach the store, and write to the same birds.
-        self.wait_for_appends(&PLACES, 2 * APPENDS)?;
+        self.wait_for_appends(&PLACES, APPENDS)?;
+        // Now one side also builds on commits of which the other doesn't know the outcome.
+        cluster.set_links(Link::Lossy)?;
+        self.wait_for_appends(&PLACES, APPENDS)?;
+        cluster.set_links(Link::Sound)?;
         PLACES.into_iter().try_for_each(|it| cluster.nest(it).ask::<()>(&Order::Heal))?;
         self.clients.note_cut(begun..self.clients.now());
         let reads: Vec<_> =

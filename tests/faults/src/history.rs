@@ -5,17 +5,20 @@ use std::fmt;
 use std::ops::Range;
 use std::time::Duration;
 
-use crate::protocol::{Action, Call, Outcome, Transfer, View, Way};
+use crate::landlord::Tenancy;
+use crate::protocol::{Action, Call, Outcome, Sighting, Transfer, View, Way};
 
 #[derive(Debug, Default)]
 pub(crate) struct History {
     pub(crate) entries: Vec<RecordedCall>,
-    /// When a nest was cut off from the others.
+    /// When a nest was cut off from the others, or unknown to them.
     pub(crate) cuts: Vec<Range<Duration>>,
     /// Keyed calls that were answered, each with the outcome of a later repeat.
     pub(crate) repeats: Vec<(RecordedCall, Outcome)>,
     /// Each transfer, and whether it was acknowledged.
     pub(crate) transfers: Vec<(Transfer, bool)>,
+    pub(crate) tenancies: Vec<Tenancy>,
+    pub(crate) sightings: Vec<Sighting>,
 }
 
 impl History {

@@ -4,17 +4,21 @@
 //! are real processes. Meanwhile one fault follows another. At the end all nests are killed, a new
 //! nest reads the lists from the store, and a checker compares them with what the clients were told.
 //! Some appends have keys, some reads are fresh, and other clients transfer money through outboxes.
+//! Yet others follow birds, or use names again. Last of all, the store loses its newest commits.
 //!
 //! In the nests:
 //!
 //! - `birds`: the birds, with a handler for each kind of result. `accounts`: those with money.
+//!   `tenants`: those that are stopped and deleted.
+//! - `followers`: follow birds. `store_link`: the way to the store, which can fail.
+//! - `stall`: holds up the control thread.
 //! - `nest_program`: executes the orders that `protocol` defines.
 //!
 //! In the test's process:
 //!
 //! - `nest`: one child process. `cluster`: all of them, and their store.
-//! - `clients`: make the calls, and write the `history`.
-//! - `faults`: what happens to the cluster.
+//! - `clients`: make the calls, and write the `history`. `landlord`: the client of a tenant.
+//! - `faults`: what happens to the cluster. `failover`: the last fault, and its checks.
 //! - `check`: whether the history is one that durable birds allow. `linearizable`: asks a checker that
 //!   this project didn't write. `audit`: whether the money adds up.
 //! - `coverage`: whether enough has happened for that to mean something.
@@ -26,12 +30,18 @@ mod check;
 mod clients;
 mod cluster;
 mod coverage;
+mod failover;
 mod faults;
+mod followers;
 mod history;
+mod landlord;
 mod linearizable;
 mod nest;
 pub mod nest_program;
 mod protocol;
+mod stall;
+mod store_link;
+mod tenants;
 
 use std::fmt;
 use std::path::PathBuf;
@@ -45,6 +55,7 @@ use crate::cluster::Cluster;
 pub use crate::cluster::Store;
 pub use crate::coverage::Coverage;
 use crate::faults::Faults;
+use crate::protocol::View;
 
 /// What to run.
 #[derive(Clone, Debug)]
@@ -77,15 +88,21 @@ pub fn run(plan: &Plan, progress: &dyn Fn(&str)) -> anyhow::Result<Verdict> {
     let clients = Clients::new(&cluster);
     let mut faults = Faults::new(&cluster, &clients, plan.seed);
     clients.run_during(plan.seed, || faults.inject(plan.at_least, progress))?;
-    let (happened, history) = (faults.into_counts(), clients.into_history());
+    let (happened, mut history) = (faults.into_counts(), clients.into_history());
+    let followed = cluster.wait_for_followers(|bird| Ok(View::of(&cluster.list(bird)?)));
     let tally = cluster.tally()?;
     progress("reading the lists from the store");
     let lists = cluster.stored_lists().context("the lists can't be read at the end")?;
     let books = cluster.settled_books().context("the outboxes don't become empty")?;
+    history.sightings = cluster.take_sightings();
     let coverage = Coverage::new(&history, plan.store, &happened, tally);
     let mut findings = check::check(&history, &lists);
     linearizable::check(&history, &lists, &mut findings);
     audit::check(&history.transfers, &books, &mut findings);
+    followed.unwrap_or_else(|why| findings.add(Rule::Followed, why));
+    progress("the store loses its newest commits");
+    failover::check(&cluster, &lists, &history.transfers, &mut findings)
+        .context("during the failover")?;
     Ok(Verdict { findings, coverage })
 }
 

@@ -15,7 +15,11 @@ use crate::birds::{
     Answer, Atomic, InActorFuture, InFuture, ORDERED_PANIC, Plain, Resident, SUPERSEDED, Sleeper,
     Whole,
 };
-use crate::protocol::{Call, Kind, Order, Outcome, Settings, Tally, Way, is_resident};
+use crate::followers::Followers;
+use crate::protocol::{Call, FOLLOWED, Kind, Order, Outcome, Settings, Tally, Way, is_resident};
+use crate::stall;
+use crate::store_link::StoreLink;
+use crate::tenants::{self, Tenant};
 
 /// Shorter than the usual pause between two calls to a bird that is rarely called.
 const IDLE_AFTER: Duration = Duration::from_millis(150);
@@ -34,23 +38,40 @@ pub fn run() -> Result<()> {
         io::stdin().lines().map_while(Result::ok).try_for_each(|line| sender.send(line))
     });
     actix::System::new().block_on(async {
-        let Settings { name, store } =
-            serde_json::from_str(&lines.recv().await.context("no settings")?)?;
-        let nest = Flock::builder("faults").name(name).bind("127.0.0.1:0").store(store.as_str());
-        let nest = nest.species::<Resident>().species::<Sleeper>().species::<Account>();
-        // No number of ordered panics may ground a bird.
-        let nest = nest.idle_after::<Sleeper>(IDLE_AFTER).restarts(1000, Duration::from_secs(1));
-        let flock = nest.join().await?;
+        let settings: Settings = serde_json::from_str(&lines.recv().await.context("no settings")?)?;
+        let (link, followers) = (StoreLink::new(&settings)?, Followers::default());
+        let flock = join(&settings, &link, &followers).await?;
         while let Some(line) = lines.recv().await {
             let (flock, (id, order)) = (flock.clone(), serde_json::from_str::<(u64, _)>(&line)?);
+            let (link, followers) = (link.clone(), followers.clone());
             actix::spawn(async move {
-                let result = execute(&flock, order).await;
+                let result = execute(&flock, &link, &followers, order).await;
                 // The write fails if the test has ended.
                 let _ = writeln!(io::stdout(), "{}", json!((id, result)));
             });
         }
         Ok(())
     })
+}
+
+async fn join(settings: &Settings, link: &StoreLink, followers: &Followers) -> Result<Flock> {
+    let nest = Flock::builder("faults").name(settings.name.as_str()).bind("127.0.0.1:0");
+    // No number of ordered panics may ground a bird.
+    let nest =
+        nest.store(link.clone()).restarts(1000, Duration::from_secs(1)).species::<Resident>();
+    if settings.is_stranger {
+        return Ok(nest.join().await?);
+    }
+    let nest = nest.species::<Sleeper>().idle_after::<Sleeper>(IDLE_AFTER);
+    let nest = nest.species::<Tenant>().idle_after::<Tenant>(DEADLINE);
+    let flock = nest.species::<Account>().join().await?;
+    for bird in FOLLOWED {
+        match is_resident(bird) {
+            true => followers.add(bird, resident(&flock, bird)),
+            false => followers.add(bird, sleeper(&flock, bird)),
+        }
+    }
+    Ok(flock)
 }
 
 fn hide_ordered_panics() {
@@ -62,7 +83,7 @@ fn hide_ordered_panics() {
     }));
 }
 
-async fn execute(flock: &Flock, order: Order) -> Value {
+async fn execute(flock: &Flock, link: &StoreLink, followers: &Followers, order: Order) -> Value {
     match order {
         Order::Call(call) => json!(outcome(match is_resident(call.bird) {
             true => make(flock, &resident(flock, call.bird), call).await,
@@ -81,6 +102,18 @@ async fn execute(flock: &Flock, order: Order) -> Value {
             json!(as_text(call.once(transfer.id.to_le_bytes()).deadline(DEADLINE).await).flatten())
         }
         Order::Book(id) => json!(as_text(account(flock, id).send(Show).fresh().await).flatten()),
+        Order::Let(name, letting) => json!(tenants::execute(flock, &name, letting).await),
+        Order::Sightings => json!(followers.sightings()),
+        Order::Shown(bird) => json!(followers.shown(bird)),
+        Order::SetLink(state) => {
+            link.set(state);
+            Value::Null
+        }
+        Order::UseStore => {
+            drop(flock.stored_birds::<Resident>(None, 1).await);
+            Value::Null
+        }
+        Order::RowsRead => json!(link.residents_read()),
         Order::Members => {
             let up = flock.nests().await.into_iter().filter(|nest| nest.state == NestState::Up);
             let mut names: Vec<_> = up.map(|nest| nest.name.to_string()).collect();
@@ -90,6 +123,7 @@ async fn execute(flock: &Flock, order: Order) -> Value {
         Order::Tally => json!(Tally {
             idle_ends: flock.counters().await.idle_ends,
             superseded: SUPERSEDED.load(Ordering::Relaxed),
+            lost_confirmations: link.lost_confirmations(),
         }),
         Order::Cut(names) => {
             flock.cut(names);
@@ -97,6 +131,14 @@ async fn execute(flock: &Flock, order: Order) -> Value {
         }
         Order::Heal => {
             flock.heal();
+            Value::Null
+        }
+        Order::Stall(true) => {
+            stall::begin(flock).await;
+            Value::Null
+        }
+        Order::Stall(false) => {
+            stall::end().await;
             Value::Null
         }
         Order::Leave => json!(as_text(flock.leave().await.map(drop))),

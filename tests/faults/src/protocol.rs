@@ -4,6 +4,7 @@
 //! the nest answers with that number and the order's result.
 
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
+use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
@@ -16,6 +17,9 @@ pub(crate) const fn is_resident(bird: usize) -> bool {
     bird.is_multiple_of(2)
 }
 
+/// Each nest follows these birds: a busy and a quiet one of each species.
+pub(crate) const FOLLOWED: [usize; 4] = [0, 1, BIRDS - 2, BIRDS - 1];
+
 /// The accounts are numbered from 0. The account with this number doesn't exist.
 pub(crate) const ACCOUNTS: usize = 12;
 
@@ -23,6 +27,8 @@ pub(crate) const ACCOUNTS: usize = 12;
 pub(crate) struct Settings {
     pub(crate) name: String,
     pub(crate) store: String,
+    /// Whether the nest runs the residents without the flock's knowledge.
+    pub(crate) is_stranger: bool,
 }
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -37,6 +43,17 @@ pub(crate) enum Order {
     Transfer(Transfer),
     /// Gives the [`Book`] of this account if its outbox is empty, as a `Result<Book, String>`.
     Book(usize),
+    /// Does something with the tenant of this name. Gives a [`Told`].
+    Let(String, Letting),
+    /// Gives each [`Sighting`] so far.
+    Sightings,
+    /// Gives what the follower of this bird has now, as an `Option<View>`.
+    Shown(usize),
+    SetLink(Link),
+    /// Reads from the store, and ignores the result.
+    UseStore,
+    /// Gives how many rows of residents the nest has read.
+    RowsRead,
     /// Gives the sorted names of the nests that are up.
     Members,
     /// Gives a [`Tally`].
@@ -44,6 +61,8 @@ pub(crate) enum Order {
     /// Drops all traffic with these nests.
     Cut(Vec<String>),
     Heal,
+    /// Holds up the control thread, or lets it go on after a moment.
+    Stall(bool),
     /// Gives a `Result<(), String>`.
     Leave,
 }
@@ -54,6 +73,12 @@ pub(crate) struct Call {
     pub(crate) kind: Kind,
     pub(crate) way: Way,
     pub(crate) work: Work,
+}
+
+impl Call {
+    pub(crate) const fn plain(bird: usize, way: Way, action: Action) -> Self {
+        Self { bird, kind: Kind::Plain, way, work: Work { action, turn: 0 } }
+    }
 }
 
 /// How a call is made.
@@ -164,17 +189,57 @@ impl View {
     }
 }
 
+/// The list that a follower had after a snapshot or an event.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+pub(crate) struct Sighting {
+    pub(crate) bird: usize,
+    pub(crate) view: View,
+    pub(crate) is_event: bool,
+}
+
+/// What a landlord does with its tenant.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum Letting {
+    /// The hatch takes this long.
+    Start(Duration),
+    Call(u64),
+    Stop,
+    Delete,
+}
+
+/// The result of a [`Letting`].
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum Told {
+    Done,
+    List(Vec<u64>),
+    /// A call has found no bird.
+    NoSuchBird,
+    Failed(String),
+}
+
+/// The state of a nest's link to the store.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum Link {
+    #[default]
+    Sound,
+    /// Some commits take effect, but fail.
+    Lossy,
+    Down,
+}
+
 /// What has happened to the birds of a nest.
 #[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct Tally {
     pub(crate) idle_ends: u64,
     /// Instances that ended because another one had changed the state.
     pub(crate) superseded: u64,
+    pub(crate) lost_confirmations: u64,
 }
 
 impl std::ops::AddAssign for Tally {
     fn add_assign(&mut self, other: Self) {
         self.idle_ends += other.idle_ends;
         self.superseded += other.superseded;
+        self.lost_confirmations += other.lost_confirmations;
     }
 }

@@ -7,7 +7,7 @@ use crate::check::{Findings, Rule, check};
 use crate::history::{History, RecordedCall};
 use crate::linearizable;
 use crate::protocol::Action::{Append, AppendAndPanic, Read};
-use crate::protocol::{Action, Call, Kind, Outcome, View, Way, Work};
+use crate::protocol::{Action, Call, Kind, Outcome, Sighting, View, Way, Work};
 
 fn seconds(time: Range<u64>) -> Range<Duration> {
     Duration::from_secs(time.start)..Duration::from_secs(time.end)
@@ -163,4 +163,14 @@ fn the_checker_of_linearizability_rejects_stale_reads() {
     assert!(!accepts(Way::Direct, 3..9, &[]) && !accepts(Way::Direct, 9..10, &[1]));
     assert!(accepts(Way::Direct, 150..151, &[1]) && accepts(Way::Fresh, 150..151, &[1, 2]));
     assert!(!accepts(Way::Fresh, 150..151, &[1]));
+}
+
+#[test]
+fn a_follower_must_not_miss_or_repeat_an_event_or_get_one_that_is_dropped() {
+    let is_broken = |seen: &[u64]| {
+        let sightings = vec![Sighting { bird: 0, view: View::of(seen), is_event: true }];
+        let history = History { sightings, ..History::default() };
+        check(&history, &[vec![1, 2]]).broken.contains_key(&Rule::Followed)
+    };
+    assert_eq!([&[1][..], &[2], &[1, 1], &[1, 2, 3]].map(is_broken), [false, true, true, true]);
 }

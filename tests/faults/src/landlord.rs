@@ -1,0 +1,97 @@
+//! A client that starts, calls, stops and deletes a bird again and again, each time through a random
+//! nest. It has the name to itself, so it knows what each answer must be.
+
+use std::time::Duration;
+
+use rand::RngExt as _;
+use rand::rngs::Xoshiro256PlusPlus;
+
+use crate::cluster::{Cluster, PLACES};
+use crate::protocol::{Letting, Order, Told};
+
+/// A hatch takes most of a round, so that a kill usually hits one.
+const HATCH: Duration = Duration::from_millis(400);
+
+/// All that was asked about one name, in order. Only the last request may have failed.
+#[derive(Debug)]
+pub(crate) struct Tenancy {
+    pub(crate) name: String,
+    pub(crate) steps: Vec<(Letting, Told)>,
+}
+
+impl Tenancy {
+    /// Goes on until `is_over`, or until a request fails, because that may still take effect.
+    pub(crate) fn run(
+        cluster: &Cluster,
+        name: String,
+        random: &mut Xoshiro256PlusPlus,
+        is_over: impl Fn() -> bool,
+    ) -> Self {
+        let (mut steps, mut next) = (Vec::new(), Letting::Start(Duration::ZERO));
+        while !is_over() {
+            let nest = cluster.nest(random.random_range(0..PLACES.len()));
+            let Ok(pending) = nest.begin(&Order::Let(name.clone(), next)) else {
+                std::thread::sleep(Duration::from_millis(20));
+                continue;
+            };
+            let told = pending.wait().unwrap_or_else(|why| Told::Failed(why.to_string()));
+            steps.push((next, told.clone()));
+            next = match (next, told) {
+                (Letting::Start(_), Told::Done) | (Letting::Call(_), Told::Failed(_)) => {
+                    Letting::Call(steps.len() as u64)
+                }
+                (_, Told::List(_)) if random.random() => Letting::Stop,
+                (_, Told::List(_)) => Letting::Delete,
+                (_, Told::Done) => Letting::Start(HATCH),
+                _ => break,
+            };
+        }
+        Self { name, steps }
+    }
+
+    /// Describes the first answer that contradicts an earlier one.
+    pub(crate) fn contradiction(&self) -> Option<String> {
+        let (mut kept, mut erased) = (Vec::new(), Vec::new());
+        let wrong = self.steps.iter().position(|step| match step {
+            (Letting::Delete, Told::Done) => {
+                erased.append(&mut kept);
+                false
+            }
+            (Letting::Call(number), Told::List(list)) => {
+                !list.starts_with(&std::mem::replace(&mut kept, list.clone()))
+                    || list.iter().any(|it| erased.contains(it))
+                    || list.iter().filter(|it| *it == number).count() != 2
+            }
+            (_, told) => *told == Told::NoSuchBird,
+        })?;
+        Some(format!("{}: {:?}", self.name, &self.steps[wrong.saturating_sub(4)..=wrong]))
+    }
+
+    /// How often the name got a new bird after this kind of end.
+    pub(crate) fn starts_after(&self, end: Letting) -> u64 {
+        self.steps.windows(2).filter(|it| it[0].0 == end && it[1].1 == Told::Done).count() as u64
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::landlord::*;
+
+    #[test]
+    fn the_next_bird_exists_and_has_the_state_of_a_stopped_one_but_not_of_a_deleted_one() {
+        let is_right = |end, told| {
+            let steps = vec![
+                (Letting::Call(1), Told::List(vec![1, 1])),
+                (end, Told::Done),
+                (Letting::Start(HATCH), Told::Done),
+                (Letting::Call(2), told),
+            ];
+            Tenancy { name: "tenant".into(), steps }.contradiction().is_none()
+        };
+        let after =
+            |end| [vec![1, 1, 2, 2], vec![2, 2], vec![2]].map(|it| is_right(end, Told::List(it)));
+        assert_eq!(after(Letting::Stop), [true, false, false]);
+        assert_eq!(after(Letting::Delete), [false, true, false]);
+        assert!(!is_right(Letting::Stop, Told::NoSuchBird));
+    }
+}

@@ -1,0 +1,150 @@
+//! A nest's way to the real store, with the faults that no signal to a process can cause.
+
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use flock_actix::BirdName;
+use flock_actix::store::{
+    Bytes, DueQuery, ListedBird, ListedNest, NestRow, Row, Store, StoreError, StoreErrorKind,
+    StoreFuture, StoreSource, WakeUp, Write,
+};
+
+use crate::nest::lock;
+use crate::protocol::{Link, Settings};
+
+/// How long a commit whose confirmation is lost takes to fail. Other nests can build on it meanwhile.
+const HANG: Duration = Duration::from_millis(200);
+
+/// [`Link::Lossy`] loses the confirmation of one in this many commits.
+const LOSES_ONE_IN: u64 = 4;
+
+#[derive(Clone, Debug)]
+pub(crate) struct StoreLink {
+    store: Arc<dyn Store>,
+    is_stranger: bool,
+    state: Arc<Mutex<State>>,
+}
+
+#[derive(Debug, Default)]
+struct State {
+    link: Link,
+    lossy_commits: u64,
+    residents_read: u64,
+}
+
+impl StoreLink {
+    pub(crate) fn new(settings: &Settings) -> Result<Self, StoreError> {
+        let store = StoreSource::from(&settings.store).into_store()?;
+        Ok(Self { store, is_stranger: settings.is_stranger, state: Arc::default() })
+    }
+
+    pub(crate) fn set(&self, link: Link) {
+        lock(&self.state).link = link;
+    }
+
+    pub(crate) fn lost_confirmations(&self) -> u64 {
+        lock(&self.state).lossy_commits / LOSES_ONE_IN
+    }
+
+    pub(crate) fn residents_read(&self) -> u64 {
+        lock(&self.state).residents_read
+    }
+
+    fn loses_confirmation(&self) -> bool {
+        let mut state = lock(&self.state);
+        state.lossy_commits += u64::from(state.link == Link::Lossy);
+        state.link == Link::Lossy && state.lossy_commits.is_multiple_of(LOSES_ONE_IN)
+    }
+
+    fn pass<'a, T>(
+        &'a self,
+        operation: impl FnOnce(&'a dyn Store) -> StoreFuture<'a, T>,
+    ) -> StoreFuture<'a, T> {
+        if lock(&self.state).link == Link::Down {
+            return Box::pin(async {
+                Err(StoreError::new(StoreErrorKind::Unavailable, "the link is down"))
+            });
+        }
+        operation(&*self.store)
+    }
+
+    /// The flock under which this nest is in the table of nests.
+    const fn listed_as<'a>(&self, flock: &'a str) -> &'a str {
+        if self.is_stranger { "strangers" } else { flock }
+    }
+}
+
+impl Store for StoreLink {
+    fn open(&self) -> StoreFuture<'_, ()> {
+        self.pass(|it| it.open())
+    }
+
+    fn load<'a>(&'a self, flock: &'a str, names: &'a [BirdName]) -> StoreFuture<'a, Vec<Row>> {
+        let residents = names.iter().filter(|it| it.as_str().starts_with("resident"));
+        lock(&self.state).residents_read += residents.count() as u64;
+        self.pass(|it| it.load(flock, names))
+    }
+
+    fn commit<'a>(&'a self, flock: &'a str, writes: &'a [Write]) -> StoreFuture<'a, Vec<bool>> {
+        Box::pin(async move {
+            let accepted = self.pass(|it| it.commit(flock, writes)).await?;
+            if self.loses_confirmation() {
+                tokio::time::sleep(HANG).await;
+                return Err(StoreError::new(StoreErrorKind::OutcomeUnknown, "the link broke"));
+            }
+            Ok(accepted)
+        })
+    }
+
+    fn entries<'a>(
+        &'a self,
+        flock: &'a str,
+        name: &'a BirdName,
+        after: &'a [u8],
+        limit: usize,
+    ) -> StoreFuture<'a, Vec<(Bytes, Bytes)>> {
+        self.pass(|it| it.entries(flock, name, after, limit))
+    }
+
+    fn receipts<'a>(
+        &'a self,
+        flock: &'a str,
+        wanted: &'a [(BirdName, Bytes)],
+    ) -> StoreFuture<'a, Vec<Option<Bytes>>> {
+        self.pass(|it| it.receipts(flock, wanted))
+    }
+
+    fn due<'a>(&'a self, flock: &'a str, query: &'a DueQuery) -> StoreFuture<'a, Vec<WakeUp>> {
+        self.pass(|it| it.due(flock, query))
+    }
+
+    fn list<'a>(
+        &'a self,
+        flock: &'a str,
+        species: &'a str,
+        after: Option<&'a BirdName>,
+        limit: usize,
+    ) -> StoreFuture<'a, Vec<ListedBird>> {
+        self.pass(|it| it.list(flock, species, after, limit))
+    }
+
+    fn announce<'a>(&'a self, flock: &'a str, nest: &'a NestRow) -> StoreFuture<'a, ()> {
+        self.pass(|it| it.announce(self.listed_as(flock), nest))
+    }
+
+    fn withdraw<'a>(&'a self, flock: &'a str, id: u64) -> StoreFuture<'a, ()> {
+        self.pass(|it| it.withdraw(self.listed_as(flock), id))
+    }
+
+    fn nests<'a>(&'a self, flock: &'a str) -> StoreFuture<'a, Vec<ListedNest>> {
+        self.pass(|it| it.nests(self.listed_as(flock)))
+    }
+
+    fn expire<'a>(&'a self, flock: &'a str, older_than: Duration) -> StoreFuture<'a, ()> {
+        self.pass(|it| it.expire(flock, older_than))
+    }
+
+    fn reconnects(&self) -> u64 {
+        self.store.reconnects()
+    }
+}

@@ -1,0 +1,62 @@
+//! A durable species that is started, stopped and deleted under the same names.
+
+use std::time::Duration;
+
+use actix::prelude::*;
+use flock_actix::{Bird, CallError, Flock, Hatching, Stored, bird};
+use serde::{Deserialize, Serialize};
+
+use crate::protocol::{Letting, Told};
+
+/// A tenant keeps a list of numbers.
+pub(crate) struct Tenant(Stored<Vec<u64>>);
+
+/// Adds the number in each of two turns, and answers with the list.
+#[derive(Message, Serialize, Deserialize)]
+#[rtype(result = "Vec<u64>")]
+struct Rent(u64);
+
+bird!(Tenant as "tenant", durable { Rent });
+
+impl Actor for Tenant {
+    type Context = Context<Self>;
+}
+
+impl Bird for Tenant {
+    type Args = Duration;
+
+    async fn hatch(takes: Duration, bird: &Hatching) -> anyhow::Result<Self> {
+        tokio::time::sleep(takes).await;
+        bird.state().map(Self)
+    }
+}
+
+impl Handler<Rent> for Tenant {
+    type Result = ResponseActFuture<Self, Vec<u64>>;
+
+    fn handle(&mut self, Rent(number): Rent, _: &mut Context<Self>) -> Self::Result {
+        self.0.write().push(number);
+        let pause = tokio::time::sleep(Duration::from_millis(5)).into_actor(self);
+        Box::pin(pause.map(move |(), tenant, _| {
+            tenant.0.write().push(number);
+            tenant.0.read().clone()
+        }))
+    }
+}
+
+pub(crate) async fn execute(flock: &Flock, name: &str, letting: Letting) -> Told {
+    let done = match letting {
+        Letting::Start(takes) => flock.start::<Tenant>(name, takes).await.map(drop),
+        Letting::Stop => flock.stop(name).await,
+        Letting::Delete => flock.delete(name).await,
+        Letting::Call(number) => {
+            let bird = flock.bird::<Tenant>(name).expect("the name is valid");
+            return match bird.send(Rent(number)).await {
+                Ok(list) => Told::List(list),
+                Err(CallError::NoSuchBird) => Told::NoSuchBird,
+                Err(error) => Told::Failed(error.to_string()),
+            };
+        }
+    };
+    done.map_or_else(|error| Told::Failed(error.to_string()), |()| Told::Done)
+}
