@@ -39,6 +39,7 @@ pub(crate) struct Clients<'a> {
     history: Mutex<History>,
     next_number: AtomicU64,
     is_over: AtomicBool,
+    is_split: AtomicBool,
 }
 
 /// A call whose outcome isn't in the history yet.
@@ -54,8 +55,8 @@ struct Ending<'a>(&'a AtomicBool);
 
 impl<'a> Clients<'a> {
     pub(crate) fn new(cluster: &'a Cluster) -> Self {
-        let (history, next_number, is_over) = Default::default();
-        Self { cluster, begun: Instant::now(), history, next_number, is_over }
+        let (history, next_number, is_over, is_split) = Default::default();
+        Self { cluster, begun: Instant::now(), history, next_number, is_over, is_split }
     }
 
     /// Runs the clients until `work` returns.
@@ -92,9 +93,10 @@ impl<'a> Clients<'a> {
 
     fn keep_letting(&self, mut random: Xoshiro256PlusPlus) {
         let is_over = || self.is_over.load(Ordering::Relaxed);
+        let is_split = || self.is_split.load(Ordering::Relaxed);
         while !is_over() {
             let name = format!("tenant-{}", self.new_number());
-            let tenancy = Tenancy::run(self.cluster, name, &mut random, is_over);
+            let tenancy = Tenancy::run(self.cluster, name, &mut random, is_over, is_split);
             lock(&self.history).tenancies.push(tenancy);
             thread::sleep(Duration::from_millis(PAUSE_MS));
         }
@@ -202,6 +204,11 @@ impl<'a> Clients<'a> {
             ensure!(found >= count, "only {found} of {count} calls; the last was {last}");
             Ok(())
         })
+    }
+
+    /// Tells the landlords whether some nests may take others for dead that are alive.
+    pub(crate) fn set_split(&self, is_split: bool) {
+        self.is_split.store(is_split, Ordering::Relaxed);
     }
 
     pub(crate) fn note_cut(&self, time: Range<Duration>) {

@@ -64,6 +64,8 @@ impl Coverage {
         let starts_after = |end| history.tenancies.iter().map(|it| it.starts_after(end)).sum();
         all.show("starts of a name after its stop", starts_after(Letting::Stop), MIN_EACH);
         all.show("starts of a name after its deletion", starts_after(Letting::Delete), MIN_EACH);
+        let missed = history.tenancies.iter().map(|it| it.missed).sum();
+        all.show("calls that missed such a bird during a freeze or a cut", missed, 0);
         let events = history.sightings.iter().filter(|it| it.is_event).count();
         all.show("events that followers got", events as u64, 10 * MIN_EACH);
         all.show("commits whose confirmation was lost", tally.lost_confirmations, 1);

@@ -91,6 +91,8 @@ impl<'a> Faults<'a> {
                 let name = self.cluster.nest(place).name.clone();
                 let what = format!("{fault:?} ({name}) at {:.1?}", self.clients.now());
                 progress(&what);
+                self.clients
+                    .set_split(matches!(fault, Fault::Freeze | Fault::Cut | Fault::FreezeWriter));
                 self.cause(fault, place).with_context(|| format!("during {what}"))?;
                 *self.counts.entry(fault).or_default() += 1;
                 let calm = self.random.random_range(APPENDS..=longest_calm);
@@ -219,6 +221,7 @@ impl<'a> Faults<'a> {
 
     fn recover(&self, appends: usize) -> Result<()> {
         self.cluster.wait_for_flock(&PLACES)?;
+        self.clients.set_split(false);
         // In portions, because each wait has a deadline.
         (0..appends / APPENDS).try_for_each(|_| self.wait_for_appends(&PLACES, APPENDS))
     }

@@ -17,6 +17,8 @@ const HATCH: Duration = Duration::from_millis(400);
 pub(crate) struct Tenancy {
     pub(crate) name: String,
     pub(crate) steps: Vec<(Letting, Told)>,
+    /// How many further calls found no bird while the flock was split, and were repeated.
+    pub(crate) missed: u64,
 }
 
 impl Tenancy {
@@ -26,15 +28,24 @@ impl Tenancy {
         name: String,
         random: &mut Xoshiro256PlusPlus,
         is_over: impl Fn() -> bool,
+        is_split: impl Fn() -> bool,
     ) -> Self {
         let (mut steps, mut next) = (Vec::new(), Letting::Start(Duration::ZERO));
+        let mut missed = 0;
         while !is_over() {
+            let was_split = is_split();
             let nest = cluster.nest(random.random_range(0..PLACES.len()));
             let Ok(pending) = nest.begin(&Order::Let(name.clone(), next)) else {
                 std::thread::sleep(Duration::from_millis(20));
                 continue;
             };
             let told = pending.wait().unwrap_or_else(|why| Told::Failed(why.to_string()));
+            // One side of a partition may miss a bird. One that is lost is still missing afterwards.
+            if told == Told::NoSuchBird && (was_split || is_split()) {
+                missed += 1;
+                std::thread::sleep(HATCH);
+                continue;
+            }
             steps.push((next, told.clone()));
             next = match (next, told) {
                 (Letting::Start(_), Told::Done) | (Letting::Call(_), Told::Failed(_)) => {
@@ -46,7 +57,7 @@ impl Tenancy {
                 _ => break,
             };
         }
-        Self { name, steps }
+        Self { name, steps, missed }
     }
 
     /// Describes the first answer that contradicts an earlier one.
@@ -86,7 +97,7 @@ mod tests {
                 (Letting::Start(HATCH), Told::Done),
                 (Letting::Call(2), told),
             ];
-            Tenancy { name: "tenant".into(), steps }.contradiction().is_none()
+            Tenancy { name: "tenant".into(), steps, missed: 0 }.contradiction().is_none()
         };
         let after =
             |end| [vec![1, 1, 2, 2], vec![2, 2], vec![2]].map(|it| is_right(end, Told::List(it)));
