@@ -97,3 +97,23 @@ impl Standing {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use crate::directory::standing::*;
+
+    #[test]
+    fn a_refusal_outlasts_a_timeout_and_an_outage_of_the_store_but_not_its_nest() {
+        let (mut standing, listed, start) = (Standing::default(), ["a:1".into()], Instant::now());
+        let at = |seconds| start + Duration::from_secs(seconds);
+        standing.on_listing(&listed, at(0));
+        standing.on_answer("a:1", Answer::Refuses("a wrong key".into()));
+        standing.on_answer("a:1", Answer::Silence);
+        standing.on_listing(&[], at(60));
+        standing.on_listing(&listed, at(62));
+        standing.on_listing(&[], at(64));
+        assert_eq!(standing.refusals().len(), 1);
+        standing.on_listing(&[], at(68));
+        assert!(standing.is_accepted());
+    }
+}

@@ -237,6 +237,23 @@ async fn a_nest_without_a_link_is_reached_over_a_relay() {
 }
 
 #[actix::test]
+async fn a_relayed_call_of_an_unproven_member_waits_for_the_proof() {
+    let nests = planes(3, settings());
+    let bird = name_of(&nests[0], 3, "far-unproven");
+    nests[2].start::<Probe>(bird.as_str(), Plan::default()).await;
+    let over = |id| if id == NestId(3) { Via::Relay(NestId(2)) } else { Via::Link };
+    nests[0].plane.publish(view(NestId(1), &[NestId(1), NestId(2), NestId(3)], over));
+    nests[2].plane.unproven.set(vec![NestId(1)]);
+    let far: BirdRef<Probe> = nests[0].bird(bird.as_str());
+    let patient = far.send(Add(1)).deadline(PATIENCE).at_once();
+    let quick = far.send(Add(0)).deadline(Duration::from_millis(300)).await;
+    assert_eq!(quick, Err(CallError::TimedOut));
+    assert_eq!(nests[1].bird::<Probe>(bird.as_str()).send(Add(0)).await, Ok(0));
+    nests[2].plane.unproven.set(Vec::new());
+    assert_eq!(patient.await, Ok(1));
+}
+
+#[actix::test]
 async fn views_that_disagree_send_a_call_back_until_they_agree() {
     let nests = planes(2, settings());
     let bird = name_of(&nests[0], 2, "far-circle");

@@ -1,0 +1,33 @@
+//! The check of a peer's store.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use crate::directory::Directory;
+use crate::store::memory::MemoryStore;
+use crate::store::{NestRow, Store};
+use crate::transport::LinkConfig;
+use crate::transport::hello::Reason;
+use crate::transport::tests::fixture::{body_with, stranger};
+
+#[tokio::test]
+async fn a_peer_that_may_skip_its_own_check_is_admitted_only_when_its_row_is_renewed() {
+    let (store, row) = (MemoryStore::new(), |id| NestRow { id, name: "a".into(), address: None });
+    store.announce("canaries", &row(2)).await.unwrap();
+    let directory = Arc::new(Directory::new(Arc::new(store.clone()), "canaries".into(), row(1)));
+    directory.enter().await.unwrap();
+    let plan = LinkConfig { directory: Some(directory.clone()), ..LinkConfig::default() };
+    let nest = body_with("canaries", "new", 1, plan).await;
+    tokio::spawn(async move { directory.maintain(|_| ()).await });
+    let mut old = stranger("old", 2);
+    old.store = Some(2);
+
+    let refusal = nest.links.check_store(&old).await.unwrap_err();
+    assert_eq!((refusal.code, refusal.unproven), (Reason::BUSY, Some(1)));
+    let admitted = async {
+        while nest.links.check_store(&old).await.is_err() {
+            store.announce("canaries", &row(2)).await.unwrap();
+        }
+    };
+    tokio::time::timeout(Duration::from_secs(30), admitted).await.unwrap();
+}
