@@ -57,8 +57,9 @@ async fn fill(store: &str) {
 async fn move_to(target: &str, folder: &TempDir) {
     let (source, export) = (sqlite(folder, "source.db"), path(folder, "export.jsonl"));
     fill(&source).await;
+    // The deletion leaves two receipts.
     let flocks = json!({
-        "hotel": { "birds": MANY + 1, "entries": 2 * MANY - 1, "receipts": MANY },
+        "hotel": { "birds": MANY + 1, "entries": 2 * MANY - 1, "receipts": MANY + 2 },
         "other": { "birds": 1, "entries": 1, "receipts": 0 },
     });
     assert_eq!(on(&source).json(&format!("store export {export}"))["flocks"], flocks);
