@@ -83,7 +83,8 @@ fn no_scenario_violates_an_invariant() {
 #[test]
 fn no_scenario_with_a_key_violates_an_invariant_and_traces_are_reproducible() {
     let mut all = Tally::default();
-    for seed in seeds(3) {
+    // In the last one, a nest whose clock is behind calls a sleeping bird under a reused name.
+    for seed in seeds(3).chain([1_356_012]) {
         let ScenarioResult { did, broken, .. } = run_with_key(seed);
         if let Some(broken) = broken {
             panic!("seed {seed}: {broken}\nreplay it:\n  {}", replay_keyed(seed));

@@ -36,6 +36,13 @@ impl Birds {
         if let Some(at) = stopped_at {
             self.demand.note_stopped(io.now(), &io.config, &name, at);
         }
+        if after.is_some()
+            && self.demand.remembers_stop(&name)
+            && let Some(record) = self.registry.winner(&name)
+            && before.is_none_or(|(birth, _)| birth != record.birth)
+        {
+            self.demand.note_successor(&record, io.view());
+        }
         if let Some((birth, _)) = before.filter(|_| cause.is_some() && !is_idle) {
             let bird = self.instances.bird_mut(&name);
             if let Some(bird) = bird.filter(|bird| bird.birth == birth) {
@@ -144,6 +151,7 @@ impl Birds {
             || self.callers.contains_key(name)
             || self.requests.concern(name)
             || self.demand.concerns(name)
+            || self.demand.remembers_stop(name)
             || self.unplaced.contains(name)
             || self.fences.lost_instance(name).is_some()
     }

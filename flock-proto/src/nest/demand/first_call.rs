@@ -47,6 +47,20 @@ impl Demand {
         self.stopped.insert(name.clone(), (at, now + config.aftermath));
     }
 
+    pub(crate) fn remembers_stop(&self, name: &BirdName) -> bool {
+        self.stopped.contains_key(name)
+    }
+
+    /// Forgets the stop of this name if a request has since started a durable bird under it. That bird
+    /// loses its record when it sleeps, and must wake even for a caller whose clock has missed the stop.
+    pub(crate) fn note_successor(&mut self, record: &Record, view: &View) {
+        let mut profiles = view.members().iter().flat_map(|member| &member.profile);
+        if record.started_by != StartedBy::Call && profiles.any(|it| it.is_durable(record.species))
+        {
+            self.stopped.remove(&record.name);
+        }
+    }
+
     /// The timestamp of this bird's recent stop, if any. Only calls with a later timestamp may
     /// restart the bird.
     fn stopped_at(&self, view: &View, requests: &Requests, name: &BirdName) -> Option<Hlc> {
