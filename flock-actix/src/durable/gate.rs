@@ -122,6 +122,11 @@ impl Gate {
         Self::with_stamps(storage.random().cast_signed(), storage, name, species, base)
     }
 
+    /// A gate whose version 1 replaces this row, and supersedes the instances that have read it.
+    pub(crate) fn replacing(storage: Arc<Storage>, row: &Row) -> Arc<Self> {
+        Self::new(storage, row.name.clone(), row.species.clone(), Base::of(Some(row)))
+    }
+
     /// A gate whose version 1 keeps the stamp of this row, and so supersedes no instance. It may only
     /// make changes that such an instance can overwrite without harm.
     pub(crate) fn in_place(storage: Arc<Storage>, row: &Row) -> Arc<Self> {

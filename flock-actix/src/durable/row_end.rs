@@ -5,7 +5,7 @@ use std::sync::{Arc, Mutex};
 
 use flock_proto::{BirdName, Time};
 
-use crate::durable::gate::{Base, Gate};
+use crate::durable::gate::Gate;
 use crate::durable::receipts::Deed;
 use crate::durable::record::{Birth, Record};
 use crate::durable::storage::Storage;
@@ -52,8 +52,7 @@ impl<'a> RowEnd<'a> {
         let Some((row, version)) = self.plan().await.map_err(RequestError::Store)? else {
             return Ok(true);
         };
-        let base = Base::of(Some(&row));
-        let gate = Gate::new(self.storage.clone(), self.name.clone(), row.species.clone(), base);
+        let gate = Gate::replacing(self.storage.clone(), &row);
         gate.set_deadline(self.deadline);
         let committed = gate.commit_alone(version).await;
         if matches!(committed, Ok(()) | Err(CallError::OutcomeUnknown)) {

@@ -9,7 +9,7 @@ use tokio::task::JoinSet;
 
 use crate::delivery::DataPlane;
 use crate::delivery::courier::{Courier, Round, WINDOW};
-use crate::durable::gate::{Base, Gate};
+use crate::durable::gate::Gate;
 use crate::durable::outbox::{Letter, Outbox};
 use crate::durable::record::Record;
 use crate::durable::storage::{PATIENCE, Storage};
@@ -106,13 +106,12 @@ async fn commit(
             let rest = outbox_of(&row).filter(|it| it.id == id);
             return written.map(|_| rest.unwrap_or_else(|| Outbox::new(id)));
         };
-        // A return must not be overwritten. And a user's store may have taken the write for a repeat.
-        let gate = match written == Some((row.stamp, row.status))
-            || (gives_up && row.status != Status::Deleted)
-        {
-            true => {
-                Gate::new(storage.clone(), name.clone(), row.species.clone(), Base::of(Some(&row)))
-            }
+        // A user's store may skip a write that keeps the stamp, because it looks like a repeat.
+        let was_skipped = written == Some((row.stamp, row.status));
+        // No instance may overwrite the reminder that returns a letter.
+        let adds_return = gives_up && row.status != Status::Deleted;
+        let gate = match was_skipped || adds_return {
+            true => Gate::replacing(storage.clone(), &row),
             false => Gate::in_place(storage.clone(), &row),
         };
         if gate.commit_alone(version).await.is_ok() {

@@ -113,6 +113,11 @@ impl View {
         &self.members
     }
 
+    /// Whether any member keeps the birds of this species in a store.
+    pub fn is_durable(&self, species: crate::SpeciesId) -> bool {
+        self.members().iter().flat_map(|it| &it.profile).any(|it| it.is_durable(species))
+    }
+
     /// The incarnations of all members, in ascending order.
     pub(crate) fn ids(&self) -> impl Iterator<Item = NestId> + '_ {
         self.members.iter().map(|m| m.id)

@@ -28,7 +28,7 @@ impl EndRequest {
     /// A sleeping bird is woken, so that the registry orders the stop against calls and starts.
     pub(super) async fn stop(self) -> Result<(), RequestError> {
         let (plane, registered) = (self.flock.plane(), self.registered().await?);
-        if registered.is_some_and(|species| !self.is_durable(species)) {
+        if registered.is_some_and(|species| !plane.view().is_durable(species)) {
             return self.stop_registered().await;
         }
         let row = self.storage.load_patiently(&self.name).await.map_err(RequestError::Store)?;
@@ -61,7 +61,8 @@ impl EndRequest {
         let (mut was_running, mut patience) = (false, PATIENCE);
         loop {
             if let Goal::Erase(request) = goal
-                && let Some(species) = self.registered().await?.filter(|it| self.is_durable(*it))
+                && let Some(species) = self.registered().await?
+                && self.flock.plane().view().is_durable(species)
             {
                 let (bird, within) = ((&self.name, species), patience.min(self.time_left()? / 2));
                 // This fails for a bird that is stuck, can't hatch or runs on an older nest.
@@ -101,11 +102,6 @@ impl EndRequest {
         let name = self.name.clone();
         let species = self.flock.core().inspect(move |nest| Some(nest.find(&name)?.species));
         species.await.ok_or(RequestError::Closed)
-    }
-
-    fn is_durable(&self, species: SpeciesId) -> bool {
-        let view = self.flock.plane().view();
-        view.members().iter().flat_map(|it| &it.profile).any(|it| it.is_durable(species))
     }
 
     fn time_left(&self) -> Result<Duration, RequestError> {

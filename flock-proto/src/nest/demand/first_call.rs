@@ -54,9 +54,7 @@ impl Demand {
     /// Forgets the stop of this name if a request has since started a durable bird under it. That bird
     /// loses its record when it sleeps, and must wake even for a caller whose clock has missed the stop.
     pub(crate) fn note_successor(&mut self, record: &Record, view: &View) {
-        let mut profiles = view.members().iter().flat_map(|member| &member.profile);
-        if record.started_by != StartedBy::Call && profiles.any(|it| it.is_durable(record.species))
-        {
+        if record.started_by != StartedBy::Call && view.is_durable(record.species) {
             self.stopped.remove(&record.name);
         }
     }
