@@ -64,7 +64,8 @@ use crate::error::{CallError, RequestError};
 /// future between two awaits. All that a turn does through this handle commits together. A panic
 /// undoes the turn; returning an error doesn't.
 ///
-/// Only the answers to calls wait for the commit. Whatever else the bird does, such as a call to
+/// Answers, reminders, events and the outbox wait for the commit.
+/// Whatever else the bird does, such as a call to
 /// another bird or an HTTP request, happens at once: see [`send`](Self::send) and
 /// [`committed`](Self::committed).
 ///

@@ -62,7 +62,8 @@ impl Courier<'_> {
             let why = "it is so old that its receiver may have forgotten it".into();
             return self.give_up(first, Failure { why, may_have_arrived: true }, false).await;
         }
-        // If the store loses the receipt of the letter before, this one must not cover the gap.
+        // The first letter names the one delivered before it. If the store has lost that delivery, the
+        // receiver refuses this letter, whose receipt would otherwise hide the loss.
         let (history, rollbacks) = (&self.storage.history, self.storage.history.rollbacks());
         let before = history.last_delivered(self.storage, self.outbox, self.to);
         let answer = self.send(first, before.unwrap_or(0));

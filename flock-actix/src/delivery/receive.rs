@@ -137,7 +137,7 @@ impl DataPlane {
         } else if let CallKind::Retry { .. } = head.kind {
             self.on_undelivered(head, body);
         } else if link.is_some_and(|link| self.unproven.turns_back(&**link, head, body)) {
-            // Its own nest has it again.
+            // The call was sent back to the nest that made it.
         } else if head.species == FEEDS {
             self.on_outlet_call(link, head, body);
         } else if let Some(mut envelope) = self.envelope(link, head, body) {

@@ -1,6 +1,7 @@
 //! Sends back the calls of members that may have another store.
 //!
-//! Such a member has no link to this nest. But one of version 0.1.2 calls through a relay.
+//! This nest opens no link to such a member. If the member runs version 0.1.2, its calls can still
+//! arrive through a third nest that relays them.
 
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering};

@@ -1,5 +1,7 @@
-//! The handlers of reminders that have removed their firing with their first turn, and take more turns.
-//! Nothing repeats such a handler, so the nest reports each one that is cut off.
+//! Reports the handlers of reminders that are interrupted and won't run again.
+//!
+//! A handler that changes the state before an await removes its firing in that commit. It is *at risk*
+//! until its last turn is committed.
 
 use flock_proto::{BirdName, Event};
 

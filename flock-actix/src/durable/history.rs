@@ -46,7 +46,8 @@ struct State {
     /// With the sizes of their records. The newest comes first in both lists.
     commits: VecDeque<(Lineage, usize)>,
     deliveries: VecDeque<Delivery>,
-    /// The newest commit at the last look. On a busy nest, all others may follow the loss.
+    /// The commit that was newest at the last look. On a busy nest, `commits` may hold only commits
+    /// from after a loss.
     anchor: Option<Lineage>,
     last_rollback: Option<Time>,
 }
@@ -139,7 +140,8 @@ impl History {
         deliveries.truncate(MAX_WITNESSES);
     }
 
-    /// The number of the last letter that this nest has delivered on this way, if it is a witness.
+    /// The number of the last letter that this nest has delivered from `outbox` to `to`, if it
+    /// still keeps that delivery as a witness.
     pub(crate) fn last_delivered(
         &self,
         storage: &Storage,

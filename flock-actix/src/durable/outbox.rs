@@ -107,7 +107,8 @@ impl Outbox {
     /// Skips the numbers that an earlier instance may have used in commits that the store has lost. A
     /// receiver would take them for repeats. `now` is in microseconds since 1970.
     ///
-    /// The nanoseconds of the clock outrun any sender. The gap helps where clocks disagree.
+    /// Numbers begin at the time in nanoseconds, which grows faster than any bird sends.
+    /// [`NUMBER_GAP`] applies if an earlier nest's clock was ahead of this one's.
     pub(super) fn skip_numbers(&mut self, now: i64) {
         let by_clock = now.saturating_mul(1000).max(0).cast_unsigned();
         self.last = by_clock.max(self.last + NUMBER_GAP);

@@ -17,7 +17,8 @@ use crate::store::{Changes, Row, Status, StoreError, StoreErrorKind};
 /// What must become of a row.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Goal {
-    /// This bird is stopped, and any other of its name is spared. `None` means the first that is found.
+    /// Marks the row as stopped, but only if it belongs to the bird with this `Birth`. With `None`,
+    /// the first read of the row decides which bird is meant.
     Stop(Option<Birth>),
     /// The request with this random id erases the row. Its receipt tells that it has done so, even
     /// after a new bird has replaced the marker.
@@ -79,7 +80,8 @@ impl<'a> RowEnd<'a> {
                 is_meant.then(|| Version::new(1, Status::Stopped, record))
             }
             Goal::Erase(request) => {
-                // After the row, so that the store refuses the write if the receipt appears later.
+                // The receipt is read after the row. If it is committed later, the row has a new
+                // stamp, and the store refuses this write.
                 let deed = Deed::Deletion(*request);
                 let receipt = storage.patiently(|| storage.receipt(name, deed.key())).await?;
                 self.has_effect = receipt.is_some();

@@ -198,7 +198,8 @@ pub enum Event {
         /// The reminder's name.
         reminder: BirdName,
     },
-    /// Such a handler didn't come to its end, or its end wasn't stored. It doesn't run again.
+    /// The handler of a durable bird's reminder had changed the state before an await, and then didn't
+    /// finish, or its last turn wasn't stored. It doesn't run again.
     ReminderCutOff {
         /// The bird that had the reminder.
         bird: BirdName,

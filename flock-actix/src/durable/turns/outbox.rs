@@ -62,8 +62,8 @@ impl Turns {
         }
     }
 
-    /// Until this bird has a row, `sleepers` delivers the letters of the earlier bird of its name.
-    /// `record` is what that has left of them.
+    /// Replaces the outbox by the one in the stored `record`, if this bird has no row yet. Those
+    /// letters are from an earlier bird of this name, and `sleepers` removes them from the store.
     pub(crate) fn follow_inherited_outbox(&self, record: &[u8]) {
         if !self.has_row() && self.books.borrow().record.outbox.is_some() {
             self.books.borrow_mut().record.outbox =
