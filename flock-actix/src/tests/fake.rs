@@ -113,6 +113,7 @@ pub(super) fn with_settings(settings: Settings) -> Plane {
 
 /// Creates `count` nests with ids starting at 1. Each nest has links to all others.
 pub(super) fn planes(count: u64, settings: Settings) -> Vec<Plane> {
+    crate::runtime::panics::note_places();
     let net = Arc::new(MemNet::default());
     let ids: Vec<_> = (1..=count).map(NestId).collect();
     ids.iter().map(|&me| plane(me, &ids, &net, settings.clone())).collect()
