@@ -7,13 +7,14 @@
 //! A loss supersedes all instances on this nest. Even one whose row is intact may have removed a letter
 //! whose receipt is lost, or handled one that its sender no longer has.
 
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::atomic::{AtomicU64, Ordering::SeqCst};
 use std::sync::{Mutex, Weak};
 use std::time::Duration;
 
 use flock_proto::{BirdName, Event, Time};
 
+use crate::durable::loader::Id;
 use crate::durable::receipts::{MARK_LIFE, Mark};
 use crate::durable::storage::{Operation, Storage};
 use crate::runtime::lock;
@@ -75,6 +76,19 @@ pub(crate) struct Delivery {
     pub(crate) outbox: u64,
     pub(crate) number: u64,
     pub(crate) at: Time,
+}
+
+/// Asks a loader to look for the witnesses, so that all birds that wait after an outage share one read.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Witnesses;
+
+impl Id for Witnesses {
+    type Found = ();
+
+    async fn read(storage: &Storage, _: &[Self]) -> Result<BTreeMap<Self, ()>, StoreError> {
+        storage.run(Operation::Read, |_, _| Box::pin(storage.history.look(storage))).await?;
+        Ok(BTreeMap::new())
+    }
 }
 
 impl Delivery {
@@ -180,7 +194,7 @@ impl History {
     /// Looks for the witnesses if the store was interrupted.
     pub(crate) async fn verify(&self, storage: &Storage) -> Result<(), StoreError> {
         match self.is_in_question(storage) && self.newest_witness().is_some() {
-            true => storage.run(Operation::Read, |_, _| Box::pin(self.look(storage))).await,
+            true => storage.witnesses.load(Witnesses).await.map(drop),
             false => Ok(()),
         }
     }
@@ -243,7 +257,7 @@ impl History {
                 |at| storage.now().since(at) < LOOK_FOR || history.is_in_question(&storage);
             if history.newest_witness().is_some_and(is_due) {
                 // A failure is reported as an outage, and the next round tries again.
-                let _ = storage.run(Operation::Read, |_, _| Box::pin(history.look(&storage))).await;
+                let _ = storage.witnesses.load(Witnesses).await;
             }
         }
     }

@@ -11,7 +11,7 @@ use flock_proto::{BirdName, Event, Histogram, Time};
 use tokio::time::{sleep, timeout};
 
 use crate::durable::committer::{Abandoned, Committer, Lane};
-use crate::durable::history::History;
+use crate::durable::history::{History, Witnesses};
 use crate::durable::loader::Loader;
 pub(crate) use crate::durable::outage::Operation;
 use crate::durable::outage::Outage;
@@ -53,6 +53,7 @@ pub(crate) struct Storage {
     pub(crate) opened: Time,
     rows: Arc<Loader<BirdName>>,
     receipts: Arc<Loader<(BirdName, Bytes)>>,
+    pub(super) witnesses: Arc<Loader<Witnesses>>,
     outage: Mutex<Outage>,
     clock: Clock,
     system_clock: SystemClock,
@@ -96,6 +97,7 @@ impl Storage {
             opened: clock.now(),
             rows: Loader::new(),
             receipts: Loader::new(),
+            witnesses: Loader::new(),
             outage: Mutex::default(),
             clock,
             system_clock,
@@ -110,6 +112,7 @@ impl Storage {
             commits_on.spawn(Committer::run(self.clone(), lane));
         }
         loads_on.spawn(History::watch(Arc::downgrade(self)));
+        loads_on.spawn(self.witnesses.clone().run(self.clone()));
         loads_on.spawn(self.rows.clone().run(self.clone()));
         loads_on.spawn(self.receipts.clone().run(self.clone()));
     }
@@ -117,6 +120,7 @@ impl Storage {
     /// Gives up all commits and loads, because the nest shuts down. No commit begins after this
     /// call. The answers that were held are dropped with the returned value.
     pub(crate) fn close(&self) -> Abandoned {
+        self.witnesses.close();
         self.rows.close();
         self.receipts.close();
         self.committer.close()
