@@ -6,6 +6,7 @@
 //! - `hatching`: what `hatch` can read about the bird: its name, nest and fencing token, and why it
 //!   hatches.
 //! - `message_handler`: decodes a message, calls the actor's `Handler`, and passes on the answer.
+//! - `method`: handlers whose error undoes their turn.
 //! - `stored`: the state of a durable bird. `stored_map`: the map beside it.
 //! - `feed`: the events that a bird publishes to its followers.
 //! - `migrate`: birds whose state moves with them to another nest.
@@ -21,6 +22,7 @@ mod checkpoint;
 mod feed;
 pub(crate) mod hatching;
 pub(crate) mod message_handler;
+pub(crate) mod method;
 mod migrate;
 mod on_demand;
 mod stored;
@@ -283,6 +285,9 @@ pub trait Hears<M: Wire>: Bird + Handler<M> {
     const NAME: &'static str;
     /// The message's id on the wire: the hash of its wire name.
     const ID: MessageId;
+    /// Set if a method handles the message.
+    #[doc(hidden)]
+    const METHOD: Option<method::Method<Self, M>> = None;
 }
 
 /// Implemented for each species that [`bird!`](crate::bird!) declares as `durable`.

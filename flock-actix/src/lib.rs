@@ -204,6 +204,7 @@ pub use prometheus_client;
 /// Items that the expansion of [`bird!`] uses. Not part of the public API.
 #[doc(hidden)]
 pub mod __private {
+    pub use crate::bird::method::{Method, Returned, handle_with};
     pub use crate::bird::{
         Demand, DemandProbe, MessageHandler, MigrateProbe, Migration, Never, NotMigrating,
         NotOnDemand, SpeciesInfo, all_distinct, last_segment,
