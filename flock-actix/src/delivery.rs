@@ -18,6 +18,7 @@
 //! - `open_calls`: counts those calls, for an instance that ends.
 //! - `reply`: sends answers to their callers. `gated_answers`: those of durable birds wait first.
 //! - `encoded_calls`: calls from this nest whose message is already encoded.
+//! - `service`: calls to a nest itself, and the interface of the layer that answers them.
 //!
 //! Keyed calls, fresh reads and outboxes:
 //!
@@ -47,8 +48,6 @@
 //! - `pulse`: notices that this process was frozen.
 //! - `checkpoint_requests`: a bird's pending checkpoint requests.
 //!
-//! `feeds` carries the events of birds to their followers.
-//!
 //! For operators:
 //!
 //! - `stats`: the counters for metrics.
@@ -73,7 +72,6 @@ mod encoded_calls;
 pub(crate) mod ending;
 pub(crate) mod envelope;
 pub(crate) mod failed_hatches;
-pub(crate) mod feeds;
 pub(crate) mod firings;
 pub(crate) mod first_calls;
 pub(crate) mod gated_answers;
@@ -89,6 +87,7 @@ pub(crate) mod reminders_in_progress;
 pub(crate) mod reply;
 pub(crate) mod save_limit;
 pub(crate) mod send;
+pub(crate) mod service;
 pub(crate) mod species;
 pub(crate) mod stats;
 pub(crate) mod stored_names;
@@ -118,6 +117,7 @@ use crate::delivery::pending_calls::PendingCalls;
 use crate::delivery::pulse::Pulse;
 use crate::delivery::relay::Forwarded;
 use crate::delivery::send::Parked;
+use crate::delivery::service::Service;
 use crate::delivery::species::{Species, SpeciesTable};
 use crate::delivery::unproven::Unproven;
 use crate::durable::storage::Storage;
@@ -226,7 +226,7 @@ pub(crate) struct DataPlane {
     pub(crate) workers: OnceLock<Vec<Recipient<StartInstances>>>,
     /// Set before the first hatch if the nest has a store.
     pub(crate) storage: OnceLock<Arc<Storage>>,
-    pub(crate) feeds: feeds::Feeds,
+    pub(crate) service: Box<dyn Service>,
     pending: PendingCalls,
     parked: Mutex<VecDeque<Parked>>,
     /// The total size of queued messages from other nests. Only large messages are counted.
@@ -272,6 +272,7 @@ impl DataPlane {
         settings: Settings,
         wall: Clock,
         nest: Arc<dyn NestHandle>,
+        service: Box<dyn Service>,
     ) -> Arc<Self> {
         Arc::new(Self {
             name,
@@ -289,7 +290,7 @@ impl DataPlane {
             links: OnceLock::new(),
             workers: OnceLock::new(),
             storage: OnceLock::new(),
-            feeds: feeds::Feeds::default(),
+            service,
             pending: PendingCalls::new(),
             parked: Mutex::default(),
             waiting_bytes: WaitingBytes::default(),
@@ -354,7 +355,7 @@ impl DataPlane {
     /// A former id doesn't count if it now belongs to another member. This can happen after an id
     /// collision: this nest picks a new id, and the other nest keeps the old one.
     #[inline]
-    fn is_me(&self, id: NestId) -> bool {
+    pub(crate) fn is_me(&self, id: NestId) -> bool {
         id == self.me() || self.was_me(id)
     }
 
@@ -382,7 +383,7 @@ impl DataPlane {
         self.bad_frames.load(Ordering::Relaxed)
     }
 
-    fn count_bad_frame(&self) {
+    pub(crate) fn count_bad_frame(&self) {
         self.bad_frames.fetch_add(1, Ordering::Relaxed);
     }
 

@@ -110,6 +110,7 @@
 // - `bird`: what the author of a bird implements.
 // - `flock`: the type `Flock`, which holds the parts of a nest. Most of its methods are in `api`.
 // - `control`: runs the nest's core, the state machine `flock_proto::Nest`.
+// - `feeds`: carries the events of birds to their followers.
 // - `delivery`: the data plane, which carries a message to an inbox or a link.
 // - `durable`: commits the state of durable birds, and holds their answers until then.
 // - `codec`: encodes and decodes messages.
@@ -130,6 +131,7 @@ mod delivery;
 mod directory;
 mod durable;
 mod error;
+mod feeds;
 mod flock;
 #[cfg(feature = "http")]
 mod http;

@@ -37,6 +37,7 @@ use crate::delivery::species::SpeciesTable;
 use crate::delivery::{self, DataPlane};
 use crate::directory::Directory;
 use crate::error::StartError;
+use crate::feeds::Feeds;
 use crate::flock::Flock;
 use crate::flock::leave::Leave;
 use crate::flock::parts::NestParts;
@@ -544,8 +545,9 @@ impl Builder {
         let nest = Nest::new(me, config, seed, clock.now());
         let context = Context::<NestActor>::new();
         let core = Arc::new(Core::new(context.address(), clock, self.events));
-        let (view, settings) = (nest.view(), self.settings);
-        let plane = DataPlane::new(name.clone(), view, self.species, settings, clock, core.clone());
+        let (view, settings, feeds) = (nest.view(), self.settings, Box::new(Feeds::default()));
+        let plane =
+            DataPlane::new(name.clone(), view, self.species, settings, clock, core.clone(), feeds);
         if let Some(store) = store {
             let clocks = (clock, system_clock.clone());
             store::start(self.flock.clone(), store, clocks, (&plane, &core), executors);

@@ -14,11 +14,12 @@ use serde::{Deserialize, Serialize};
 
 use crate::bird::{Bird, Hatching};
 use crate::delivery::DataPlane;
-use crate::delivery::feeds::record::{Change, Content, Record};
-use crate::delivery::feeds::source::{Committed, Source, Step, Terms};
-use crate::delivery::feeds::wire::{MAX_EVENT, encode_value};
 use crate::durable::turns::Turns;
 use crate::error::{CallError, PublishError};
+use crate::feeds::Feeds;
+use crate::feeds::record::{Change, Content, Record};
+use crate::feeds::source::{Committed, Source, Step, Terms};
+use crate::feeds::wire::{MAX_EVENT, encode_value};
 
 /// A species whose birds can be [followed](crate::BirdRef::follow). Each bird needs a [`Feed`].
 ///
@@ -183,7 +184,7 @@ impl<B: Publishes> Feed<B> {
     /// # Errors
     /// The event is larger than 1 MiB or can't be encoded. The followers notice nothing.
     pub fn try_publish(&self, event: &B::Event) -> Result<(), PublishError> {
-        let counts = &self.source.plane().feeds.counts;
+        let counts = &Feeds::of(self.source.plane()).counts;
         let event = match encode_value(B::SPECIES, event) {
             Ok(event) if event.len() <= MAX_EVENT => Ok(event),
             Ok(event) => Err(PublishError::TooLarge { bytes: event.len(), most: MAX_EVENT }),

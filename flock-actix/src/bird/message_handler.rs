@@ -19,7 +19,6 @@ use crate::delivery::boxed_call::BoxedCall;
 use crate::delivery::deletions::{self, DELETING};
 use crate::delivery::due::Retry;
 use crate::delivery::envelope::{Append, CallInfo, EncodedCall, Envelope, TypedMessage};
-use crate::delivery::feeds::wire::FOLLOW;
 use crate::delivery::pending_calls::Completion;
 use crate::delivery::reminders_in_progress::is_reminder;
 use crate::delivery::reply::{AnswerTo, Caller};
@@ -30,6 +29,8 @@ use crate::delivery::{DataPlane, claims, gated_answers};
 use crate::durable::firing::{Failure, Outcome};
 use crate::durable::turns::Turns;
 use crate::error::CallError;
+use crate::feeds::joining::on_follow;
+use crate::feeds::wire::FOLLOW;
 use crate::runtime::activity;
 use crate::spans;
 use crate::transport::interface::LinkError;
@@ -205,7 +206,7 @@ fn follow<B: Bird>(
     call: EncodedCall,
 ) {
     let hears = |message| B::HANDLERS.iter().any(|handler| handler.id == message);
-    DataPlane::on_follow(call, hears, in_flight, &mut |inner| {
+    on_follow(call, hears, in_flight, &mut |inner| {
         run_encoded(inner.info.message, inner, bird, ctx, in_flight);
     });
 }

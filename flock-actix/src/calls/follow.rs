@@ -12,9 +12,9 @@ use crate::bird::{Hears, Publishes, Wire};
 use crate::calls::bird_ref::BirdRef;
 use crate::calls::following::{Follow, Following};
 use crate::calls::request::why_not_started;
-use crate::delivery::feeds::follower::{Reader, Request};
-use crate::delivery::feeds::wire::{Presence, check_presence_size, encode_value};
 use crate::error::{CallError, FollowError};
+use crate::feeds::follower::{Reader, Request};
+use crate::feeds::wire::{Presence, check_presence_size, encode_value};
 
 impl<B: Publishes> BirdRef<B> {
     /// Follows the bird, from any nest. The answer to `message` is the follower's *snapshot*. After

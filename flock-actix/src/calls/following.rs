@@ -14,9 +14,9 @@ use serde::{Serialize, Serializer};
 
 use crate::bird::PresenceChange;
 use crate::delivery::DataPlane;
-use crate::delivery::feeds::follower::{Read, Reader};
-use crate::delivery::feeds::record::Content;
 use crate::error::{CallError, FollowError};
+use crate::feeds::follower::{Read, Reader};
+use crate::feeds::record::Content;
 
 /// An item of a [`Following`], with a snapshot `S`, an event `E`, and the value `V` of a presence.
 ///

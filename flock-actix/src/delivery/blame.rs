@@ -27,13 +27,13 @@ pub(crate) struct Blame {
 }
 
 impl Blame {
-    pub(super) fn new(excuses: &RemindersInProgress, gives_up: bool) -> Rc<Self> {
+    pub(crate) fn new(excuses: &RemindersInProgress, gives_up: bool) -> Rc<Self> {
         let (sees_all, has_panicked, excuse) = Default::default();
         Rc::new(Self { excuses: excuses.share(), gives_up, sees_all, has_panicked, excuse })
     }
 
     /// Runs a turn of the handler. If it panics, calls `on_panic` and lets the panic go on.
-    pub(super) fn run<T>(&self, turn: impl FnOnce() -> T, on_panic: impl FnOnce()) -> T {
+    pub(crate) fn run<T>(&self, turn: impl FnOnce() -> T, on_panic: impl FnOnce()) -> T {
         let _excuse = self.excuses.begin();
         catch_unwind(AssertUnwindSafe(turn)).unwrap_or_else(|panic| {
             self.has_panicked.set(true);
@@ -56,7 +56,7 @@ impl Blame {
     }
 
     /// Whether the handler has panicked. `None` if that can't be told.
-    pub(super) fn has_panicked(&self) -> Option<bool> {
+    pub(crate) fn has_panicked(&self) -> Option<bool> {
         (self.has_panicked.get() || self.sees_all.get()).then_some(self.has_panicked.get())
     }
 }

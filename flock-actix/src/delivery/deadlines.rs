@@ -60,7 +60,7 @@ impl DataPlane {
         self.try_parked(now);
         self.notify_of_lost_replies(now);
         self.age(now);
-        self.sweep_feeds(now);
+        self.service.sweep(self, now);
     }
 
     fn try_parked(self: &Arc<Self>, now: Time) {

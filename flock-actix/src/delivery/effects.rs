@@ -318,7 +318,7 @@ impl DataPlane {
         let parked = std::mem::take(&mut *lock(&self.parked));
         waiting.extend(parked.into_iter().map(|parked| parked.envelope));
         self.ageing.close();
-        self.close_feeds();
+        self.service.close(self);
         // Fail the calls first. Their messages are then dropped on another thread, because dropping
         // a message runs user code.
         self.pending.fail_all(&CallError::Leaving);

@@ -92,7 +92,7 @@ impl PendingCalls {
     }
 
     /// Like [`Self::add`], for a call to this nest whose answer stays encoded.
-    pub(super) fn add_encoded(
+    pub(crate) fn add_encoded(
         &self,
         info: &mut CallInfo,
         within: Duration,

@@ -12,10 +12,10 @@ use crate::delivery::DataPlane;
 use crate::delivery::bird_entry::BirdPhase;
 use crate::delivery::boxed_call::BoxedCall;
 use crate::delivery::envelope::{CallInfo, EncodedCall, Envelope, Payload};
-use crate::delivery::feeds::wire::FEEDS;
 use crate::delivery::inbox::Inbox;
 use crate::delivery::relay::REPORT_WITHIN;
 use crate::delivery::reply::ReplyTo;
+use crate::delivery::service::SERVICE;
 use crate::error::CallError;
 use crate::runtime::lock;
 use crate::spans::Parent;
@@ -138,8 +138,8 @@ impl DataPlane {
             self.on_undelivered(head, body);
         } else if link.is_some_and(|link| self.unproven.turns_back(&**link, head, body)) {
             // The call was sent back to the nest that made it.
-        } else if head.species == FEEDS {
-            self.on_outlet_call(link, head, body);
+        } else if head.species == SERVICE {
+            self.on_service_call(link, head, body);
         } else if let Some(mut envelope) = self.envelope(link, head, body) {
             if let Some(context) = context {
                 envelope = envelope.traced(Parent::Detached(context.clone()));
@@ -151,7 +151,7 @@ impl DataPlane {
     /// Schedules a retry for a call or cast that certainly wasn't delivered. The message is routed
     /// again after a short wait.
     pub(super) fn on_undelivered(self: &Arc<Self>, head: &CallHead<'_>, body: &[u8]) {
-        if head.species == FEEDS {
+        if head.species == SERVICE {
             // Such a call is for one nest, and has no other route. Its caller repeats it.
             if self.is_me(head.origin) {
                 self.settle(head.id, Err(CallError::Interrupted));

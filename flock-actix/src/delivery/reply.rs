@@ -116,7 +116,7 @@ pub(crate) enum Claim {
 
 impl ReplyTo {
     /// Sends an answer that is already encoded, or an error.
-    pub(super) fn send(mut self, outcome: Result<Bytes, CallError>) {
+    pub(crate) fn send(mut self, outcome: Result<Bytes, CallError>) {
         self.put(outcome.as_deref().map_err(Clone::clone));
     }
 

@@ -11,6 +11,7 @@ use serde_json::{Value, json};
 use crate::control::events::journal::Line;
 use crate::delivery::DataPlane;
 use crate::delivery::bird_entry::BirdPhase;
+use crate::feeds::Feeds;
 use crate::flock::Flock;
 use crate::inspector::stored::Kept;
 use crate::inspector::{Inspector, Query};
@@ -141,7 +142,7 @@ struct Instance {
 pub(super) async fn describe(flock: &Flock, name: BirdName, for_peer: bool) -> Option<Details> {
     let (plane, events) = (flock.plane(), flock.core().events.journal.about(&name, for_peer));
     let entry = plane.table.find(name.as_str(), name.hash64());
-    let followers = plane.feeds.sources.find(&name).map(|feed| feed.followers());
+    let followers = Feeds::of(plane).sources.find(&name).map(|feed| feed.followers());
     let local = entry.and_then(|entry| {
         entry.with(|it| {
             let (restarts, last_restart) = it.restarts();

@@ -8,6 +8,7 @@ use flock_proto::{BirdName, Nest, NestName};
 use serde::{Deserialize, Serialize};
 
 use crate::durable::storage::{Operation, Storage};
+use crate::feeds::Feeds;
 use crate::flock::Flock;
 use crate::inspector::rates::{Tally, WINDOW, Window};
 use crate::inspector::species::{self, AllSpecies};
@@ -168,7 +169,7 @@ impl Reporter {
         report.species = plane.all_species().map(|it| it.name.to_owned()).collect();
         let figures = &mut report.figures;
         (figures.version, figures.queued) = (env!("CARGO_PKG_VERSION").to_owned(), census.queued);
-        figures.followers = Some(plane.feeds.counts.followers.load(Relaxed));
+        figures.followers = Some(Feeds::of(plane).counts.followers.load(Relaxed));
         figures.restarts =
             plane.all_species().flat_map(|it| &it.restarts).map(|it| it.load(Relaxed)).sum();
         figures.birds.extend((census.unplaced > 0).then(|| ("unplaced".into(), census.unplaced)));

@@ -14,9 +14,9 @@ use prometheus_client::registry::Registry;
 
 use crate::control::core_handle::Core;
 use crate::delivery::DataPlane;
-use crate::delivery::feeds::FeedCounts;
 use crate::delivery::species::Restart;
 use crate::durable::storage::{Operation, Storage};
+use crate::feeds::{FeedCounts, Feeds};
 use crate::flock::Flock;
 use crate::monitor::census::{Calls, Census};
 use crate::monitor::health::Problem;
@@ -72,7 +72,7 @@ impl Collector for NestCollector {
         health(out, flock)?;
         process(out, plane)?;
         calls(out, plane)?;
-        feeds(out, &plane.feeds.counts)?;
+        feeds(out, &Feeds::of(plane).counts)?;
         plane.storage.get().map_or(Ok(()), |storage| store(out, storage))?;
         let read = |nest: &Nest| CoreFigures {
             counters: nest.counters(),

@@ -15,6 +15,7 @@ use crate::delivery::bird_entry::BirdPhase;
 use crate::delivery::effects::InstanceEnd;
 use crate::delivery::ending::Ending;
 use crate::delivery::species::Restart;
+use crate::feeds::Feeds;
 use crate::supervision::bird_task::Restarter;
 use crate::supervision::drain::Drain;
 use crate::supervision::failures::Failures;
@@ -32,7 +33,7 @@ impl Restarter {
     pub(super) async fn has_ended<B: Bird>(&mut self, end: InstanceEnd) -> bool {
         let end = if B::DURABLE { self.finish_commits::<B>(end).await } else { end };
         let is_stop = matches!(end, InstanceEnd::Itself | InstanceEnd::Stopped(EndWhy::Stopped, _));
-        self.plane().feeds.sources.end(self.name(), is_stop && !self.plane().is_closed());
+        Feeds::of(self.plane()).sources.end(self.name(), is_stop && !self.plane().is_closed());
         let retried = match end {
             InstanceEnd::Crashed(reason) | InstanceEnd::NotHatched(reason)
                 if self.is_first_hatch() =>

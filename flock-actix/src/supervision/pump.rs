@@ -20,6 +20,7 @@ use crate::delivery::terms::Wrapped;
 use crate::delivery::unanswered_calls::{Admits, InFlight, LazyInFlight};
 use crate::durable::turns::Turns;
 use crate::error::CallError;
+use crate::feeds::Feeds;
 use crate::spans;
 use crate::supervision::admission::{Admission, Need};
 use crate::supervision::alarm::{self, Alarm};
@@ -262,6 +263,6 @@ pub(super) fn merge_states<B: Bird>(bird: &mut B, entry: &BirdEntry, in_flight: 
         if let Err(why) = (migration.merge)(&entry.home, bird, state) {
             entry.home.nest.event(Event::StateLost { bird: entry.name.clone(), why });
         }
-        entry.home.feeds.sources.restart(&entry.name);
+        Feeds::of(&entry.home).sources.restart(&entry.name);
     }
 }

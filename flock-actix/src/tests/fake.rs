@@ -23,6 +23,7 @@ use crate::delivery::effects::HatchOrder;
 use crate::delivery::inbox::InboxLimits;
 use crate::delivery::species::Species;
 use crate::delivery::{DataPlane, Settings};
+use crate::feeds::Feeds;
 use crate::flock::Flock;
 use crate::flock::parts::NestParts;
 use crate::flock::router::Router;
@@ -151,7 +152,9 @@ fn plane(me: NestId, nests: &[NestId], net: &Arc<MemNet>, settings: Settings) ->
     species.insert(SpeciesId::of(NEVER_BEGINS), never_begins);
     launchers.0.insert(SpeciesId::of(NEVER_BEGINS), |_, _| panic!("no instance can start"));
     let view = view(me, nests, |_| Via::Link);
-    let plane = DataPlane::new(nest_name(me), view, species, settings, Clock::new(), core.clone());
+    let feeds = Box::new(Feeds::default());
+    let plane =
+        DataPlane::new(nest_name(me), view, species, settings, Clock::new(), core.clone(), feeds);
     let _ = core.plane.set(Arc::downgrade(&plane));
     let flock = flock_around(&plane);
     start_supervisors(&flock, &launchers);

@@ -8,9 +8,9 @@ use std::sync::{Arc, Mutex, Weak};
 
 use tokio::sync::oneshot;
 
-use crate::delivery::feeds::follower::Follower;
-use crate::delivery::feeds::mirror::Seat;
-use crate::delivery::feeds::record::Record;
+use crate::feeds::follower::Follower;
+use crate::feeds::mirror::Seat;
+use crate::feeds::record::Record;
 use crate::runtime::lock;
 
 /// A follower, and where to send its seat and the presence list at that position.

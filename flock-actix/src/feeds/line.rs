@@ -4,25 +4,21 @@
 //! Both calls can be repeated, so a session outlasts a broken link.
 
 use std::collections::BTreeMap;
-use std::future::poll_fn;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use flock_proto::{DataFrame, MessageId, NestId, Step, Time, View, pass_on};
+use flock_proto::{MessageId, Time, View};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use tokio::sync::Notify;
 use tokio::time::sleep;
 
 use crate::delivery::DataPlane;
-use crate::delivery::envelope::CallInfo;
-use crate::delivery::feeds::Partner;
-use crate::delivery::feeds::mirror::{EndedFollowers, Mirror};
-use crate::delivery::feeds::outlet::{HOLD_FOR, PULL_WITHIN};
-use crate::delivery::feeds::wire::{
-    self, Batch, FEEDS, Item, PULL, Pull, Session, UNFOLLOW, Unfollow,
-};
 use crate::error::CallError;
+use crate::feeds::mirror::{EndedFollowers, Mirror};
+use crate::feeds::outlet::{HOLD_FOR, PULL_WITHIN};
+use crate::feeds::wire::{self, Batch, Item, PULL, Pull, Session, UNFOLLOW, Unfollow};
+use crate::feeds::{Feeds, Partner};
 use crate::runtime::lock;
 
 /// The deadline of one call. The other nest holds a pull for a part of that time.
@@ -109,7 +105,7 @@ impl Line {
     ) -> Option<R> {
         let (body, begun) = (wire::encode(&message).ok()?, plane.now());
         loop {
-            match plane.call_outlet(self.session.0, id, &body).await {
+            match plane.call_service(self.session.0, id, &body, ANSWER_WITHIN).await {
                 Ok(answer) => return Some(answer),
                 Err(CallError::NotDecodable(_)) => return None,
                 Err(_) if plane.now().since(begun) > PULL_WITHIN + HOLD_FOR => return None,
@@ -121,7 +117,7 @@ impl Line {
     /// Makes the line's followers follow again.
     fn end(self: &Arc<Self>, plane: &Arc<DataPlane>) {
         let Some(mirrors) = lock(&self.mirrors).take() else { return };
-        lock(&plane.feeds.lines.by_session).remove(&self.session);
+        lock(&Feeds::of(plane).lines.by_session).remove(&self.session);
         self.ending.notify_waiters();
         mirrors.values().for_each(|mirror| mirror.apply(plane, [Item::Closed]));
     }
@@ -159,7 +155,7 @@ impl Lines {
     }
 
     pub(super) fn sweep(&self, plane: &Arc<DataPlane>, view: &View, now: Time) {
-        plane.feeds.sources.leave(None, &self.ended_here.take());
+        Feeds::of(plane).sources.leave(None, &self.ended_here.take());
         self.end(plane, |line| lock(&line.partner).is_gone(view, now));
     }
 
@@ -170,32 +166,5 @@ impl Lines {
     fn end(&self, plane: &Arc<DataPlane>, which: impl Fn(&Line) -> bool) {
         let lines: Vec<_> = lock(&self.by_session).values().cloned().collect();
         lines.iter().filter(|line| which(line)).for_each(|line| line.end(plane));
-    }
-}
-
-impl DataPlane {
-    /// Calls another nest's outlets. The link connects the two data threads, which no bird can block.
-    async fn call_outlet<R: DeserializeOwned + Send + 'static>(
-        &self,
-        dest: NestId,
-        message: MessageId,
-        body: &[u8],
-    ) -> Result<R, CallError> {
-        let view = self.view();
-        let Step::Forward { link, .. } = pass_on(&view, dest, 0) else {
-            return Err(CallError::Interrupted);
-        };
-        let link = self.link(link, None).ok_or(CallError::Interrupted)?;
-        let mut info = CallInfo::new(self.me(), FEEDS, message);
-        let answer = self.pending.add(&mut info, ANSWER_WITHIN, None, Some(link.id()));
-        let answer = answer.ok_or(CallError::Overloaded)?;
-        let head = self.head(&info, "flock.feeds", dest, view.fingerprint(), ANSWER_WITHIN);
-        let call = DataFrame::Call(head, body);
-        if call.write(|head, body| link.append_one_of(1, head, body)).is_err() {
-            self.pending.remove(info.id);
-            return Err(CallError::Overloaded);
-        }
-        drop((view, link));
-        poll_fn(|cx| answer.poll(cx)).await
     }
 }

@@ -12,14 +12,15 @@ use tokio::sync::oneshot;
 
 use crate::delivery::DataPlane;
 use crate::delivery::bird_entry::BirdEntry;
-use crate::delivery::feeds::mirror::Mirror;
-use crate::delivery::feeds::outlet::Outlet;
-use crate::delivery::feeds::record::{Change, Content, Record};
-use crate::delivery::feeds::roster::{Connection, Parting, Roster};
-use crate::delivery::feeds::wire::{
+use crate::error::CallError;
+use crate::feeds::Feeds;
+use crate::feeds::mirror::Mirror;
+use crate::feeds::outlet::Outlet;
+use crate::feeds::record::{Change, Content, Record};
+use crate::feeds::roster::{Connection, Parting, Roster};
+use crate::feeds::wire::{
     FeedId, Inherited, Item, Presence, Refusal, Session, check_presence_size,
 };
-use crate::error::CallError;
 use crate::runtime::lock;
 
 /// How often changes of presence go out.
@@ -125,12 +126,12 @@ impl Source {
     /// Makes the feed of the instance that is hatching. `None` if it has one already.
     pub(crate) fn open(entry: &Arc<BirdEntry>, terms: Terms) -> Option<Arc<Self>> {
         let plane = &entry.home;
-        let mut by_name = lock(&plane.feeds.sources.by_name);
+        let mut by_name = lock(&Feeds::of(plane).sources.by_name);
         if let Some(source) = by_name.get(&entry.name) {
             // A `restore` that has failed leaves its feed to `hatch`.
             return (!source.has_handle.swap(true, Ordering::Relaxed)).then(|| source.clone());
         }
-        let (id, opened) = ((plane.me(), plane.feeds.fresh_number()), plane.now());
+        let (id, opened) = ((plane.me(), Feeds::of(plane).fresh_number()), plane.now());
         let (has_handle, state) = (AtomicBool::new(true), Mutex::default());
         let source = Arc::new(Self { entry: entry.clone(), has_handle, id, terms, opened, state });
         if !plane.is_closed() {
@@ -221,7 +222,7 @@ impl Source {
             Step::Restart => self.close_taps(state, Parting::Returns, |_| true),
             Step::Close { is_stopped } => {
                 for tap in &state.taps {
-                    lock(&self.plane().feeds.sources.by_tap).remove(&tap.id);
+                    lock(&Feeds::of(self.plane()).sources.by_tap).remove(&tap.id);
                     tap.send(self.plane(), if is_stopped { Item::Stopped } else { Item::Closed });
                 }
                 *state = State { is_closed: true, ..State::default() };
@@ -234,7 +235,7 @@ impl Source {
         let behind = state.taps.iter().filter(|tap| !tap.send(plane, Item::Record(record.clone())));
         let behind: Vec<_> = behind.map(|tap| tap.id).collect();
         if !behind.is_empty() {
-            plane.feeds.counts.lags.fetch_add(behind.len() as u64, Ordering::Relaxed);
+            Feeds::of(plane).counts.lags.fetch_add(behind.len() as u64, Ordering::Relaxed);
             self.close_taps(state, Parting::Returns, |tap| behind.contains(&tap.id));
         }
     }
@@ -288,11 +289,11 @@ impl Source {
     /// Returns the position of the new tap.
     fn open_tap(self: &Arc<Self>, state: &mut State, nest: Option<NestId>) -> usize {
         let plane = self.plane();
-        let id = plane.feeds.fresh_number();
-        lock(&plane.feeds.sources.by_tap).insert(id, self.clone());
+        let id = Feeds::of(plane).fresh_number();
+        lock(&Feeds::of(plane).sources.by_tap).insert(id, self.clone());
         let sink = match nest {
-            Some(nest) => Sink::Elsewhere(plane.feeds.outlets.open_tap(plane, nest, id)),
-            None => Sink::Here(Mirror::new(plane, id, plane.feeds.lines.ended_here.clone())),
+            Some(nest) => Sink::Elsewhere(Feeds::of(plane).outlets.open_tap(plane, nest, id)),
+            None => Sink::Here(Mirror::new(plane, id, Feeds::of(plane).lines.ended_here.clone())),
         };
         let tap = Tap { id, sink, followers: BTreeMap::new() };
         tap.send(plane, Item::Opened(self.id, state.roster.list()));
@@ -323,7 +324,7 @@ impl Source {
         for tap in state.taps.extract_if(.., |tap| which(tap)) {
             let now = plane.now();
             tap.followers.values().flatten().for_each(|it| state.roster.leave(it, parting, now));
-            lock(&plane.feeds.sources.by_tap).remove(&tap.id);
+            lock(&Feeds::of(plane).sources.by_tap).remove(&tap.id);
             tap.send(plane, Item::Closed);
         }
         self.note_changes(state);
@@ -332,7 +333,7 @@ impl Source {
     /// Schedules the next batch of presence, or lets a bird without followers become idle.
     fn note_changes(self: &Arc<Self>, state: &mut State) {
         if !state.roster.is_settled() && !self.plane().is_closed() {
-            let mut unsettled = lock(&self.plane().feeds.sources.unsettled);
+            let mut unsettled = lock(&Feeds::of(self.plane()).sources.unsettled);
             unsettled.entry(self.id.1).or_insert_with(|| self.clone());
         } else if state.taps.is_empty() {
             state.awake = None;

@@ -10,7 +10,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use flock_proto::Time;
 
-use crate::delivery::feeds::record::{Change, Record, entry_weight};
+use crate::feeds::record::{Change, Record, entry_weight};
 
 /// The limit for the weight of all connections.
 const MAX_WEIGHT: usize = 4 << 20;
@@ -170,7 +170,7 @@ impl Roster {
 
 #[cfg(test)]
 mod tests {
-    use crate::delivery::feeds::roster::*;
+    use crate::feeds::roster::*;
 
     fn at(millis: u64) -> Time {
         Time::from_micros(1_000_000 + millis * 1000)

@@ -15,10 +15,11 @@ use tokio::time::{sleep, timeout};
 use crate::delivery::DataPlane;
 use crate::delivery::courier::ATTEMPTS_THAT_CRASH;
 use crate::delivery::envelope::CallInfo;
-use crate::delivery::feeds::follower::{Follower, Request, Start};
-use crate::delivery::feeds::mirror::Seat;
-use crate::delivery::feeds::wire::{self, FOLLOW, FollowAnswer, FollowCall, Inherited, Refusal};
 use crate::error::{CallError, FollowError};
+use crate::feeds::Feeds;
+use crate::feeds::follower::{Follower, Request, Start};
+use crate::feeds::mirror::Seat;
+use crate::feeds::wire::{self, FOLLOW, FollowAnswer, FollowCall, Inherited, Refusal};
 use crate::runtime::lock;
 
 /// How many calls this nest makes to one bird at a time. They leave room in the bird's inbox.
@@ -203,7 +204,7 @@ fn key(request: &Request) -> Key {
 }
 
 async fn work(plane: Arc<DataPlane>, key: Key) {
-    let calls = &plane.feeds.calls;
+    let calls = &Feeds::of(&plane).calls;
     while let Some((mut waiting, inherited)) = calls.next(&key) {
         let permit = match waiting.until {
             None => calls.returns.acquire().await.ok(),
@@ -276,7 +277,7 @@ async fn call(
     crashes: &mut u32,
 ) -> Result<(Seat, Start, Hlc), FollowError> {
     let Request { bird, species, why_not_started, message, body, presence } = &follower.request;
-    let (feeds, within) = (&plane.feeds, plane.settings.call_deadline);
+    let (feeds, within) = (Feeds::of(plane), plane.settings.call_deadline);
     let mut ticket = feeds.tickets.issue(feeds.fresh_number(), follower);
     let (replaces, made) = follower.last_call();
     let call = wire::encode(&FollowCall {

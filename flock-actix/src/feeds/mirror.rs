@@ -12,10 +12,11 @@ use slab::Slab;
 use tokio::sync::Notify;
 
 use crate::delivery::DataPlane;
-use crate::delivery::feeds::backlog::Backlog;
-use crate::delivery::feeds::follower::Follower;
-use crate::delivery::feeds::record::{Content, Record};
-use crate::delivery::feeds::wire::{FeedId, Item};
+use crate::feeds::Feeds;
+use crate::feeds::backlog::Backlog;
+use crate::feeds::follower::Follower;
+use crate::feeds::record::{Content, Record};
+use crate::feeds::wire::{FeedId, Item};
 use crate::runtime::lock;
 
 pub(super) struct Mirror {
@@ -95,7 +96,7 @@ impl Ring {
 
 impl Mirror {
     pub(super) fn new(plane: &DataPlane, tap: u64, ended: Arc<EndedFollowers>) -> Arc<Self> {
-        let backlog = Backlog::new(&plane.feeds.counts.queued);
+        let backlog = Backlog::new(&Feeds::of(plane).counts.queued);
         let state = Mutex::new(State {
             feed: None,
             present: BTreeMap::new(),
@@ -152,7 +153,7 @@ impl Mirror {
                 followers.iter().filter_map(|(it, ticket)| Some((it.upgrade()?, *ticket)));
             match is_stopped {
                 true => followers.for_each(|(follower, ticket)| follower.stop(ticket)),
-                false => plane.feeds.calls.repeat(plane, followers, inherited),
+                false => Feeds::of(plane).calls.repeat(plane, followers, inherited),
             }
         }
         wakers.into_iter().for_each(Waker::wake);
@@ -160,7 +161,7 @@ impl Mirror {
 
     /// Gives the follower with this ticket a seat at the end of the ring.
     fn seat(self: &Arc<Self>, plane: &DataPlane, ticket: u64) {
-        let Some((follower, to)) = plane.feeds.tickets.redeem(ticket) else {
+        let Some((follower, to)) = Feeds::of(plane).tickets.redeem(ticket) else {
             return self.ended_followers.add(self.tap, ticket);
         };
         let mut state = lock(&self.state);

@@ -2,19 +2,16 @@
 //! of every version can relay them.
 
 use bytes::Bytes;
-use flock_proto::{BirdName, Hlc, MessageId, NestId, SpeciesId};
+use flock_proto::{BirdName, Hlc, MessageId, NestId};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use crate::codec::{self, Format};
-use crate::delivery::feeds::record::Record;
 use crate::error::CallError;
+use crate::feeds::record::Record;
 
 /// The call to a bird that begins to follow it: a [`FollowCall`], answered by a [`FollowAnswer`].
 pub(crate) const FOLLOW: MessageId = MessageId::of("flock.follow");
-
-/// The species in calls that are meant for a nest itself, and not for one of its birds.
-pub(crate) const FEEDS: SpeciesId = SpeciesId::of("flock.feeds");
 
 /// A [`Pull`], answered by the next [`Batch`], or by `None` if the session is over.
 pub(super) const PULL: MessageId = MessageId::of("flock.pull");
@@ -146,8 +143,8 @@ pub(crate) fn encode_value<T: Serialize + DeserializeOwned>(
 
 #[cfg(test)]
 mod tests {
-    use crate::delivery::feeds::record::{Change, Content};
-    use crate::delivery::feeds::wire::*;
+    use crate::feeds::record::{Change, Content};
+    use crate::feeds::wire::*;
 
     /// The message as JSON, which shows the names and the nesting of its MessagePack.
     fn shown<T: Serialize + DeserializeOwned>(message: &T) -> String {

@@ -1,6 +1,8 @@
 //! Carries the events and the presence list of a bird to its followers on all nests.
 //! `docs/internals/feeds.md` describes the way of an event.
 //!
+//! Uses `delivery`, which knows feeds only as its [`Service`].
+//!
 //! On the bird's nest:
 //!
 //! - `source`: the feed of one instance. It has a *tap* for each nest with followers.
@@ -30,7 +32,7 @@ mod backlog;
 mod doubts;
 mod follow_calls;
 pub(crate) mod follower;
-mod joining;
+pub(crate) mod joining;
 mod line;
 mod mirror;
 mod outlet;
@@ -40,19 +42,22 @@ pub(crate) mod source;
 mod tickets;
 pub(crate) mod wire;
 
+use std::any::Any;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::time::Duration;
 
-use flock_proto::{NestId, Time, View};
+use flock_proto::{MessageId, NestId, Time, View};
 
 use crate::delivery::DataPlane;
-use crate::delivery::feeds::doubts::Doubts;
-use crate::delivery::feeds::follow_calls::FollowCalls;
-use crate::delivery::feeds::line::Lines;
-use crate::delivery::feeds::outlet::Outlets;
-use crate::delivery::feeds::source::Sources;
-use crate::delivery::feeds::tickets::Tickets;
+use crate::delivery::reply::ReplyTo;
+use crate::delivery::service::Service;
+use crate::feeds::doubts::Doubts;
+use crate::feeds::follow_calls::FollowCalls;
+use crate::feeds::line::Lines;
+use crate::feeds::outlet::Outlets;
+use crate::feeds::source::Sources;
+use crate::feeds::tickets::Tickets;
 
 /// How long a nest may be missing from this nest's view before it has ever been there. A call can
 /// arrive before the news that its nest has joined.
@@ -89,28 +94,37 @@ pub(crate) struct FeedCounts {
 }
 
 impl Feeds {
+    /// Returns the feeds of the nest that has this data plane.
+    #[inline]
+    pub(crate) fn of(plane: &DataPlane) -> &Self {
+        let service: &dyn Any = &*plane.service;
+        service.downcast_ref().expect("each data plane is made with feeds as its service")
+    }
+
     /// Returns a number above 0 that this nest hasn't used for a feed, tap, session or ticket.
     fn fresh_number(&self) -> u64 {
         self.last_number.fetch_add(1, Ordering::Relaxed) + 1
     }
 }
 
-impl DataPlane {
-    /// The periodic work for feeds.
-    pub(super) fn sweep_feeds(self: &Arc<Self>, now: Time) {
-        let view = self.view.load();
-        self.feeds.lines.sweep(self, &view, now);
-        self.feeds.outlets.sweep(self, &view, now);
-        self.feeds.sources.sweep(now);
-        self.feeds.doubts.sweep(self, now);
+impl Service for Feeds {
+    fn on_call(&self, plane: &Arc<DataPlane>, message: MessageId, body: &[u8], reply: ReplyTo) {
+        self.outlets.on_call(plane, message, body, reply);
     }
 
-    /// Ends all followers on this nest, because it shuts down.
-    pub(super) fn close_feeds(self: &Arc<Self>) {
-        self.feeds.sources.close();
-        self.feeds.outlets.close();
-        self.feeds.lines.close(self);
-        self.feeds.calls.close();
+    fn sweep(&self, plane: &Arc<DataPlane>, now: Time) {
+        let view = plane.view();
+        self.lines.sweep(plane, &view, now);
+        self.outlets.sweep(plane, &view, now);
+        self.sources.sweep(now);
+        self.doubts.sweep(plane, now);
+    }
+
+    fn close(&self, plane: &Arc<DataPlane>) {
+        self.sources.close();
+        self.outlets.close();
+        self.lines.close(plane);
+        self.calls.close();
     }
 }
 

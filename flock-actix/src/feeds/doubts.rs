@@ -10,9 +10,10 @@ use flock_proto::{BirdName, MessageId, SpeciesId, Time};
 
 use crate::delivery::DataPlane;
 use crate::delivery::envelope::CallInfo;
-use crate::delivery::feeds::wire;
 use crate::durable::trust::Epoch;
 use crate::error::CallError;
+use crate::feeds::Feeds;
+use crate::feeds::wire;
 use crate::runtime::lock;
 
 /// The pause between two rounds of checks while this nest is in doubt, or the store fails.
@@ -37,7 +38,7 @@ impl Doubts {
         if (epoch.is_some() && epoch == state.checked) || now < state.next_round {
             return;
         }
-        let birds = plane.feeds.sources.followed_durable_birds();
+        let birds = Feeds::of(plane).sources.followed_durable_birds();
         if birds.is_empty() {
             // A follower's own call makes the bird check.
             state.checked = epoch;
@@ -49,7 +50,7 @@ impl Doubts {
         plane.clone().spawn(async move {
             let is_done = call_all(&plane, &birds).await;
             let (checked, next_round) = (epoch.filter(|_| is_done), plane.now() + PAUSE);
-            *lock(&plane.feeds.doubts.0) = State { checked, next_round };
+            *lock(&Feeds::of(&plane).doubts.0) = State { checked, next_round };
         });
     }
 }

@@ -8,20 +8,18 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use bytes::Bytes;
-use flock_proto::{CallHead, NestId, Time, View};
+use flock_proto::{MessageId, NestId, Time, View};
 
 use crate::codec;
 use crate::delivery::DataPlane;
-use crate::delivery::envelope::Envelope;
-use crate::delivery::feeds::Partner;
-use crate::delivery::feeds::backlog::Backlog;
-use crate::delivery::feeds::record::OVERHEAD;
-use crate::delivery::feeds::roster::Parting;
-use crate::delivery::feeds::wire::{self, Batch, Item, PULL, Pull, Session, UNFOLLOW, Unfollow};
 use crate::delivery::reply::ReplyTo;
 use crate::error::CallError;
+use crate::feeds::backlog::Backlog;
+use crate::feeds::record::OVERHEAD;
+use crate::feeds::roster::Parting;
+use crate::feeds::wire::{self, Batch, Item, PULL, Pull, Session, UNFOLLOW, Unfollow};
+use crate::feeds::{Feeds, Partner};
 use crate::runtime::lock;
-use crate::transport::interface::DataLink;
 
 /// A batch is full at this weight. Each tap may add [`SHARE`] to it before the next has its turn.
 const BATCH: usize = 256 << 10;
@@ -188,13 +186,15 @@ pub(super) struct Outlets(Mutex<BTreeMap<(NestId, u64), Arc<Outlet>>>);
 impl Outlets {
     /// Adds a tap to the outlet for this nest, which is opened if necessary.
     pub(super) fn open_tap(&self, plane: &DataPlane, nest: NestId, tap: u64) -> Arc<Outlet> {
-        let queue =
-            Queue { items: VecDeque::new(), backlog: Backlog::new(&plane.feeds.counts.queued) };
+        let queue = Queue {
+            items: VecDeque::new(),
+            backlog: Backlog::new(&Feeds::of(plane).counts.queued),
+        };
         let mut outlets = lock(&self.0);
         let newest = outlets.range((nest, 0)..=(nest, u64::MAX)).next_back();
         let open = newest.map(|(_, outlet)| outlet.clone()).filter(|it| !it.is_closed());
         let outlet = open.unwrap_or_else(|| {
-            let (number, now) = (plane.feeds.fresh_number(), plane.now());
+            let (number, now) = (Feeds::of(plane).fresh_number(), plane.now());
             let state = Mutex::new(State {
                 partner: Partner::new(nest, now),
                 queues: BTreeMap::new(),
@@ -213,6 +213,37 @@ impl Outlets {
         outlet
     }
 
+    /// Handles a call from another nest's line.
+    pub(super) fn on_call(
+        &self,
+        plane: &DataPlane,
+        message: MessageId,
+        body: &[u8],
+        reply: ReplyTo,
+    ) {
+        let origin = reply.origin;
+        let outlet = |session| self.find(origin, session);
+        match message {
+            PULL if let Ok(Pull(session, number)) = codec::decode(body) => match outlet(session) {
+                Some(outlet) => outlet.on_pull(number, reply, plane.now()),
+                None if plane.is_me(session.0) => end_session(reply),
+                // An older nest that relayed the call has routed it by its name.
+                None => reply.fail(CallError::Interrupted),
+            },
+            UNFOLLOW if let Ok(Unfollow(session, followers)) = codec::decode(body) => {
+                if !plane.is_me(session.0) {
+                    return reply.fail(CallError::Interrupted);
+                }
+                Feeds::of(plane).sources.leave(Some(origin), &followers);
+                reply.send(wire::encode(&()));
+            }
+            _ => {
+                plane.count_bad_frame();
+                reply.fail(CallError::NotHeard);
+            }
+        }
+    }
+
     fn find(&self, nest: NestId, session: Session) -> Option<Arc<Outlet>> {
         lock(&self.0).get(&(nest, session.1)).filter(|it| it.session == session).cloned()
     }
@@ -225,47 +256,11 @@ impl Outlets {
             parting.inspect(|parting| over.push((state.close(), *parting))).is_none()
         });
         for (taps, parting) in over {
-            taps.into_iter().for_each(|tap| plane.feeds.sources.close_tap(tap, parting));
+            taps.into_iter().for_each(|tap| Feeds::of(plane).sources.close_tap(tap, parting));
         }
     }
 
     pub(super) fn close(&self) {
         std::mem::take(&mut *lock(&self.0)).values().for_each(|it| _ = lock(&it.state).close());
-    }
-}
-
-impl DataPlane {
-    /// Handles a call from another nest to this nest's outlets.
-    #[cold]
-    pub(in crate::delivery) fn on_outlet_call(
-        self: &Arc<Self>,
-        link: Option<&Arc<dyn DataLink>>,
-        head: &CallHead<'_>,
-        body: &[u8],
-    ) {
-        let Some(Envelope::Encoded(call)) = self.envelope(link, head, &[]) else { return };
-        // No other answer is to be waited for.
-        let mut reply = call.into_reply();
-        reply.alone = true;
-        let outlet = |session| self.feeds.outlets.find(head.origin, session);
-        match head.message {
-            PULL if let Ok(Pull(session, number)) = codec::decode(body) => match outlet(session) {
-                Some(outlet) => outlet.on_pull(number, reply, self.now()),
-                None if self.is_me(session.0) => end_session(reply),
-                // An older nest that relayed the call has routed it by its name.
-                None => reply.fail(CallError::Interrupted),
-            },
-            UNFOLLOW if let Ok(Unfollow(session, followers)) = codec::decode(body) => {
-                if !self.is_me(session.0) {
-                    return reply.fail(CallError::Interrupted);
-                }
-                self.feeds.sources.leave(Some(head.origin), &followers);
-                reply.send(wire::encode(&()));
-            }
-            _ => {
-                self.count_bad_frame();
-                reply.fail(CallError::NotHeard);
-            }
-        }
     }
 }

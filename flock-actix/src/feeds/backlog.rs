@@ -48,7 +48,7 @@ impl Drop for Backlog {
 
 #[cfg(test)]
 mod tests {
-    use crate::delivery::feeds::backlog::*;
+    use crate::feeds::backlog::*;
 
     #[test]
     fn queues_become_short_while_their_nest_is_full() {

@@ -8,10 +8,11 @@ use bytes::Bytes;
 use flock_proto::{BirdName, Hlc, MessageId, SpeciesId};
 
 use crate::delivery::DataPlane;
-use crate::delivery::feeds::mirror::{Over, Seat};
-use crate::delivery::feeds::record::Record;
-use crate::delivery::feeds::wire::Presence;
 use crate::error::{CallError, FollowError};
+use crate::feeds::Feeds;
+use crate::feeds::mirror::{Over, Seat};
+use crate::feeds::record::Record;
+use crate::feeds::wire::Presence;
 use crate::runtime::lock;
 
 /// The call of a follower.
@@ -78,12 +79,12 @@ impl Follower {
         let (unread, waker) = (state.start.replace(Box::new((seat, start))), state.waker.take());
         drop(state);
         drop(unread);
-        self.plane.feeds.counts.snapshots.fetch_add(1, Ordering::Relaxed);
+        Feeds::of(&self.plane).counts.snapshots.fetch_add(1, Ordering::Relaxed);
         waker.into_iter().for_each(Waker::wake);
         if is_stopped {
             self.stop(ticket);
         } else if is_closed {
-            self.plane.feeds.calls.repeat(&self.plane, [(self.clone(), ticket)], None);
+            Feeds::of(&self.plane).calls.repeat(&self.plane, [(self.clone(), ticket)], None);
         }
     }
 
@@ -109,7 +110,7 @@ impl Follower {
     }
 
     fn set_waiting(&self, state: &mut State, is_waiting: bool) {
-        let count = &self.plane.feeds.counts.waiting;
+        let count = &Feeds::of(&self.plane).counts.waiting;
         match (std::mem::replace(&mut state.is_waiting, is_waiting), is_waiting) {
             (false, true) => _ = count.fetch_add(1, Ordering::Relaxed),
             (true, false) => _ = count.fetch_sub(1, Ordering::Relaxed),
@@ -121,7 +122,7 @@ impl Follower {
 impl Drop for Follower {
     fn drop(&mut self) {
         self.set_waiting(&mut lock(&self.state), false);
-        self.plane.feeds.counts.followers.fetch_sub(1, Ordering::Relaxed);
+        Feeds::of(&self.plane).counts.followers.fetch_sub(1, Ordering::Relaxed);
     }
 }
 
@@ -147,9 +148,9 @@ impl Reader {
     pub(crate) fn new(plane: &Arc<DataPlane>, request: Request) -> Self {
         let state = Mutex::new(State { made: plane.hlc(), ..State::default() });
         let follower = Arc::new(Follower { plane: plane.clone(), request, state });
-        plane.feeds.counts.followers.fetch_add(1, Ordering::Relaxed);
+        Feeds::of(plane).counts.followers.fetch_add(1, Ordering::Relaxed);
         follower.set_waiting(&mut lock(&follower.state), true);
-        plane.feeds.calls.begin(plane, &follower);
+        Feeds::of(plane).calls.begin(plane, &follower);
         Self { follower, seat: None, is_over: false }
     }
 
@@ -173,8 +174,8 @@ impl Reader {
             self.is_over = true;
             if over == Over::Lagged {
                 let plane = &self.follower.plane;
-                plane.feeds.counts.lags.fetch_add(1, Ordering::Relaxed);
-                plane.feeds.calls.repeat(plane, [(self.follower.clone(), seat.ticket)], None);
+                Feeds::of(plane).counts.lags.fetch_add(1, Ordering::Relaxed);
+                Feeds::of(plane).calls.repeat(plane, [(self.follower.clone(), seat.ticket)], None);
             }
         }
         let mut state = lock(&self.follower.state);

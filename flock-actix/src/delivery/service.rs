@@ -1,0 +1,73 @@
+//! Calls to a nest itself, and not to one of its birds, and the [`Service`] that answers them.
+
+use std::any::Any;
+use std::future::poll_fn;
+use std::sync::Arc;
+use std::time::Duration;
+
+use flock_proto::{CallHead, DataFrame, MessageId, NestId, SpeciesId, Step, Time, pass_on};
+use serde::de::DeserializeOwned;
+
+use crate::delivery::DataPlane;
+use crate::delivery::envelope::{CallInfo, Envelope};
+use crate::delivery::reply::ReplyTo;
+use crate::error::CallError;
+use crate::transport::interface::DataLink;
+
+/// What such a call has in place of a bird's name and species.
+const NAME: &str = "flock.feeds";
+pub(super) const SERVICE: SpeciesId = SpeciesId::of(NAME);
+
+/// A layer above the data plane that lives as long as it does. The module `feeds` implements this.
+pub(crate) trait Service: Any + Send + Sync {
+    /// Answers a call from the service of another nest.
+    fn on_call(&self, plane: &Arc<DataPlane>, message: MessageId, body: &[u8], reply: ReplyTo);
+
+    /// Does the periodic work.
+    fn sweep(&self, plane: &Arc<DataPlane>, now: Time);
+
+    /// Ends all work, because the nest shuts down.
+    fn close(&self, plane: &Arc<DataPlane>);
+}
+
+impl DataPlane {
+    /// Calls another nest's service. The link connects the two data threads, which no bird can block.
+    pub(crate) async fn call_service<R: DeserializeOwned + Send + 'static>(
+        &self,
+        dest: NestId,
+        message: MessageId,
+        body: &[u8],
+        within: Duration,
+    ) -> Result<R, CallError> {
+        let view = self.view();
+        let Step::Forward { link, .. } = pass_on(&view, dest, 0) else {
+            return Err(CallError::Interrupted);
+        };
+        let link = self.link(link, None).ok_or(CallError::Interrupted)?;
+        let mut info = CallInfo::new(self.me(), SERVICE, message);
+        let answer = self.pending.add(&mut info, within, None, Some(link.id()));
+        let answer = answer.ok_or(CallError::Overloaded)?;
+        let head = self.head(&info, NAME, dest, view.fingerprint(), within);
+        let call = DataFrame::Call(head, body);
+        if call.write(|head, body| link.append_one_of(1, head, body)).is_err() {
+            self.pending.remove(info.id);
+            return Err(CallError::Overloaded);
+        }
+        drop((view, link));
+        poll_fn(|cx| answer.poll(cx)).await
+    }
+
+    #[cold]
+    pub(super) fn on_service_call(
+        self: &Arc<Self>,
+        link: Option<&Arc<dyn DataLink>>,
+        head: &CallHead<'_>,
+        body: &[u8],
+    ) {
+        let Some(Envelope::Encoded(call)) = self.envelope(link, head, &[]) else { return };
+        // No other answer is to be waited for.
+        let mut reply = call.into_reply();
+        reply.alone = true;
+        self.service.on_call(self, head.message, body, reply);
+    }
+}

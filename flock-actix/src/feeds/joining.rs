@@ -1,0 +1,149 @@
+//! Handles the call with which a follower begins: runs the user's message, and makes the follower's
+//! events begin where its handler has returned.
+
+use std::rc::Rc;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use flock_proto::MessageId;
+use tokio::sync::oneshot;
+
+use crate::codec;
+use crate::delivery::DataPlane;
+use crate::delivery::blame::Blame;
+use crate::delivery::boxed_call::BoxedCall;
+use crate::delivery::envelope::{CallInfo, EncodedCall, Envelope};
+use crate::delivery::reply::ReplyTo;
+use crate::delivery::unanswered_calls::LazyInFlight;
+use crate::error::CallError;
+use crate::feeds::Feeds;
+use crate::feeds::source::{Join, Source, Step};
+use crate::feeds::wire::{self, Accepted, FollowAnswer, FollowCall, MAX_SNAPSHOT, Refusal};
+
+type Snapshot = oneshot::Receiver<Result<Bytes, CallError>>;
+
+/// Must run in the bird's task. `hears` says whether the bird accepts a message, and `handle`
+/// runs its handler.
+pub(crate) fn on_follow(
+    call: EncodedCall,
+    hears: fn(MessageId) -> bool,
+    in_flight: &LazyInFlight,
+    handle: &mut dyn FnMut(BoxedCall),
+) {
+    let EncodedCall { info, body, reply, .. } = call;
+    let plane = reply.plane.clone();
+    let follow: FollowCall = match codec::decode(&body) {
+        Ok(follow) => follow,
+        Err(error) => return reply.fail(error),
+    };
+    let source = match admit(&plane, &follow, hears) {
+        Ok(source) => source,
+        Err(refusal) => return answer(reply, Ok(Err(refusal))),
+    };
+    let Some((inner, mut snapshot)) = inner_call(&plane, &info, &follow) else {
+        return reply.fail(CallError::Overloaded);
+    };
+    let mut reply = Some(reply);
+    let refuse = || reply.take().into_iter().for_each(|it| answer(it, Ok(Err(Refusal::Panicked))));
+    let blame = first_turn(&follow, in_flight, || handle(inner), refuse);
+    let Some(reply) = reply else { return };
+    let early = match snapshot.try_recv() {
+        Ok(Err(error)) => return reply.fail(error),
+        early => early.ok(),
+    };
+    let FollowCall { ticket, replaces, presence, inherited, .. } = follow;
+    let nest = Some(info.origin).filter(|it| !plane.is_me(*it));
+    let (joined, has_joined) = oneshot::channel();
+    let join = Join { nest, ticket, replaces, presence, inherited, joined };
+    source.take(Step::Join(Box::new(join)), || None);
+    let made = plane.hlc();
+    actix_rt::spawn(async move {
+        let snapshot = match early {
+            Some(snapshot) => snapshot,
+            None => snapshot.await.unwrap_or(Err(CallError::Interrupted)),
+        };
+        let outcome = match (snapshot.and_then(check_size), has_joined.await) {
+            (Ok(snapshot), Ok(joined)) => {
+                Ok(joined.map(|it| Accepted { session: it.session, made, snapshot }))
+            }
+            (Err(error), Ok(Ok(joined))) => {
+                source.leave(nest, joined.tap, ticket);
+                Err(error)
+            }
+            (snapshot, _) => Err(snapshot.err().unwrap_or(CallError::Interrupted)),
+        };
+        let outcome = match (outcome, blame.and_then(|it| it.has_panicked())) {
+            (Err(CallError::Crashed), Some(true)) => Ok(Err(Refusal::Panicked)),
+            (Err(CallError::Crashed), Some(false)) => Err(CallError::Interrupted),
+            (outcome, _) => outcome,
+        };
+        // Many large snapshots at once would fill the buffer that other answers need.
+        while let Some(link) = reply.link.as_ref().filter(|it| it.is_over_high_water()) {
+            link.drained().await;
+        }
+        answer(reply, outcome);
+    });
+}
+
+fn admit(
+    plane: &Arc<DataPlane>,
+    follow: &FollowCall,
+    hears: fn(MessageId) -> bool,
+) -> Result<Arc<Source>, Refusal> {
+    if !hears(MessageId(follow.message)) {
+        return Err(Refusal::NotHeard);
+    }
+    let source = Feeds::of(plane).sources.find(&follow.bird).ok_or(Refusal::NoFeed)?;
+    if let Some(presence) = &follow.presence {
+        source.check_presence(&presence.name, &presence.value).map_err(Refusal::BadPresence)?;
+    }
+    Ok(source)
+}
+
+/// Makes a call from this nest with the user's message. `None` if the nest is overloaded.
+fn inner_call(
+    plane: &Arc<DataPlane>,
+    outer: &CallInfo,
+    follow: &FollowCall,
+) -> Option<(BoxedCall, Snapshot)> {
+    let within = outer.deadline.since(plane.now());
+    let mut info = CallInfo::new(plane.me(), outer.species, MessageId(follow.message));
+    let snapshot = plane.pending_calls().add_encoded(&mut info, within)?;
+    match plane.own_envelope(follow.bird.as_str(), &info, &follow.body, within)? {
+        Envelope::Encoded(call) => Some((call, snapshot)),
+        Envelope::Typed(_) => None,
+    }
+}
+
+/// Runs the handler of the user's message. If the message is a repeat, watches it for panics.
+fn first_turn(
+    follow: &FollowCall,
+    in_flight: &LazyInFlight,
+    handle: impl FnOnce(),
+    on_panic: impl FnOnce(),
+) -> Option<Rc<Blame>> {
+    if follow.replaces.is_none() {
+        handle();
+        return None;
+    }
+    let in_flight = in_flight.get_or_init(Rc::default);
+    let blame = Blame::new(&in_flight.reminders, follow.gives_up);
+    in_flight.blame.set(Some(blame.clone()));
+    blame.run(handle, on_panic);
+    in_flight.blame.set(None);
+    Some(blame)
+}
+
+fn check_size(snapshot: Bytes) -> Result<Bytes, CallError> {
+    match snapshot.len() {
+        ..=MAX_SNAPSHOT => Ok(snapshot),
+        bytes => Err(CallError::NotEncodable(format!(
+            "the snapshot has {bytes} bytes, more than the {MAX_SNAPSHOT} that a feed allows; \
+             answer with the latest part only"
+        ))),
+    }
+}
+
+fn answer(reply: ReplyTo, outcome: Result<FollowAnswer, CallError>) {
+    reply.send(outcome.and_then(|answer| wire::encode(&answer)));
+}
