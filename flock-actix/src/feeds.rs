@@ -5,19 +5,19 @@
 //!
 //! On the bird's nest:
 //!
-//! - `source`: the feed of one instance. It has a *tap* for each nest with followers.
-//! - `roster`: who is present in a feed.
+//! - `publisher`: the feed of one instance. It has a *subscription* for each nest with followers.
+//! - `presence`: who is present in a feed.
 //! - `joining`: handles the call with which a follower begins.
-//! - `outlet`: what waits to be pulled by another nest.
-//! - `doubts`: makes followed durable birds check their rows after a partition.
+//! - `pull_server`: queues the items that another nest pulls.
+//! - `row_checks`: makes followed durable birds check their rows after a partition.
 //!
 //! On the follower's nest:
 //!
-//! - `line`: pulls from another nest's outlet.
-//! - `mirror`: this nest's end of a tap, with one ring of records for all its followers.
+//! - `pull_client`: pulls from another nest's pull server.
+//! - `replica`: this nest's end of a subscription, with one ring of records for all its followers.
 //! - `follower`: one follower, and how it reads.
 //! - `follow_calls`: makes and repeats the calls of the followers.
-//! - `tickets`: brings such a call together with its place in a mirror.
+//! - `pending_joins`: brings such a call together with its cursor in a replica.
 //!
 //! On both:
 //!
@@ -25,21 +25,21 @@
 //! - `record`: an encoded event or change of presence.
 //! - `backlog`: the limits for queues of records.
 //!
-//! Locks are taken in this order: a source, the table of outlets, an outlet. The locks of
-//! the follower's nest may be taken under a source's, but never the other way round.
+//! Locks are taken in this order: a publisher, the table of pull servers, a pull server. The locks
+//! of the follower's nest may be taken under a publisher's, but never the other way round.
 
 mod backlog;
-mod doubts;
 mod follow_calls;
 pub(crate) mod follower;
 pub(crate) mod joining;
-mod line;
-mod mirror;
-mod outlet;
+mod pending_joins;
+mod presence;
+pub(crate) mod publisher;
+mod pull_client;
+mod pull_server;
 pub(crate) mod record;
-mod roster;
-pub(crate) mod source;
-mod tickets;
+mod replica;
+mod row_checks;
 pub(crate) mod wire;
 
 use std::any::Any;
@@ -52,12 +52,12 @@ use flock_proto::{MessageId, NestId, Time, View};
 use crate::delivery::DataPlane;
 use crate::delivery::reply::ReplyTo;
 use crate::delivery::service::Service;
-use crate::feeds::doubts::Doubts;
 use crate::feeds::follow_calls::FollowCalls;
-use crate::feeds::line::Lines;
-use crate::feeds::outlet::Outlets;
-use crate::feeds::source::Sources;
-use crate::feeds::tickets::Tickets;
+use crate::feeds::pending_joins::PendingJoins;
+use crate::feeds::publisher::Publishers;
+use crate::feeds::pull_client::PullClients;
+use crate::feeds::pull_server::PullServers;
+use crate::feeds::row_checks::RowChecks;
 
 /// How long a nest may be missing from this nest's view before it has ever been there. A call can
 /// arrive before the news that its nest has joined.
@@ -66,12 +66,12 @@ const INTRODUCED_WITHIN: Duration = Duration::from_secs(2);
 /// All feeds of this nest's birds, and all followers on this nest.
 #[derive(Default)]
 pub(crate) struct Feeds {
-    pub(crate) sources: Sources,
-    outlets: Outlets,
-    doubts: Doubts,
-    lines: Lines,
+    pub(crate) publishers: Publishers,
+    servers: PullServers,
+    row_checks: RowChecks,
+    clients: PullClients,
     calls: FollowCalls,
-    tickets: Tickets,
+    joins: PendingJoins,
     last_number: AtomicU64,
     pub(crate) counts: FeedCounts,
 }
@@ -101,7 +101,8 @@ impl Feeds {
         service.downcast_ref().expect("each data plane is made with feeds as its service")
     }
 
-    /// Returns a number above 0 that this nest hasn't used for a feed, tap, session or ticket.
+    /// Returns a number above 0 that this nest hasn't used for a feed, subscription, session or
+    /// join.
     fn fresh_number(&self) -> u64 {
         self.last_number.fetch_add(1, Ordering::Relaxed) + 1
     }
@@ -109,32 +110,32 @@ impl Feeds {
 
 impl Service for Feeds {
     fn on_call(&self, plane: &Arc<DataPlane>, message: MessageId, body: &[u8], reply: ReplyTo) {
-        self.outlets.on_call(plane, message, body, reply);
+        self.servers.on_call(plane, message, body, reply);
     }
 
     fn sweep(&self, plane: &Arc<DataPlane>, now: Time) {
         let view = plane.view();
-        self.lines.sweep(plane, &view, now);
-        self.outlets.sweep(plane, &view, now);
-        self.sources.sweep(now);
-        self.doubts.sweep(plane, now);
+        self.clients.sweep(plane, &view, now);
+        self.servers.sweep(plane, &view, now);
+        self.publishers.sweep(now);
+        self.row_checks.sweep(plane, now);
     }
 
     fn close(&self, plane: &Arc<DataPlane>) {
-        self.sources.close();
-        self.outlets.close();
-        self.lines.close(plane);
+        self.publishers.close();
+        self.servers.close();
+        self.clients.close(plane);
         self.calls.close();
     }
 }
 
-/// The nest at the other end of a line.
-struct Partner {
+/// The nest at the other end of a session.
+struct Peer {
     id: NestId,
     is_gone_after: Time,
 }
 
-impl Partner {
+impl Peer {
     fn new(id: NestId, now: Time) -> Self {
         Self { id, is_gone_after: now + INTRODUCED_WITHIN }
     }

@@ -17,8 +17,8 @@ use crate::delivery::DataPlane;
 use crate::durable::turns::Turns;
 use crate::error::{CallError, PublishError};
 use crate::feeds::Feeds;
+use crate::feeds::publisher::{Committed, Limits, Publisher, Step};
 use crate::feeds::record::{Change, Content, Record};
-use crate::feeds::source::{Committed, Source, Step, Terms};
 use crate::feeds::wire::{MAX_EVENT, encode_value};
 
 /// A species whose birds can be [followed](crate::BirdRef::follow). Each bird needs a [`Feed`].
@@ -109,7 +109,7 @@ pub trait Publishes: Bird {
 /// # }
 /// ```
 pub struct Feed<B> {
-    source: Arc<Source>,
+    publisher: Arc<Publisher>,
     /// Set if the bird is durable.
     turns: Option<Rc<Turns>>,
     bird: PhantomData<fn() -> B>,
@@ -155,13 +155,13 @@ impl Hatching {
         let turns = self.gate.as_ref().map(Turns::of_hatch);
         let turns = turns.map(|it| it.context("the feed is available only within `hatch`"));
         let turns = turns.transpose()?;
-        let terms = Terms {
+        let limits = Limits {
             max_followers: B::MAX_FOLLOWERS,
             check_value: |plane, value| plane.decode::<B::Presence>(value).map(drop),
         };
-        let source = Source::open(&self.entry, terms)
+        let publisher = Publisher::open(&self.entry, limits)
             .context("a bird has one feed; use an enum for several kinds of event")?;
-        Ok(Feed { source, turns, bird: PhantomData })
+        Ok(Feed { publisher, turns, bird: PhantomData })
     }
 }
 
@@ -173,9 +173,9 @@ impl<B: Publishes> Feed<B> {
     /// followers get a new snapshot instead.
     pub fn publish(&self, event: &B::Event) {
         if let Err(error) = self.try_publish(event) {
-            let bird = self.source.name();
-            tracing::warn!(%bird, "the followers get a new snapshot in place of an event: {error}");
-            self.source.take(Step::Restart, || None);
+            let bird = self.publisher.name();
+            tracing::warn!(%bird, "the followers get a new snapshot in slot of an event: {error}");
+            self.publisher.take(Step::Restart, || None);
         }
     }
 
@@ -184,7 +184,7 @@ impl<B: Publishes> Feed<B> {
     /// # Errors
     /// The event is larger than 1 MiB or can't be encoded. The followers notice nothing.
     pub fn try_publish(&self, event: &B::Event) -> Result<(), PublishError> {
-        let counts = &Feeds::of(self.source.plane()).counts;
+        let counts = &Feeds::of(self.publisher.plane()).counts;
         let event = match encode_value(B::SPECIES, event) {
             Ok(event) if event.len() <= MAX_EVENT => Ok(event),
             Ok(event) => Err(PublishError::TooLarge { bytes: event.len(), most: MAX_EVENT }),
@@ -193,18 +193,18 @@ impl<B: Publishes> Feed<B> {
         let event = event.inspect_err(|_| _ = counts.refused.fetch_add(1, Ordering::Relaxed))?;
         counts.published.fetch_add(1, Ordering::Relaxed);
         let committed = || self.turns.as_ref().map(|it| Box::pin(it.committed()) as Committed);
-        self.source.take(Step::Publish(Record::new(Content::Event(event))), committed);
+        self.publisher.take(Step::Publish(Record::new(Content::Event(event))), committed);
         Ok(())
     }
 
     /// Returns how many followers the bird has on all nests.
     pub fn followers(&self) -> usize {
-        self.source.followers()
+        self.publisher.followers()
     }
 
     /// Returns who is present, as the followers see it. Decodes the whole list.
     pub fn present(&self) -> BTreeMap<String, B::Presence> {
-        let (list, plane) = (self.source.present(), self.source.plane());
+        let (list, plane) = (self.publisher.present(), self.publisher.plane());
         // Each value was decoded once before it was admitted.
         list.joined()
             .filter_map(|(name, it)| Some((name.clone(), plane.decode(it).ok()?)))
@@ -217,8 +217,8 @@ impl<B: Publishes> Feed<B> {
     /// Those who were present at the bird's previous instance aren't reported as having joined.
     /// They are in [`present`](Self::present), and are reported when they leave.
     pub fn report_presence(&self, to: Recipient<PresenceChange<B::Presence>>) {
-        let plane = self.source.plane().clone();
-        self.source.listen(Arc::new(move |change| {
+        let plane = self.publisher.plane().clone();
+        self.publisher.listen(Arc::new(move |change| {
             PresenceChange::decode(&plane, change).into_iter().for_each(|it| to.do_send(it));
         }));
     }
@@ -226,12 +226,12 @@ impl<B: Publishes> Feed<B> {
 
 impl<B> Drop for Feed<B> {
     fn drop(&mut self) {
-        self.source.release();
+        self.publisher.release();
     }
 }
 
 impl<B> fmt::Debug for Feed<B> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "Feed({:?})", self.source.name().as_str())
+        write!(f, "Feed({:?})", self.publisher.name().as_str())
     }
 }

@@ -1,4 +1,4 @@
-//! Makes the calls of this nest's followers, and repeats them when a follower has lost its seat.
+//! Makes the calls of this nest's followers, and repeats them when a follower has lost its cursor.
 //!
 //! The nest does this, and not the followers' own tasks, so that a follower that isn't being read
 //! stays present and holds up nobody. Each bird has a queue, which a few tasks work off. While the
@@ -18,7 +18,7 @@ use crate::delivery::envelope::CallInfo;
 use crate::error::{CallError, FollowError};
 use crate::feeds::Feeds;
 use crate::feeds::follower::{Follower, Request, Start};
-use crate::feeds::mirror::Seat;
+use crate::feeds::replica::Cursor;
 use crate::feeds::wire::{self, FOLLOW, FollowAnswer, FollowCall, Inherited, Refusal};
 use crate::runtime::lock;
 
@@ -100,7 +100,7 @@ impl FollowCalls {
         self.change(plane, &key(&follower.request), |queue| queue.new.push_back(waiting));
     }
 
-    /// Queues calls for followers of one bird that have lost the seats with these tickets.
+    /// Queues calls for followers of one bird that have lost the cursors with these join ids.
     pub(super) fn repeat(
         &self,
         plane: &Arc<DataPlane>,
@@ -108,7 +108,8 @@ impl FollowCalls {
         inherited: Option<Inherited>,
     ) {
         let (mut bird, mut waiting) = (None, Vec::new());
-        for (follower, _) in followers.into_iter().filter(|(it, ticket)| it.lose_seat(*ticket)) {
+        for (follower, _) in followers.into_iter().filter(|(it, join_id)| it.lose_cursor(*join_id))
+        {
             bird.get_or_insert_with(|| key(&follower.request));
             waiting.push(Waiting { follower: Arc::downgrade(&follower), until: None, crashes: 0 });
         }
@@ -227,9 +228,9 @@ async fn work(plane: Arc<DataPlane>, key: Key) {
         }
         calls.change(&plane, &key, |queue| (queue.is_answering, queue.failures) = (true, 0));
         match outcome {
-            Ok((seat, start, made)) => {
+            Ok((cursor, start, made)) => {
                 waiting.finish();
-                follower.start(seat, start, made);
+                follower.start(cursor, start, made);
             }
             Err(FollowError::Call(CallError::NoSuchBird)) if waiting.until.is_none() => {
                 waiting.end(FollowError::Stopped);
@@ -275,16 +276,16 @@ async fn call(
     follower: &Arc<Follower>,
     inherited: Option<Inherited>,
     crashes: &mut u32,
-) -> Result<(Seat, Start, Hlc), FollowError> {
+) -> Result<(Cursor, Start, Hlc), FollowError> {
     let Request { bird, species, why_not_started, message, body, presence } = &follower.request;
     let (feeds, within) = (Feeds::of(plane), plane.settings.call_deadline);
-    let mut ticket = feeds.tickets.issue(feeds.fresh_number(), follower);
+    let mut join = feeds.joins.add(feeds.fresh_number(), follower);
     let (replaces, made) = follower.last_call();
     let call = wire::encode(&FollowCall {
         bird: bird.clone(),
         message: message.0,
         body: body.clone(),
-        ticket: ticket.number,
+        join_id: join.id,
         replaces,
         presence: presence.as_deref().cloned(),
         inherited,
@@ -306,18 +307,18 @@ async fn call(
         }
         Err(error) => return Err(error.into()),
     };
-    let line = accepted.session.map(|session| feeds.lines.open(plane, session));
-    let line_ends = async {
-        if let Some(line) = line {
-            let _ = timeout(within, line.ended()).await;
+    let client = accepted.session.map(|session| feeds.clients.open(plane, session));
+    let client_ends = async {
+        if let Some(client) = client {
+            let _ = timeout(within, client.ended()).await;
         }
     };
-    let (seat, present) = tokio::select! {
+    let (cursor, present) = tokio::select! {
         biased;
-        Ok(seat) = &mut ticket.seat => seat,
-        () = line_ends => return Err(CallError::Interrupted.into()),
+        Ok(cursor) = &mut join.cursor => cursor,
+        () = client_ends => return Err(CallError::Interrupted.into()),
     };
-    Ok((seat, Start { snapshot: accepted.snapshot, present }, accepted.made))
+    Ok((cursor, Start { snapshot: accepted.snapshot, present }, accepted.made))
 }
 
 fn refused(refusal: Refusal) -> FollowError {

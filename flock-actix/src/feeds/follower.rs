@@ -10,8 +10,8 @@ use flock_proto::{BirdName, Hlc, MessageId, SpeciesId};
 use crate::delivery::DataPlane;
 use crate::error::{CallError, FollowError};
 use crate::feeds::Feeds;
-use crate::feeds::mirror::{Over, Seat};
 use crate::feeds::record::Record;
+use crate::feeds::replica::{Cursor, Over};
 use crate::feeds::wire::Presence;
 use crate::runtime::lock;
 
@@ -35,14 +35,14 @@ pub(super) struct Follower {
 
 #[derive(Default)]
 struct State {
-    /// The ticket of the newest seat. `None` before the first.
-    ticket: Option<u64>,
+    /// The join id of the newest cursor. `None` before the first.
+    join_id: Option<u64>,
     /// The follower's calls don't start a bird that was stopped after this time.
     made: Hlc,
     /// Whether the nest is to call the bird for this follower, or is doing so.
     is_waiting: bool,
-    /// What the reader gets when its seat has no further record: first `start`, then `end`.
-    start: Option<Box<(Seat, Start)>>,
+    /// What the reader gets when its cursor has no further record: first `start`, then `end`.
+    start: Option<Box<(Cursor, Start)>>,
     end: Option<Box<FollowError>>,
     waker: Option<Waker>,
 }
@@ -53,16 +53,16 @@ pub(crate) struct Start {
 }
 
 impl Follower {
-    /// The ticket that the next call replaces, and the call's timestamp.
+    /// The join id that the next call replaces, and the call's timestamp.
     pub(super) fn last_call(&self) -> (Option<u64>, Hlc) {
         let state = lock(&self.state);
-        (state.ticket, state.made)
+        (state.join_id, state.made)
     }
 
-    /// Notes that the seat with this ticket has no future. Returns whether a call must be made.
-    pub(super) fn lose_seat(&self, ticket: u64) -> bool {
+    /// Notes that the cursor with this join id has no future. Returns whether a call must be made.
+    pub(super) fn lose_cursor(&self, join_id: u64) -> bool {
         let mut state = lock(&self.state);
-        let must_call = state.ticket == Some(ticket) && !state.is_waiting && state.end.is_none();
+        let must_call = state.join_id == Some(join_id) && !state.is_waiting && state.end.is_none();
         if must_call {
             self.set_waiting(&mut state, true);
         }
@@ -70,27 +70,27 @@ impl Follower {
     }
 
     /// Hands over the outcome of a call. Replaces a snapshot that hasn't been read.
-    pub(super) fn start(self: &Arc<Self>, seat: Seat, start: Start, made: Hlc) {
-        let (ticket, mut state) = (seat.ticket, lock(&self.state));
+    pub(super) fn start(self: &Arc<Self>, cursor: Cursor, start: Start, made: Hlc) {
+        let (join_id, mut state) = (cursor.join_id, lock(&self.state));
         self.set_waiting(&mut state, false);
-        (state.ticket, state.made) = (Some(ticket), made.max(state.made));
-        // A mirror that closed before this point has found the follower still waiting.
-        let (is_closed, is_stopped) = (seat.is_closed(), seat.is_stopped());
-        let (unread, waker) = (state.start.replace(Box::new((seat, start))), state.waker.take());
+        (state.join_id, state.made) = (Some(join_id), made.max(state.made));
+        // A replica that closed before this point has found the follower still waiting.
+        let (is_closed, is_stopped) = (cursor.is_closed(), cursor.is_stopped());
+        let (unread, waker) = (state.start.replace(Box::new((cursor, start))), state.waker.take());
         drop(state);
         drop(unread);
         Feeds::of(&self.plane).counts.snapshots.fetch_add(1, Ordering::Relaxed);
         waker.into_iter().for_each(Waker::wake);
         if is_stopped {
-            self.stop(ticket);
+            self.stop(join_id);
         } else if is_closed {
-            Feeds::of(&self.plane).calls.repeat(&self.plane, [(self.clone(), ticket)], None);
+            Feeds::of(&self.plane).calls.repeat(&self.plane, [(self.clone(), join_id)], None);
         }
     }
 
-    /// Ends the follower because its bird was stopped, unless it has a newer seat.
-    pub(super) fn stop(&self, ticket: u64) {
-        let is_current = lock(&self.state).ticket == Some(ticket);
+    /// Ends the follower because its bird was stopped, unless it has a newer cursor.
+    pub(super) fn stop(&self, join_id: u64) {
+        let is_current = lock(&self.state).join_id == Some(join_id);
         if is_current {
             self.end(FollowError::Stopped);
         }
@@ -129,9 +129,9 @@ impl Drop for Follower {
 /// The handle of a follower. Dropping it ends the follower.
 pub(crate) struct Reader {
     follower: Arc<Follower>,
-    seat: Option<Seat>,
-    /// Whether the seat has no further record. It is kept until the next one is there, so that the
-    /// follower stays present.
+    cursor: Option<Cursor>,
+    /// Whether the cursor has no further record. It is kept until the next one is there, so that
+    /// the follower stays present.
     is_over: bool,
 }
 
@@ -151,7 +151,7 @@ impl Reader {
         Feeds::of(plane).counts.followers.fetch_add(1, Ordering::Relaxed);
         follower.set_waiting(&mut lock(&follower.state), true);
         Feeds::of(plane).calls.begin(plane, &follower);
-        Self { follower, seat: None, is_over: false }
+        Self { follower, cursor: None, is_over: false }
     }
 
     pub(crate) fn plane(&self) -> &Arc<DataPlane> {
@@ -166,8 +166,8 @@ impl Reader {
     pub(crate) fn poll<E: Send + Sync + 'static>(&mut self, waker: &Waker) -> Poll<Read<E>> {
         let take =
             |it: &Record| it.decoded_event().map_or_else(|| Read::Record(it.clone()), Read::Event);
-        if let Some(seat) = self.seat.as_mut().filter(|_| !self.is_over) {
-            let over = match ready!(seat.poll(waker, take)) {
+        if let Some(cursor) = self.cursor.as_mut().filter(|_| !self.is_over) {
+            let over = match ready!(cursor.poll(waker, take)) {
                 Ok(read) => return Poll::Ready(read),
                 Err(over) => over,
             };
@@ -175,14 +175,18 @@ impl Reader {
             if over == Over::Lagged {
                 let plane = &self.follower.plane;
                 Feeds::of(plane).counts.lags.fetch_add(1, Ordering::Relaxed);
-                Feeds::of(plane).calls.repeat(plane, [(self.follower.clone(), seat.ticket)], None);
+                Feeds::of(plane).calls.repeat(
+                    plane,
+                    [(self.follower.clone(), cursor.join_id)],
+                    None,
+                );
             }
         }
         let mut state = lock(&self.follower.state);
         if let Some(start) = state.start.take() {
             drop(state);
-            let (seat, start) = *start;
-            (self.seat, self.is_over) = (Some(seat), false);
+            let (cursor, start) = *start;
+            (self.cursor, self.is_over) = (Some(cursor), false);
             return Poll::Ready(Read::Start(Box::new(start)));
         }
         if let Some(error) = &state.end {

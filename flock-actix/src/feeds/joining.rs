@@ -17,7 +17,7 @@ use crate::delivery::reply::ReplyTo;
 use crate::delivery::unanswered_calls::LazyInFlight;
 use crate::error::CallError;
 use crate::feeds::Feeds;
-use crate::feeds::source::{Join, Source, Step};
+use crate::feeds::publisher::{Join, Publisher, Step};
 use crate::feeds::wire::{self, Accepted, FollowAnswer, FollowCall, MAX_SNAPSHOT, Refusal};
 
 type Snapshot = oneshot::Receiver<Result<Bytes, CallError>>;
@@ -36,8 +36,8 @@ pub(crate) fn on_follow(
         Ok(follow) => follow,
         Err(error) => return reply.fail(error),
     };
-    let source = match admit(&plane, &follow, hears) {
-        Ok(source) => source,
+    let publisher = match admit(&plane, &follow, hears) {
+        Ok(publisher) => publisher,
         Err(refusal) => return answer(reply, Ok(Err(refusal))),
     };
     let Some((inner, mut snapshot)) = inner_call(&plane, &info, &follow) else {
@@ -51,11 +51,11 @@ pub(crate) fn on_follow(
         Ok(Err(error)) => return reply.fail(error),
         early => early.ok(),
     };
-    let FollowCall { ticket, replaces, presence, inherited, .. } = follow;
+    let FollowCall { join_id, replaces, presence, inherited, .. } = follow;
     let nest = Some(info.origin).filter(|it| !plane.is_me(*it));
     let (joined, has_joined) = oneshot::channel();
-    let join = Join { nest, ticket, replaces, presence, inherited, joined };
-    source.take(Step::Join(Box::new(join)), || None);
+    let join = Join { nest, join_id, replaces, presence, inherited, joined };
+    publisher.take(Step::Join(Box::new(join)), || None);
     let made = plane.hlc();
     actix_rt::spawn(async move {
         let snapshot = match early {
@@ -67,7 +67,7 @@ pub(crate) fn on_follow(
                 Ok(joined.map(|it| Accepted { session: it.session, made, snapshot }))
             }
             (Err(error), Ok(Ok(joined))) => {
-                source.leave(nest, joined.tap, ticket);
+                publisher.leave(nest, joined.subscription, join_id);
                 Err(error)
             }
             (snapshot, _) => Err(snapshot.err().unwrap_or(CallError::Interrupted)),
@@ -89,15 +89,15 @@ fn admit(
     plane: &Arc<DataPlane>,
     follow: &FollowCall,
     hears: fn(MessageId) -> bool,
-) -> Result<Arc<Source>, Refusal> {
+) -> Result<Arc<Publisher>, Refusal> {
     if !hears(MessageId(follow.message)) {
         return Err(Refusal::NotHeard);
     }
-    let source = Feeds::of(plane).sources.find(&follow.bird).ok_or(Refusal::NoFeed)?;
+    let publisher = Feeds::of(plane).publishers.find(&follow.bird).ok_or(Refusal::NoFeed)?;
     if let Some(presence) = &follow.presence {
-        source.check_presence(&presence.name, &presence.value).map_err(Refusal::BadPresence)?;
+        publisher.check_presence(&presence.name, &presence.value).map_err(Refusal::BadPresence)?;
     }
-    Ok(source)
+    Ok(publisher)
 }
 
 /// Makes a call from this nest with the user's message. `None` if the nest is overloaded.

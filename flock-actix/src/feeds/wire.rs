@@ -34,8 +34,9 @@ pub(super) struct FollowCall {
     /// The id and the payload of the user's message, whose answer is the snapshot.
     pub(super) message: u64,
     pub(super) body: Bytes,
-    pub(super) ticket: u64,
-    /// The follower's previous ticket, if it had one.
+    #[serde(rename = "ticket")]
+    pub(super) join_id: u64,
+    /// The follower's previous join id, if it had one.
     pub(super) replaces: Option<u64>,
     pub(super) presence: Option<Presence>,
     /// Who was present in the feed that the calling nest has lost.
@@ -91,7 +92,7 @@ pub(super) enum Refusal {
     Panicked,
 }
 
-/// Identifies an outlet: the nest that has it, and its number there.
+/// Identifies a pull server: the nest that has it, and its number there.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(super) struct Session(pub(super) NestId, pub(super) u64);
 
@@ -99,16 +100,16 @@ pub(super) struct Session(pub(super) NestId, pub(super) u64);
 #[derive(Serialize, Deserialize)]
 pub(super) struct Pull(pub(super) Session, pub(super) u64);
 
-/// The next items of some taps.
+/// The next items of some subscriptions.
 pub(super) type Batch = Vec<(u64, Vec<Item>)>;
 
-/// What a tap carries. It begins with `Opened`, and ends with `Closed` or `Stopped`.
+/// What a subscription carries. It begins with `Opened`, and ends with `Closed` or `Stopped`.
 #[derive(Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(super) enum Item {
     /// The record lists everybody who is present.
     Opened(FeedId, Record),
-    /// The events for the follower with this ticket begin here.
+    /// The events for the follower with this join id begin here.
     Joined(u64),
     /// The followers must follow again.
     Closed,
@@ -124,7 +125,7 @@ impl Item {
     }
 }
 
-/// The followers that have ended, each as its tap and its ticket.
+/// The followers that have ended, each as its subscription and its join id.
 #[derive(Serialize, Deserialize)]
 pub(super) struct Unfollow(pub(super) Session, pub(super) Vec<(u64, u64)>);
 
@@ -162,7 +163,7 @@ mod tests {
             bird: BirdName::new("room").unwrap(),
             message: 2,
             body: one.clone(),
-            ticket: 4,
+            join_id: 4,
             replaces: Some(3),
             presence: Some(Presence { name: "ada".into(), value: one.clone(), since: 5 }),
             inherited: Some((feed, list.clone())),

@@ -142,7 +142,7 @@ struct Instance {
 pub(super) async fn describe(flock: &Flock, name: BirdName, for_peer: bool) -> Option<Details> {
     let (plane, events) = (flock.plane(), flock.core().events.journal.about(&name, for_peer));
     let entry = plane.table.find(name.as_str(), name.hash64());
-    let followers = Feeds::of(plane).sources.find(&name).map(|feed| feed.followers());
+    let followers = Feeds::of(plane).publishers.find(&name).map(|feed| feed.followers());
     let local = entry.and_then(|entry| {
         entry.with(|it| {
             let (restarts, last_restart) = it.restarts();

@@ -33,7 +33,7 @@ impl Restarter {
     pub(super) async fn has_ended<B: Bird>(&mut self, end: InstanceEnd) -> bool {
         let end = if B::DURABLE { self.finish_commits::<B>(end).await } else { end };
         let is_stop = matches!(end, InstanceEnd::Itself | InstanceEnd::Stopped(EndWhy::Stopped, _));
-        Feeds::of(self.plane()).sources.end(self.name(), is_stop && !self.plane().is_closed());
+        Feeds::of(self.plane()).publishers.end(self.name(), is_stop && !self.plane().is_closed());
         let retried = match end {
             InstanceEnd::Crashed(reason) | InstanceEnd::NotHatched(reason)
                 if self.is_first_hatch() =>

@@ -263,6 +263,6 @@ pub(super) fn merge_states<B: Bird>(bird: &mut B, entry: &BirdEntry, in_flight: 
         if let Err(why) = (migration.merge)(&entry.home, bird, state) {
             entry.home.nest.event(Event::StateLost { bird: entry.name.clone(), why });
         }
-        Feeds::of(&entry.home).sources.restart(&entry.name);
+        Feeds::of(&entry.home).publishers.restart(&entry.name);
     }
 }

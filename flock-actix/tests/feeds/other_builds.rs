@@ -20,8 +20,8 @@ struct OtherBoard;
 bird!(OtherBoard as "board" { Unheard, Nonsense as "flock.follow" });
 
 /// Has the species of the calls between the feeds of two nests.
-struct Outlet;
-bird!(Outlet as "flock.feeds" { Unheard, Nonsense as "flock.pull" });
+struct PullServer;
+bird!(PullServer as "flock.feeds" { Unheard, Nonsense as "flock.pull" });
 
 macro_rules! never_hatches {
     ($($bird:ty),*) => {$(
@@ -49,7 +49,7 @@ trait Sent {}
 impl Sent for Unheard {}
 impl Sent for Nonsense {}
 
-never_hatches!(OtherBoard, Outlet);
+never_hatches!(OtherBoard, PullServer);
 
 impl Publishes for OtherBoard {
     type Event = ();
@@ -67,9 +67,9 @@ async fn what_the_bird_cannot_read_is_refused_and_its_followers_go_on() {
     let present = soon(other.follow(flock_actix::Chirp).present_as("ada", 7)).await;
     assert!(matches!(present, Err(FollowError::BadPresence(why)) if why.contains("not decodable")));
     assert!(matches!(other.send(Nonsense("x".into())).await, Err(CallError::NotDecodable(_))));
-    let outlet = nest.bird::<Outlet>(name).unwrap();
-    assert_eq!(outlet.send(Nonsense("x".into())).await, Err(CallError::NotHeard));
-    assert_eq!(outlet.send(Unheard).await, Err(CallError::NotHeard));
+    let server = nest.bird::<PullServer>(name).unwrap();
+    assert_eq!(server.send(Nonsense("x".into())).await, Err(CallError::NotHeard));
+    assert_eq!(server.send(Unheard).await, Err(CallError::NotHeard));
     assert_eq!(flock.nest(0).counters().await.bad_frames, 2);
     board[0].send(Add(1, 0)).await.unwrap();
     assert_eq!([next(&mut follower).await, next(&mut follower).await], ["start 0", "1"]);

@@ -1,4 +1,4 @@
-//! The items of all taps to one other nest, which wait until that nest pulls them.
+//! The items of all subscriptions to one other nest, which wait until that nest pulls them.
 //!
 //! One batch at a time is on its way to a nest. So feeds can't fill a link's send buffer, however
 //! many there are.
@@ -15,13 +15,14 @@ use crate::delivery::DataPlane;
 use crate::delivery::reply::ReplyTo;
 use crate::error::CallError;
 use crate::feeds::backlog::Backlog;
+use crate::feeds::presence::LeaveReason;
 use crate::feeds::record::OVERHEAD;
-use crate::feeds::roster::Parting;
 use crate::feeds::wire::{self, Batch, Item, PULL, Pull, Session, UNFOLLOW, Unfollow};
-use crate::feeds::{Feeds, Partner};
+use crate::feeds::{Feeds, Peer};
 use crate::runtime::lock;
 
-/// A batch is full at this weight. Each tap may add [`SHARE`] to it before the next has its turn.
+/// A batch is full at this weight. Each subscription may add [`SHARE`] to it before the next has
+/// its turn.
 const BATCH: usize = 256 << 10;
 const SHARE: usize = 32 << 10;
 
@@ -31,7 +32,7 @@ pub(super) const HOLD_FOR: Duration = Duration::from_secs(1);
 /// A session ends if its nest doesn't pull for this long.
 pub(super) const PULL_WITHIN: Duration = Duration::from_secs(10);
 
-pub(super) struct Outlet {
+pub(super) struct PullServer {
     /// The nest that pulls.
     pub(super) nest: NestId,
     pub(super) session: Session,
@@ -39,10 +40,10 @@ pub(super) struct Outlet {
 }
 
 struct State {
-    partner: Partner,
-    /// By tap.
+    peer: Peer,
+    /// By subscription.
     queues: BTreeMap<u64, Queue>,
-    /// The taps whose queues aren't empty.
+    /// The subscriptions whose queues aren't empty.
     ready: VecDeque<u64>,
     /// The pull that waits for an item.
     pull: Option<ReplyTo>,
@@ -66,20 +67,20 @@ fn weight(item: &Item) -> usize {
     }
 }
 
-impl Outlet {
+impl PullServer {
     pub(super) fn is_closed(&self) -> bool {
         lock(&self.state).is_closed
     }
 
     /// Queues an item. Returns `false` if it is a record for which there is no room.
-    pub(super) fn push(&self, tap: u64, item: Item) -> bool {
+    pub(super) fn push(&self, subscription: u64, item: Item) -> bool {
         let state = &mut *lock(&self.state);
-        let Some(queue) = state.queues.get_mut(&tap) else { return true };
+        let Some(queue) = state.queues.get_mut(&subscription) else { return true };
         if matches!(item, Item::Record(_)) && !queue.backlog.has_room(weight(&item)) {
             return false;
         }
         if queue.items.is_empty() {
-            state.ready.push_back(tap);
+            state.ready.push_back(subscription);
         }
         queue.backlog.add(weight(&item));
         queue.items.push_back(item);
@@ -99,7 +100,7 @@ impl Outlet {
         } else if number.wrapping_add(1) == state.sent && !state.last.is_empty() {
             reply.send(Ok(state.last.clone()));
         } else {
-            // The other nest has lost its place. The next sweep closes the taps.
+            // The other nest has lost its place. The next sweep closes the subscriptions.
             state.is_closed = true;
             end_session(reply);
         }
@@ -125,8 +126,8 @@ impl State {
     fn next_batch(&mut self) -> Batch {
         let (mut batch, mut total) = (Batch::new(), 0);
         while total < BATCH
-            && let Some(tap) = self.ready.pop_front()
-            && let Some(queue) = self.queues.get_mut(&tap)
+            && let Some(subscription) = self.ready.pop_front()
+            && let Some(queue) = self.queues.get_mut(&subscription)
         {
             let (mut items, mut share) = (Vec::new(), 0);
             while share < SHARE
@@ -137,13 +138,13 @@ impl State {
             }
             queue.backlog.remove(share);
             if items.last().is_some_and(Item::is_last) {
-                self.queues.remove(&tap);
+                self.queues.remove(&subscription);
             } else if queue.items.is_empty() {
                 queue.items.shrink_to(16);
             } else {
-                self.ready.push_back(tap);
+                self.ready.push_back(subscription);
             }
-            batch.push((tap, items));
+            batch.push((subscription, items));
             total += share;
         }
         batch
@@ -151,14 +152,14 @@ impl State {
 
     /// Answers a pull that has waited long enough. If the session is over, returns what becomes of
     /// its followers.
-    fn check(&mut self, view: &View, now: Time) -> Option<Parting> {
+    fn check(&mut self, view: &View, now: Time) -> Option<LeaveReason> {
         let waited = now.since(self.pulled);
         let is_due = self.pull.is_some() && waited >= HOLD_FOR;
-        if self.partner.is_gone(view, now) {
-            return Some(Parting::Gone);
+        if self.peer.is_gone(view, now) {
+            return Some(LeaveReason::Gone);
         }
         if self.is_closed || waited >= PULL_WITHIN || (is_due && self.queues.is_empty()) {
-            return Some(Parting::Returns);
+            return Some(LeaveReason::Returns);
         }
         if is_due {
             self.answer_pull();
@@ -166,7 +167,7 @@ impl State {
         None
     }
 
-    /// Returns the taps that were open.
+    /// Returns the subscriptions that were open.
     fn close(&mut self) -> Vec<u64> {
         (self.is_closed, self.last) = (true, Bytes::new());
         self.pull.take().into_iter().for_each(end_session);
@@ -179,24 +180,29 @@ fn end_session(pull: ReplyTo) {
     pull.send(wire::encode(&None::<Batch>));
 }
 
-/// The outlets of this nest, by the nest that pulls and by their numbers.
+/// The pull servers of this nest, by the nest that pulls and by their numbers.
 #[derive(Default)]
-pub(super) struct Outlets(Mutex<BTreeMap<(NestId, u64), Arc<Outlet>>>);
+pub(super) struct PullServers(Mutex<BTreeMap<(NestId, u64), Arc<PullServer>>>);
 
-impl Outlets {
-    /// Adds a tap to the outlet for this nest, which is opened if necessary.
-    pub(super) fn open_tap(&self, plane: &DataPlane, nest: NestId, tap: u64) -> Arc<Outlet> {
+impl PullServers {
+    /// Adds a subscription to the pull server for this nest, which is opened if necessary.
+    pub(super) fn open_subscription(
+        &self,
+        plane: &DataPlane,
+        nest: NestId,
+        subscription: u64,
+    ) -> Arc<PullServer> {
         let queue = Queue {
             items: VecDeque::new(),
             backlog: Backlog::new(&Feeds::of(plane).counts.queued),
         };
-        let mut outlets = lock(&self.0);
-        let newest = outlets.range((nest, 0)..=(nest, u64::MAX)).next_back();
-        let open = newest.map(|(_, outlet)| outlet.clone()).filter(|it| !it.is_closed());
-        let outlet = open.unwrap_or_else(|| {
+        let mut servers = lock(&self.0);
+        let newest = servers.range((nest, 0)..=(nest, u64::MAX)).next_back();
+        let open = newest.map(|(_, server)| server.clone()).filter(|it| !it.is_closed());
+        let server = open.unwrap_or_else(|| {
             let (number, now) = (Feeds::of(plane).fresh_number(), plane.now());
             let state = Mutex::new(State {
-                partner: Partner::new(nest, now),
+                peer: Peer::new(nest, now),
                 queues: BTreeMap::new(),
                 ready: VecDeque::new(),
                 pull: None,
@@ -205,15 +211,15 @@ impl Outlets {
                 last: Bytes::new(),
                 is_closed: plane.is_closed(),
             });
-            let outlet = Arc::new(Outlet { nest, session: Session(plane.me(), number), state });
-            outlets.insert((nest, number), outlet.clone());
-            outlet
+            let server = Arc::new(PullServer { nest, session: Session(plane.me(), number), state });
+            servers.insert((nest, number), server.clone());
+            server
         });
-        lock(&outlet.state).queues.insert(tap, queue);
-        outlet
+        lock(&server.state).queues.insert(subscription, queue);
+        server
     }
 
-    /// Handles a call from another nest's line.
+    /// Handles a call from another nest's pull client.
     pub(super) fn on_call(
         &self,
         plane: &DataPlane,
@@ -222,10 +228,10 @@ impl Outlets {
         reply: ReplyTo,
     ) {
         let origin = reply.origin;
-        let outlet = |session| self.find(origin, session);
+        let server = |session| self.find(origin, session);
         match message {
-            PULL if let Ok(Pull(session, number)) = codec::decode(body) => match outlet(session) {
-                Some(outlet) => outlet.on_pull(number, reply, plane.now()),
+            PULL if let Ok(Pull(session, number)) = codec::decode(body) => match server(session) {
+                Some(server) => server.on_pull(number, reply, plane.now()),
                 None if plane.is_me(session.0) => end_session(reply),
                 // An older nest that relayed the call has routed it by its name.
                 None => reply.fail(CallError::Interrupted),
@@ -234,7 +240,7 @@ impl Outlets {
                 if !plane.is_me(session.0) {
                     return reply.fail(CallError::Interrupted);
                 }
-                Feeds::of(plane).sources.leave(Some(origin), &followers);
+                Feeds::of(plane).publishers.leave(Some(origin), &followers);
                 reply.send(wire::encode(&()));
             }
             _ => {
@@ -244,19 +250,21 @@ impl Outlets {
         }
     }
 
-    fn find(&self, nest: NestId, session: Session) -> Option<Arc<Outlet>> {
+    fn find(&self, nest: NestId, session: Session) -> Option<Arc<PullServer>> {
         lock(&self.0).get(&(nest, session.1)).filter(|it| it.session == session).cloned()
     }
 
     pub(super) fn sweep(&self, plane: &DataPlane, view: &View, now: Time) {
         let mut over = Vec::new();
-        lock(&self.0).retain(|_, outlet| {
-            let mut state = lock(&outlet.state);
-            let parting = state.check(view, now);
-            parting.inspect(|parting| over.push((state.close(), *parting))).is_none()
+        lock(&self.0).retain(|_, server| {
+            let mut state = lock(&server.state);
+            let reason = state.check(view, now);
+            reason.inspect(|reason| over.push((state.close(), *reason))).is_none()
         });
-        for (taps, parting) in over {
-            taps.into_iter().for_each(|tap| Feeds::of(plane).sources.close_tap(tap, parting));
+        for (subscriptions, reason) in over {
+            subscriptions.into_iter().for_each(|subscription| {
+                Feeds::of(plane).publishers.close_subscription(subscription, reason)
+            });
         }
     }
 

@@ -1,5 +1,5 @@
-//! This nest's end of a session with another nest's outlet: pulls batches, hands their items to the
-//! mirrors, and reports the followers that have ended.
+//! This nest's end of a session with another nest's pull server: pulls batches, hands their items
+//! to the replicas, and reports the followers that have ended.
 //!
 //! Both calls can be repeated, so a session outlasts a broken link.
 
@@ -15,10 +15,10 @@ use tokio::time::sleep;
 
 use crate::delivery::DataPlane;
 use crate::error::CallError;
-use crate::feeds::mirror::{EndedFollowers, Mirror};
-use crate::feeds::outlet::{HOLD_FOR, PULL_WITHIN};
+use crate::feeds::pull_server::{HOLD_FOR, PULL_WITHIN};
+use crate::feeds::replica::{EndedFollowers, Replica};
 use crate::feeds::wire::{self, Batch, Item, PULL, Pull, Session, UNFOLLOW, Unfollow};
-use crate::feeds::{Feeds, Partner};
+use crate::feeds::{Feeds, Peer};
 use crate::runtime::lock;
 
 /// The deadline of one call. The other nest holds a pull for a part of that time.
@@ -30,22 +30,22 @@ const PAUSE: Duration = Duration::from_millis(20);
 /// How many ended followers one call reports.
 const UNFOLLOWS_AT_ONCE: usize = 8192;
 
-pub(super) struct Line {
+pub(super) struct PullClient {
     session: Session,
-    partner: Mutex<Partner>,
-    /// By tap. `None` once the line has ended.
-    mirrors: Mutex<Option<BTreeMap<u64, Arc<Mirror>>>>,
+    peer: Mutex<Peer>,
+    /// By subscription. `None` once the pull client has ended.
+    replicas: Mutex<Option<BTreeMap<u64, Arc<Replica>>>>,
     ended_followers: Arc<EndedFollowers>,
     /// Not a `watch` channel: that wakes its waiters in a random order, so a simulation wouldn't
     /// repeat.
     ending: Notify,
 }
 
-impl Line {
+impl PullClient {
     pub(super) async fn ended(&self) {
         // Created first, so that it also sees an end between the check and the wait.
         let ending = self.ending.notified();
-        if lock(&self.mirrors).is_some() {
+        if lock(&self.replicas).is_some() {
             ending.await;
         }
     }
@@ -63,25 +63,31 @@ impl Line {
     async fn pull(&self, plane: &Arc<DataPlane>) -> Option<()> {
         for number in 0.. {
             let batch: Option<Batch> = self.call(plane, PULL, Pull(self.session, number)).await?;
-            for (tap, items) in batch? {
-                self.mirror(plane, tap, &items)?.apply(plane, items);
+            for (subscription, items) in batch? {
+                self.replica(plane, subscription, &items)?.apply(plane, items);
             }
         }
         None
     }
 
-    /// Returns the mirror for these items. `None` if the line has ended, or the tap isn't open.
-    fn mirror(&self, plane: &DataPlane, tap: u64, items: &[Item]) -> Option<Arc<Mirror>> {
-        let mut mirrors = lock(&self.mirrors);
-        let mirrors = mirrors.as_mut()?;
+    /// Returns the replica for these items. `None` if the pull client has ended, or the
+    /// subscription isn't open.
+    fn replica(
+        &self,
+        plane: &DataPlane,
+        subscription: u64,
+        items: &[Item],
+    ) -> Option<Arc<Replica>> {
+        let mut replicas = lock(&self.replicas);
+        let replicas = replicas.as_mut()?;
         if let Some(Item::Opened(..)) = items.first() {
-            mirrors
-                .entry(tap)
-                .or_insert_with(|| Mirror::new(plane, tap, self.ended_followers.clone()));
+            replicas
+                .entry(subscription)
+                .or_insert_with(|| Replica::new(plane, subscription, self.ended_followers.clone()));
         }
         match items.last() {
-            Some(item) if item.is_last() => mirrors.remove(&tap),
-            _ => mirrors.get(&tap).cloned(),
+            Some(item) if item.is_last() => replicas.remove(&subscription),
+            _ => replicas.get(&subscription).cloned(),
         }
     }
 
@@ -114,57 +120,57 @@ impl Line {
         }
     }
 
-    /// Makes the line's followers follow again.
+    /// Makes the pull client's followers follow again.
     fn end(self: &Arc<Self>, plane: &Arc<DataPlane>) {
-        let Some(mirrors) = lock(&self.mirrors).take() else { return };
-        lock(&Feeds::of(plane).lines.by_session).remove(&self.session);
+        let Some(replicas) = lock(&self.replicas).take() else { return };
+        lock(&Feeds::of(plane).clients.by_session).remove(&self.session);
         self.ending.notify_waiters();
-        mirrors.values().for_each(|mirror| mirror.apply(plane, [Item::Closed]));
+        replicas.values().for_each(|replica| replica.apply(plane, [Item::Closed]));
     }
 }
 
-/// The lines of this nest.
+/// The pull clients of this nest.
 #[derive(Default)]
-pub(super) struct Lines {
-    by_session: Mutex<BTreeMap<Session, Arc<Line>>>,
-    /// The ended followers of birds on this nest, which need no line.
+pub(super) struct PullClients {
+    by_session: Mutex<BTreeMap<Session, Arc<PullClient>>>,
+    /// The ended followers of birds on this nest, which need no pull client.
     pub(super) ended_here: Arc<EndedFollowers>,
 }
 
-impl Lines {
-    /// Returns the line for this session, which begins to pull if it is new.
-    pub(super) fn open(&self, plane: &Arc<DataPlane>, session: Session) -> Arc<Line> {
-        let mut lines = lock(&self.by_session);
-        if let Some(line) = lines.get(&session) {
-            return line.clone();
+impl PullClients {
+    /// Returns the pull client for this session, which begins to pull if it is new.
+    pub(super) fn open(&self, plane: &Arc<DataPlane>, session: Session) -> Arc<PullClient> {
+        let mut clients = lock(&self.by_session);
+        if let Some(client) = clients.get(&session) {
+            return client.clone();
         }
-        let line = Arc::new(Line {
+        let client = Arc::new(PullClient {
             session,
-            partner: Mutex::new(Partner::new(session.0, plane.now())),
-            mirrors: Mutex::new(Some(BTreeMap::new())),
+            peer: Mutex::new(Peer::new(session.0, plane.now())),
+            replicas: Mutex::new(Some(BTreeMap::new())),
             ended_followers: Arc::default(),
             ending: Notify::new(),
         });
-        lines.insert(session, line.clone());
-        drop(lines);
+        clients.insert(session, client.clone());
+        drop(clients);
         match plane.is_closed() {
-            true => line.end(plane),
-            false => plane.spawn(line.clone().run(plane.clone())),
+            true => client.end(plane),
+            false => plane.spawn(client.clone().run(plane.clone())),
         }
-        line
+        client
     }
 
     pub(super) fn sweep(&self, plane: &Arc<DataPlane>, view: &View, now: Time) {
-        Feeds::of(plane).sources.leave(None, &self.ended_here.take());
-        self.end(plane, |line| lock(&line.partner).is_gone(view, now));
+        Feeds::of(plane).publishers.leave(None, &self.ended_here.take());
+        self.end(plane, |client| lock(&client.peer).is_gone(view, now));
     }
 
     pub(super) fn close(&self, plane: &Arc<DataPlane>) {
         self.end(plane, |_| true);
     }
 
-    fn end(&self, plane: &Arc<DataPlane>, which: impl Fn(&Line) -> bool) {
-        let lines: Vec<_> = lock(&self.by_session).values().cloned().collect();
-        lines.iter().filter(|line| which(line)).for_each(|line| line.end(plane));
+    fn end(&self, plane: &Arc<DataPlane>, which: impl Fn(&PullClient) -> bool) {
+        let clients: Vec<_> = lock(&self.by_session).values().cloned().collect();
+        clients.iter().filter(|client| which(client)).for_each(|client| client.end(plane));
     }
 }

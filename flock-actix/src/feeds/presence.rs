@@ -1,7 +1,7 @@
 //! Who is present in a feed.
 //!
-//! The roster knows each *connection*: a follower that is present. What it *shows* lags behind that,
-//! so that changes go out in batches, and a name that comes back soon never leaves.
+//! The presence list knows each *connection*: a follower that is present. What it *shows* lags
+//! behind that, so that changes go out in batches, and a name that comes back soon never leaves.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -26,13 +26,13 @@ const RETURN_WITHIN: Duration = Duration::from_secs(2);
 pub(super) struct Connection {
     pub(super) name: Arc<str>,
     pub(super) since: u64,
-    /// The follower's tap and ticket.
+    /// The follower's subscription and join id.
     pub(super) follower: (u64, u64),
 }
 
 /// Why a connection has ended.
 #[derive(Clone, Copy)]
-pub(super) enum Parting {
+pub(super) enum LeaveReason {
     /// The follower or its nest has ended.
     Gone,
     /// The follower's nest will follow again.
@@ -49,7 +49,7 @@ enum Hold {
 const NO_HOLD: Hold = Hold::Until(Time::from_micros(0));
 
 #[derive(Default)]
-pub(super) struct Roster {
+pub(super) struct PresenceList {
     connections: BTreeMap<Connection, Bytes>,
     connected_weight: usize,
     shown: BTreeMap<Arc<str>, Bytes>,
@@ -59,7 +59,7 @@ pub(super) struct Roster {
     returns_until: Time,
 }
 
-impl Roster {
+impl PresenceList {
     pub(super) fn has_room(&self, name: &str, value: &[u8]) -> bool {
         self.connected_weight + entry_weight(name, value) <= MAX_WEIGHT
             && (self.shown_weight <= MAX_WEIGHT || self.shown.contains_key(name))
@@ -84,19 +84,19 @@ impl Roster {
         self.connections.insert(connection, value);
     }
 
-    pub(super) fn leave(&mut self, connection: &Connection, parting: Parting, now: Time) {
+    pub(super) fn leave(&mut self, connection: &Connection, reason: LeaveReason, now: Time) {
         let Some(value) = self.connections.remove(connection) else { return };
         self.connected_weight -= entry_weight(&connection.name, &value);
         let is_last = self.newest(&connection.name).is_none();
         let hold = self.unsettled.entry(connection.name.clone()).or_insert(NO_HOLD);
-        match parting {
-            Parting::Returns => {
+        match reason {
+            LeaveReason::Returns => {
                 (*hold, self.returns_until) = (Hold::WhileOthersReturn, now + RETURN_WITHIN);
             }
-            Parting::Gone if is_last && *hold != Hold::WhileOthersReturn => {
+            LeaveReason::Gone if is_last && *hold != Hold::WhileOthersReturn => {
                 *hold = Hold::Until(now + LINGER);
             }
-            Parting::Gone => {}
+            LeaveReason::Gone => {}
         }
     }
 
@@ -170,7 +170,7 @@ impl Roster {
 
 #[cfg(test)]
 mod tests {
-    use crate::feeds::roster::*;
+    use crate::feeds::presence::*;
 
     fn at(millis: u64) -> Time {
         Time::from_micros(1_000_000 + millis * 1000)
@@ -181,36 +181,36 @@ mod tests {
     }
 
     /// The change that is due, as in `+ada=red -bob`.
-    fn settled(roster: &mut Roster, millis: u64) -> String {
-        let Change { joined, left } = roster.settle(at(millis)).unwrap_or_default();
+    fn settled(presence: &mut PresenceList, millis: u64) -> String {
+        let Change { joined, left } = presence.settle(at(millis)).unwrap_or_default();
         let joined = joined.iter().map(|(name, it)| format!("+{name}={}", it.escape_ascii()));
         joined.chain(left.iter().map(|name| format!("-{name}"))).collect::<Vec<_>>().join(" ")
     }
 
     #[test]
     fn a_name_that_comes_back_within_a_second_never_leaves() {
-        let mut roster = Roster::default();
-        roster.join(connection("ada", 1), "red".into(), false, at(0));
-        assert_eq!(settled(&mut roster, 0), "+ada=red");
-        roster.leave(&connection("ada", 1), Parting::Gone, at(0));
-        assert_eq!(settled(&mut roster, 999), "");
-        roster.join(connection("ada", 2), "red".into(), false, at(999));
-        assert_eq!(settled(&mut roster, 5000), "");
-        roster.leave(&connection("ada", 2), Parting::Gone, at(5000));
-        assert_eq!(settled(&mut roster, 6000), "-ada");
-        assert!(roster.is_settled() && roster.connected_weight + roster.shown_weight == 0);
+        let mut presence = PresenceList::default();
+        presence.join(connection("ada", 1), "red".into(), false, at(0));
+        assert_eq!(settled(&mut presence, 0), "+ada=red");
+        presence.leave(&connection("ada", 1), LeaveReason::Gone, at(0));
+        assert_eq!(settled(&mut presence, 999), "");
+        presence.join(connection("ada", 2), "red".into(), false, at(999));
+        assert_eq!(settled(&mut presence, 5000), "");
+        presence.leave(&connection("ada", 2), LeaveReason::Gone, at(5000));
+        assert_eq!(settled(&mut presence, 6000), "-ada");
+        assert!(presence.is_settled() && presence.connected_weight + presence.shown_weight == 0);
     }
 
     #[test]
     fn inherited_names_keep_their_values_and_wait_while_others_return() {
-        let (mut roster, names) = (Roster::default(), ["ada", "bob", "cy"]);
+        let (mut presence, names) = (PresenceList::default(), ["ada", "bob", "cy"]);
         let list = Record::list(names.map(|name| (name.to_owned(), Bytes::from("new"))).into());
-        assert_eq!(roster.inherit(&list, |_, _| true, at(0)).map(|it| it.joined.len()), Some(3));
-        roster.join(connection("ada", 1), "old".into(), true, at(1500));
-        assert_eq!(settled(&mut roster, 3000), "");
-        roster.join(connection("ada", 2), "new".into(), true, at(3000));
-        roster.join(connection("bob", 3), "new".into(), true, at(3000));
-        assert_eq!(settled(&mut roster, 4999), "");
-        assert_eq!(settled(&mut roster, 5000), "-cy");
+        assert_eq!(presence.inherit(&list, |_, _| true, at(0)).map(|it| it.joined.len()), Some(3));
+        presence.join(connection("ada", 1), "old".into(), true, at(1500));
+        assert_eq!(settled(&mut presence, 3000), "");
+        presence.join(connection("ada", 2), "new".into(), true, at(3000));
+        presence.join(connection("bob", 3), "new".into(), true, at(3000));
+        assert_eq!(settled(&mut presence, 4999), "");
+        assert_eq!(settled(&mut presence, 5000), "-cy");
     }
 }

@@ -22,7 +22,7 @@ const PAUSE: Duration = Duration::from_secs(2);
 const CHECKS_AT_ONCE: usize = 256;
 
 #[derive(Default)]
-pub(super) struct Doubts(Mutex<State>);
+pub(super) struct RowChecks(Mutex<State>);
 
 #[derive(Default)]
 struct State {
@@ -31,14 +31,14 @@ struct State {
     next_round: Time,
 }
 
-impl Doubts {
+impl RowChecks {
     pub(super) fn sweep(&self, plane: &Arc<DataPlane>, now: Time) {
         let Some(storage) = plane.storage.get() else { return };
         let (epoch, mut state) = (storage.trust.epoch(now), lock(&self.0));
         if (epoch.is_some() && epoch == state.checked) || now < state.next_round {
             return;
         }
-        let birds = Feeds::of(plane).sources.followed_durable_birds();
+        let birds = Feeds::of(plane).publishers.followed_durable_birds();
         if birds.is_empty() {
             // A follower's own call makes the bird check.
             state.checked = epoch;
@@ -50,7 +50,7 @@ impl Doubts {
         plane.clone().spawn(async move {
             let is_done = call_all(&plane, &birds).await;
             let (checked, next_round) = (epoch.filter(|_| is_done), plane.now() + PAUSE);
-            *lock(&Feeds::of(&plane).doubts.0) = State { checked, next_round };
+            *lock(&Feeds::of(&plane).row_checks.0) = State { checked, next_round };
         });
     }
 }

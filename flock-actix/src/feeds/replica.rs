@@ -1,4 +1,5 @@
-//! This nest's end of a tap: the presence list, and one ring of records for all followers of the bird.
+//! This nest's end of a subscription: the presence list, and one ring of records for all followers
+//! of the bird.
 //!
 //! A follower has only a position in the ring. A record stays until the last follower has read it,
 //! or until the ring is too heavy. The followers that still needed it then get a new snapshot.
@@ -19,29 +20,29 @@ use crate::feeds::record::{Content, Record};
 use crate::feeds::wire::{FeedId, Item};
 use crate::runtime::lock;
 
-pub(super) struct Mirror {
-    tap: u64,
+pub(super) struct Replica {
+    subscription: u64,
     ended_followers: Arc<EndedFollowers>,
     state: Mutex<State>,
 }
 
 struct State {
-    /// Set by the tap's first item.
+    /// Set by the subscription's first item.
     feed: Option<FeedId>,
     present: BTreeMap<String, Bytes>,
     /// A copy of `present` that all followers share who begin before its next change.
     list: Option<Record>,
     ring: Ring,
-    places: Slab<Place>,
-    /// How many places have a waker.
+    slots: Slab<Slot>,
+    /// How many slots have a waker.
     sleepers: usize,
     is_closed: bool,
     is_stopped: bool,
 }
 
-struct Place {
+struct Slot {
     follower: Weak<Follower>,
-    ticket: u64,
+    join_id: u64,
     waker: Option<Waker>,
 }
 
@@ -94,23 +95,27 @@ impl Ring {
     }
 }
 
-impl Mirror {
-    pub(super) fn new(plane: &DataPlane, tap: u64, ended: Arc<EndedFollowers>) -> Arc<Self> {
+impl Replica {
+    pub(super) fn new(
+        plane: &DataPlane,
+        subscription: u64,
+        ended: Arc<EndedFollowers>,
+    ) -> Arc<Self> {
         let backlog = Backlog::new(&Feeds::of(plane).counts.queued);
         let state = Mutex::new(State {
             feed: None,
             present: BTreeMap::new(),
             list: None,
             ring: Ring { records: VecDeque::new(), first: 0, at_end: 0, backlog },
-            places: Slab::new(),
+            slots: Slab::new(),
             sleepers: 0,
             is_closed: false,
             is_stopped: false,
         });
-        Arc::new(Self { tap, ended_followers: ended, state })
+        Arc::new(Self { subscription, ended_followers: ended, state })
     }
 
-    /// Takes the tap's next items, and wakes the followers once for all of them.
+    /// Takes the subscription's next items, and wakes the followers once for all of them.
     pub(super) fn apply(
         self: &Arc<Self>,
         plane: &Arc<DataPlane>,
@@ -128,17 +133,17 @@ impl Mirror {
                     state.push(record);
                     has_news = true;
                 }
-                Item::Joined(ticket) => {
+                Item::Joined(join_id) => {
                     drop(state);
-                    self.seat(plane, ticket);
+                    self.add_cursor(plane, join_id);
                     state = lock(&self.state);
                 }
                 Item::Closed | Item::Stopped if !state.is_closed => {
                     state.is_stopped = matches!(item, Item::Stopped);
                     (state.is_closed, has_news) = (true, true);
-                    let places = state.places.iter();
+                    let slots = state.slots.iter();
                     let followers: Vec<_> =
-                        places.map(|(_, it)| (it.follower.clone(), it.ticket)).collect();
+                        slots.map(|(_, it)| (it.follower.clone(), it.join_id)).collect();
                     let feed = state.feed.filter(|_| !state.present.is_empty());
                     lost = Some((followers, feed.map(|feed| (feed, state.list()))));
                 }
@@ -150,27 +155,27 @@ impl Mirror {
         drop(state);
         if let Some((followers, inherited)) = lost {
             let followers =
-                followers.iter().filter_map(|(it, ticket)| Some((it.upgrade()?, *ticket)));
+                followers.iter().filter_map(|(it, join_id)| Some((it.upgrade()?, *join_id)));
             match is_stopped {
-                true => followers.for_each(|(follower, ticket)| follower.stop(ticket)),
+                true => followers.for_each(|(follower, join_id)| follower.stop(join_id)),
                 false => Feeds::of(plane).calls.repeat(plane, followers, inherited),
             }
         }
         wakers.into_iter().for_each(Waker::wake);
     }
 
-    /// Gives the follower with this ticket a seat at the end of the ring.
-    fn seat(self: &Arc<Self>, plane: &DataPlane, ticket: u64) {
-        let Some((follower, to)) = Feeds::of(plane).tickets.redeem(ticket) else {
-            return self.ended_followers.add(self.tap, ticket);
+    /// Gives the follower with this join id a cursor at the end of the ring.
+    fn add_cursor(self: &Arc<Self>, plane: &DataPlane, join_id: u64) {
+        let Some((follower, to)) = Feeds::of(plane).joins.take(join_id) else {
+            return self.ended_followers.add(self.subscription, join_id);
         };
         let mut state = lock(&self.state);
         state.ring.at_end += 1;
-        let place = state.places.insert(Place { follower, ticket, waker: None });
-        let seat = Seat { mirror: self.clone(), place, position: state.ring.end(), ticket };
+        let slot = state.slots.insert(Slot { follower, join_id, waker: None });
+        let cursor = Cursor { replica: self.clone(), slot, position: state.ring.end(), join_id };
         let present = state.list();
         drop(state);
-        let _ = to.send((seat, present));
+        let _ = to.send((cursor, present));
     }
 }
 
@@ -191,43 +196,44 @@ impl State {
     fn take_wakers(&mut self) -> Vec<Waker> {
         let sleepers = std::mem::take(&mut self.sleepers);
         let mut wakers = Vec::with_capacity(sleepers);
-        wakers.extend(self.places.iter_mut().filter_map(|(_, it)| it.waker.take()).take(sleepers));
+        wakers.extend(self.slots.iter_mut().filter_map(|(_, it)| it.waker.take()).take(sleepers));
         wakers
     }
 }
 
-/// A follower's place in a mirror. Dropping it tells the bird's nest that the follower has ended.
-pub(super) struct Seat {
-    mirror: Arc<Mirror>,
-    place: usize,
+/// A follower's position in a replica. Dropping it tells the bird's nest that the follower has
+/// ended.
+pub(super) struct Cursor {
+    replica: Arc<Replica>,
+    slot: usize,
     position: u64,
-    pub(super) ticket: u64,
+    pub(super) join_id: u64,
 }
 
-/// Why a seat has no further record.
+/// Why a cursor has no further record.
 #[derive(PartialEq, Eq)]
 pub(super) enum Over {
     Closed,
     Lagged,
 }
 
-impl Seat {
+impl Cursor {
     pub(super) fn is_closed(&self) -> bool {
-        lock(&self.mirror.state).is_closed
+        lock(&self.replica.state).is_closed
     }
 
     pub(super) fn is_stopped(&self) -> bool {
-        lock(&self.mirror.state).is_stopped
+        lock(&self.replica.state).is_stopped
     }
 
-    /// Returns what `take` makes of the next record. `take` runs under the mirror's lock.
+    /// Returns what `take` makes of the next record. `take` runs under the replica's lock.
     #[inline]
     pub(super) fn poll<T>(
         &mut self,
         waker: &Waker,
         take: impl FnOnce(&Record) -> T,
     ) -> Poll<Result<T, Over>> {
-        let state = &mut *lock(&self.mirror.state);
+        let state = &mut *lock(&self.replica.state);
         let ring = &mut state.ring;
         let Some(at) = self.position.checked_sub(ring.first) else {
             return Poll::Ready(Err(Over::Lagged));
@@ -245,7 +251,7 @@ impl Seat {
         if state.is_closed {
             return Poll::Ready(Err(Over::Closed));
         }
-        match &mut state.places[self.place].waker {
+        match &mut state.slots[self.slot].waker {
             Some(known) => known.clone_from(waker),
             none => (*none, state.sleepers) = (Some(waker.clone()), state.sleepers + 1),
         }
@@ -253,22 +259,22 @@ impl Seat {
     }
 }
 
-impl Drop for Seat {
+impl Drop for Cursor {
     fn drop(&mut self) {
-        let mut state = lock(&self.mirror.state);
-        let place = state.places.remove(self.place);
-        state.sleepers -= usize::from(place.waker.is_some());
+        let mut state = lock(&self.replica.state);
+        let slot = state.slots.remove(self.slot);
+        state.sleepers -= usize::from(slot.waker.is_some());
         state.ring.readers(self.position).into_iter().for_each(|readers| *readers -= 1);
         state.ring.trim();
         let is_open = !state.is_closed;
         drop(state);
         if is_open {
-            self.mirror.ended_followers.add(self.mirror.tap, self.ticket);
+            self.replica.ended_followers.add(self.replica.subscription, self.join_id);
         }
     }
 }
 
-/// The taps and tickets of ended followers, until their birds' nest is told.
+/// The subscriptions and join ids of ended followers, until their birds' nest is told.
 #[derive(Default)]
 pub(super) struct EndedFollowers {
     list: Mutex<Vec<(u64, u64)>>,
@@ -276,8 +282,8 @@ pub(super) struct EndedFollowers {
 }
 
 impl EndedFollowers {
-    fn add(&self, tap: u64, ticket: u64) {
-        lock(&self.list).push((tap, ticket));
+    fn add(&self, subscription: u64, join_id: u64) {
+        lock(&self.list).push((subscription, join_id));
         self.news.notify_one();
     }
 

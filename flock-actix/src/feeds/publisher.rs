@@ -1,5 +1,5 @@
 //! The feed of one instance of a bird: puts its events, its followers' beginnings and its changes of
-//! presence into one order, and passes them to a *tap* for each nest that has followers.
+//! presence into one order, and passes them to a *subscription* for each nest that has followers.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::pin::Pin;
@@ -14,10 +14,10 @@ use crate::delivery::DataPlane;
 use crate::delivery::bird_entry::BirdEntry;
 use crate::error::CallError;
 use crate::feeds::Feeds;
-use crate::feeds::mirror::Mirror;
-use crate::feeds::outlet::Outlet;
+use crate::feeds::presence::{Connection, LeaveReason, PresenceList};
+use crate::feeds::pull_server::PullServer;
 use crate::feeds::record::{Change, Content, Record};
-use crate::feeds::roster::{Connection, Parting, Roster};
+use crate::feeds::replica::Replica;
 use crate::feeds::wire::{
     FeedId, Inherited, Item, Presence, Refusal, Session, check_presence_size,
 };
@@ -36,25 +36,25 @@ pub(crate) type Committed = Pin<Box<dyn Future<Output = Result<(), CallError>> +
 pub(crate) type Listener = Arc<dyn Fn(&Change) + Send + Sync>;
 
 /// What a species allows its followers.
-pub(crate) struct Terms {
+pub(crate) struct Limits {
     pub(crate) max_followers: usize,
     /// Decodes the value of a presence.
     pub(crate) check_value: fn(&Arc<DataPlane>, &[u8]) -> Result<(), CallError>,
 }
 
-pub(crate) struct Source {
+pub(crate) struct Publisher {
     entry: Arc<BirdEntry>,
     has_handle: AtomicBool,
     id: FeedId,
-    terms: Terms,
+    limits: Limits,
     opened: Time,
     state: Mutex<State>,
 }
 
 #[derive(Default)]
 struct State {
-    taps: Vec<Tap>,
-    roster: Roster,
+    subscriptions: Vec<Subscription>,
+    presence: PresenceList,
     /// The steps that wait for a commit, or behind one that does. A task works them off.
     held: VecDeque<(Option<Committed>, Step)>,
     listener: Option<Listener>,
@@ -79,7 +79,7 @@ pub(crate) enum Step {
 pub(crate) struct Join {
     /// `None` for this nest.
     pub(super) nest: Option<NestId>,
-    pub(super) ticket: u64,
+    pub(super) join_id: u64,
     pub(super) replaces: Option<u64>,
     pub(super) presence: Option<Presence>,
     pub(super) inherited: Option<Inherited>,
@@ -87,57 +87,59 @@ pub(crate) struct Join {
 }
 
 pub(super) struct Joined {
-    pub(super) tap: u64,
+    pub(super) subscription: u64,
     pub(super) session: Option<Session>,
 }
 
-struct Tap {
+struct Subscription {
     id: u64,
     sink: Sink,
-    /// By ticket.
+    /// By join id.
     followers: BTreeMap<u64, Option<Box<Connection>>>,
 }
 
 enum Sink {
-    Here(Arc<Mirror>),
-    Elsewhere(Arc<Outlet>),
+    Here(Arc<Replica>),
+    Elsewhere(Arc<PullServer>),
 }
 
-impl Tap {
-    fn outlet(&self) -> Option<&Outlet> {
-        if let Sink::Elsewhere(outlet) = &self.sink { Some(outlet) } else { None }
+impl Subscription {
+    fn server(&self) -> Option<&PullServer> {
+        if let Sink::Elsewhere(server) = &self.sink { Some(server) } else { None }
     }
 
     fn nest(&self) -> Option<NestId> {
-        self.outlet().map(|outlet| outlet.nest)
+        self.server().map(|server| server.nest)
     }
 
     /// Returns `false` if the item is a record, and the other nest is too far behind to get it.
     fn send(&self, plane: &Arc<DataPlane>, item: Item) -> bool {
         match &self.sink {
-            Sink::Here(mirror) => mirror.apply(plane, [item]),
-            Sink::Elsewhere(outlet) => return outlet.push(self.id, item),
+            Sink::Here(replica) => replica.apply(plane, [item]),
+            Sink::Elsewhere(server) => return server.push(self.id, item),
         }
         true
     }
 }
 
-impl Source {
+impl Publisher {
     /// Makes the feed of the instance that is hatching. `None` if it has one already.
-    pub(crate) fn open(entry: &Arc<BirdEntry>, terms: Terms) -> Option<Arc<Self>> {
+    pub(crate) fn open(entry: &Arc<BirdEntry>, limits: Limits) -> Option<Arc<Self>> {
         let plane = &entry.home;
-        let mut by_name = lock(&Feeds::of(plane).sources.by_name);
-        if let Some(source) = by_name.get(&entry.name) {
+        let mut by_name = lock(&Feeds::of(plane).publishers.by_name);
+        if let Some(publisher) = by_name.get(&entry.name) {
             // A `restore` that has failed leaves its feed to `hatch`.
-            return (!source.has_handle.swap(true, Ordering::Relaxed)).then(|| source.clone());
+            return (!publisher.has_handle.swap(true, Ordering::Relaxed))
+                .then(|| publisher.clone());
         }
         let (id, opened) = ((plane.me(), Feeds::of(plane).fresh_number()), plane.now());
         let (has_handle, state) = (AtomicBool::new(true), Mutex::default());
-        let source = Arc::new(Self { entry: entry.clone(), has_handle, id, terms, opened, state });
+        let publisher =
+            Arc::new(Self { entry: entry.clone(), has_handle, id, limits, opened, state });
         if !plane.is_closed() {
-            by_name.insert(entry.name.clone(), source.clone());
+            by_name.insert(entry.name.clone(), publisher.clone());
         }
-        Some(source)
+        Some(publisher)
     }
 
     /// Notes that the bird has dropped its handle.
@@ -159,13 +161,13 @@ impl Source {
 
     /// Everybody who is present.
     pub(crate) fn present(&self) -> Record {
-        lock(&self.state).roster.list()
+        lock(&self.state).presence.list()
     }
 
     /// Returns why nobody can be present with this name and value.
     pub(super) fn check_presence(&self, name: &str, value: &[u8]) -> Result<(), String> {
         check_presence_size(name, value)?;
-        (self.terms.check_value)(self.plane(), value).map_err(|error| error.to_string())
+        (self.limits.check_value)(self.plane(), value).map_err(|error| error.to_string())
     }
 
     pub(crate) fn listen(&self, listener: Listener) {
@@ -179,7 +181,7 @@ impl Source {
         committed: impl FnOnce() -> Option<Committed>,
     ) {
         let mut state = lock(&self.state);
-        let is_unheard = matches!(step, Step::Publish(_)) && state.taps.is_empty();
+        let is_unheard = matches!(step, Step::Publish(_)) && state.subscriptions.is_empty();
         let is_void = state.is_undone && !matches!(step, Step::Close { .. });
         if state.is_closed || is_void || (is_unheard && state.held.is_empty()) {
             return;
@@ -219,11 +221,13 @@ impl Source {
         match step {
             Step::Publish(record) => self.broadcast(state, &record),
             Step::Join(join) => self.join(state, *join),
-            Step::Restart => self.close_taps(state, Parting::Returns, |_| true),
+            Step::Restart => self.close_subscriptions(state, LeaveReason::Returns, |_| true),
             Step::Close { is_stopped } => {
-                for tap in &state.taps {
-                    lock(&Feeds::of(self.plane()).sources.by_tap).remove(&tap.id);
-                    tap.send(self.plane(), if is_stopped { Item::Stopped } else { Item::Closed });
+                for subscription in &state.subscriptions {
+                    lock(&Feeds::of(self.plane()).publishers.by_subscription)
+                        .remove(&subscription.id);
+                    subscription
+                        .send(self.plane(), if is_stopped { Item::Stopped } else { Item::Closed });
                 }
                 *state = State { is_closed: true, ..State::default() };
             }
@@ -232,117 +236,141 @@ impl Source {
 
     fn broadcast(self: &Arc<Self>, state: &mut State, record: &Record) {
         let plane = self.plane();
-        let behind = state.taps.iter().filter(|tap| !tap.send(plane, Item::Record(record.clone())));
-        let behind: Vec<_> = behind.map(|tap| tap.id).collect();
+        let behind = state
+            .subscriptions
+            .iter()
+            .filter(|subscription| !subscription.send(plane, Item::Record(record.clone())));
+        let behind: Vec<_> = behind.map(|subscription| subscription.id).collect();
         if !behind.is_empty() {
             Feeds::of(plane).counts.lags.fetch_add(behind.len() as u64, Ordering::Relaxed);
-            self.close_taps(state, Parting::Returns, |tap| behind.contains(&tap.id));
+            self.close_subscriptions(state, LeaveReason::Returns, |subscription| {
+                behind.contains(&subscription.id)
+            });
         }
     }
 
     fn join(self: &Arc<Self>, state: &mut State, join: Join) {
-        let Join { nest, ticket, replaces, presence, inherited, joined } = join;
+        let Join { nest, join_id, replaces, presence, inherited, joined } = join;
         if joined.is_closed() {
             return;
         }
         let (plane, now) = (self.plane(), self.plane().now());
-        self.close_taps(state, Parting::Returns, |tap| tap.outlet().is_some_and(Outlet::is_closed));
+        self.close_subscriptions(state, LeaveReason::Returns, |subscription| {
+            subscription.server().is_some_and(PullServer::is_closed)
+        });
         if let Some((_, list)) = inherited.filter(|(feed, _)| *feed != self.id) {
             let is_valid = |name: &str, value: &[u8]| self.check_presence(name, value).is_ok();
-            if let Some(change) = state.roster.inherit(&list, is_valid, now) {
+            if let Some(change) = state.presence.inherit(&list, is_valid, now) {
                 if now.since(self.opened) > SUCCEEDS_WITHIN {
                     state.listener.iter().for_each(|tell| tell(&change));
                 }
                 self.broadcast(state, &Record::new(Content::Presence(change)));
             }
         }
-        let at = state.taps.iter().position(|tap| tap.nest() == nest);
+        let at = state.subscriptions.iter().position(|subscription| subscription.nest() == nest);
         // A follower that has lagged still has its old place, so the limits don't apply to it.
-        let has_place =
-            at.zip(replaces).is_some_and(|(at, old)| state.taps[at].followers.contains_key(&old));
+        let has_slot = at
+            .zip(replaces)
+            .is_some_and(|(at, old)| state.subscriptions[at].followers.contains_key(&old));
         let refusal = match &presence {
-            _ if has_place => None,
-            _ if state.followers() >= self.terms.max_followers => {
-                Some(Refusal::TooManyFollowers(self.terms.max_followers))
+            _ if has_slot => None,
+            _ if state.followers() >= self.limits.max_followers => {
+                Some(Refusal::TooManyFollowers(self.limits.max_followers))
             }
-            Some(it) if !state.roster.has_room(&it.name, &it.value) => {
+            Some(it) if !state.presence.has_room(&it.name, &it.value) => {
                 Some(Refusal::TooManyPresent)
             }
             _ => None,
         };
         let outcome = refusal.map_or(Ok(()), Err).map(|()| {
-            let at = at.unwrap_or_else(|| self.open_tap(state, nest));
-            let tap = &mut state.taps[at];
+            let at = at.unwrap_or_else(|| self.open_subscription(state, nest));
+            let subscription = &mut state.subscriptions[at];
             let connection = presence.map(|Presence { name, value, since }| {
-                let it = Connection { name: name.into(), since, follower: (tap.id, ticket) };
-                state.roster.join(it.clone(), value, replaces.is_some(), now);
+                let it =
+                    Connection { name: name.into(), since, follower: (subscription.id, join_id) };
+                state.presence.join(it.clone(), value, replaces.is_some(), now);
                 Box::new(it)
             });
-            tap.followers.insert(ticket, connection);
-            tap.send(plane, Item::Joined(ticket));
-            Joined { tap: tap.id, session: tap.outlet().map(|outlet| outlet.session) }
+            subscription.followers.insert(join_id, connection);
+            subscription.send(plane, Item::Joined(join_id));
+            Joined {
+                subscription: subscription.id,
+                session: subscription.server().map(|server| server.session),
+            }
         });
         self.note_changes(state);
         let _ = joined.send(outcome);
     }
 
-    /// Returns the position of the new tap.
-    fn open_tap(self: &Arc<Self>, state: &mut State, nest: Option<NestId>) -> usize {
+    /// Returns the position of the new subscription.
+    fn open_subscription(self: &Arc<Self>, state: &mut State, nest: Option<NestId>) -> usize {
         let plane = self.plane();
         let id = Feeds::of(plane).fresh_number();
-        lock(&Feeds::of(plane).sources.by_tap).insert(id, self.clone());
+        lock(&Feeds::of(plane).publishers.by_subscription).insert(id, self.clone());
         let sink = match nest {
-            Some(nest) => Sink::Elsewhere(Feeds::of(plane).outlets.open_tap(plane, nest, id)),
-            None => Sink::Here(Mirror::new(plane, id, Feeds::of(plane).lines.ended_here.clone())),
+            Some(nest) => {
+                Sink::Elsewhere(Feeds::of(plane).servers.open_subscription(plane, nest, id))
+            }
+            None => {
+                Sink::Here(Replica::new(plane, id, Feeds::of(plane).clients.ended_here.clone()))
+            }
         };
-        let tap = Tap { id, sink, followers: BTreeMap::new() };
-        tap.send(plane, Item::Opened(self.id, state.roster.list()));
-        state.taps.push(tap);
+        let subscription = Subscription { id, sink, followers: BTreeMap::new() };
+        subscription.send(plane, Item::Opened(self.id, state.presence.list()));
+        state.subscriptions.push(subscription);
         state.awake = self.entry.awake().upgrade();
-        state.taps.len() - 1
+        state.subscriptions.len() - 1
     }
 
     /// Removes a follower that has ended.
-    pub(super) fn leave(self: &Arc<Self>, nest: Option<NestId>, tap: u64, ticket: u64) {
+    pub(super) fn leave(self: &Arc<Self>, nest: Option<NestId>, subscription: u64, join_id: u64) {
         let state = &mut *lock(&self.state);
-        let Some(tap) = state.taps.iter_mut().find(|it| (it.id, it.nest()) == (tap, nest)) else {
+        let Some(subscription) =
+            state.subscriptions.iter_mut().find(|it| (it.id, it.nest()) == (subscription, nest))
+        else {
             return;
         };
-        if let Some(connection) = tap.followers.remove(&ticket).flatten() {
-            state.roster.leave(&connection, Parting::Gone, self.plane().now());
+        if let Some(connection) = subscription.followers.remove(&join_id).flatten() {
+            state.presence.leave(&connection, LeaveReason::Gone, self.plane().now());
         }
-        self.close_taps(state, Parting::Gone, |tap| tap.followers.is_empty());
+        self.close_subscriptions(state, LeaveReason::Gone, |subscription| {
+            subscription.followers.is_empty()
+        });
     }
 
-    fn close_taps(
+    fn close_subscriptions(
         self: &Arc<Self>,
         state: &mut State,
-        parting: Parting,
-        which: impl Fn(&Tap) -> bool,
+        reason: LeaveReason,
+        which: impl Fn(&Subscription) -> bool,
     ) {
         let plane = self.plane();
-        for tap in state.taps.extract_if(.., |tap| which(tap)) {
+        for subscription in state.subscriptions.extract_if(.., |subscription| which(subscription)) {
             let now = plane.now();
-            tap.followers.values().flatten().for_each(|it| state.roster.leave(it, parting, now));
-            lock(&Feeds::of(plane).sources.by_tap).remove(&tap.id);
-            tap.send(plane, Item::Closed);
+            subscription
+                .followers
+                .values()
+                .flatten()
+                .for_each(|it| state.presence.leave(it, reason, now));
+            lock(&Feeds::of(plane).publishers.by_subscription).remove(&subscription.id);
+            subscription.send(plane, Item::Closed);
         }
         self.note_changes(state);
     }
 
     /// Schedules the next batch of presence, or lets a bird without followers become idle.
     fn note_changes(self: &Arc<Self>, state: &mut State) {
-        if !state.roster.is_settled() && !self.plane().is_closed() {
-            let mut unsettled = lock(&Feeds::of(self.plane()).sources.unsettled);
+        if !state.presence.is_settled() && !self.plane().is_closed() {
+            let mut unsettled = lock(&Feeds::of(self.plane()).publishers.unsettled);
             unsettled.entry(self.id.1).or_insert_with(|| self.clone());
-        } else if state.taps.is_empty() {
+        } else if state.subscriptions.is_empty() {
             state.awake = None;
         }
     }
 
     fn settle_presence(self: &Arc<Self>, now: Time) {
         let state = &mut *lock(&self.state);
-        if let Some(change) = state.roster.settle(now) {
+        if let Some(change) = state.presence.settle(now) {
             state.listener.iter().for_each(|tell| tell(&change));
             self.broadcast(state, &Record::new(Content::Presence(change)));
         }
@@ -352,61 +380,64 @@ impl Source {
 
 impl State {
     fn followers(&self) -> usize {
-        self.taps.iter().map(|tap| tap.followers.len()).sum()
+        self.subscriptions.iter().map(|subscription| subscription.followers.len()).sum()
     }
 }
 
 /// The feeds of the birds on this nest.
 #[derive(Default)]
-pub(crate) struct Sources {
-    by_name: Mutex<BTreeMap<BirdName, Arc<Source>>>,
-    by_tap: Mutex<BTreeMap<u64, Arc<Source>>>,
+pub(crate) struct Publishers {
+    by_name: Mutex<BTreeMap<BirdName, Arc<Publisher>>>,
+    by_subscription: Mutex<BTreeMap<u64, Arc<Publisher>>>,
     /// Those with changes of presence to come, by their numbers.
-    unsettled: Mutex<BTreeMap<u64, Arc<Source>>>,
+    unsettled: Mutex<BTreeMap<u64, Arc<Publisher>>>,
     next_batch: Mutex<Time>,
 }
 
-impl Sources {
-    pub(crate) fn find(&self, bird: &BirdName) -> Option<Arc<Source>> {
+impl Publishers {
+    pub(crate) fn find(&self, bird: &BirdName) -> Option<Arc<Publisher>> {
         lock(&self.by_name).get(bird).cloned()
     }
 
     /// Gives the followers of this bird a new snapshot, because its state has changed without events.
     pub(crate) fn restart(&self, bird: &BirdName) {
-        self.find(bird).inspect(|source| source.take(Step::Restart, || None));
+        self.find(bird).inspect(|publisher| publisher.take(Step::Restart, || None));
     }
 
     /// Closes the feed of an instance that has ended, if it has one.
     pub(crate) fn end(&self, bird: &BirdName, is_stopped: bool) {
-        let source = lock(&self.by_name).remove(bird);
-        source.inspect(|source| source.take(Step::Close { is_stopped }, || None));
+        let publisher = lock(&self.by_name).remove(bird);
+        publisher.inspect(|publisher| publisher.take(Step::Close { is_stopped }, || None));
     }
 
-    /// Removes followers of this nest (`None`) or another one, given as taps and tickets.
+    /// Removes followers of this nest (`None`) or another one, given as subscriptions and join ids.
     pub(super) fn leave(&self, nest: Option<NestId>, followers: &[(u64, u64)]) {
-        for &(tap, ticket) in followers {
-            self.of_tap(tap).inspect(|source| source.leave(nest, tap, ticket));
+        for &(subscription, join_id) in followers {
+            self.of_subscription(subscription)
+                .inspect(|publisher| publisher.leave(nest, subscription, join_id));
         }
     }
 
-    /// Closes a tap whose nest no longer pulls.
-    pub(super) fn close_tap(&self, tap: u64, parting: Parting) {
-        if let Some(source) = self.of_tap(tap) {
-            source.close_taps(&mut lock(&source.state), parting, |it| it.id == tap);
+    /// Closes a subscription whose nest no longer pulls.
+    pub(super) fn close_subscription(&self, subscription: u64, reason: LeaveReason) {
+        if let Some(publisher) = self.of_subscription(subscription) {
+            publisher.close_subscriptions(&mut lock(&publisher.state), reason, |it| {
+                it.id == subscription
+            });
         }
     }
 
     pub(super) fn followed_durable_birds(&self) -> Vec<(BirdName, SpeciesId)> {
-        let followed: Vec<_> = lock(&self.by_tap).values().cloned().collect();
-        let durable = followed.iter().filter_map(|source| {
-            let species = source.entry.species().filter(|it| it.rules.durable)?;
-            Some((source.name().clone(), SpeciesId::of(species.name)))
+        let followed: Vec<_> = lock(&self.by_subscription).values().cloned().collect();
+        let durable = followed.iter().filter_map(|publisher| {
+            let species = publisher.entry.species().filter(|it| it.rules.durable)?;
+            Some((publisher.name().clone(), SpeciesId::of(species.name)))
         });
         durable.collect::<BTreeMap<_, _>>().into_iter().collect()
     }
 
-    fn of_tap(&self, tap: u64) -> Option<Arc<Source>> {
-        lock(&self.by_tap).get(&tap).cloned()
+    fn of_subscription(&self, subscription: u64) -> Option<Arc<Publisher>> {
+        lock(&self.by_subscription).get(&subscription).cloned()
     }
 
     pub(super) fn sweep(&self, now: Time) {
@@ -415,15 +446,15 @@ impl Sources {
             *next_batch = now + BATCH_EVERY;
             drop(next_batch);
             let unsettled = std::mem::take(&mut *lock(&self.unsettled));
-            unsettled.values().for_each(|source| source.settle_presence(now));
+            unsettled.values().for_each(|publisher| publisher.settle_presence(now));
         }
     }
 
     pub(super) fn close(&self) {
         let named = std::mem::take(&mut *lock(&self.by_name));
-        let followed = std::mem::take(&mut *lock(&self.by_tap));
-        for source in named.values().chain(followed.values()) {
-            source.apply(&mut lock(&source.state), Step::Close { is_stopped: false });
+        let followed = std::mem::take(&mut *lock(&self.by_subscription));
+        for publisher in named.values().chain(followed.values()) {
+            publisher.apply(&mut lock(&publisher.state), Step::Close { is_stopped: false });
         }
         lock(&self.unsettled).clear();
     }
