@@ -8,7 +8,7 @@ use flock_actix::testing::MemoryStore;
 use flock_actix::{Bird, Builder, CallError, Flock, Hatching, OnDemand, bird};
 use serde::{Deserialize, Serialize};
 
-use crate::common::{PATIENCE, eventually, seed, up};
+use crate::common::{PATIENCE, seed, up, wait_until};
 use crate::directory::refusal;
 
 /// Asks a bird whether it is of the durable build.
@@ -96,25 +96,25 @@ async fn a_bird_that_ran_with_the_store_never_runs_without_it() {
     let (store, old) = (MemoryStore::new(), up(plain("old", None)).await);
     assert_eq!(durable_rooms(&old).await.len(), 0);
     let new = up(durable("new", Some(&old), &store)).await;
-    eventually("birds move", async || !durable_rooms(&old).await.is_empty()).await;
+    wait_until("birds move", async || !durable_rooms(&old).await.is_empty()).await;
     let stored = durable_rooms(&old).await;
     assert!(new.nests().await.iter().all(|nest| nest.labels.is_empty()));
 
     // The birds go to sleep, and their only durable host leaves.
-    eventually("all asleep", async || new.local_birds().await.is_empty()).await;
+    wait_until("all asleep", async || new.local_birds().await.is_empty()).await;
     new.leave().await.expect("it leaves");
-    eventually("it is gone", async || old.nests().await.len() == 1).await;
+    wait_until("it is gone", async || old.nests().await.len() == 1).await;
     for &room in &stored {
         assert_eq!(is_durable(&old, room).await, Err(CallError::NoEligibleNest), "room-{room}");
     }
 
     let new = up(durable("newer", Some(&old), &store)).await;
     for &room in &stored {
-        eventually("it answers", async || is_durable(&old, room).await == Ok(true)).await;
+        wait_until("it answers", async || is_durable(&old, room).await == Ok(true)).await;
     }
     old.leave().await.expect("it leaves");
     assert_eq!(durable_rooms(&new).await.len(), ROOMS);
-    eventually("idle birds leave the registry", async || new.count().await == 0).await;
+    wait_until("idle birds leave the registry", async || new.count().await == 0).await;
 }
 
 #[tokio::test]
@@ -125,7 +125,7 @@ async fn a_plain_host_joins_during_the_deploy_and_is_refused_after_it() {
     for nest in [old, restarted] {
         nest.leave().await.expect("it leaves");
     }
-    eventually("they are gone", async || new.nests().await.len() == 1).await;
+    wait_until("they are gone", async || new.nests().await.len() == 1).await;
     let caller = up(bare("caller", Some(&new))).await;
     let by_store = plain("late", None).store(store.clone());
     for nest in [plain("late", Some(&new)), plain("late", Some(&caller)), by_store] {

@@ -7,7 +7,7 @@ use flock_actix::store::{NestRow, Store};
 use flock_actix::testing::MemoryStore;
 use flock_actix::{Builder, Flock, StartError};
 
-use crate::common::{Add, Counter, PATIENCE, counter, eventually, in_time, lone, seed, up};
+use crate::common::{Add, Counter, PATIENCE, counter, in_time, lone, seed, up, wait_until};
 
 pub(crate) const FLOCK: &str = "shop";
 
@@ -64,7 +64,7 @@ async fn of_nests_that_start_together_only_one_founds_a_flock() {
     };
     let (a, b, c) = tokio::join!(peers_at_start("a"), peers_at_start("b"), peers_at_start("c"));
     assert!([a.0, b.0, c.0].iter().filter(|&&peers| peers == 0).count() <= 1);
-    eventually("one flock", async || a.1.nests().await.len() == 3).await;
+    wait_until("one flock", async || a.1.nests().await.len() == 3).await;
 }
 
 #[tokio::test]
@@ -83,7 +83,7 @@ async fn flocks_that_were_founded_apart_merge() {
         two.leave().await.expect("it leaves");
     };
     let sizes = async || (one.nests().await.len(), two.nests().await.len());
-    eventually("one flock", async || sizes().await == (2, 2)).await;
+    wait_until("one flock", async || sizes().await == (2, 2)).await;
 }
 
 #[tokio::test]

@@ -79,7 +79,7 @@ async fn a_nest_that_has_left_refuses_requests_and_ends_its_events() {
     let mut events = nest.events();
     nest.leave().await.expect("it leaves");
     assert_eq!(nest.stop("robin").await, Err(RequestError::Closed));
-    eventually("the router is closed", async || !nest.router().connected()).await;
+    wait_until("the router is closed", async || !nest.router().connected()).await;
     in_time(async { while events.recv().await.is_some() {} }).await;
 }
 
@@ -90,7 +90,7 @@ async fn dropping_the_last_handle_closes_the_port() {
     drop(nest.clone());
     assert!(std::net::TcpStream::connect(address).is_ok());
     drop(nest);
-    eventually("the port is closed", async || std::net::TcpStream::connect(address).is_err()).await;
+    wait_until("the port is closed", async || std::net::TcpStream::connect(address).is_err()).await;
 }
 
 #[actix::test]

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
-use std::time::{Duration, SystemTime};
+use std::time::SystemTime;
 
 use actix::prelude::*;
 use flock_actix::testing::TestFlock;
@@ -11,7 +11,7 @@ use flock_actix::{
 };
 use serde::{Deserialize, Serialize};
 
-use crate::common::PATIENCE;
+use crate::common::wait_until;
 
 /// Mailers with this id or a greater one hatch without the database.
 pub(crate) const CUSTOMER: u32 = 10_000;
@@ -38,12 +38,7 @@ impl Office {
     }
 
     pub(crate) async fn until(&self, holds: impl Fn(&Desk) -> bool) {
-        let poll = async {
-            while !self.with(|it| holds(it)) {
-                tokio::time::sleep(Duration::from_millis(2)).await;
-            }
-        };
-        tokio::time::timeout(PATIENCE, poll).await.expect("the office reaches the state");
+        wait_until("the office reaches the state", async || self.with(|it| holds(it))).await;
     }
 
     pub(crate) fn nest(&self, nest: Builder) -> Builder {

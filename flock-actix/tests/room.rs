@@ -13,7 +13,7 @@ use flock_actix::{
 };
 use serde::{Deserialize, Serialize};
 
-use crate::common::{Add, PATIENCE, Retire};
+use crate::common::{Add, Retire, wait_until};
 
 pub(crate) const SOON: Duration = Duration::from_millis(40);
 pub(crate) const NEVER: Duration = Duration::MAX;
@@ -44,12 +44,7 @@ impl Store {
     }
 
     pub(crate) async fn until(&self, holds: impl Fn(&Stored) -> bool) {
-        let poll = async {
-            while !holds(&self.get()) {
-                tokio::time::sleep(Duration::from_millis(2)).await;
-            }
-        };
-        tokio::time::timeout(PATIENCE, poll).await.expect("the store reaches the state");
+        wait_until("the store reaches the state", async || holds(&self.get())).await;
     }
 
     pub(crate) fn keep_awake(&self, room: u32) -> KeepAwake {

@@ -10,7 +10,7 @@ use flock_actix::{
 };
 use tokio::task::JoinSet;
 
-use crate::common::{Add, PATIENCE, eventually, lone, seed, up};
+use crate::common::{Add, PATIENCE, lone, seed, up, wait_until};
 use crate::directory::{FLOCK, copy_of, nest, refusal};
 
 struct Shelf(Stored<u64>);
@@ -90,7 +90,7 @@ async fn a_copy_of_the_store_takes_no_writes_while_the_original_stalls() {
     assert_eq!(write(&production, &store).await, SHELVES);
     assert_eq!(write(&staging, &copy).await, SHELVES);
     assert!(production.health().ready);
-    eventually("staging is ready", async || staging.health().ready).await;
+    wait_until("staging is ready", async || staging.health().ready).await;
 }
 
 #[tokio::test]
@@ -113,13 +113,13 @@ async fn two_stores_stay_apart_if_a_nest_without_a_store_joins_both_flocks() {
     let staging = up(host("staging", &copy)).await;
     let gateway = gateway(&[&production, &staging]).await;
     let sizes = async || (production.nests().await.len(), staging.nests().await.len());
-    eventually("one flock", async || sizes().await == (3, 3)).await;
+    wait_until("one flock", async || sizes().await == (3, 3)).await;
     tokio::join!(write(&production, &store), write(&staging, &copy));
-    eventually("a report", async || has_problem(&production, "its store: staging")).await;
+    wait_until("a report", async || has_problem(&production, "its store: staging")).await;
     assert!(production.health().ready);
 
     drop(staging);
-    eventually("all is well", async || write(&gateway, &store).await == SHELVES).await;
+    wait_until("all is well", async || write(&gateway, &store).await == SHELVES).await;
 }
 
 #[tokio::test]
@@ -130,7 +130,7 @@ async fn a_nest_joins_once_a_slow_store_has_shown_its_row() {
     store.set_delay(Duration::from_millis(1200));
     let two = up(host("two", &store).seeds([seed(&one)])).await;
     assert_eq!(two.nests().await.len(), 2);
-    eventually("it is ready", async || two.health().ready).await;
+    wait_until("it is ready", async || two.health().ready).await;
 }
 
 #[tokio::test]
@@ -144,14 +144,14 @@ async fn a_starting_nest_with_a_wrong_key_is_not_ready_and_the_others_are() {
 
     // Nests that are refused don't vouch for each other, and keep no other nest from being ready.
     let (second, two) = (start("second", &wrong).await, start("two", &right).await);
-    eventually("a refusal", async || has_problem(&second, &seed(&two))).await;
-    eventually("a refusal", async || has_problem(&first, &seed(&two))).await;
+    wait_until("a refusal", async || has_problem(&second, &seed(&two))).await;
+    wait_until("a refusal", async || has_problem(&first, &seed(&two))).await;
     let ready = || [&one, &two, &first, &second].map(|nest| nest.health().ready);
     assert_eq!(ready(), [true, true, false, false]);
 
     one.leave().await.expect("it leaves");
     two.leave().await.expect("it leaves");
-    eventually("nobody refuses them", async || ready() == [false, false, true, true]).await;
+    wait_until("nobody refuses them", async || ready() == [false, false, true, true]).await;
 }
 
 #[tokio::test]
@@ -160,7 +160,7 @@ async fn members_reconnect_while_the_store_is_away_and_has_lost_their_rows() {
     let store = flock.store();
     flock.partition(&[0], &[1]);
     // That takes over 5 s, in which both nests read the table.
-    eventually("two flocks", async || {
+    wait_until("two flocks", async || {
         for listed in store.nests("test").await.expect("rows") {
             store.withdraw("test", listed.row.id).await.expect("removed");
         }
@@ -180,6 +180,6 @@ async fn nests_with_the_same_store_or_none_join_and_call_through_a_relay() {
     one.cut(["two", "gateway"]);
     let (two, gateway) = (up(host("two", &store)).await, gateway(&[&relay]).await);
     for nest in [&one, &two, &gateway] {
-        eventually("all calls arrive", async || write(nest, &store).await == SHELVES).await;
+        wait_until("all calls arrive", async || write(nest, &store).await == SHELVES).await;
     }
 }

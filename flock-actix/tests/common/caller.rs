@@ -5,7 +5,7 @@ use std::sync::{Arc, Mutex};
 use flock_actix::Flock;
 use tokio::task::JoinHandle;
 
-use super::{Add, PATIENCE, counter, eventually};
+use super::{Add, PATIENCE, counter, wait_until};
 
 pub(crate) struct Caller {
     calls: Arc<Mutex<Calls>>,
@@ -45,7 +45,7 @@ impl Caller {
     pub(crate) async fn wait_for_answers(&self, more: u64) {
         let answered = || self.calls.lock().unwrap().answered;
         let enough = answered() + more;
-        eventually("more calls are answered", async || answered() >= enough).await;
+        wait_until("more calls are answered", async || answered() >= enough).await;
         assert_eq!(self.calls.lock().unwrap().failed, [""; 0]);
     }
 }

@@ -3,13 +3,14 @@
 
 pub(crate) mod caller;
 pub(crate) mod log;
+pub(crate) mod waiting;
 
 use std::collections::BTreeMap;
 use std::future::Future;
 use std::pin::pin;
 use std::sync::LazyLock;
 use std::task::{Context as TaskContext, Poll, Waker};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use actix::prelude::*;
 use flock_actix::testing::TestFlock;
@@ -17,6 +18,7 @@ use flock_actix::{Bird, BirdRef, Builder, Event, Events, FenceHandle, Flock, Hat
 use serde::{Deserialize, Serialize};
 
 use self::log::Log;
+pub(crate) use self::waiting::wait_until;
 
 /// A timeout that is long enough even on a busy machine.
 pub(crate) const PATIENCE: Duration = Duration::from_secs(30);
@@ -284,13 +286,4 @@ pub(crate) async fn outcome<T>(task: tokio::task::JoinHandle<T>) -> T {
 /// Starts a nest, and waits until it has joined.
 pub(crate) async fn up(nest: Builder) -> Flock {
     in_time(nest.join()).await.expect("up")
-}
-
-/// Repeats a check until it holds.
-pub(crate) async fn eventually(what: &str, is_so: impl AsyncFn() -> bool) {
-    let end = Instant::now() + PATIENCE;
-    while !is_so().await {
-        assert!(Instant::now() < end, "never: {what}");
-        tokio::time::sleep(Duration::from_millis(20)).await;
-    }
 }

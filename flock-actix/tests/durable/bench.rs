@@ -15,6 +15,7 @@ use tokio::sync::watch;
 use crate::birds::{Do, List, Step, Vault};
 use crate::clerk::Clerk;
 use crate::till::Till;
+pub(crate) use crate::waiting::eventually;
 
 /// A timeout that is long enough even on a busy machine.
 pub(crate) const PATIENCE: Duration = Duration::from_secs(60);
@@ -294,15 +295,6 @@ pub(crate) async fn push(list: &BirdRef<List>, number: u64) -> Result<Vec<u64>, 
 
 pub(crate) async fn read(list: &BirdRef<List>) -> Vec<u64> {
     run(list, []).await.expect("the list can be read")
-}
-
-pub(crate) async fn eventually(mut holds: impl AsyncFnMut() -> bool) {
-    let wait = async {
-        while !holds().await {
-            tokio::time::sleep(Duration::from_millis(5)).await;
-        }
-    };
-    tokio::time::timeout(PATIENCE, wait).await.expect("the condition is met in time");
 }
 
 pub(crate) async fn until(events: &mut Events, wanted: impl Fn(&Event) -> bool) {

@@ -35,3 +35,5 @@ mod reminders;
 mod reuse;
 mod rivals;
 mod till;
+#[path = "../common/waiting.rs"]
+mod waiting;

@@ -6,6 +6,7 @@ use flock_actix::testing::TestFlock;
 use flock_actix::{BirdRef, ById, Flock, Follow, FollowError, Following};
 
 use crate::birds::{Board, Counted, Ledger, words};
+pub(crate) use crate::waiting::eventually;
 
 /// A timeout that is long enough even on a busy machine.
 const PATIENCE: Duration = Duration::from_secs(60);
@@ -33,15 +34,6 @@ pub(crate) fn bird_on<B: ById<Args = u64>>(flock: &TestFlock, home: usize) -> Ve
 
 pub(crate) async fn soon<T>(future: impl IntoFuture<Output = T>) -> T {
     tokio::time::timeout(PATIENCE, future).await.expect("it takes too long")
-}
-
-pub(crate) async fn eventually(mut is_true: impl AsyncFnMut() -> bool) {
-    soon(async {
-        while !is_true().await {
-            tokio::time::sleep(Duration::from_millis(10)).await;
-        }
-    })
-    .await;
 }
 
 /// The next item, as in `start 7 ada=red`, `8`, `+bob=blue -ada`.

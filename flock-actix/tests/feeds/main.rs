@@ -19,3 +19,5 @@ mod panics;
 mod presence;
 mod recovery;
 mod topics;
+#[path = "../common/waiting.rs"]
+mod waiting;

@@ -2,13 +2,15 @@
 
 use std::fmt::Debug;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use flock_actix::store::{
     Bytes, Receipt, Row, Status, Store, StoreError, StoreErrorKind, StoreSource, Write,
 };
 use flock_proto::BirdName;
-use harness::{PATIENCE, Postgres};
+use harness::Postgres;
+
+pub(crate) use crate::waiting::wait_until as until;
 
 pub(crate) const FLOCK: &str = "hotel";
 
@@ -71,14 +73,6 @@ pub(crate) async fn assert_refused(url: &str, words: &str) {
 /// Checks that an operation ends within its five seconds, with a margin for a busy machine.
 pub(crate) async fn in_time<T>(operation: impl Future<Output = T>) -> T {
     tokio::time::timeout(Duration::from_secs(10), operation).await.expect("it ends in time")
-}
-
-pub(crate) async fn until(what: &str, mut is_true: impl AsyncFnMut() -> bool) {
-    let deadline = Instant::now() + PATIENCE;
-    while !is_true().await {
-        assert!(Instant::now() < deadline, "waited in vain until {what}");
-        tokio::time::sleep(Duration::from_millis(20)).await;
-    }
 }
 
 /// Says that a test is skipped, or fails if `FLOCK_TESTS_REQUIRE` names what is missing.

@@ -15,5 +15,7 @@ mod sqlite;
 #[cfg(target_os = "linux")]
 mod sqlite_resources;
 mod urls;
+#[path = "../common/waiting.rs"]
+mod waiting;
 
 use flock_actix::Tls;
