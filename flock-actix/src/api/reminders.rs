@@ -77,7 +77,7 @@ impl Reminders {
     /// - [`TooManyReminders`](RequestError::TooManyReminders): the bird already has 64 reminders.
     /// - [`OldNests`](RequestError::OldNests): a nest runs a Flock version without reminders, or
     ///   without their values.
-    /// - The errors of [`cancel`](Self::cancel).
+    /// - The errors of [`cancel_reminder`](Self::cancel_reminder).
     pub fn remind(&self, name: impl Into<String>, at: SystemTime) -> Remind {
         Remind {
             reminders: self.clone(),
@@ -95,15 +95,26 @@ impl Reminders {
     /// - [`BadName`](RequestError::BadName): the reminder's name is invalid.
     /// - [`TimedOut`](RequestError::TimedOut): no nest confirmed within 10 s. The change may still
     ///   take effect.
-    pub fn cancel(&self, name: &str) -> impl Future<Output = Result<(), RequestError>> + use<> {
+    pub fn cancel_reminder(
+        &self,
+        name: &str,
+    ) -> impl Future<Output = Result<(), RequestError>> + use<> {
         let (this, key) = (self.clone(), BirdName::new(name));
         async move { this.ask(ReminderAction::Cancel { key: key? }).await.map(drop) }
+    }
+
+    /// Another name for [`cancel_reminder`](Self::cancel_reminder).
+    ///
+    /// # Errors
+    /// Those of `cancel_reminder`.
+    pub fn cancel(&self, name: &str) -> impl Future<Output = Result<(), RequestError>> + use<> {
+        self.cancel_reminder(name)
     }
 
     /// Returns the bird's reminders, the earliest first, without their values.
     ///
     /// # Errors
-    /// As for [`cancel`](Self::cancel).
+    /// As for [`cancel_reminder`](Self::cancel_reminder).
     pub fn list(&self) -> impl Future<Output = Result<Vec<Reminder>, RequestError>> + use<> {
         self.clone().ask(ReminderAction::List)
     }
