@@ -3,11 +3,14 @@
 //!
 //! Uses `delivery`, which routes messages to birds.
 //!
+//! - `macros`: `#[species]`, the shorthand for all this. `expansion`: what its output uses.
+//! - `fields`: fills the fields of a bird that derives `Hatch`.
 //! - `hatching`: what `hatch` can read about the bird: its name, nest and fencing token, and why it
 //!   hatches.
 //! - `message_handler`: decodes a message, calls the actor's `Handler`, and passes on the answer.
 //! - `method`: handlers whose error undoes their turn.
 //! - `stored`: the state of a durable bird. `stored_map`: the map beside it.
+//! - `versioned`: the version and upgrade of a state's type.
 //! - `feed`: the events that a bird publishes to its followers.
 //! - `migrate`: birds whose state moves with them to another nest.
 //! - `checkpoint`: copies of a bird's state on another nest.
@@ -19,8 +22,11 @@
 mod awake;
 pub(crate) mod by_id;
 mod checkpoint;
+pub(crate) mod expansion;
 mod feed;
+pub(crate) mod fields;
 pub(crate) mod hatching;
+pub(crate) mod macros;
 pub(crate) mod message_handler;
 pub(crate) mod method;
 mod migrate;
@@ -28,6 +34,7 @@ mod on_demand;
 mod stored;
 mod stored_map;
 mod traced_response;
+pub(crate) mod versioned;
 mod wire_name;
 
 use std::future::Future;
@@ -52,7 +59,8 @@ use crate::delivery::ending::Ending;
 
 /// An actor with a name. It runs on the nest that owns the name, and is restarted after a crash.
 ///
-/// Implement `Bird` alongside [`Actor`] and one [`Handler`] for each message. Then list the
+/// [`#[species]`](macro@crate::species) implements this trait for you. To do without it,
+/// implement `Bird` alongside [`Actor`] and one [`Handler`] for each message. Then list the
 /// messages with [`bird!`](crate::bird!), which also sets the wire name of the species:
 ///
 /// ```
@@ -165,7 +173,7 @@ use crate::delivery::ending::Ending;
 #[diagnostic::on_unimplemented(
     message = "`{Self}` is not a bird",
     label = "not a bird",
-    note = "implement `Bird` for `{Self}`, and list the messages that it accepts: `bird!({Self} as \"…\" {{ … }})`"
+    note = "put `#[species(\"…\")]` on `impl {Self}`, or implement `Bird` and list the messages in `bird!`"
 )]
 pub trait Bird: Actor<Context = Context<Self>> + SpeciesInfo {
     /// Everything that `hatch` needs to build the actor on any nest. Every nest stores the encoded
@@ -274,11 +282,11 @@ impl<M> Wire for M where
 }
 
 /// Implemented for each species that accepts the message `M`. [`bird!`](crate::bird!) implements it
-/// for each message in its list.
+/// for each message in its list, and [`#[species]`](macro@crate::species) for each method.
 #[diagnostic::on_unimplemented(
     message = "`{Self}` does not accept the message `{M}`",
-    label = "the message isn't in this bird's list",
-    note = "add `{M}` to the list in `bird!({Self} as \"…\" {{ … }})`"
+    label = "this bird has no method and no listed handler for the message",
+    note = "write a method that takes `#[message] message: {M}`, or list its `Handler` in `#[species(…, handlers({M}))]` or in `bird!`"
 )]
 pub trait Hears<M: Wire>: Bird + Handler<M> {
     /// The wire name of the message.
@@ -290,11 +298,11 @@ pub trait Hears<M: Wire>: Bird + Handler<M> {
     const METHOD: Option<method::Method<Self, M>> = None;
 }
 
-/// Implemented for each species that [`bird!`](crate::bird!) declares as `durable`.
+/// Implemented for each species whose birds a store keeps.
 #[diagnostic::on_unimplemented(
     message = "`{Self}` is not durable",
     label = "keys, fresh reads and outboxes need a receiver that is kept in a store",
-    note = "declare it with `bird!({Self} as \"…\", durable {{ … }})`"
+    note = "remove `in_memory` from its `#[species]`, or add `durable` to its `bird!`"
 )]
 pub trait Durable: Bird {}
 
@@ -435,8 +443,9 @@ macro_rules! bird {
     ($b:ty as $species:literal $(, $habit:ident)* { $($rest:tt)* }) => {
         $crate::bird!(@bird $b, $species, [$($habit)*], { $($rest)* });
     };
+    // `#[species]` enters here, and appends the handlers of its methods.
     (@bird $b:ty, $species:expr, [$($habit:ident)*],
-        { $($m:ty $(as $name:literal)?),* $(,)? }) => {
+        { $($m:ty $(as $name:literal)?),* $(,)? } $($methods:tt)*) => {
         impl $crate::__private::SpeciesInfo for $b {
             const SPECIES: &'static str = $species;
             $($crate::bird!(@habit $habit);)*
@@ -453,7 +462,8 @@ macro_rules! bird {
             };
             const HANDLERS: &'static [$crate::__private::MessageHandler<Self>] = &[
                 $crate::__private::MessageHandler::new::<$crate::Chirp>(),
-                $($crate::__private::MessageHandler::new::<$m>()),*
+                $($crate::__private::MessageHandler::new::<$m>(),)*
+                $($methods)*
             ];
         }
         $($crate::bird!(@marker $habit $b);)*
@@ -462,18 +472,18 @@ macro_rules! bird {
             const ID: $crate::__private::MessageId =
                 $crate::__private::MessageId::of("flock.chirp");
         }
-        impl ::actix::Handler<$crate::Chirp> for $b {
+        impl $crate::__private::actix::Handler<$crate::Chirp> for $b {
             type Result = ();
-            fn handle(&mut self, _: $crate::Chirp, _: &mut ::actix::Context<Self>) {}
+            fn handle(&mut self, _: $crate::Chirp, _: &mut $crate::__private::actix::Context<Self>) {}
         }
         impl $crate::Hears<$crate::__private::Never> for $b {
             const NAME: &'static str = "flock.never";
             const ID: $crate::__private::MessageId =
                 $crate::__private::MessageId::of("flock.never");
         }
-        impl ::actix::Handler<$crate::__private::Never> for $b {
+        impl $crate::__private::actix::Handler<$crate::__private::Never> for $b {
             type Result = ();
-            fn handle(&mut self, never: $crate::__private::Never, _: &mut ::actix::Context<Self>) {
+            fn handle(&mut self, never: $crate::__private::Never, _: &mut $crate::__private::actix::Context<Self>) {
                 match never {}
             }
         }

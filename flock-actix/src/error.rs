@@ -4,8 +4,10 @@
 //! anyhow does with `{error:#}`.
 //!
 //! - `feeds`: the errors of followers and of publishing.
+//! - `method`: the error that a method returns to its caller.
 
 mod feeds;
+mod method;
 mod wire;
 
 use std::collections::BTreeMap;
@@ -15,6 +17,7 @@ use std::net::SocketAddr;
 use flock_proto::{BirdName, CheckpointFailure, NameError, NestName, Shown};
 
 pub use crate::error::feeds::{FollowError, PublishError};
+pub use crate::error::method::MethodError;
 use crate::store::StoreError;
 
 /// Why a nest didn't start. A failed start leaves no threads or open sockets behind.
@@ -200,7 +203,7 @@ pub enum RequestError {
     /// The species doesn't accept the message [`Reminder`](crate::Reminder), or
     /// [`Due`](crate::Due) with this type of value. Nothing was sent.
     #[error(
-        "the bird can't receive reminders; implement `Handler<Reminder>` (for a value: `Handler<Due<T>>`), and add the message to the list in `bird!`"
+        "the bird can't receive reminders; give it a method that takes `Reminder` (for a value: `Due<T>` with the value's type), or list such a `Handler` in `handlers(…)` or `bird!`"
     )]
     NoReminderHandler,
     /// The value of a reminder is too large or can't be encoded. Nothing changed.
@@ -268,6 +271,10 @@ pub enum RequestError {
     /// repeated.
     #[error("the store fails; repeat the request when it works again")]
     Store(#[source] StoreError),
+    /// [`Flock::stored_state`](crate::Flock::stored_state) can't read the state as this type. The state
+    /// is untouched.
+    #[error("can't read the bird's state: {}", Shown(.0))]
+    UnreadableState(String),
     /// This nest is shut down. The request may have taken effect.
     #[error("this nest is shut down")]
     Closed,
@@ -470,7 +477,7 @@ pub enum OutboxError {
     NotEncodable(String),
     /// The sender doesn't accept [`Undelivered`](crate::Undelivered) with this type of message.
     #[error(
-        "the message couldn't return to this bird; implement `Handler<Undelivered<{0}>>`, and add that message to the list in `bird!`"
+        "the message couldn't return to this bird; give it a method that takes `Undelivered<{0}>`, or list such a `Handler` in `handlers(…)` or `bird!`"
     )]
     NoReturnHandler(&'static str),
 }

@@ -72,7 +72,7 @@
 //!
 //! | to | see |
 //! |---|---|
-//! | write an actor | [`Bird`], [`bird!`] |
+//! | write an actor | [`#[species]`](macro@species); by hand, [`Bird`] and [`bird!`] |
 //! | keep its state | [`Stored`], [`Builder::store`], [`Migrate`] |
 //! | have one actor per user, device or room | [`ById`], [`OnDemand`], [`Builder::idle_after`], [`Reminders`] |
 //! | choose where birds run | [`Builder::label`], [`Bird::NEST_LABELS`], [`Builder::zone`] |
@@ -166,6 +166,9 @@ pub use crate::api::reminders::{Remind, Reminders};
 pub use crate::api::request::{Request, ReviveAll, Start, StartOrGet, StopMany};
 pub use crate::api::topic::{Topic, TopicEvent};
 pub use crate::bird::by_id::{AsId, ById};
+pub use crate::bird::fields::{FromHatching, Hatch};
+pub use crate::bird::macros::{Hatch, species, versioned};
+pub use crate::bird::versioned::Versioned;
 pub use crate::bird::{
     Awake, Bird, Checkpoints, Chirp, Durable, Feed, FenceHandle, Gone, HatchWhy, Hatching, Hears,
     KeepAwake, Migrate, OldState, OnDemand, PresenceChange, Publishes, SnapshotError, Standby,
@@ -185,7 +188,8 @@ pub use crate::delivery::reminders::Reminder;
 pub use crate::delivery::undelivered::Undelivered;
 pub use crate::durable::reminders::Schedule;
 pub use crate::error::{
-    CallError, CheckpointError, FollowError, OutboxError, PublishError, RequestError, StartError,
+    CallError, CheckpointError, FollowError, MethodError, OutboxError, PublishError, RequestError,
+    StartError,
 };
 pub use crate::flock::Flock;
 pub use crate::flock::leave::Departure;
@@ -203,13 +207,17 @@ pub use flock_proto::{
 #[cfg(feature = "metrics")]
 pub use prometheus_client;
 
-/// Items that the expansion of [`bird!`] uses. Not part of the public API.
+/// Items that the expansions of the macros use. Not part of the public API.
 #[doc(hidden)]
 pub mod __private {
+    pub use crate::bird::expansion::*;
+    pub use crate::bird::fields::Part;
     pub use crate::bird::method::{Method, Returned, handle_with};
+    pub use crate::bird::versioned::{Registered, StateType};
     pub use crate::bird::{
         Demand, DemandProbe, MessageHandler, MigrateProbe, Migration, Never, NotMigrating,
         NotOnDemand, SpeciesInfo, all_distinct, last_segment,
     };
     pub use flock_proto::MessageId;
+    pub use {actix, anyhow, inventory, serde};
 }

@@ -14,7 +14,7 @@ use crate::delivery::due::encode_value;
 use crate::delivery::species::Species;
 use crate::durable::gate::Gate;
 use crate::durable::reminders::{MIN_PERIOD, PendingChange, StoredReminder};
-use crate::{FenceHandle, Flock, Hatching, Reminder, RequestError};
+use crate::{FenceHandle, Flock, FromHatching, Hatching, Reminder, RequestError};
 
 /// A handle that lets a bird set, cancel and list its reminders. Get it from
 /// [`Hatching::reminders`], and store it in the bird.
@@ -49,6 +49,12 @@ pub struct Remind {
     every: Duration,
     /// The outcome of [`with`](Self::with). An error waits here until the request is awaited.
     value: Option<Result<ReminderValue, RequestError>>,
+}
+
+impl FromHatching for Reminders {
+    fn from_hatching(bird: &Hatching) -> anyhow::Result<Self> {
+        Ok(bird.reminders())
+    }
 }
 
 impl Hatching {

@@ -1,4 +1,4 @@
-//! Requests about birds that a store keeps: stopping, deleting and listing them.
+//! Requests about birds that a store keeps: stopping, deleting, listing and reading them.
 //!
 //! - `end_request`: the steps of one stop or deletion.
 
@@ -8,11 +8,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use flock_proto::{BirdName, Input};
+use serde::de::DeserializeOwned;
 use tokio::sync::{Semaphore, oneshot};
 
 use crate::api::request::{DEADLINE, Request};
 use crate::api::stored::end_request::EndRequest;
-use crate::bird::Bird;
+use crate::bird::{Bird, Durable, OldState, versioned};
+use crate::calls::bird_ref::BirdRef;
+use crate::durable::record::Record;
 use crate::durable::storage::{Operation, PATIENCE, Storage};
 use crate::error::RequestError;
 use crate::flock::Flock;
@@ -66,6 +69,39 @@ impl Flock {
             page.await.map_err(RequestError::Store)
         };
         self.run_detached(DEADLINE, list).await
+    }
+
+    /// Reads the state of a bird from the store, as it was last committed. The bird isn't woken, and
+    /// no nest needs to run its species. An older state is [upgraded](crate::Versioned) in memory only.
+    ///
+    /// Returns `None` if the bird has never stored a state, or was deleted. A stopped bird has its state.
+    ///
+    /// # Errors
+    /// [`NoStore`](RequestError::NoStore), [`Store`](RequestError::Store), or
+    /// [`UnreadableState`](RequestError::UnreadableState) if the state isn't a `T`, has a higher
+    /// version, or belongs to another species.
+    pub async fn stored_state<T: DeserializeOwned + 'static>(
+        &self,
+        bird: &BirdRef<impl Durable>,
+    ) -> Result<Option<T>, RequestError> {
+        let state = self.stored_record(bird).await?.and_then(|record| record.state);
+        let state = state.map(|it| versioned::read(OldState::new(it, self.plane().clone())));
+        state.transpose().map_err(|error| RequestError::UnreadableState(format!("{error:#}")))
+    }
+
+    async fn stored_record<B: Bird>(
+        &self,
+        bird: &BirdRef<B>,
+    ) -> Result<Option<Record>, RequestError> {
+        let (storage, name) = (self.storage()?, bird.name().clone());
+        let load = async move { storage.load(&name).await.map_err(RequestError::Store) };
+        let row = self.run_detached(DEADLINE, load).await?;
+        let record = match row.filter(|row| row.status != Status::Deleted) {
+            None => Ok(None),
+            Some(row) if row.species == B::SPECIES => Record::decode(&row.record).map(Some),
+            Some(row) => Err(format!("its species is {:?}, not {:?}", row.species, B::SPECIES)),
+        };
+        record.map_err(RequestError::UnreadableState)
     }
 
     fn storage(&self) -> Result<Arc<Storage>, RequestError> {

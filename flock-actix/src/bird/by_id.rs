@@ -66,7 +66,7 @@ use crate::{Bird, OnDemand};
 #[diagnostic::on_unimplemented(
     message = "birds of the species `{Self}` have no ids",
     label = "this species doesn't implement `ById`",
-    note = "write `impl ById for {Self} {{ const PREFIX: &str = \"…-\"; }}`, or find the bird by its name with `Flock::bird`"
+    note = "add `id = Type` to its `#[species]`, implement `ById`, or find the bird by its name with `Flock::bird`"
 )]
 pub trait ById: Bird<Args: Display + FromStr> {
     /// The start of each bird's name, such as `room-`. All species share one namespace, so the

@@ -38,7 +38,7 @@ use crate::transport::interface::LinkError;
 /// What [`bird!`](crate::bird!) declares about a species. Don't implement it by hand.
 #[diagnostic::on_unimplemented(
     message = "`{Self}` has no list of the messages that it accepts",
-    note = "write `bird!({Self} as \"…\" {{ … }})`"
+    note = "put `#[species(\"…\")]` on `impl {Self}`, or write `bird!({Self} as \"…\" {{ … }})`"
 )]
 pub trait SpeciesInfo: Actor<Context = Context<Self>> {
     /// The wire name of the species.
@@ -104,6 +104,11 @@ impl<B: Actor<Context = Context<B>>> MessageHandler<B> {
 
     pub(crate) const fn message_type(&self) -> TypeId {
         self.message_type
+    }
+
+    /// Returns the same handler under another wire name.
+    pub const fn named(self, name: &'static str) -> Self {
+        Self { name, id: MessageId::of(name), ..self }
     }
 
     /// The wire name of the message.

@@ -66,7 +66,7 @@ use crate::runtime::panics::caught;
 /// ```
 #[diagnostic::on_unimplemented(
     message = "`{Self}` does not implement `Migrate`",
-    note = "`migrates` in `bird!` requires `impl Migrate for {Self}`"
+    note = "the option `migrates` requires `impl Migrate for {Self}`"
 )]
 pub trait Migrate: Bird {
     /// The serializable form of the bird's state. While old and new builds share a flock, add only

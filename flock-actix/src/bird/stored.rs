@@ -11,7 +11,7 @@ use flock_proto::BirdName;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use crate::bird::Hatching;
+use crate::bird::{Hatching, versioned};
 use crate::codec::{self, Format, Kept};
 use crate::delivery::DataPlane;
 use crate::delivery::bird_entry::BirdEntry;
@@ -78,7 +78,7 @@ pub struct Stored<T> {
     pub(crate) entry: Arc<BirdEntry>,
 }
 
-/// A stored state that has a lower version than the bird's code: see [`Hatching::state_with`].
+/// A stored state that has a lower version than the bird's code: see [`Versioned`](crate::Versioned).
 pub struct OldState {
     version: u32,
     value: Bytes,
@@ -87,10 +87,10 @@ pub struct OldState {
 
 impl Hatching {
     /// Returns the state of a durable bird as it was last committed, or `T::default()` for a new
-    /// bird. The state has version 1.
+    /// bird. The state has version 1, unless `T` is [`Versioned`](crate::Versioned).
     ///
     /// Fields are stored by name, so a new field only needs `#[serde(default)]`. For other changes
-    /// of `T`, use [`state_with`](Self::state_with).
+    /// of `T`, raise its version.
     ///
     /// # Errors
     /// The stored state isn't a `T`, or has a higher version. It stays untouched, and calls fail
@@ -100,7 +100,7 @@ impl Hatching {
     where
         T: Serialize + DeserializeOwned + Default + 'static,
     {
-        self.state_with(1, |old| match old {
+        self.state_with(versioned::version_of::<T>()?, |old| match old {
             None => Ok(T::default()),
             Some(migrated) => migrated.decode(),
         })
@@ -109,6 +109,9 @@ impl Hatching {
     /// Like [`state`](Self::state), for a state with this `version`. If the store has no such state,
     /// `make` makes it: from `None` for a new bird, or from the state of a lower version. Version 0 is
     /// the [snapshot](crate::Migrate) of a bird that has moved here while its species became durable.
+    ///
+    /// If `T` is [`Versioned`](crate::Versioned), `version` must be its version. The type then upgrades
+    /// itself, and `make` is called only for a new bird.
     ///
     /// An upgraded state is committed at once. The state of a new bird on demand is committed only
     /// with its first change, so `make(None)` should depend only on the bird's arguments. It may
@@ -125,6 +128,7 @@ impl Hatching {
     where
         T: Serialize + DeserializeOwned + 'static,
     {
+        versioned::check_version::<T>(version)?;
         let turns = self.turns()?;
         let twice = |()| anyhow!("a bird has one state; put everything into one struct");
         let plane = self.entry.home.clone();
@@ -140,7 +144,7 @@ impl Hatching {
                 if stored == version {
                     old.decode()?
                 } else {
-                    make(Some(old)).inspect(|_| turns.write())?
+                    versioned::upgrade(old, |old| make(Some(old))).inspect(|_| turns.write())?
                 }
             }
         };
@@ -156,7 +160,7 @@ impl Hatching {
 
     pub(super) fn turns(&self) -> anyhow::Result<Rc<Turns>> {
         let gate = self.gate.as_ref().context(
-            "the species isn't durable; declare it with `bird!(… as \"…\", durable { … })`",
+            "the species isn't durable; remove `in_memory` from `#[species]`, or add `durable` to `bird!`",
         )?;
         Turns::of_hatch(gate).context("the state is available only within `hatch`")
     }
@@ -177,6 +181,10 @@ fn encode<T: Serialize + DeserializeOwned>(state: &T, limit: usize) -> Result<By
 }
 
 impl OldState {
+    pub(crate) fn new(State { version, value }: State, plane: Arc<DataPlane>) -> Self {
+        Self { version, value, plane }
+    }
+
     /// Returns the version with which the state was stored.
     pub const fn version(&self) -> u32 {
         self.version
@@ -190,7 +198,7 @@ impl OldState {
         self.plane.decode(&self.value).map_err(|error| {
             anyhow!(
                 "its stored state of version {} can't be read, and stays untouched: {}; give new \
-                 fields `#[serde(default)]`, or upgrade the state with `state_with`",
+                 fields `#[serde(default)]`, or upgrade the state with `Versioned`",
                 self.version,
                 error.text()
             )

@@ -1,0 +1,137 @@
+//! `#[derive(Hatch)]`, which fills the fields of a bird.
+
+use proc_macro2::{Span, TokenStream};
+use quote::{quote, quote_spanned};
+use syn::{Data, DeriveInput, Ident, LitStr, Result};
+
+use crate::mistakes::{Mistakes, refuse, set_once};
+use crate::syntax::{at, named, without_self};
+
+const OPTIONS: &str = "write `#[hatch(id)]`, `#[hatch(args)]`, `#[hatch(data)]`, \
+                       `#[hatch(default)]` or `#[hatch(map = \"name\")]`";
+
+struct Field {
+    ty: TokenStream,
+    source: Source,
+}
+
+/// Where the value of a field comes from.
+enum Source {
+    /// The type's `FromHatching`.
+    Type,
+    Args,
+    Data,
+    Default,
+    Map(LitStr),
+    /// Unknown, because of a mistake that is reported.
+    Mistaken,
+}
+
+pub(crate) fn expand(item: TokenStream) -> Result<TokenStream> {
+    let DeriveInput { ident: bird, generics, data, .. } = syn::parse2(item)?;
+    let Data::Struct(data) = data else {
+        return refuse(bird, "a bird is a struct; keep an enum in a field, as `Stored<TheEnum>`");
+    };
+    if !generics.params.is_empty() {
+        return refuse(generics, "a species can't be generic; use concrete types in its fields");
+    }
+    let (mut fields, mut checks, mut mistakes) = (Vec::new(), Vec::new(), Mistakes::default());
+    for field in &data.fields {
+        let source = mistakes.note(Source::read(field, &fields)).unwrap_or(Source::Mistaken);
+        let field = Field { ty: without_self(&field.ty, &bird), source };
+        checks.push(field.check(&bird, &fields));
+        fields.push(field);
+    }
+    let (members, values) = (data.fields.members(), fields.iter().map(Field::value));
+    let has_named_maps = fields.iter().any(|it| matches!(it.source, Source::Map(_)));
+    Ok(quote_spanned! {Span::mixed_site()=>
+        #mistakes
+        #[automatically_derived]
+        impl ::flock_actix::Hatch for #bird {
+            const HAS_NAMED_MAPS: bool = #has_named_maps;
+
+            fn fill(
+                args: <Self as ::flock_actix::Bird>::Args,
+                bird: &::flock_actix::Hatching,
+            ) -> ::flock_actix::__private::anyhow::Result<Self> {
+                ::core::result::Result::Ok(Self { #(#members: #values),* })
+            }
+        }
+        #(#checks)*
+    })
+}
+
+impl Source {
+    fn read(field: &syn::Field, earlier: &[Field]) -> Result<Self> {
+        let mut source = None;
+        for attribute in named(&field.attrs, "hatch") {
+            attribute.meta.require_list().or_else(|_| refuse(&attribute, OPTIONS))?;
+            attribute.parse_nested_meta(|option| {
+                let word = option.path.require_ident()?;
+                let found = match (word.to_string().as_str(), option.value()) {
+                    ("id" | "args", Err(_)) => Self::Args,
+                    ("data", Err(_)) => Self::Data,
+                    ("default", Err(_)) => Self::Default,
+                    ("map", Ok(name)) => Self::Map(name.parse()?),
+                    _ => return refuse(word, format!("unknown option; {OPTIONS}")),
+                };
+                earlier.iter().try_for_each(|it| found.differs_from(&it.source, word))?;
+                set_once(&mut source, found, word)
+            })?;
+        }
+        Ok(source.unwrap_or(Self::Type))
+    }
+
+    fn differs_from(&self, earlier: &Self, word: &Ident) -> Result<()> {
+        match (self, earlier) {
+            (Self::Args, Self::Args) => {
+                refuse(word, "another field already takes the id or arguments; keep one of the two")
+            }
+            (Self::Map(name), Self::Map(other)) if name.value() == other.value() => {
+                refuse(name, "another map has this name; give each map its own")
+            }
+            _ => Ok(()),
+        }
+    }
+}
+
+impl Field {
+    fn value(&self) -> TokenStream {
+        let (ty, span) = (&self.ty, at(&self.ty));
+        match &self.source {
+            Source::Type => {
+                quote_spanned!(span=> <#ty as ::flock_actix::FromHatching>::from_hatching(bird)?)
+            }
+            Source::Args => quote_spanned! {span=>
+                <#ty as ::flock_actix::__private::HoldsArgs<<Self as ::flock_actix::Bird>::Args>>
+                    ::hold(args)
+            },
+            Source::Data => {
+                quote_spanned!(span=> <#ty as ::core::clone::Clone>::clone(bird.data::<#ty>()?))
+            }
+            Source::Default => quote_spanned!(span=> <#ty as ::core::default::Default>::default()),
+            Source::Map(name) => quote_spanned!(span=> bird.named_map(#name)?),
+            Source::Mistaken => quote!(::core::option::Option::None.unwrap()),
+        }
+    }
+
+    /// Checks that the bird can have this field beside the earlier ones.
+    fn check(&self, bird: &Ident, earlier: &[Self]) -> TokenStream {
+        let (part, earlier) = (self.part(), earlier.iter().map(Self::part));
+        quote_spanned! {at(&self.ty)=>
+            const _: () = {
+                use ::flock_actix::__private::Otherwise as _;
+                #part.check::<#bird>(&[#(#earlier),*]);
+            };
+        }
+    }
+
+    fn part(&self) -> TokenStream {
+        let (ty, span) = (&self.ty, at(&self.ty));
+        match self.source {
+            Source::Type => quote_spanned!(span=> <::flock_actix::__private::Probe<#ty>>::PART),
+            Source::Map(_) => quote_spanned!(span=> ::flock_actix::__private::Part::NamedMap),
+            _ => quote_spanned!(span=> ::flock_actix::__private::Part::Other),
+        }
+    }
+}

@@ -1,0 +1,37 @@
+//! The procedural macros of `flock-actix`, which exports and documents them.
+
+// For contributors:
+//
+// - `species`, `hatch`, `versioned`: one macro each.
+// - `mistakes`: collects errors. `syntax`: reads and rewrites the user's types.
+//
+// A macro sees only tokens. What depends on types is in flock-actix, in `bird/expansion.rs`. The
+// package `tests/mistakes` checks the compiler's errors.
+
+#![forbid(unsafe_code)]
+
+mod hatch;
+mod mistakes;
+mod species;
+mod syntax;
+mod versioned;
+
+use proc_macro::TokenStream;
+
+/// The output refers to the crate `flock_actix` by that name.
+#[proc_macro_attribute]
+pub fn species(options: TokenStream, item: TokenStream) -> TokenStream {
+    mistakes::or_unchanged(item.into(), |item| species::expand(options.into(), item)).into()
+}
+
+/// The output refers to the crate `flock_actix` by that name.
+#[proc_macro_derive(Hatch, attributes(hatch))]
+pub fn hatch(item: TokenStream) -> TokenStream {
+    hatch::expand(item.into()).unwrap_or_else(syn::Error::into_compile_error).into()
+}
+
+/// The output refers to the crate `flock_actix` by that name.
+#[proc_macro_attribute]
+pub fn versioned(options: TokenStream, item: TokenStream) -> TokenStream {
+    mistakes::or_unchanged(item.into(), |item| versioned::expand(options.into(), item)).into()
+}

@@ -1,0 +1,108 @@
+//! What the output of `#[species]` and `#[derive(Hatch)]` uses to decide by type, which a macro can't.
+//! Several traits exist only for the text of their compiler error.
+//!
+//! - `error_text`: finds the `Err` in what a method returns.
+//! - `notice`: the messages that Flock itself sends to a method.
+//! - `unit_as_empty`: lets a message without arguments gain some.
+
+mod error_text;
+mod notice;
+mod unit_as_empty;
+
+use std::fmt::Display;
+use std::marker::PhantomData;
+use std::str::FromStr;
+
+use actix::Message;
+
+pub use crate::bird::expansion::error_text::{ByDebug, ByDisplay, ByName, NoError, Output};
+pub use crate::bird::expansion::notice::{Notice, NoticeOutput, check_notice};
+pub use crate::bird::expansion::unit_as_empty::UnitAsEmpty;
+use crate::bird::fields::{FromHatching, Hatch, Part};
+
+/// Finds out which traits a concrete type implements. An inherent constant takes precedence over that
+/// of [`Otherwise`], if its bound is met.
+#[derive(Debug)]
+pub struct Probe<T>(PhantomData<T>);
+
+impl<T: Message> Probe<T> {
+    /// The type is an actix message.
+    pub const IS_MESSAGE: bool = true;
+}
+
+impl<T: FromHatching> Probe<T> {
+    /// What a field of this type is to its bird.
+    pub const PART: Part = T::PART;
+}
+
+impl<T: Hatch> Probe<T> {
+    /// Whether a field of the bird is a named map.
+    pub const HAS_NAMED_MAPS: bool = T::HAS_NAMED_MAPS;
+}
+
+/// The constants of a [`Probe`] whose type lacks the trait.
+pub trait Otherwise {
+    /// Without `Message`.
+    const IS_MESSAGE: bool = false;
+    /// Without `FromHatching`.
+    const PART: Part = Part::Other;
+    /// Without `Hatch`.
+    const HAS_NAMED_MAPS: bool = false;
+}
+
+impl<T> Otherwise for Probe<T> {}
+
+/// Names a type in a `where` clause, where it may be private.
+pub trait Is {
+    /// `Self`.
+    type Type;
+}
+
+impl<T> Is for T {
+    type Type = T;
+}
+
+/// The output of a method for an existing message whose result is `R`.
+#[diagnostic::on_unimplemented(
+    message = "the message's result is `{R}`, but its method returns `{Self}`",
+    label = "return `{R}`"
+)]
+pub trait Answers<R> {
+    /// Returns `self`.
+    fn answer(self) -> R;
+}
+
+impl<R> Answers<R> for R {
+    fn answer(self) -> R {
+        self
+    }
+}
+
+/// The type of a field that holds the bird's arguments `A`.
+#[diagnostic::on_unimplemented(
+    message = "the id or arguments of this species have the type `{A}`, not `{Self}`",
+    label = "use the same type here and for `id` or `args` in `#[species]`"
+)]
+pub trait HoldsArgs<A> {
+    /// Returns `args`.
+    fn hold(args: A) -> Self;
+}
+
+impl<A> HoldsArgs<A> for A {
+    fn hold(args: A) -> A {
+        args
+    }
+}
+
+/// A type that `id = …` accepts.
+#[diagnostic::on_unimplemented(
+    message = "`{Self}` can't be an id, which is part of the bird's name",
+    label = "implement `Display` and `FromStr`, or write `args` and start the birds by name"
+)]
+pub trait Id {}
+
+#[diagnostic::do_not_recommend]
+impl<T: Display + FromStr> Id for T {}
+
+/// Compiles only for an [`Id`].
+pub const fn is_id<T: Id>() {}

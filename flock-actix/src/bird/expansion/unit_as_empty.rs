@@ -1,0 +1,48 @@
+//! Lets a message that was sent without arguments be read by a method that has gained some.
+
+use std::{fmt, iter};
+
+use serde::de::value::MapDeserializer;
+use serde::de::{Deserializer, Error, MapAccess, SeqAccess, Visitor};
+
+/// Wraps the deserializer of a struct, and then its visitor, so that a unit is a struct without fields.
+#[derive(Debug)]
+pub struct UnitAsEmpty<T>(pub T);
+
+impl<'de, D: Deserializer<'de>> Deserializer<'de> for UnitAsEmpty<D> {
+    type Error = D::Error;
+
+    #[inline]
+    fn deserialize_any<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, D::Error> {
+        self.0.deserialize_any(UnitAsEmpty(visitor))
+    }
+
+    serde::forward_to_deserialize_any! {
+        bool i8 i16 i32 i64 i128 u8 u16 u32 u64 u128 f32 f64 char str string bytes byte_buf option
+        unit unit_struct newtype_struct seq tuple tuple_struct map struct enum identifier ignored_any
+    }
+}
+
+impl<'de, V: Visitor<'de>> Visitor<'de> for UnitAsEmpty<V> {
+    type Value = V::Value;
+
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.0.expecting(f)
+    }
+
+    #[inline]
+    fn visit_unit<E: Error>(self) -> Result<V::Value, E> {
+        self.0.visit_map(MapDeserializer::new(iter::empty::<(&str, ())>()))
+    }
+
+    #[inline]
+    fn visit_map<A: MapAccess<'de>>(self, fields: A) -> Result<V::Value, A::Error> {
+        self.0.visit_map(fields)
+    }
+
+    #[inline]
+    fn visit_seq<A: SeqAccess<'de>>(self, fields: A) -> Result<V::Value, A::Error> {
+        // Beside nests of version 0.1.0, a unit struct is written as an empty list.
+        if fields.size_hint() == Some(0) { self.visit_unit() } else { self.0.visit_seq(fields) }
+    }
+}

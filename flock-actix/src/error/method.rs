@@ -1,0 +1,77 @@
+//! [`MethodError`], into which `?` converts Flock's errors.
+
+use serde::{Deserialize, Serialize};
+
+/// An error that a [method](macro@crate::species) can return to its caller. `?` converts Flock's own
+/// errors, `anyhow::Error` and texts into it.
+///
+/// It holds the text of the error and of its sources, and is encoded as a `String` is. For errors that
+/// callers must tell apart, write an enum, and use [`from_flock_errors!`](crate::from_flock_errors).
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, thiserror::Error)]
+#[error("{0}")]
+#[serde(transparent)]
+pub struct MethodError(String);
+
+impl MethodError {
+    fn with_sources(error: impl std::error::Error + 'static) -> Self {
+        let texts: Vec<_> = anyhow::Chain::new(&error).map(ToString::to_string).collect();
+        Self(texts.join(": "))
+    }
+}
+
+impl From<String> for MethodError {
+    fn from(text: String) -> Self {
+        Self(text)
+    }
+}
+
+impl From<&str> for MethodError {
+    fn from(text: &str) -> Self {
+        Self(text.to_owned())
+    }
+}
+
+impl From<anyhow::Error> for MethodError {
+    fn from(error: anyhow::Error) -> Self {
+        Self(format!("{error:#}"))
+    }
+}
+
+/// Lets `?` convert Flock's errors into a variant of your own enum, which holds a [`MethodError`].
+///
+/// ```
+/// use flock_actix::{BirdName, MethodError, from_flock_errors};
+///
+/// #[derive(serde::Serialize, serde::Deserialize)]
+/// enum PayError {
+///     Declined,
+///     Flock(MethodError),
+/// }
+/// from_flock_errors!(PayError::Flock);
+///
+/// fn payee(name: &str) -> Result<BirdName, PayError> {
+///     Ok(BirdName::new(name)?)
+/// }
+/// assert!(matches!(payee(""), Err(PayError::Flock(_))));
+/// ```
+#[macro_export]
+macro_rules! from_flock_errors {
+    ($error:ident :: $variant:ident) => {
+        $crate::from_flock_errors!(@each $error, Self::$variant, MethodError);
+        $crate::from_flock_errors!(@all $error, |it| Self::$variant($crate::MethodError::from(it)));
+    };
+    (@all $error:ty, $convert:expr) => {
+        $crate::from_flock_errors!(@each $error, $convert,
+            CallError CheckpointError FollowError NameError OutboxError PublishError RequestError);
+    };
+    // One generic impl would conflict with the enum's other `From` impls.
+    (@each $error:ty, $convert:expr, $($source:ident)*) => {
+        $(impl ::core::convert::From<$crate::$source> for $error {
+            fn from(error: $crate::$source) -> Self {
+                ($convert)(error)
+            }
+        })*
+    };
+}
+
+from_flock_errors!(@all MethodError, Self::with_sources);
