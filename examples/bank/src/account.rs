@@ -1,7 +1,6 @@
 //! The bird: keeps the balance of one account, and pays into other accounts.
 
-use actix::prelude::*;
-use flock_actix::{Bird, ById, Flock, Gone, Hatching, Stored, Undelivered, bird};
+use flock_actix::{Flock, Gone, Hatching, Stored, Undelivered, species};
 use serde::{Deserialize, Serialize};
 
 /// The accounts are numbered from 0, and each begins with the same balance.
@@ -22,14 +21,6 @@ pub(crate) struct Book {
     pub(crate) received: usize,
 }
 
-/// Asks the payer's bird to pay.
-#[derive(Message, Serialize, Deserialize)]
-#[rtype(result = "Outcome")]
-pub(crate) struct Pay {
-    pub(crate) payee: u32,
-    pub(crate) cents: i64,
-}
-
 /// Each outcome is final: a repeat with the same key gets it, too.
 #[derive(Serialize, Deserialize)]
 pub(crate) enum Outcome {
@@ -39,14 +30,6 @@ pub(crate) enum Outcome {
     Refused(String),
 }
 
-#[derive(Message, Serialize, Deserialize)]
-#[rtype(result = "()")]
-struct Deposit(i64);
-
-#[derive(Message, Serialize, Deserialize)]
-#[rtype(result = "Statement")]
-pub(crate) struct Show;
-
 #[derive(Serialize, Deserialize)]
 pub(crate) struct Statement {
     #[serde(flatten)]
@@ -55,80 +38,55 @@ pub(crate) struct Statement {
     pub(crate) on_their_way: usize,
 }
 
-bird!(Account as "account", durable { Pay, Deposit, Show, Undelivered<Deposit> as "refund" });
-
-impl Actor for Account {
-    type Context = Context<Self>;
-}
-
-impl ById for Account {
-    const PREFIX: &str = "account-";
-}
-
-impl Bird for Account {
-    type Args = u32;
-
+#[species("account", id = u32)]
+impl Account {
     async fn hatch(id: u32, bird: &Hatching) -> anyhow::Result<Self> {
         anyhow::ensure!(id < ACCOUNTS, Gone);
         let book = bird.state_with(1, |_| Ok(Book { cents: OPENING_CENTS, ..Book::default() }))?;
         Ok(Self { book, flock: bird.flock() })
     }
-}
 
-impl Account {
-    fn pay(&mut self, Pay { payee, cents }: Pay) -> anyhow::Result<Outcome> {
-        if self.book.read().cents < cents {
-            return Ok(Outcome::Declined);
-        }
-        // The deposit and the new balance commit together.
-        self.book.send(&self.flock.by_id::<Self>(payee)?, Deposit(cents))?;
-        self.book.write().cents -= cents;
-        Ok(Outcome::Paid)
-    }
-}
-
-impl Handler<Pay> for Account {
-    type Result = MessageResult<Pay>;
-
-    fn handle(&mut self, pay: Pay, _: &mut Context<Self>) -> Self::Result {
-        let outcome = self.pay(pay).unwrap_or_else(|error| Outcome::Refused(error.to_string()));
+    /// Pays into another account. A refusal is no `Err`, which would also undo its count.
+    pub(crate) fn pay(&mut self, payee: u32, cents: i64) -> Outcome {
+        let outcome = self.transfer(payee, cents);
+        let outcome = outcome.unwrap_or_else(|error| Outcome::Refused(error.to_string()));
         match outcome {
             Outcome::Paid => self.book.write().paid += 1,
             Outcome::Declined | Outcome::Refused(_) => self.book.write().declined += 1,
         }
-        MessageResult(outcome)
+        outcome
     }
-}
 
-impl Handler<Deposit> for Account {
-    type Result = ();
+    pub(crate) fn show(&self) -> Statement {
+        Statement { book: self.book.read().clone(), on_their_way: self.book.outbox_len() }
+    }
 
-    fn handle(&mut self, Deposit(cents): Deposit, _: &mut Context<Self>) {
+    #[message(type = Deposit, transparent)]
+    fn deposit(&mut self, cents: i64) {
         let mut book = self.book.write();
         book.cents += cents;
         book.received += 1;
     }
-}
 
-impl Handler<Undelivered<Deposit>> for Account {
-    type Result = ();
-
-    fn handle(&mut self, back: Undelivered<Deposit>, ctx: &mut Context<Self>) {
+    #[message(name = "refund")]
+    fn refund(&mut self, back: Undelivered<Deposit>) {
+        let cents = back.message.cents;
         if back.may_have_arrived {
             // A refund might make money.
-            return eprintln!("check by hand whether {} has got {} cents", back.to, back.message.0);
+            return eprintln!("check by hand whether {} has got {cents} cents", back.to);
         }
-        self.handle(back.message, ctx);
+        self.deposit(cents);
     }
 }
 
-impl Handler<Show> for Account {
-    type Result = MessageResult<Show>;
-
-    fn handle(&mut self, _: Show, _: &mut Context<Self>) -> Self::Result {
-        MessageResult(Statement {
-            book: self.book.read().clone(),
-            on_their_way: self.book.outbox_len(),
-        })
+impl Account {
+    fn transfer(&mut self, payee: u32, cents: i64) -> anyhow::Result<Outcome> {
+        if self.book.read().cents < cents {
+            return Ok(Outcome::Declined);
+        }
+        // The deposit and the new balance commit together.
+        self.book.send(&self.flock.by_id::<Self>(payee)?, Deposit { cents })?;
+        self.book.write().cents -= cents;
+        Ok(Outcome::Paid)
     }
 }

@@ -6,7 +6,7 @@ use actix_web::{Error, Result, error, get, put};
 use flock_actix::{CallError, Flock};
 use serde::Deserialize;
 
-use crate::account::{ACCOUNTS, Account, Outcome, Pay, Show, Statement};
+use crate::account::{ACCOUNTS, Account, AccountCalls, Outcome, Statement};
 
 #[derive(Deserialize)]
 pub(crate) struct Transfer {
@@ -26,8 +26,8 @@ pub(crate) async fn put_transfer(
         return Err(error::ErrorBadRequest(mistake));
     }
     let payer = flock.by_id::<Account>(known(transfer.payer)?).map_err(error::ErrorBadRequest)?;
-    let pay = Pay { payee: known(transfer.payee)?, cents: transfer.cents };
-    Ok(match payer.send(pay).once(&transfer.key).await.map_err(failed)? {
+    let pay = payer.pay(known(transfer.payee)?, transfer.cents);
+    Ok(match pay.once(&transfer.key).await.map_err(failed)? {
         Outcome::Paid => ("paid\n".into(), StatusCode::OK),
         Outcome::Declined => ("declined\n".into(), StatusCode::PAYMENT_REQUIRED),
         Outcome::Refused(why) => (format!("declined: {why}\n"), StatusCode::PAYMENT_REQUIRED),
@@ -37,7 +37,7 @@ pub(crate) async fn put_transfer(
 #[get("/accounts/{id}")]
 pub(crate) async fn get_account(flock: Data<Flock>, id: Path<i64>) -> Result<Json<Statement>> {
     let account = flock.by_id::<Account>(known(*id)?).map_err(error::ErrorBadRequest)?;
-    account.send(Show).fresh().await.map(Json).map_err(failed)
+    account.show().fresh().await.map(Json).map_err(failed)
 }
 
 fn known(id: i64) -> Result<u32> {

@@ -3,8 +3,7 @@
 use std::collections::VecDeque;
 use std::time::{SystemTime, UNIX_EPOCH};
 
-use actix::prelude::*;
-use flock_actix::{Bird, Feed, Hatching, OnDemand, Publishes, Stored, bird};
+use flock_actix::{Feed, Hatch, NestName, OnDemand, Publishes, Stored, species};
 use serde::{Deserialize, Serialize};
 
 /// Each commit writes all lines. At their largest, they take 420 KB of the 1 MiB that a state has.
@@ -13,10 +12,11 @@ const MAX_TEXT_CHARS: usize = 1000;
 const MAX_ID_BYTES: usize = 32;
 const MAX_ROOM_BYTES: usize = 32;
 
+#[derive(Hatch)]
 pub(crate) struct Room {
     lines: Stored<VecDeque<Line>>,
     feed: Feed<Self>,
-    nest: String,
+    nest: NestName,
 }
 
 #[derive(Clone, Serialize, Deserialize)]
@@ -28,31 +28,11 @@ pub(crate) struct Line {
     at: u64,
 }
 
-/// Adds a line. This is safe to repeat, as long as the room still keeps the line with this `id`.
-#[derive(Message, Serialize, Deserialize)]
-#[rtype(result = "Result<(), String>")]
-pub(crate) struct Say {
-    pub(crate) id: String,
-    pub(crate) author: String,
-    pub(crate) text: String,
-}
-
-/// Asks for the snapshot with which a follower starts.
-#[derive(Message, Serialize, Deserialize)]
-#[rtype(result = "Snapshot")]
-pub(crate) struct History;
-
-#[derive(Serialize, Deserialize, MessageResponse)]
+#[derive(Serialize, Deserialize)]
 pub(crate) struct Snapshot {
     lines: VecDeque<Line>,
     /// The nest that runs the room.
     nest: String,
-}
-
-bird!(Room as "room", durable { Say, History });
-
-impl Actor for Room {
-    type Context = Context<Self>;
 }
 
 impl Publishes for Room {
@@ -69,26 +49,16 @@ impl OnDemand for Room {
     }
 }
 
-impl Bird for Room {
-    type Args = ();
-
-    async fn hatch((): (), bird: &Hatching) -> anyhow::Result<Self> {
-        Ok(Self { lines: bird.state()?, feed: bird.feed()?, nest: bird.nest().to_string() })
+#[species("room")]
+impl Room {
+    /// Returns the snapshot with which a follower starts.
+    #[message(type = History)]
+    pub(crate) fn history(&self) -> Snapshot {
+        Snapshot { lines: self.lines.read().clone(), nest: self.nest.to_string() }
     }
-}
 
-impl Handler<History> for Room {
-    type Result = Snapshot;
-
-    fn handle(&mut self, _: History, _: &mut Context<Self>) -> Snapshot {
-        Snapshot { lines: self.lines.read().clone(), nest: self.nest.clone() }
-    }
-}
-
-impl Handler<Say> for Room {
-    type Result = Result<(), String>;
-
-    fn handle(&mut self, Say { id, author, text }: Say, _: &mut Context<Self>) -> Self::Result {
+    /// Adds a line. This is safe to repeat, as long as the room still keeps the line with this `id`.
+    pub(crate) fn say(&mut self, id: String, author: String, text: String) -> Result<(), String> {
         if text.trim().is_empty() || text.chars().count() > MAX_TEXT_CHARS {
             return Err(format!("A message has 1 to {MAX_TEXT_CHARS} characters."));
         }

@@ -12,7 +12,7 @@ use flock_actix::{BirdRef, Flock, OnDemand as _};
 use serde::{Deserialize, Serialize};
 use tokio::time::{interval, timeout};
 
-use crate::room::{History, Room, Say};
+use crate::room::{History, Room, RoomCalls};
 
 const MAX_NAME_CHARS: usize = 32;
 const MAX_MESSAGE_BYTES: usize = 8 * 1024;
@@ -105,7 +105,7 @@ async fn serve(
 
 /// The person is present in the room for as long as this runs.
 async fn follow(room: &BirdRef<Room>, name: &str, nest: &str, mut session: Session) -> Ended {
-    let following = room.follow(History).present_as(name, nest.to_owned()).await;
+    let following = room.follow(History {}).present_as(name, nest.to_owned()).await;
     let mut following = following.map_err(|error| {
         tracing::warn!(room = %room.name(), %error, "can't follow the room");
         CloseCode::Again
@@ -139,7 +139,7 @@ async fn listen(
 }
 
 async fn say(room: &BirdRef<Room>, name: &str, Draft { id, text }: Draft) -> Notice {
-    match room.send(Say { id: id.clone(), author: name.into(), text }).await {
+    match room.say(id.clone(), name.into(), text).await {
         Ok(Ok(())) => Notice::Stored { id },
         Ok(Err(why)) => Notice::Refused { id, why },
         Err(error) => {

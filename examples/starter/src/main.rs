@@ -10,7 +10,7 @@ use anyhow::Context;
 use flock_actix::{CallError, Flock, Settings};
 use tracing_subscriber::EnvFilter;
 
-use crate::room::{Join, Room};
+use crate::room::{Room, RoomCalls};
 
 /// Warnings from all crates, and also the events of Flock and of this crate.
 const LOG_FILTER: &str = concat!("warn,flock_actix=info,", env!("CARGO_CRATE_NAME"), "=info");
@@ -22,7 +22,7 @@ async fn join(
 ) -> actix_web::Result<String> {
     let (id, user) = path.into_inner();
     let room = flock.by_id::<Room>(id).map_err(ErrorBadRequest)?;
-    match room.send(Join(user)).await {
+    match room.join(user).await {
         Ok(users) => Ok(users.join(", ") + "\n"),
         Err(error @ CallError::NoSuchBird) => Err(ErrorNotFound(error)),
         Err(error) => {

@@ -2,18 +2,15 @@
 
 use std::collections::BTreeSet;
 
-use actix::prelude::*;
-use flock_actix::{Bird, ById, Hatching, Stored, bird};
+use flock_actix::{Hatch, Stored, species};
 use serde::{Deserialize, Serialize};
 
-/// Adds a user to the room. The answer lists all its users. Repeating the message changes nothing,
-/// so a caller may try again after any error.
-#[derive(Message, Serialize, Deserialize)]
-#[rtype(result = "Vec<String>")]
-pub struct Join(pub String);
-
+/// Flock fills the fields whenever the room wakes, moves or restarts.
+#[derive(Hatch)]
 pub struct Room {
+    #[hatch(id)]
     id: u64,
+    /// As last committed, or the default for a new room.
     state: Stored<State>,
 }
 
@@ -25,18 +22,14 @@ struct State {
     users: BTreeSet<String>,
 }
 
-// Declares the species: nests identify it by the name "room", and it accepts the message `Join`.
-bird!(Room as "room", durable { Join });
-
-impl Actor for Room {
-    type Context = Context<Self>;
-}
-
-impl Handler<Join> for Room {
-    type Result = Vec<String>;
-
-    /// The caller gets the answer once the change is committed.
-    fn handle(&mut self, Join(user): Join, _: &mut Context<Self>) -> Vec<String> {
+// Room 7 is the bird `room-7`. Its first call starts it, and it sleeps after an idle minute. Each
+// method in this block is a message, which callers send through the trait `RoomCalls`.
+#[species("room", id = u64)]
+impl Room {
+    /// Adds a user, and lists all users once that is committed. Repeating the call changes nothing, so
+    /// a caller may try again after any error.
+    #[message(transparent)] // sends `user` without its name; remove this to add arguments
+    pub fn join(&mut self, user: String) -> Vec<String> {
         // Each `write` costs a commit, even if it changes nothing.
         if !self.state.read().users.contains(&user) {
             tracing::info!(room = self.id, user, "a user joins");
@@ -44,20 +37,6 @@ impl Handler<Join> for Room {
         }
         self.state.read().users.iter().cloned().collect()
     }
-}
-
-impl Bird for Room {
-    type Args = u64;
-
-    /// Runs whenever the room wakes, moves or restarts. A new room gets the default state.
-    async fn hatch(id: u64, bird: &Hatching) -> anyhow::Result<Self> {
-        Ok(Self { id, state: bird.state()? })
-    }
-}
-
-/// Room 7 is the bird `room-7`. Its first call starts it, and it sleeps after an idle minute.
-impl ById for Room {
-    const PREFIX: &str = "room-";
 }
 
 #[cfg(test)]
@@ -68,7 +47,7 @@ mod tests {
     use super::*;
 
     async fn join(nest: &Flock, room: u64, user: &str) -> anyhow::Result<Vec<String>> {
-        Ok(nest.by_id::<Room>(room)?.send(Join(user.into())).await?)
+        Ok(nest.by_id::<Room>(room)?.join(user.into()).await?)
     }
 
     // The nests of a `TestFlock` share a store in memory.

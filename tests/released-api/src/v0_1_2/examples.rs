@@ -17,15 +17,19 @@ use flock_actix::{Bird, Flock};
 use harness::{PATIENCE, TempDir};
 use serde_json::json;
 
+use self::bank::AccountCalls;
+use self::chat::RoomCalls as _;
+use self::starter::RoomCalls as _;
+
 #[tokio::test]
 async fn the_bank_has_its_balances_and_keys() {
     let main = include_str!("../../../../examples/bank/src/main.rs");
     let (nest, _folder) = open::<bank::Account>(main).await;
     let account = |id: u32| nest.by_id::<bank::Account>(id).unwrap();
-    let repeat = account(1).send(bank::Pay { payee: 2, cents: 250 }).once("rent");
+    let repeat = account(1).pay(2, 250).once("rent");
     assert_eq!(json!(repeat.deadline(PATIENCE).await.unwrap()), "Paid");
     for (id, expected) in [(1, (9750, 1, 1, 0)), (2, (10_250, 0, 0, 1))] {
-        let book = account(id).send(bank::Show).deadline(PATIENCE).await.unwrap().book;
+        let book = account(id).show().deadline(PATIENCE).await.unwrap().book;
         assert_eq!((book.cents, book.paid, book.declined, book.received), expected);
     }
 }
@@ -34,7 +38,7 @@ async fn the_bank_has_its_balances_and_keys() {
 async fn the_chat_has_its_lines() {
     let main = include_str!("../../../../examples/chat/src/main.rs");
     let (nest, _folder) = open::<chat::Room>(main).await;
-    let history = nest.bird::<chat::Room>("room/lobby").unwrap().send(chat::History);
+    let history = nest.bird::<chat::Room>("room/lobby").unwrap().history();
     let line = &json!(history.deadline(PATIENCE).await.unwrap())["lines"][0];
     assert_eq!([&line["id"], &line["author"], &line["text"]], ["1", "ada", "Grüße 🐦"]);
     assert!(line["at"].as_u64() > Some(0), "{line}");
@@ -44,7 +48,7 @@ async fn the_chat_has_its_lines() {
 async fn the_starter_has_its_users() {
     let main = include_str!("../../../../examples/starter/src/main.rs");
     let (nest, _folder) = open::<starter::Room>(main).await;
-    let join = nest.by_id::<starter::Room>(7).unwrap().send(starter::Join("bob".into()));
+    let join = nest.by_id::<starter::Room>(7).unwrap().join("bob".into());
     assert_eq!(join.deadline(PATIENCE).await.unwrap(), ["ada", "bob"]);
 }
 
