@@ -25,6 +25,7 @@ mod checkpoint;
 pub(crate) mod expansion;
 mod feed;
 pub(crate) mod fields;
+pub(crate) mod gated_answers;
 pub(crate) mod hatching;
 pub(crate) mod macros;
 pub(crate) mod message_handler;
@@ -35,6 +36,7 @@ mod stored;
 mod stored_map;
 mod traced_response;
 pub(crate) mod versioned;
+pub(crate) mod undelivered;
 mod wire_name;
 
 use std::future::Future;

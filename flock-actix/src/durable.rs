@@ -26,16 +26,14 @@
 //! - `trust`: whether another instance of a bird may have run unnoticed.
 //! - `outage`: whether the store works. `history`: whether it still has what it has confirmed.
 
-mod at_risk;
+pub(crate) mod calls;
 mod committer;
-pub(crate) mod firing;
 pub(crate) mod gate;
 pub(crate) mod headroom;
 pub(crate) mod history;
 mod loader;
 mod outage;
 pub(crate) mod outbox;
-mod outboxes;
 pub(crate) mod receipts;
 pub(crate) mod record;
 pub(crate) mod reminders;

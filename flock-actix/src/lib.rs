@@ -169,6 +169,7 @@ pub use crate::bird::by_id::{AsId, ById};
 pub use crate::bird::fields::{FromHatching, Hatch};
 pub use crate::bird::macros::{Hatch, species, versioned};
 pub use crate::bird::versioned::Versioned;
+pub use crate::bird::undelivered::Undelivered;
 pub use crate::bird::{
     Awake, Bird, Checkpoints, Chirp, Durable, Feed, FenceHandle, Gone, HatchWhy, Hatching, Hears,
     KeepAwake, Migrate, OldState, OnDemand, PresenceChange, Publishes, SnapshotError, Standby,
@@ -185,7 +186,6 @@ pub use crate::control::events::Events;
 pub use crate::delivery::due::{Due, Retry};
 pub use crate::delivery::ending::Ending;
 pub use crate::delivery::reminders::Reminder;
-pub use crate::delivery::undelivered::Undelivered;
 pub use crate::durable::reminders::Schedule;
 pub use crate::error::{
     CallError, CheckpointError, FollowError, MethodError, OutboxError, PublishError, RequestError,

@@ -26,7 +26,6 @@
 //! - `admission`: decides when the bird may take its next message.
 //! - `alarm`: fires the bird's reminders. `postman`: delivers its outbox.
 
-mod admission;
 mod alarm;
 pub(crate) mod bird_supervisor;
 mod bird_task;
@@ -40,7 +39,6 @@ mod idle_timer;
 mod instance;
 mod instance_ends;
 mod last_turn;
-mod postman;
 mod pump;
 mod restart_limit;
 mod saving;

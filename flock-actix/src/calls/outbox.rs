@@ -4,10 +4,10 @@ use std::any::{TypeId, type_name};
 
 use actix::Message;
 
+use crate::bird::undelivered::Undelivered;
 use crate::bird::{Durable, Hears, Stored, Wire};
 use crate::calls::bird_ref::BirdRef;
 use crate::codec::{self, Format};
-use crate::delivery::undelivered::Undelivered;
 use crate::durable::outbox::{Letter, MAX_LETTER};
 use crate::error::OutboxError;
 

@@ -6,7 +6,7 @@ use std::collections::VecDeque;
 use flock_proto::{CallId, NestId};
 
 use crate::delivery::envelope::{CallInfo, Envelope};
-use crate::delivery::terms::Wrapped;
+use crate::durable::calls::terms::Wrapped;
 
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct InboxLimits {

@@ -45,7 +45,7 @@ impl<R: Serialize + DeserializeOwned> AnswerTo<R> {
 
     /// If the message has made a claim, returns that, and takes over the duty to answer.
     #[inline]
-    pub(super) fn take_claim(&mut self) -> Option<(Claim, ReplyTo)> {
+    pub(crate) fn take_claim(&mut self) -> Option<(Claim, ReplyTo)> {
         let Self::Nest(reply, _) = self else { return None };
         let (claim, armed) = (reply.claim.take()?, std::mem::take(&mut reply.armed));
         let (plane, link) = (reply.plane.clone(), reply.link.clone());

@@ -1,6 +1,10 @@
 //! The messages that a bird has sent through its state (*letters*), until their fate is known. They
 //! are part of its record, so they commit with the turn that sends them.
 
+pub(crate) mod attempts;
+pub(crate) mod backlog;
+pub(crate) mod dispatcher;
+
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;

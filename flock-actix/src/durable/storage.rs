@@ -15,7 +15,7 @@ use crate::durable::history::{History, Witnesses};
 use crate::durable::loader::Loader;
 pub(crate) use crate::durable::outage::Operation;
 use crate::durable::outage::Outage;
-use crate::durable::outboxes::Outboxes;
+use crate::durable::outbox::backlog::Outboxes;
 use crate::durable::reminders::since_1970;
 use crate::durable::row_end::AnnouncedDeletions;
 use crate::durable::trust::Trust;

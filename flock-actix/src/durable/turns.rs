@@ -11,7 +11,9 @@
 //! - `outbox`: how turns send letters, and how these leave the outbox.
 //! - `beside`: how turns change the bird's map and its receipts.
 
+pub(crate) mod at_risk;
 mod beside;
+pub(crate) mod firing;
 mod outbox;
 mod reminders;
 
@@ -23,13 +25,13 @@ use std::task::Waker;
 
 use bytes::Bytes;
 
-use crate::durable::at_risk::AtRisk;
-use crate::durable::firing::Firing;
 use crate::durable::gate::{Gate, HeldAnswer};
 use crate::durable::receipts::{Deed, Receipts};
 use crate::durable::record::{Birth, Record, State};
 use crate::durable::reminders::{ReminderList, StoredReminder};
+use crate::durable::turns::at_risk::AtRisk;
 use crate::durable::turns::beside::EncodeMap;
+use crate::durable::turns::firing::Firing;
 use crate::durable::turns::outbox::{OpenPost, Post};
 use crate::durable::version::Version;
 use crate::error::CallError;

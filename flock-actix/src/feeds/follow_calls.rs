@@ -13,8 +13,8 @@ use tokio::sync::Semaphore;
 use tokio::time::{sleep, timeout};
 
 use crate::delivery::DataPlane;
-use crate::delivery::courier::ATTEMPTS_THAT_CRASH;
 use crate::delivery::envelope::CallInfo;
+use crate::durable::outbox::attempts::ATTEMPTS_THAT_CRASH;
 use crate::error::{CallError, FollowError};
 use crate::feeds::Feeds;
 use crate::feeds::follower::{Follower, Request, Start};

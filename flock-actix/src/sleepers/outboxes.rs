@@ -8,8 +8,8 @@ use flock_proto::{BirdName, SpeciesId};
 use tokio::task::JoinSet;
 
 use crate::delivery::DataPlane;
-use crate::delivery::courier::{Courier, Round, WINDOW};
 use crate::durable::gate::Gate;
+use crate::durable::outbox::attempts::{Courier, Round, WINDOW};
 use crate::durable::outbox::{Letter, Outbox};
 use crate::durable::record::Record;
 use crate::durable::storage::{PATIENCE, Storage};

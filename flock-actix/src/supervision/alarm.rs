@@ -15,9 +15,9 @@ use crate::delivery::DataPlane;
 use crate::delivery::due::EncodedDue;
 use crate::delivery::reminders::Reminder;
 use crate::delivery::unanswered_calls::InFlight;
-use crate::durable::firing::{Failure, Outcome};
 use crate::durable::reminders::StoredReminder;
 use crate::durable::turns::Turns;
+use crate::durable::turns::firing::{Failure, Outcome};
 use crate::error::CallError;
 
 /// The timer runs for at most this long, because the system's clock may be set meanwhile.

@@ -18,11 +18,11 @@ use crate::bird::Bird;
 use crate::delivery::bird_entry::BirdEntry;
 use crate::delivery::effects::InstanceEnd;
 use crate::delivery::unanswered_calls::{InFlight, LazyInFlight};
+use crate::durable::outbox::dispatcher;
 use crate::durable::turns::{Halt, Turns};
 use crate::runtime::activity;
 use crate::runtime::panics::{caught, explained};
 use crate::supervision::checkpointer::Checkpointer;
-use crate::supervision::postman;
 use crate::supervision::pump::Pump;
 use crate::supervision::stored_bird::Loaded;
 use crate::supervision::watchdog::RunningBird;
@@ -74,7 +74,7 @@ impl<B: Bird> Instance<B> {
         let (mut ctx, in_flight) = (Context::new(), Rc::<LazyInFlight>::default());
         if let Some(Loaded { turns, has_row, era, .. }) = loaded {
             turns.end_hatching(*has_row);
-            postman::start(turns, &entry.home, *era);
+            dispatcher::start(turns, &entry.home, *era);
             in_flight.get_or_init(|| InFlight::durable(turns.clone()));
         }
         ctx.spawn(Pump::new::<B>(entry, in_flight.clone(), checkpointer, loaded));

@@ -16,6 +16,7 @@ use crate::delivery::bird_entry::BirdEntry;
 use crate::delivery::effects::{InstanceEnd, fail_all};
 use crate::delivery::species::Species;
 use crate::delivery::stored_names::WAKE;
+use crate::durable::calls::admission::fail_waiting_calls;
 use crate::durable::gate::{Base, Gate};
 use crate::durable::history::Lineage;
 use crate::durable::receipts::Deed;
@@ -28,7 +29,6 @@ use crate::durable::turns::{Halt, Turns};
 use crate::error::{CallError, RequestError};
 use crate::runtime::panics::caught;
 use crate::store::{Row, Status, StoreError, StoreErrorKind};
-use crate::supervision::admission::fail_waiting_calls;
 
 /// The pause before a failed attempt to stop or erase a row is repeated.
 const MARK_AGAIN_AFTER: Duration = Duration::from_millis(100);

@@ -2,9 +2,9 @@
 
 use actix::Message;
 
+use crate::bird::undelivered::Undelivered;
 use crate::delivery::due::{Due, Retry};
 use crate::delivery::reminders::Reminder;
-use crate::delivery::undelivered::Undelivered;
 
 /// A message that Flock sends, and sends again if its method fails.
 #[diagnostic::on_unimplemented(

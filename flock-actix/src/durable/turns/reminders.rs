@@ -5,10 +5,10 @@ use std::task::{Poll, Waker};
 
 use flock_proto::{BirdName, Event, MAX_REMINDERS};
 
-use crate::durable::firing::{Failure, Firing, Outcome};
 use crate::durable::gate::HeldAnswer;
 use crate::durable::headroom::Limit;
 use crate::durable::reminders::{PendingChange, ReminderList, StoredReminder};
+use crate::durable::turns::firing::{Failure, Firing, Outcome};
 use crate::durable::turns::{Books, Turns};
 use crate::error::{CallError, RequestError};
 

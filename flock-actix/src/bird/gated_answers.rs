@@ -15,9 +15,9 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use tokio::sync::{Notify, oneshot};
 
-use crate::delivery::claims::Claimed;
 use crate::delivery::reply::AnswerTo;
 use crate::delivery::unanswered_calls::InFlight;
+use crate::durable::calls::claims::Claimed;
 use crate::durable::turns::Turns;
 use crate::error::CallError;
 

@@ -12,7 +12,7 @@ use serde::de::DeserializeOwned;
 use crate::codec::{self, Format};
 use crate::delivery::boxed_call::BoxedCall;
 use crate::delivery::reply::{Claim, ReplyTo};
-use crate::delivery::terms::{Terms, Wrapped};
+use crate::durable::calls::terms::{Terms, Wrapped};
 use crate::durable::receipts::{CallReceipt, Known, Mark};
 use crate::durable::turns::Turns;
 use crate::error::CallError;
@@ -124,14 +124,14 @@ fn answer(turns: &Turns, since: u64, reply: ReplyTo, outcome: Result<Bytes, Call
 
 /// A message whose handler has begun. `since` is the bird's version before that.
 pub(crate) struct Claimed {
-    pub(super) claim: Claim,
-    pub(super) reply: ReplyTo,
-    pub(super) since: u64,
+    pub(crate) claim: Claim,
+    pub(crate) reply: ReplyTo,
+    pub(crate) since: u64,
 }
 
 impl Claimed {
     /// Ends the first turn of a handler that takes several. A letter is delivered with this turn.
-    pub(super) fn begin(self, turns: &Turns) -> Option<Self> {
+    pub(crate) fn begin(self, turns: &Turns) -> Option<Self> {
         let Claim::Call { key, digest } = &self.claim else {
             self.redeem(turns, Ok(fate(true)));
             return None;
@@ -147,7 +147,7 @@ impl Claimed {
     }
 
     /// Ends the turn in which the handler's result is known.
-    pub(super) fn finish<R: Serialize + DeserializeOwned>(
+    pub(crate) fn finish<R: Serialize + DeserializeOwned>(
         self,
         turns: &Turns,
         outcome: Result<R, CallError>,

@@ -19,7 +19,7 @@ use crate::delivery::bird_entry::BirdEntry;
 use crate::delivery::effects::fail_all;
 use crate::delivery::envelope::Envelope;
 use crate::delivery::stored_names::CHECK;
-use crate::delivery::terms::{Terms, Wrapped};
+use crate::durable::calls::terms::{Terms, Wrapped};
 use crate::durable::storage::{Operation, READ_AGAIN_AFTER};
 use crate::durable::trust::Epoch;
 use crate::durable::turns::Turns;
@@ -28,9 +28,9 @@ use crate::store::StoreError;
 
 /// How often a waiting bird looks whether its store has been failing for too long, and whether a
 /// guard of its state was dropped.
-pub(super) const LOOK_EVERY: Duration = Duration::from_millis(100);
+pub(crate) const LOOK_EVERY: Duration = Duration::from_millis(100);
 
-pub(super) struct Admission {
+pub(crate) struct Admission {
     /// The epoch of trust in which the instance last saw its row.
     epoch: Option<Epoch>,
     /// How many more messages the last check covers.
@@ -46,7 +46,7 @@ pub(super) struct Admission {
 
 /// What the bird must read from the store before it goes on.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Need {
+pub(crate) enum Need {
     /// No message may be handled without it.
     Row,
     /// Only fresh reads need it.
@@ -65,7 +65,7 @@ enum Finding {
 }
 
 impl Admission {
-    pub(super) const fn new(epoch: Option<Epoch>) -> Self {
+    pub(crate) const fn new(epoch: Option<Epoch>) -> Self {
         Self {
             epoch,
             covered: 0,
@@ -79,7 +79,7 @@ impl Admission {
 
     /// Whether the bird may read its inbox. If not, its task is woken when that may have changed.
     #[inline]
-    pub(super) fn is_open(
+    pub(crate) fn is_open(
         &mut self,
         turns: &Turns,
         entry: &BirdEntry,
@@ -145,7 +145,7 @@ impl Admission {
     /// What the bird must read before it may handle this message, which it took from its inbox before
     /// `now`.
     #[inline]
-    pub(super) fn need_of(
+    pub(crate) fn need_of(
         &mut self,
         turns: &Turns,
         entry: &BirdEntry,
@@ -170,7 +170,7 @@ impl Admission {
 
     /// Forgets the receipts that the bird needs no longer.
     #[inline]
-    pub(super) fn end_poll(&self, turns: &Turns, entry: &BirdEntry) {
+    pub(crate) fn end_poll(&self, turns: &Turns, entry: &BirdEntry) {
         if self.has_receipts && self.check.is_none() && entry.is_asleep() {
             turns.receipts().forget_look_up();
         }
@@ -184,7 +184,7 @@ impl Admission {
     }
 
     /// Whether the bird may fire a reminder. Another instance may have handled or cancelled it.
-    pub(super) fn admits_reminder(&self, turns: &Turns, now: Time) -> bool {
+    pub(crate) fn admits_reminder(&self, turns: &Turns, now: Time) -> bool {
         self.is_fresh || self.is_trusted(turns, now)
     }
 
@@ -195,7 +195,7 @@ impl Admission {
 
     /// Begins to read what the messages need that are in the inbox now.
     #[cold]
-    pub(super) fn begin(
+    pub(crate) fn begin(
         &mut self,
         need: Need,
         turns: &Rc<Turns>,
@@ -260,7 +260,7 @@ fn look_up_receipts(turns: &Turns, entry: &BirdEntry) -> Check {
 
 /// Fails the calls in the inbox of a bird that can't take them because its store fails. Casts go on
 /// waiting, as nobody would learn of their loss.
-pub(super) fn fail_waiting_calls(entry: &BirdEntry, error: &StoreError) {
+pub(crate) fn fail_waiting_calls(entry: &BirdEntry, error: &StoreError) {
     let calls = entry.with(|state| state.withdraw(|inbox| inbox.take_if(|it| it.info().is_call)));
     fail_all(calls, &CallError::NotStored { reason: error.to_string() });
 }

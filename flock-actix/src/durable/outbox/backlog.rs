@@ -12,7 +12,7 @@ pub(crate) struct Outboxes(Mutex<HashMap<i64, (usize, i64)>>);
 
 impl Outboxes {
     /// Notes the outbox of an instance. `None` if the instance has ended.
-    pub(super) fn note(&self, instance: i64, outbox: Option<&Outbox>) {
+    pub(crate) fn note(&self, instance: i64, outbox: Option<&Outbox>) {
         let figures = outbox.and_then(|it| Some((it.letters().count(), it.oldest()?)));
         match figures {
             Some(figures) => lock(&self.0).insert(instance, figures),

@@ -97,7 +97,7 @@ impl Terms<'_> {
 
 #[cfg(test)]
 mod tests {
-    use crate::delivery::terms::*;
+    use crate::durable::calls::terms::*;
 
     #[test]
     fn each_kind_of_terms_has_its_layout_and_a_shorter_body_is_refused() {

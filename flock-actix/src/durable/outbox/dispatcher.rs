@@ -10,7 +10,7 @@ use flock_proto::BirdName;
 use tokio::time::sleep;
 
 use crate::delivery::DataPlane;
-use crate::delivery::courier::{Courier, Round, WINDOW};
+use crate::durable::outbox::attempts::{Courier, Round, WINDOW};
 use crate::durable::turns::Turns;
 
 /// The pause after a failed attempt. It doubles with each further failure, up to [`LAST_PAUSE`].
@@ -22,7 +22,7 @@ const TIDY_AFTER: Duration = Duration::from_millis(100);
 
 /// Begins to deliver the letters that the instance has loaded, and those that it will send. `era` is
 /// the one in which it has read its row.
-pub(super) fn start(turns: &Rc<Turns>, plane: &Arc<DataPlane>, era: u64) {
+pub(crate) fn start(turns: &Rc<Turns>, plane: &Arc<DataPlane>, era: u64) {
     let checked = Rc::new(Cell::new(era));
     let (weak, plane) = (Rc::downgrade(turns), Arc::downgrade(plane));
     turns.start_deliveries(Box::new(move |to| {

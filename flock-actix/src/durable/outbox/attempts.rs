@@ -12,7 +12,7 @@ use flock_proto::{BirdName, Event, MessageId, SpeciesId};
 
 use crate::delivery::DataPlane;
 use crate::delivery::envelope::CallInfo;
-use crate::delivery::terms::{TERMS, Terms, Wrapped};
+use crate::durable::calls::terms::{TERMS, Terms, Wrapped};
 use crate::durable::gate::{Base, Gate};
 use crate::durable::history::Delivery;
 use crate::durable::outbox::{Failure, Letter};
