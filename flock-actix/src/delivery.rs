@@ -23,7 +23,7 @@
 //! Keyed calls, fresh reads and outboxes:
 //!
 //! - `terms`: the message that wraps them. `claims`: lets a bird handle each once.
-//! - `courier`: delivers the letters of an outbox. `undelivered`: the message as which one returns.
+//! - `route`: delivers the messages of an outbox. `undelivered`: the message as which one returns.
 //!
 //! When something goes wrong:
 //!
@@ -150,9 +150,9 @@ pub(crate) struct Settings {
     pub(crate) call_deadline: Duration,
     /// How long the receipt of a keyed call lives.
     pub(crate) keep_keys_for: Duration,
-    /// How long a letter is tried after errors that may pass.
+    /// How long an outbox message is tried after errors that may pass.
     pub(crate) deliver_within: Duration,
-    /// Whether to repeat each keyed call and each letter that has succeeded.
+    /// Whether to repeat each keyed call and each outbox message that has succeeded.
     #[cfg(feature = "testing")]
     pub(crate) delivers_twice: Arc<AtomicBool>,
     /// Whether the nest reports ready without any peer, even if its seed list names other nests.

@@ -15,8 +15,8 @@
 //!
 //! - `storage`: the store of one nest, with everything that its birds share.
 //! - `record`: the stored format. `version`: what one commit writes of a bird.
-//! - `receipts`: what a bird notes about the keyed calls and letters that it has handled.
-//! - `outbox`: the messages (*letters*) that a bird has sent through its state. `outboxes`: their
+//! - `receipts`: what a bird notes about the keyed calls and outbox messages that it has handled.
+//! - `outbox`: the messages that a bird has sent through its state. `outboxes`: their
 //!   number and age on this nest.
 //! - `reminders`: the reminders of one bird. `firing`: the one that is being handled.
 //!   `at_risk`: the handlers that nothing repeats.

@@ -4,7 +4,7 @@
 //! itself: see `delivery::stored_names`.
 //!
 //! - `reminders`: wakes the birds whose reminders are due.
-//! - `outboxes`: delivers the letters of birds that can't wake.
+//! - `outboxes`: delivers the messages of birds that can't wake.
 //! - `residents`: starts the birds without an idle time again after all nests were down.
 //! - `share`: which nest looks after which birds.
 //! - `pace`: limits the wake-ups, so that callers go first.

@@ -8,7 +8,7 @@ use crate::bird::undelivered::Undelivered;
 use crate::bird::{Durable, Hears, Stored, Wire};
 use crate::calls::bird_ref::BirdRef;
 use crate::codec::{self, Format};
-use crate::durable::outbox::{Letter, MAX_LETTER};
+use crate::durable::outbox::{MAX_MESSAGE, OutboxMessage};
 use crate::error::OutboxError;
 
 impl<T> Stored<T> {
@@ -37,25 +37,25 @@ impl<T> Stored<T> {
         let returns_as = returns_as.ok_or(OutboxError::NoReturnHandler(type_name::<M>()))?;
         let body = codec::encode_args(B::NAME, Format::Extended, &message);
         let body = body.map_err(OutboxError::NotEncodable)?;
-        if body.len() > MAX_LETTER {
-            let why = format!("it has {} bytes, more than the limit of {MAX_LETTER}", body.len());
+        if body.len() > MAX_MESSAGE {
+            let why = format!("it has {} bytes, more than the limit of {MAX_MESSAGE}", body.len());
             return Err(OutboxError::NotEncodable(why));
         }
-        let letter = Letter {
+        let message = OutboxMessage {
             number: 0,
             species: B::SPECIES.into(),
-            message: B::NAME.into(),
+            name: B::NAME.into(),
             body,
             sent_at: self.turns.gate().storage().system_time(),
             returns_as: Some(returns_as.into()),
             version: 0,
         };
-        self.turns.send(to.name(), letter)
+        self.turns.send(to.name(), message)
     }
 
     /// Returns how many messages in the outbox are neither known to be delivered, nor handled as
     /// [`Undelivered`].
     pub fn outbox_len(&self) -> usize {
-        self.turns.unsettled_letters()
+        self.turns.unsettled_messages()
     }
 }

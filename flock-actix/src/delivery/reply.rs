@@ -108,10 +108,10 @@ pub(crate) struct ReplyTo {
     pub(crate) claim: Option<Box<Claim>>,
 }
 
-/// The receipt that the handler of a keyed call or of a letter must leave. See `claims`.
+/// The receipt that the handler of a keyed call or of an outbox message must leave. See `claims`.
 pub(crate) enum Claim {
     Call { key: Bytes, digest: u64 },
-    Letter { key: Bytes, number: u64 },
+    Outbox { key: Bytes, number: u64 },
 }
 
 impl ReplyTo {

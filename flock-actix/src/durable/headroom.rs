@@ -14,9 +14,9 @@ pub(crate) enum Limit {
     MapBytes,
     ValueBytes,
     Reminders,
-    Letters,
+    Messages,
     OutboxBytes,
-    LettersForOne,
+    MessagesForOne,
     BytesForOne,
 }
 
@@ -43,9 +43,9 @@ impl Limit {
             Self::MapBytes => "bytes in its map",
             Self::ValueBytes => "bytes in a value of its map",
             Self::Reminders => "reminders",
-            Self::Letters => "messages in its outbox",
+            Self::Messages => "messages in its outbox",
             Self::OutboxBytes => "bytes in its outbox",
-            Self::LettersForOne => "messages for one receiver",
+            Self::MessagesForOne => "messages for one receiver",
             Self::BytesForOne => "bytes of messages for one receiver",
         }
     }

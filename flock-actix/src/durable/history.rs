@@ -1,10 +1,10 @@
 //! Notices that the store has lost commits, as after a failover to a standby that lagged.
 //!
 //! Such a store loses its newest commits. So the nest keeps its own newest ones as *witnesses*, with
-//! the receipts for the letters that it has delivered last, and looks for them. After an interruption
+//! the receipts for the outbox messages that it has delivered last, and looks for them. After an interruption
 //! it does so before it commits or delivers anything.
 //!
-//! A loss supersedes all instances on this nest. Even one whose row is intact may have removed a letter
+//! A loss supersedes all instances on this nest. Even one whose row is intact may have removed an outbox message
 //! whose receipt is lost, or handled one that its sender no longer has.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -15,7 +15,7 @@ use std::time::Duration;
 use flock_proto::{BirdName, Event, Time};
 
 use crate::durable::loader::Id;
-use crate::durable::receipts::{MARK_LIFE, Mark};
+use crate::durable::receipts::{OUTBOX_RECEIPT_LIFE, OutboxReceipt};
 use crate::durable::storage::{Operation, Storage};
 use crate::runtime::lock;
 use crate::store::{MARKER_LIFE, StoreError, StoreErrorKind};
@@ -69,7 +69,7 @@ pub(crate) struct Lineage {
     pub(super) rollbacks: u64,
 }
 
-/// A letter whose receipt is committed.
+/// An outbox message whose receipt is committed.
 #[derive(Clone)]
 pub(crate) struct Delivery {
     pub(crate) to: BirdName,
@@ -94,7 +94,7 @@ impl Id for Witnesses {
 impl Delivery {
     /// Whether its receipt can't have expired.
     fn is_remembered(&self, now: Time) -> bool {
-        now.since(self.at) < MARK_LIFE / 4
+        now.since(self.at) < OUTBOX_RECEIPT_LIFE / 4
     }
 }
 
@@ -154,7 +154,7 @@ impl History {
         deliveries.truncate(MAX_WITNESSES);
     }
 
-    /// The number of the last letter that this nest has delivered from `outbox` to `to`, if it
+    /// The number of the last message that this nest has delivered from `outbox` to `to`, if it
     /// still keeps that delivery as a witness.
     pub(crate) fn last_delivered(
         &self,
@@ -234,10 +234,12 @@ impl History {
         }
         deliveries.retain(|it| it.is_remembered(storage.now()));
         if !deliveries.is_empty() {
-            let keys = deliveries.iter().map(|it| (it.to.clone(), Mark::key(it.outbox)));
-            let marks = store.receipts(flock, &keys.collect::<Vec<_>>()).await?;
-            for (delivery, mark) in deliveries.iter().zip(marks) {
-                if Mark::decode(mark.as_ref()).is_ok_and(|it| it.number < delivery.number) {
+            let keys = deliveries.iter().map(|it| (it.to.clone(), OutboxReceipt::key(it.outbox)));
+            let receipts = store.receipts(flock, &keys.collect::<Vec<_>>()).await?;
+            for (delivery, receipt) in deliveries.iter().zip(receipts) {
+                if OutboxReceipt::decode(receipt.as_ref())
+                    .is_ok_and(|it| it.number < delivery.number)
+                {
                     self.note_rollback(storage, &delivery.to, known);
                 }
             }

@@ -1,4 +1,4 @@
-//! What the store notes about keyed calls, letters and requests that have taken effect, so that their
+//! What the store notes about keyed calls, outbox messages and requests that have taken effect, so that their
 //! repeats are recognised. `docs/internals/durable.md` specifies the format.
 
 use std::collections::{HashMap, HashSet, VecDeque};
@@ -10,11 +10,11 @@ use flock_proto::Time;
 use crate::error::CallError;
 use crate::store::{Changes, Receipt};
 
-/// How long a receiver remembers an outbox after the last letter from it.
-pub(crate) const MARK_LIFE: Duration = Duration::from_secs(30 * 86_400);
+/// How long a receiver remembers an outbox after the last message from it.
+pub(crate) const OUTBOX_RECEIPT_LIFE: Duration = Duration::from_secs(30 * 86_400);
 
-/// How long a [`Deed`] is remembered. No request is repeated for nearly as long.
-const DEED_LIFE: Duration = Duration::from_secs(86_400);
+/// How long a [`RequestReceipt`] is remembered. No request is repeated for nearly as long.
+const REQUEST_RECEIPT_LIFE: Duration = Duration::from_secs(86_400);
 
 const ANSWERED: u8 = 0;
 const BEGUN: u8 = 255;
@@ -27,18 +27,18 @@ pub(crate) struct CallReceipt {
     pub(crate) outcome: Option<Result<Bytes, CallError>>,
 }
 
-/// The receipt for the letters from one outbox. All earlier letters have met their fate, too.
+/// The receipt for the messages from one outbox. All earlier messages have met their fate, too.
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Mark {
+pub(crate) struct OutboxReceipt {
     pub(crate) number: u64,
-    /// Whether that letter was withdrawn by its sender, and not handled.
+    /// Whether that message was withdrawn by its sender, and not handled.
     pub(crate) is_withdrawn: bool,
 }
 
 /// A request that has taken effect on a name. The row can't tell that for long, because the next bird
 /// of the name replaces it.
 #[derive(Clone, Copy, Debug)]
-pub(crate) enum Deed {
+pub(crate) enum RequestReceipt {
     /// The start request with this key has created its bird. Written again when the bird ends.
     Start(u64),
     Deletion(u64),
@@ -46,7 +46,7 @@ pub(crate) enum Deed {
     Marker,
 }
 
-impl Deed {
+impl RequestReceipt {
     pub(crate) fn key(self) -> Bytes {
         let (kind, id) = match self {
             Self::Start(key) => (b"s", key),
@@ -57,7 +57,7 @@ impl Deed {
     }
 
     pub(super) fn changes(self) -> Changes {
-        let receipt = Receipt { value: Bytes::from_static(&[1]), life: DEED_LIFE };
+        let receipt = Receipt { value: Bytes::from_static(&[1]), life: REQUEST_RECEIPT_LIFE };
         Changes { receipts: [(self.key(), receipt)].into(), ..Changes::default() }
     }
 }
@@ -88,14 +88,14 @@ impl CallReceipt {
     }
 }
 
-impl Mark {
+impl OutboxReceipt {
     pub(crate) fn key(outbox: u64) -> Bytes {
         [&b"o"[..], &outbox.to_le_bytes()].concat().into()
     }
 
     pub(crate) fn encode(self) -> Receipt {
         let value = [&self.number.to_le_bytes()[..], &[self.is_withdrawn.into()]].concat();
-        Receipt { value: value.into(), life: MARK_LIFE }
+        Receipt { value: value.into(), life: OUTBOX_RECEIPT_LIFE }
     }
 
     /// `None` stands for an outbox from which nothing has arrived.
@@ -104,15 +104,15 @@ impl Mark {
         Ok(Self { number, is_withdrawn: flag != 0 })
     }
 
-    /// Whether the letter with this number was handled. `None` if its fate is still open.
+    /// Whether the message with this number was handled. `None` if its fate is still open.
     ///
-    /// A sender goes beyond a withdrawn letter only after it has committed the return. So only a
-    /// superseded instance, which can commit nothing, still asks about such a letter.
+    /// A sender goes beyond a withdrawn message only after it has committed the return. So only a
+    /// superseded instance, which can commit nothing, still asks about such a message.
     pub(crate) fn fate_of(self, number: u64) -> Option<bool> {
         (number <= self.number).then_some(number < self.number || !self.is_withdrawn)
     }
 
-    /// Whether a letter may be handled that must follow the letter `after`, or none if that is 0.
+    /// Whether a message may be handled that must follow the message `after`, or none if that is 0.
     pub(crate) const fn allows(self, after: u64) -> bool {
         after == 0 || (after == self.number && !self.is_withdrawn)
     }
@@ -210,18 +210,18 @@ mod tests {
     use crate::durable::receipts::*;
 
     #[test]
-    fn a_mark_has_its_stored_form_and_one_that_is_cut_short_is_an_error() {
-        assert_eq!(Mark::key(7), &b"o\x07\0\0\0\0\0\0\0"[..]);
-        let value = Mark { number: 5, is_withdrawn: true }.encode().value;
+    fn a_receipt_has_its_stored_form_and_one_that_is_cut_short_is_an_error() {
+        assert_eq!(OutboxReceipt::key(7), &b"o\x07\0\0\0\0\0\0\0"[..]);
+        let value = OutboxReceipt { number: 5, is_withdrawn: true }.encode().value;
         assert_eq!(value, &b"\x05\0\0\0\0\0\0\0\x01"[..]);
-        assert!(Mark::decode(Some(&value.slice(..8))).is_err());
+        assert!(OutboxReceipt::decode(Some(&value.slice(..8))).is_err());
     }
 
     #[test]
-    fn no_letter_follows_a_withdrawn_one_until_the_sender_has_taken_that_back() {
-        let mark = Mark { number: 5, is_withdrawn: true };
-        assert_eq!([4, 5, 6].map(|it| mark.fate_of(it)), [Some(true), Some(false), None]);
-        assert_eq!([0, 5, 6].map(|after| mark.allows(after)), [true, false, false]);
-        assert!(Mark { is_withdrawn: false, ..mark }.allows(5));
+    fn no_message_follows_a_withdrawn_one_until_the_sender_has_taken_that_back() {
+        let receipt = OutboxReceipt { number: 5, is_withdrawn: true };
+        assert_eq!([4, 5, 6].map(|it| receipt.fate_of(it)), [Some(true), Some(false), None]);
+        assert_eq!([0, 5, 6].map(|after| receipt.allows(after)), [true, false, false]);
+        assert!(OutboxReceipt { is_withdrawn: false, ..receipt }.allows(5));
     }
 }

@@ -25,7 +25,7 @@ pub(crate) struct Record {
     pub(crate) reminders: ReminderList,
     /// `None` if the bird has never asked for its state.
     pub(crate) state: Option<State>,
-    /// `None` if the bird has never sent a letter.
+    /// `None` if the bird has never sent an outbox message.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) outbox: Option<Box<Outbox>>,
     /// Whether the entries in the store are this bird's map.
@@ -68,7 +68,7 @@ impl Record {
         Self { args: Bytes::new(), reminders: self.reminders.only_returns(), ..self }
     }
 
-    /// What a deletion marker keeps: the letters that are still on their way.
+    /// What a deletion marker keeps: the outbox messages that are still on their way.
     pub(super) fn deleted(self) -> Option<Self> {
         let outbox = self.outbox.filter(|it| !it.is_empty())?.without_sender();
         Some(Self { outbox: Some(outbox), ..Self::new(self.birth, Bytes::new(), Vec::new()) })

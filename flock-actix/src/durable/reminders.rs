@@ -74,7 +74,7 @@ pub(crate) struct StoredReminder {
     pub(crate) value: Option<Value>,
     /// Set if the handler has returned an error for this firing.
     pub(crate) retry: Option<Backoff>,
-    /// Set if this isn't the bird's own reminder, but brings back an undelivered letter. Its value
+    /// Set if this isn't the bird's own reminder, but brings back an undelivered outbox message. Its value
     /// is then the whole message.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) is_return: bool,

@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex};
 use flock_proto::{BirdName, Time};
 
 use crate::durable::gate::Gate;
-use crate::durable::receipts::Deed;
+use crate::durable::receipts::RequestReceipt;
 use crate::durable::record::{Birth, Record};
 use crate::durable::storage::Storage;
 use crate::durable::version::Version;
@@ -82,11 +82,11 @@ impl<'a> RowEnd<'a> {
             Goal::Erase(request) => {
                 // The receipt is read after the row. If it is committed later, the row has a new
                 // stamp, and the store refuses this write.
-                let deed = Deed::Deletion(*request);
-                let receipt = storage.patiently(|| storage.receipt(name, deed.key())).await?;
+                let deletion = RequestReceipt::Deletion(*request);
+                let receipt = storage.patiently(|| storage.receipt(name, deletion.key())).await?;
                 self.has_effect = receipt.is_some();
                 let remains = !self.has_effect && row.status != Status::Deleted;
-                remains.then(|| marker_for(&row).after(deed.changes()))
+                remains.then(|| marker_for(&row).after(deletion.changes()))
             }
         };
         Ok(version.map(|version| (row, version)))

@@ -15,7 +15,7 @@ use crate::durable::history::{History, Witnesses};
 use crate::durable::loader::Loader;
 pub(crate) use crate::durable::outage::Operation;
 use crate::durable::outage::Outage;
-use crate::durable::outbox::backlog::Outboxes;
+use crate::durable::outbox::backlog::Backlog;
 use crate::durable::reminders::since_1970;
 use crate::durable::row_end::AnnouncedDeletions;
 use crate::durable::trust::Trust;
@@ -46,7 +46,7 @@ pub(crate) struct Storage {
     pub(crate) history: History,
     pub(crate) counters: StoreCounters,
     pub(super) committer: Committer,
-    pub(crate) outboxes: Outboxes,
+    pub(crate) outboxes: Backlog,
     pub(crate) deletions: AnnouncedDeletions,
     pub(super) warnings: Warnings,
     /// When this nest opened the store, by its own clock.
@@ -72,9 +72,9 @@ pub(crate) struct StoreCounters {
     pub(crate) superseded: AtomicU64,
     pub(crate) reminders: AtomicU64,
     pub(crate) repeated_calls: AtomicU64,
-    pub(crate) repeated_letters: AtomicU64,
-    pub(crate) delivered_letters: AtomicU64,
-    pub(crate) undelivered_letters: AtomicU64,
+    pub(crate) repeated_messages: AtomicU64,
+    pub(crate) delivered_messages: AtomicU64,
+    pub(crate) undelivered_messages: AtomicU64,
 }
 
 impl Storage {
@@ -91,7 +91,7 @@ impl Storage {
             history: History::default(),
             counters: StoreCounters::default(),
             committer: Committer::default(),
-            outboxes: Outboxes::default(),
+            outboxes: Backlog::default(),
             deletions: AnnouncedDeletions::default(),
             warnings: Warnings::default(),
             opened: clock.now(),

@@ -8,7 +8,7 @@
 //! Everything here runs on the bird's thread.
 //!
 //! - `reminders`: how turns set, cancel and fire reminders.
-//! - `outbox`: how turns send letters, and how these leave the outbox.
+//! - `outbox`: how turns send messages, and how these leave the outbox.
 //! - `beside`: how turns change the bird's map and its receipts.
 
 pub(crate) mod at_risk;
@@ -26,7 +26,7 @@ use std::task::Waker;
 use bytes::Bytes;
 
 use crate::durable::gate::{Gate, HeldAnswer};
-use crate::durable::receipts::{Deed, Receipts};
+use crate::durable::receipts::{Receipts, RequestReceipt};
 use crate::durable::record::{Birth, Record, State};
 use crate::durable::reminders::{ReminderList, StoredReminder};
 use crate::durable::turns::at_risk::AtRisk;
@@ -528,7 +528,7 @@ impl Turns {
 impl Books {
     fn take_unpublished(&mut self, number: u64) -> (Option<Version>, Vec<HeldAnswer>) {
         if let (Birth::Start(key), false, 0) = (self.record.birth, self.has_row, self.published) {
-            self.changes.absorb(Deed::Start(key).changes());
+            self.changes.absorb(RequestReceipt::Start(key).changes());
         }
         let is_new = std::mem::replace(&mut self.published, number) < number;
         let version = is_new.then(|| {

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 
-use crate::durable::receipts::Deed;
+use crate::durable::receipts::RequestReceipt;
 use crate::durable::record::{Birth, Record};
 use crate::store::{Changes, Row, Status};
 
@@ -28,19 +28,19 @@ impl Version {
     /// A bird with this status. Of `record` remains what such a bird keeps.
     pub(crate) fn new(number: u64, status: Status, record: Record) -> Self {
         let clears_entries = status == Status::Deleted && record.has_map;
-        let mut deeds = match record.birth {
-            Birth::Start(key) if status != Status::Live => Deed::Start(key).changes(),
+        let mut receipts = match record.birth {
+            Birth::Start(key) if status != Status::Live => RequestReceipt::Start(key).changes(),
             _ => Changes::default(),
         };
         if status == Status::Deleted {
-            deeds.absorb(Deed::Marker.changes());
+            receipts.absorb(RequestReceipt::Marker.changes());
         }
         let content = match status {
             Status::Live => Content::Record(record),
             Status::Stopped => Content::Record(record.stopped()),
             Status::Deleted => record.deleted().map_or(Content::MARKER, Content::Record),
         };
-        let changes = Changes { clears_entries, ..deeds };
+        let changes = Changes { clears_entries, ..receipts };
         Self { number, status, content, changes, weight: 0 }
     }
 
@@ -51,7 +51,8 @@ impl Version {
             Some(row) => (row.status, Content::Columns(row.wake_at, row.record.clone())),
             None => (Status::Deleted, Content::MARKER),
         };
-        let changes = if row.is_none() { Deed::Marker.changes() } else { Changes::default() };
+        let changes =
+            if row.is_none() { RequestReceipt::Marker.changes() } else { Changes::default() };
         Self { number: 1, status, content, changes, weight: 0 }
     }
 

@@ -129,12 +129,12 @@ impl Kept {
 
     fn add_outbox(&mut self, outbox: &Outbox) {
         for to in outbox.receivers() {
-            let messages = outbox.letters_to(to).count();
+            let messages = outbox.messages_to(to).count();
             self.outbox_messages += messages;
             if let Some(oldest) =
-                outbox.letters_to(to).next().filter(|_| self.outbox.len() < LISTED)
+                outbox.messages_to(to).next().filter(|_| self.outbox.len() < LISTED)
             {
-                let (oldest, sent_ms) = (&oldest.message, oldest.sent_at / 1000);
+                let (oldest, sent_ms) = (&oldest.name, oldest.sent_at / 1000);
                 self.outbox.push(
                     json!({ "to": to, "messages": messages, "oldest": oldest, "sent_ms": sent_ms }),
                 );

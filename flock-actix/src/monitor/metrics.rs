@@ -178,17 +178,17 @@ fn store(out: &mut Writer<'_>, storage: &Storage) -> fmt::Result {
     out.counter("store_rollbacks", "Times that the store has lost confirmed commits.", rollbacks)?;
     let superseded = counters.superseded.load(Relaxed);
     out.counter("superseded", "Instances that another instance has outdated.", superseded)?;
-    let rows = [(["call"], &counters.repeated_calls), (["outbox"], &counters.repeated_letters)];
+    let rows = [(["call"], &counters.repeated_calls), (["outbox"], &counters.repeated_messages)];
     let rows = rows.map(|(kind, count)| (kind, count.load(Relaxed)));
     out.counters("repeated_keys", "Repeats that were answered without a handler.", ["kind"], rows)?;
     let rows = [
-        (["delivered"], &counters.delivered_letters),
-        (["undelivered"], &counters.undelivered_letters),
+        (["delivered"], &counters.delivered_messages),
+        (["undelivered"], &counters.undelivered_messages),
     ];
     let rows = rows.map(|(outcome, count)| (outcome, count.load(Relaxed)));
     out.counters("outbox_settled", "Messages that have left an outbox.", ["outcome"], rows)?;
-    let (letters, oldest) = storage.outboxes.sum();
-    out.gauge("outbox_messages", "Messages in the outboxes of birds that are awake.", letters)?;
+    let (messages, oldest) = storage.outboxes.sum();
+    out.gauge("outbox_messages", "Messages in the outboxes of birds that are awake.", messages)?;
     let age = oldest.map_or(0, |at| storage.system_time().saturating_sub(at).max(0));
     out.gauge("outbox_age_seconds", "The age of the oldest of those messages.", age as f64 / 1e6)
 }

@@ -9,8 +9,8 @@ use tokio::task::JoinSet;
 
 use crate::delivery::DataPlane;
 use crate::durable::gate::Gate;
-use crate::durable::outbox::attempts::{Courier, Round, WINDOW};
-use crate::durable::outbox::{Letter, Outbox};
+use crate::durable::outbox::attempts::{Round, Route, WINDOW};
+use crate::durable::outbox::{Outbox, OutboxMessage};
 use crate::durable::record::Record;
 use crate::durable::storage::{PATIENCE, Storage};
 use crate::durable::version::Version;
@@ -21,15 +21,15 @@ use crate::store::{Row, Status};
 #[derive(Default)]
 pub(super) struct Outboxes(Mutex<BTreeSet<BirdName>>);
 
-/// An attempt at the oldest letters to one receiver.
+/// An attempt at the oldest messages to one receiver.
 struct Attempt {
     to: BirdName,
-    letters: Vec<Arc<Letter>>,
+    messages: Vec<Arc<OutboxMessage>>,
     round: Round,
 }
 
 impl Outboxes {
-    /// Serves each receiver until an attempt fails. Its letters then stay due, and are tried again later.
+    /// Serves each receiver until an attempt fails. Its messages then stay due, and are tried again later.
     pub(super) async fn deliver(
         &self,
         plane: &Arc<DataPlane>,
@@ -50,11 +50,11 @@ async fn deliver(plane: &Arc<DataPlane>, storage: &Arc<Storage>, name: &BirdName
     let (id, mut next) = (outbox.id, outbox.receivers().cloned().collect::<Vec<_>>());
     loop {
         for to in next.drain(..) {
-            let letters: Vec<_> = outbox.letters_to(&to).take(WINDOW).cloned().collect();
+            let messages: Vec<_> = outbox.messages_to(&to).take(WINDOW).cloned().collect();
             let (plane, storage) = (plane.clone(), storage.clone());
             attempts.spawn(async move {
-                let courier = Courier { plane: &plane, storage: &storage, outbox: id, to: &to };
-                Attempt { round: courier.deliver(&letters).await, to, letters }
+                let route = Route { plane: &plane, storage: &storage, outbox: id, to: &to };
+                Attempt { round: route.deliver(&messages).await, to, messages }
             });
         }
         // All attempts that have ended share one commit, and none waits for a slower one.
@@ -65,9 +65,9 @@ async fn deliver(plane: &Arc<DataPlane>, storage: &Arc<Storage>, name: &BirdName
             continue;
         }
         outbox = commit(plane, storage, (name, id), &ended, rollbacks).await?;
-        for Attempt { to, letters, round } in ended {
-            if let (Round::GivenUp(failure), Some(letter)) = (round, letters.first()) {
-                Courier { plane, storage, outbox: id, to: &to }.report(name, letter, failure);
+        for Attempt { to, messages, round } in ended {
+            if let (Round::GivenUp(failure), Some(message)) = (round, messages.first()) {
+                Route { plane, storage, outbox: id, to: &to }.report(name, message, failure);
             }
             next.push(to);
         }
@@ -78,10 +78,10 @@ fn outbox_of(row: &Row) -> Option<Box<Outbox>> {
     Record::decode(&row.record).ok()?.outbox
 }
 
-/// Removes the letters whose fate is known from the row, and returns the rest of the outbox.
+/// Removes the messages whose fate is known from the row, and returns the rest of the outbox.
 ///
 /// The next bird of this name may have read the row already. Its first commit must not be refused, so
-/// the row keeps its stamp. That bird may send the letters again, which their receivers recognise.
+/// the row keeps its stamp. That bird may send the messages again, which their receivers recognise.
 async fn commit(
     plane: &Arc<DataPlane>,
     storage: &Arc<Storage>,
@@ -108,7 +108,7 @@ async fn commit(
         };
         // A user's store may skip a write that keeps the stamp, because it looks like a repeat.
         let was_skipped = written == Some((row.stamp, row.status));
-        // No instance may overwrite the reminder that returns a letter.
+        // No instance may overwrite the reminder that returns a message.
         let adds_return = gives_up && row.status != Status::Deleted;
         let gate = match was_skipped || adds_return {
             true => Gate::replacing(storage.clone(), &row),
@@ -124,21 +124,22 @@ async fn commit(
     }
 }
 
-/// The row without the letters whose fate is known. `None` if it has none of them any more.
+/// The row without the messages whose fate is known. `None` if it has none of them any more.
 fn settle(row: &Row, id: u64, attempts: &[Attempt], now: i64) -> Option<Version> {
     let mut record = Record::decode(&row.record).ok()?;
     let (outbox, mut has_changed) = (record.outbox.as_mut().filter(|it| it.id == id)?, false);
-    for Attempt { to, letters, round } in attempts {
-        // The row's own letter counts, because its sender may have been deleted meanwhile.
-        let first = outbox.letters_to(to).next().cloned();
-        let first = first.filter(|it| letters.first().is_some_and(|sent| sent.number == it.number));
+    for Attempt { to, messages, round } in attempts {
+        // The row's own message counts, because its sender may have been deleted meanwhile.
+        let first = outbox.messages_to(to).next().cloned();
+        let first =
+            first.filter(|it| messages.first().is_some_and(|sent| sent.number == it.number));
         has_changed |= match (round, first) {
             (Round::Delivered(number), _) => outbox.remove_through(to, *number),
-            (Round::GivenUp(failure), Some(letter)) => {
-                if let Some(back) = letter.returned(to, failure, now) {
+            (Round::GivenUp(failure), Some(message)) => {
+                if let Some(back) = message.returned(to, failure, now) {
                     record.reminders.put(&back.name.clone(), Some(back));
                 }
-                outbox.remove_through(to, letter.number)
+                outbox.remove_through(to, message.number)
             }
             _ => false,
         };

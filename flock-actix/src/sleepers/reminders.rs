@@ -1,4 +1,4 @@
-//! Wakes the birds whose reminders are due, or whose outboxes hold old letters. A bird that is awake
+//! Wakes the birds whose reminders are due, or whose outboxes hold old messages. A bird that is awake
 //! looks after both by itself.
 
 use std::collections::HashMap;

@@ -21,7 +21,7 @@ pub enum Table {
     Birds,
     /// The entries of the birds' maps.
     Entries,
-    /// The receipts of keyed calls and of letters.
+    /// The receipts of keyed calls and of outbox messages.
     Receipts,
 }
 

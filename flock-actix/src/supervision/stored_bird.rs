@@ -19,7 +19,7 @@ use crate::delivery::stored_names::WAKE;
 use crate::durable::calls::admission::fail_waiting_calls;
 use crate::durable::gate::{Base, Gate};
 use crate::durable::history::Lineage;
-use crate::durable::receipts::Deed;
+use crate::durable::receipts::RequestReceipt;
 use crate::durable::record::{Birth, Record, State};
 use crate::durable::reminders::StoredReminder;
 use crate::durable::row_end::{Goal, RowEnd};
@@ -414,7 +414,8 @@ async fn find(
     let may_be_over = row.as_ref().map_or(!is_first_hatch, |row| row.status != Status::Live);
     let is_over = match request.filter(|_| may_be_over) {
         Some(key) => {
-            let keys = [Deed::Start(key), Deed::Marker].map(Deed::key);
+            let keys =
+                [RequestReceipt::Start(key), RequestReceipt::Marker].map(RequestReceipt::key);
             let is_marker = row.as_ref().is_some_and(|row| row.status == Status::Deleted);
             match storage.receipts(name, &keys).await?[..] {
                 [Some(_), _] => true,

@@ -2,7 +2,7 @@
 //!
 //! It may not while too much waits for the store, or while another instance may have superseded it.
 //! In the second case it reads its row first. That check covers the messages that had arrived when
-//! it began. A fresh read always waits for such a check. A keyed call or a letter waits for its
+//! it began. A fresh read always waits for such a check. A keyed call or an outbox message waits for its
 //! receipt, which is looked up together with those of all others in the inbox.
 
 use std::collections::BTreeSet;

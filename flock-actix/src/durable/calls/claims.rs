@@ -1,4 +1,4 @@
-//! Lets a durable bird handle each keyed call and each letter once.
+//! Lets a durable bird handle each keyed call and each outbox message once.
 //!
 //! A message that has no receipt yet makes a *claim*. The turn of its handler redeems the claim: it
 //! writes the receipt, so that the receipt commits with the handler's changes or not at all.
@@ -13,7 +13,7 @@ use crate::codec::{self, Format};
 use crate::delivery::boxed_call::BoxedCall;
 use crate::delivery::reply::{Claim, ReplyTo};
 use crate::durable::calls::terms::{Terms, Wrapped};
-use crate::durable::receipts::{CallReceipt, Known, Mark};
+use crate::durable::receipts::{CallReceipt, Known, OutboxReceipt};
 use crate::durable::turns::Turns;
 use crate::error::CallError;
 
@@ -42,7 +42,7 @@ pub(crate) fn unwrap(mut call: BoxedCall, turns: &Turns) -> Option<Unwrapped> {
     match (verdict, wrapped) {
         (Ok(Verdict::Handle(claim)), Some(Wrapped { terms, message, payload })) => {
             let is_excused =
-                matches!(terms, Terms::Letter { .. } | Terms::Once { has_crashed: true, .. });
+                matches!(terms, Terms::Outbox { .. } | Terms::Once { has_crashed: true, .. });
             let head = call.body.len() - payload.len();
             call.body.drain(..head);
             (call.info.message, call.reply.claim) = (message, claim.map(Box::new));
@@ -62,7 +62,7 @@ fn judge(wrapped: &Wrapped<'_>, reply: &ReplyTo, turns: &Turns) -> Result<Verdic
     };
     let counters = &turns.gate().storage().counters;
     let (number, after) = match wrapped.terms {
-        Terms::Letter { number, after, .. } => (number, Some(after)),
+        Terms::Outbox { number, after, .. } => (number, Some(after)),
         Terms::Withdrawal { number, .. } => (number, None),
         Terms::Once { .. } | Terms::Fresh => {
             let digest = digest(wrapped);
@@ -79,18 +79,18 @@ fn judge(wrapped: &Wrapped<'_>, reply: &ReplyTo, turns: &Turns) -> Result<Verdic
             return Ok(Verdict::Answer(outcome));
         }
     };
-    let mark = Mark::decode(receipt.as_ref())?;
-    match (mark.fate_of(number), after) {
+    let receipt = OutboxReceipt::decode(receipt.as_ref())?;
+    match (receipt.fate_of(number), after) {
         (Some(is_handled), _) => {
-            counters.repeated_letters.fetch_add(after.is_some().into(), Ordering::Relaxed);
+            counters.repeated_messages.fetch_add(after.is_some().into(), Ordering::Relaxed);
             Ok(Verdict::Answer(Ok(fate(is_handled))))
         }
-        (None, Some(after)) if mark.allows(after) => {
-            Ok(Verdict::Handle(Some(Claim::Letter { key, number })))
+        (None, Some(after)) if receipt.allows(after) => {
+            Ok(Verdict::Handle(Some(Claim::Outbox { key, number })))
         }
         (None, Some(_)) => Err(CallError::Overloaded),
         (None, None) => {
-            turns.put_receipt(key, Mark { number, is_withdrawn: true }.encode());
+            turns.put_receipt(key, OutboxReceipt { number, is_withdrawn: true }.encode());
             Ok(Verdict::Answer(Ok(fate(false))))
         }
     }
@@ -130,7 +130,7 @@ pub(crate) struct Claimed {
 }
 
 impl Claimed {
-    /// Ends the first turn of a handler that takes several. A letter is delivered with this turn.
+    /// Ends the first turn of a handler that takes several. An outbox message is delivered with this turn.
     pub(crate) fn begin(self, turns: &Turns) -> Option<Self> {
         let Claim::Call { key, digest } = &self.claim else {
             self.redeem(turns, Ok(fate(true)));
@@ -154,7 +154,7 @@ impl Claimed {
     ) {
         let limit = self.reply.plane.settings.snapshot_bytes;
         let outcome = match self.claim {
-            Claim::Letter { .. } => Ok(fate(true)),
+            Claim::Outbox { .. } => Ok(fate(true)),
             Claim::Call { .. } => {
                 outcome.or(Err(CallError::Unfinished)).and_then(|it| encode(&it, limit))
             }
@@ -173,8 +173,8 @@ impl Claimed {
                 let receipt = CallReceipt { digest, outcome: Some(outcome.clone()) };
                 turns.put_receipt(key, receipt.encode(reply.plane.settings.keep_keys_for));
             }
-            Claim::Letter { key, number } => {
-                turns.put_receipt(key, Mark { number, is_withdrawn: false }.encode());
+            Claim::Outbox { key, number } => {
+                turns.put_receipt(key, OutboxReceipt { number, is_withdrawn: false }.encode());
             }
         }
         answer(turns, since, reply, outcome);

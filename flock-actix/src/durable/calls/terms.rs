@@ -6,7 +6,7 @@ use bytes::Bytes;
 use flock_proto::MessageId;
 
 use crate::delivery::envelope::Envelope;
-use crate::durable::receipts::{CallReceipt, Mark};
+use crate::durable::receipts::{CallReceipt, OutboxReceipt};
 
 pub(crate) const TERMS: MessageId = MessageId::of("flock.terms");
 
@@ -19,10 +19,10 @@ pub(crate) enum Terms<'a> {
     Fresh,
     /// The bird handles the message unless it has seen this key.
     Once { key: &'a [u8], has_crashed: bool },
-    /// The bird handles a letter, if it has handled the letter `after` or if that is 0. The answer
-    /// is `false` if the letter was withdrawn.
-    Letter { outbox: u64, number: u64, after: u64 },
-    /// The bird will never handle this letter. The answer is `true` if it already has.
+    /// The bird handles an outbox message, if it has handled the outbox message `after` or if that is 0. The answer
+    /// is `false` if the outbox message was withdrawn.
+    Outbox { outbox: u64, number: u64, after: u64 },
+    /// The bird will never handle this outbox message. The answer is `true` if it already has.
     Withdrawal { outbox: u64, number: u64 },
 }
 
@@ -40,7 +40,7 @@ impl<'a> Wrapped<'a> {
         let (kind, numbers): (u8, &[u64]) = match self.terms {
             Terms::Fresh => (0, &[]),
             Terms::Once { has_crashed, .. } => (1 + u8::from(has_crashed), &[]),
-            Terms::Letter { outbox, number, after } => (3, &[outbox, number, after]),
+            Terms::Outbox { outbox, number, after } => (3, &[outbox, number, after]),
             Terms::Withdrawal { outbox, number } => (4, &[outbox, number]),
         };
         body.push(kind);
@@ -65,7 +65,7 @@ impl<'a> Wrapped<'a> {
                 let length = usize::from(*rest.split_off_first()?);
                 Terms::Once { key: rest.split_off(..length)?, has_crashed: kind == 2 }
             }
-            3 => Terms::Letter { outbox: next()?, number: next()?, after: next()? },
+            3 => Terms::Outbox { outbox: next()?, number: next()?, after: next()? },
             4 => Terms::Withdrawal { outbox: next()?, number: next()? },
             _ => return None,
         };
@@ -88,8 +88,8 @@ impl Terms<'_> {
         match *self {
             Self::Fresh => None,
             Self::Once { key, .. } => Some(CallReceipt::key(key)),
-            Self::Letter { outbox, .. } | Self::Withdrawal { outbox, .. } => {
-                Some(Mark::key(outbox))
+            Self::Outbox { outbox, .. } | Self::Withdrawal { outbox, .. } => {
+                Some(OutboxReceipt::key(outbox))
             }
         }
     }
@@ -106,7 +106,7 @@ mod tests {
             (Terms::Fresh, 0, vec![]),
             (Terms::Once { key: b"ab", has_crashed: false }, 1, b"\x02ab".to_vec()),
             (Terms::Once { key: b"ab", has_crashed: true }, 2, b"\x02ab".to_vec()),
-            (Terms::Letter { outbox: 1, number: 3, after: 2 }, 3, [1, 3, 2].map(number).concat()),
+            (Terms::Outbox { outbox: 1, number: 3, after: 2 }, 3, [1, 3, 2].map(number).concat()),
             (Terms::Withdrawal { outbox: 1, number: 3 }, 4, [1, 3].map(number).concat()),
         ] {
             let wrapped = Wrapped { terms, message: MessageId(9), payload: b"pay" };

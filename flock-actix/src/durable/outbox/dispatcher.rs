@@ -10,17 +10,17 @@ use flock_proto::BirdName;
 use tokio::time::sleep;
 
 use crate::delivery::DataPlane;
-use crate::durable::outbox::attempts::{Courier, Round, WINDOW};
+use crate::durable::outbox::attempts::{Round, Route, WINDOW};
 use crate::durable::turns::Turns;
 
 /// The pause after a failed attempt. It doubles with each further failure, up to [`LAST_PAUSE`].
 const FIRST_PAUSE: Duration = Duration::from_millis(10);
 const LAST_PAUSE: Duration = Duration::from_secs(5);
 
-/// How long the removal of a delivered letter waits for a commit that the bird makes anyway.
+/// How long the removal of a delivered message waits for a commit that the bird makes anyway.
 const TIDY_AFTER: Duration = Duration::from_millis(100);
 
-/// Begins to deliver the letters that the instance has loaded, and those that it will send. `era` is
+/// Begins to deliver the messages that the instance has loaded, and those that it will send. `era` is
 /// the one in which it has read its row.
 pub(crate) fn start(turns: &Rc<Turns>, plane: &Arc<DataPlane>, era: u64) {
     let checked = Rc::new(Cell::new(era));
@@ -36,12 +36,12 @@ pub(crate) fn start(turns: &Rc<Turns>, plane: &Arc<DataPlane>, era: u64) {
     }));
 }
 
-/// Runs until the receiver has no letter left. After the instance has ended, it stops at the first
+/// Runs until the receiver has no message left. After the instance has ended, it stops at the first
 /// failure.
 async fn deliver(turns: &Turns, plane: &Arc<DataPlane>, to: &BirdName, checked: &Cell<u64>) {
     let (storage, mut window, mut pause) = (turns.gate().storage(), WINDOW, FIRST_PAUSE);
-    while let Some((outbox, letters)) = turns.next_letters(to, window).await {
-        // After an interruption, the store may no longer have these letters.
+    while let Some((outbox, messages)) = turns.next_messages(to, window).await {
+        // After an interruption, the store may no longer have these messages.
         let era = storage.history.era(storage);
         if era != checked.get() {
             match turns.gate().check_row(|| turns.version()).await {
@@ -50,20 +50,20 @@ async fn deliver(turns: &Turns, plane: &Arc<DataPlane>, to: &BirdName, checked: 
                 _ => return,
             }
         }
-        let courier = Courier { plane, storage, outbox, to };
-        // After a failure, the letters behind the first would most likely be sent in vain.
+        let route = Route { plane, storage, outbox, to };
+        // After a failure, the messages behind the first would most likely be sent in vain.
         window = 1;
-        match (courier.deliver(&letters).await, letters.first()) {
+        match (route.deliver(&messages).await, messages.first()) {
             (Round::Delivered(number), _) => {
                 turns.on_delivered(to, number);
                 (window, pause) = (WINDOW, FIRST_PAUSE);
             }
-            (Round::GivenUp(failure), Some(letter)) => {
-                let back = letter.returned(to, &failure, storage.earliest_time());
-                if !turns.give_up(to, letter.number, back).await {
+            (Round::GivenUp(failure), Some(message)) => {
+                let back = message.returned(to, &failure, storage.earliest_time());
+                if !turns.give_up(to, message.number, back).await {
                     return;
                 }
-                courier.report(turns.gate().name(), letter, failure);
+                route.report(turns.gate().name(), message, failure);
             }
             _ => {
                 sleep(pause).await;

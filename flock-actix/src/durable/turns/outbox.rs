@@ -1,18 +1,18 @@
-//! How turns send letters, and how these leave the outbox.
+//! How turns send messages, and how these leave the outbox.
 
 use std::collections::HashSet;
 use std::sync::Arc;
 
 use flock_proto::BirdName;
 
-use crate::durable::outbox::{Letter, Load, Outbox};
+use crate::durable::outbox::{Load, Outbox, OutboxMessage};
 use crate::durable::record::Record;
 use crate::durable::reminders::StoredReminder;
 use crate::durable::turns::{Books, Turns};
 use crate::error::OutboxError;
 use crate::store::Status;
 
-/// Starts a task that delivers the letters to one receiver. It is called while `Turns` is borrowed,
+/// Starts a task that delivers the messages to one receiver. It is called while `Turns` is borrowed,
 /// so only the task may use `Turns`.
 type StartRound = Box<dyn Fn(BirdName)>;
 
@@ -22,7 +22,7 @@ pub(super) struct Post {
     start: Option<StartRound>,
     /// The receivers that have a task.
     served: HashSet<BirdName>,
-    /// Whether the newest version still has letters that were delivered.
+    /// Whether the newest version still has messages that were delivered.
     is_untidy: bool,
     will_tidy: bool,
     has_sent: bool,
@@ -31,7 +31,7 @@ pub(super) struct Post {
 /// What the open turn does to the outbox.
 #[derive(Default)]
 pub(super) struct OpenPost {
-    sent: Vec<(BirdName, Letter)>,
+    sent: Vec<(BirdName, OutboxMessage)>,
     given_up: Vec<(BirdName, u64)>,
 }
 
@@ -52,18 +52,18 @@ impl Post {
 }
 
 impl Turns {
-    /// Call this when `hatch` has returned. `start` is then called for each receiver with letters
+    /// Call this when `hatch` has returned. `start` is then called for each receiver with messages
     /// that has no task.
     pub(crate) fn start_deliveries(&self, start: StartRound) {
         self.books.borrow_mut().post.start = Some(start);
-        // The letters of an earlier bird of this name must not give this one a row.
+        // The messages of an earlier bird of this name must not give this one a row.
         if self.has_row() {
             self.serve_all(&mut self.books.borrow_mut());
         }
     }
 
     /// Replaces the outbox by the one in the stored `record`, if this bird has no row yet. Those
-    /// letters are from an earlier bird of this name, and `sleepers` removes them from the store.
+    /// messages are from an earlier bird of this name, and `sleepers` removes them from the store.
     pub(crate) fn follow_inherited_outbox(&self, record: &[u8]) {
         if !self.has_row() && self.books.borrow().record.outbox.is_some() {
             self.books.borrow_mut().record.outbox =
@@ -78,21 +78,22 @@ impl Turns {
         }
     }
 
-    /// Adds a letter in the open turn.
-    pub(crate) fn send(&self, to: &BirdName, letter: Letter) -> Result<(), OutboxError> {
+    /// Adds a message in the open turn.
+    pub(crate) fn send(&self, to: &BirdName, message: OutboxMessage) -> Result<(), OutboxError> {
         let books = self.books.borrow();
-        let sealed = books.record.outbox.iter().flat_map(|it| it.letters_to(to)).map(|it| &it.body);
+        let sealed =
+            books.record.outbox.iter().flat_map(|it| it.messages_to(to)).map(|it| &it.body);
         let open = books.open.post.sent.iter().filter(|it| it.0 == *to).map(|it| &it.1.body);
-        let one = Load::of(sealed.chain(open).chain([&letter.body]));
-        Load::of(books.unsettled().chain([&letter.body])).check(&self.gate, to, one)?;
+        let one = Load::of(sealed.chain(open).chain([&message.body]));
+        Load::of(books.unsettled().chain([&message.body])).check(&self.gate, to, one)?;
         drop(books);
-        self.change(|books| books.open.post.sent.push((to.clone(), letter)));
+        self.change(|books| books.open.post.sent.push((to.clone(), message)));
         Ok(())
     }
 
-    /// How many letters are neither delivered, nor back with their sender's handler.
-    pub(crate) fn unsettled_letters(&self) -> usize {
-        Load::of(self.books.borrow().unsettled()).letters
+    /// How many messages are neither delivered, nor back with their sender's handler.
+    pub(crate) fn unsettled_messages(&self) -> usize {
+        Load::of(self.books.borrow().unsettled()).messages
     }
 
     /// Whether the bird must stay awake for its outbox.
@@ -101,22 +102,22 @@ impl Turns {
         !post.served.is_empty() || post.is_untidy
     }
 
-    /// Returns the id of the outbox, and the oldest letters to a receiver once they are committed.
+    /// Returns the id of the outbox, and the oldest messages to a receiver once they are committed.
     /// After `None`, the receiver's task must end.
-    pub(crate) async fn next_letters(
+    pub(crate) async fn next_messages(
         &self,
         to: &BirdName,
         most: usize,
-    ) -> Option<(u64, Vec<Arc<Letter>>)> {
+    ) -> Option<(u64, Vec<Arc<OutboxMessage>>)> {
         loop {
             let next = self.books.borrow().record.outbox.as_ref().and_then(|outbox| {
-                let mut letters = outbox.letters_to(to).take(most).peekable();
-                letters.peek()?;
-                let committed = letters.take_while(|it| it.version <= self.gate.last_committed());
+                let mut messages = outbox.messages_to(to).take(most).peekable();
+                messages.peek()?;
+                let committed = messages.take_while(|it| it.version <= self.gate.last_committed());
                 Some((outbox.id, committed.cloned().collect::<Vec<_>>()))
             });
             match next {
-                Some((id, letters)) if !letters.is_empty() => return Some((id, letters)),
+                Some((id, messages)) if !messages.is_empty() => return Some((id, messages)),
                 Some(_) if self.gate.committed(self.version.get()).await.is_ok() => {}
                 _ => {
                     self.books.borrow_mut().post.served.remove(to);
@@ -126,7 +127,7 @@ impl Turns {
         }
     }
 
-    /// Removes the letters to a receiver up to this number. That needs no commit of its own, because
+    /// Removes the messages to a receiver up to this number. That needs no commit of its own, because
     /// the receiver recognises a repeat.
     pub(crate) fn on_delivered(&self, to: &BirdName, number: u64) {
         let books = &mut *self.books.borrow_mut();
@@ -136,7 +137,7 @@ impl Turns {
         books.post.is_untidy = true;
     }
 
-    /// Replaces a letter by the reminder that returns it, in a turn of its own. Returns whether that
+    /// Replaces a message by the reminder that returns it, in a turn of its own. Returns whether that
     /// was committed.
     pub(crate) async fn give_up(
         &self,
@@ -159,7 +160,7 @@ impl Turns {
         !self.is_halted() && committed.await.is_ok()
     }
 
-    /// Commits the removal of delivered letters after `pause`, unless a turn does so meanwhile.
+    /// Commits the removal of delivered messages after `pause`, unless a turn does so meanwhile.
     pub(crate) async fn tidy_after(&self, pause: impl Future<Output = ()>) {
         if std::mem::replace(&mut self.books.borrow_mut().post.will_tidy, true) {
             return;
@@ -185,12 +186,12 @@ impl Turns {
         for (to, number) in open.given_up {
             outbox.remove_through(&to, number);
         }
-        for (to, letter) in open.sent {
+        for (to, message) in open.sent {
             if !std::mem::replace(&mut books.post.has_sent, true) {
                 outbox.skip_numbers(self.gate.storage().earliest_time());
             }
             books.post.serve(&to);
-            outbox.push(to, Letter { version: self.version.get(), ..letter });
+            outbox.push(to, OutboxMessage { version: self.version.get(), ..message });
         }
         self.note_outbox(outbox);
     }
@@ -205,8 +206,8 @@ impl Turns {
 impl Books {
     /// The messages that count towards the outbox's limit.
     fn unsettled(&self) -> impl Iterator<Item = &bytes::Bytes> {
-        let sealed = self.record.outbox.iter().flat_map(|it| it.letters()).map(|it| &it.body);
+        let sealed = self.record.outbox.iter().flat_map(|it| it.messages()).map(|it| &it.body);
         let returns = self.record.reminders.returns().flat_map(|it| &it.value).map(|it| &it.bytes);
-        sealed.chain(returns).chain(self.open.post.sent.iter().map(|(_, letter)| &letter.body))
+        sealed.chain(returns).chain(self.open.post.sent.iter().map(|(_, message)| &message.body))
     }
 }
