@@ -7,6 +7,7 @@
 //
 // - `rows`: what a store holds.
 // - `changes`: what a write changes beside the row.
+// - `capabilities`: what a store may or may not support.
 // - `error`: how an operation fails.
 // - `source`: turns a URL into a store.
 // - `memory`: the store of `TestFlock`.
@@ -16,6 +17,7 @@
 // - `transfer`, `items`: read or fill a whole store, for `flockctl`.
 // - `conformance`: checks a store.
 
+mod capabilities;
 mod changes;
 #[cfg(feature = "testing")]
 pub mod conformance;
@@ -43,6 +45,7 @@ use std::time::Duration;
 pub use bytes::Bytes;
 use flock_proto::BirdName;
 
+pub use crate::store::capabilities::Capabilities;
 pub use crate::store::changes::{Changes, Receipt};
 pub use crate::store::error::{StoreError, StoreErrorKind};
 pub use crate::store::rows::{
@@ -129,6 +132,12 @@ pub trait Store: Debug + Send + Sync + 'static {
     /// may leave some for the next call. Flock passes at least [`MARKER_LIFE`], but the conformance
     /// checks pass less.
     fn expire<'a>(&'a self, flock: &'a str, older_than: Duration) -> StoreFuture<'a, ()>;
+
+    /// Returns what the store supports beyond the required methods. The answer must never change. A
+    /// store that wraps another one passes this call on.
+    fn capabilities(&self) -> Capabilities {
+        Capabilities::NONE
+    }
 
     /// Returns how often the store has lost a connection. When this number grows, or an operation
     /// fails, Flock checks that the server still has its commits. Only a store that can change

@@ -1,6 +1,7 @@
 //! What a write changes beside the bird's row: the entries of its map, and its receipts.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -15,13 +16,16 @@ const WEIGHT_OF_ERASING: usize = 1 << 20;
 /// with the row, and only if it accepts the write.
 ///
 /// Entries and receipts belong to the bird's name, and each kind has keys of its own. A key has 1 to
-/// 512 bytes. Both outlive the row.
+/// 512 bytes, unless a [capability](super::Capabilities) says otherwise. Both outlive the row.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Changes {
     /// Whether all entries of the name are removed, before `entries` is applied.
     pub clears_entries: bool,
-    /// The entries of the bird's map to add or replace. `None` removes an entry.
+    /// The entries whose keys are in these ranges, in the order of their bytes, are removed before
+    /// `entries` is applied. Empty unless the store has [`NAMED_MAPS`](super::Capabilities::NAMED_MAPS).
+    pub cleared_ranges: Vec<Range<Bytes>>,
+    /// The entries of the bird's maps to add or replace. `None` removes an entry.
     pub entries: BTreeMap<Bytes, Option<Bytes>>,
     /// The receipts to add or replace.
     pub receipts: BTreeMap<Bytes, Receipt>,
@@ -40,7 +44,10 @@ pub struct Receipt {
 impl Changes {
     /// Returns whether nothing changes.
     pub fn is_empty(&self) -> bool {
-        !self.clears_entries && self.entries.is_empty() && self.receipts.is_empty()
+        !self.clears_entries
+            && self.cleared_ranges.is_empty()
+            && self.entries.is_empty()
+            && self.receipts.is_empty()
     }
 
     pub(crate) fn clearing() -> Self {
@@ -53,6 +60,12 @@ impl Changes {
             self.clears_entries = true;
             self.entries.clear();
         }
+        for range in later.cleared_ranges {
+            self.entries.retain(|key, _| !range.contains(key));
+            if !self.cleared_ranges.contains(&range) {
+                self.cleared_ranges.push(range);
+            }
+        }
         self.entries.extend(later.entries);
         self.receipts.extend(later.receipts);
     }
@@ -63,7 +76,8 @@ impl Changes {
             self.entries.iter().map(|(key, it)| key.len() + it.as_ref().map_or(0, Bytes::len));
         let receipts = self.receipts.iter().map(|(key, it)| key.len() + it.value.len());
         // The first entries of a map come with a clearing, too, which usually finds nothing.
-        let erases = self.clears_entries && self.entries.is_empty();
+        let erases =
+            (self.clears_entries && self.entries.is_empty()) || !self.cleared_ranges.is_empty();
         let each = entries.chain(receipts).map(|bytes| bytes + WEIGHT_OF_EACH);
         each.chain(erases.then_some(WEIGHT_OF_ERASING)).sum()
     }

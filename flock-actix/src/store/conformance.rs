@@ -62,6 +62,7 @@ const CHECKS: &[(&str, Check)] = checks![
     commits::a_dropped_commit_leaves_the_store_usable,
     changes::only_an_accepted_write_applies_its_changes,
     changes::entries_are_replaced_removed_and_cleared,
+    changes::a_store_with_named_maps_clears_ranges_and_takes_long_keys,
     changes::entries_come_in_pages_in_the_order_of_their_bytes,
     changes::receipts_outlive_their_row_until_they_expire,
     changes::a_marker_with_a_wake_up_does_not_expire,
@@ -79,6 +80,7 @@ const CHECKS: &[(&str, Check)] = checks![
 /// or its URL, as each nest would have one. The checks use flocks with random names, and leave
 /// about 10 MB in them, so use a database for tests.
 ///
+/// Of the optional [capabilities](Store::capabilities), those are checked that the store declares.
 /// No check can tell whether a commit survives a power failure, or what a query costs.
 ///
 /// # Errors

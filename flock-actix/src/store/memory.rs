@@ -11,8 +11,8 @@ use tokio::time::Instant;
 
 use crate::runtime::lock;
 use crate::store::{
-    Changes, DueQuery, ListedBird, ListedNest, NestRow, Receipt, Row, Status, Store, StoreError,
-    StoreErrorKind, StoreFuture, WakeUp, Write,
+    Capabilities, Changes, DueQuery, ListedBird, ListedNest, NestRow, Receipt, Row, Status, Store,
+    StoreError, StoreErrorKind, StoreFuture, WakeUp, Write,
 };
 
 /// A [`Store`] in memory, for tests. Its clones share their rows and their faults.
@@ -114,6 +114,9 @@ impl Tables {
         if changes.clears_entries {
             self.entries.remove(name);
         }
+        for range in &changes.cleared_ranges {
+            self.entries.entry(name.clone()).or_default().retain(|key, _| !range.contains(key));
+        }
         for (key, value) in &changes.entries {
             let entries = self.entries.entry(name.clone()).or_default();
             match value {
@@ -128,6 +131,10 @@ impl Tables {
 }
 
 impl Store for MemoryStore {
+    fn capabilities(&self) -> Capabilities {
+        Capabilities::NAMED_MAPS
+    }
+
     fn open(&self) -> StoreFuture<'_, ()> {
         self.run(|_| Ok(()))
     }

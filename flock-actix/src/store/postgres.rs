@@ -33,8 +33,8 @@ use flock_proto::BirdName;
 use crate::store::postgres::pool::{Lane, Pool};
 use crate::store::postgres::url::Settings;
 use crate::store::{
-    DueQuery, ListedBird, ListedNest, NestRow, Row, Store, StoreError, StoreFuture, WakeUp, Write,
-    sql,
+    Capabilities, DueQuery, ListedBird, ListedNest, NestRow, Row, Store, StoreError, StoreFuture,
+    WakeUp, Write, sql,
 };
 
 #[derive(Debug)]
@@ -48,6 +48,10 @@ impl PostgresStore {
 }
 
 impl Store for PostgresStore {
+    fn capabilities(&self) -> Capabilities {
+        Capabilities::NAMED_MAPS
+    }
+
     fn open(&self) -> StoreFuture<'_, ()> {
         // As a read, so that a failure is never an unknown outcome: opening can be repeated.
         self.0.run(Lane::Read, |db| async move { schema::open(&db).await })

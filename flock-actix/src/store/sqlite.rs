@@ -27,8 +27,8 @@ use crate::store::sqlite::failure::Failure;
 use crate::store::sqlite::location::Location;
 use crate::store::sqlite::worker::Worker;
 use crate::store::{
-    DueQuery, ListedBird, ListedNest, NestRow, Row, Store, StoreError, StoreFuture, WakeUp, Write,
-    sql,
+    Capabilities, DueQuery, ListedBird, ListedNest, NestRow, Row, Store, StoreError, StoreFuture,
+    WakeUp, Write, sql,
 };
 
 /// A [`Store`] with two connections, so that a read never waits for the sync of a commit.
@@ -68,6 +68,10 @@ fn run<'a, T: Send + 'static>(
 }
 
 impl Store for SqliteStore {
+    fn capabilities(&self) -> Capabilities {
+        Capabilities::NAMED_MAPS
+    }
+
     fn open(&self) -> StoreFuture<'_, ()> {
         // A worker connects for its first job. The writer goes first, as it creates the file.
         Box::pin(async {

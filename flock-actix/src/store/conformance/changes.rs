@@ -8,7 +8,7 @@ use tokio::time::Instant;
 
 use crate::store::conformance::queries::pause;
 use crate::store::conformance::trial::{Trial, Verdict, row, same, same_list};
-use crate::store::{Changes, Receipt, Row, Status, Write};
+use crate::store::{Capabilities, Changes, Receipt, Row, Status, Write};
 
 const YEAR: Duration = Duration::from_secs(365 * 86_400);
 
@@ -60,6 +60,31 @@ pub(super) async fn entries_are_replaced_removed_and_cleared(trial: Trial) -> Ve
     same_list("the entries of another bird", entries(&trial, "b").await?, &others)?;
     let kept = receipts(&trial, &[("a", "x")]).await?;
     same_list("a receipt after clearing", kept, &[Some(bytes("kept"))])
+}
+
+pub(super) async fn a_store_with_named_maps_clears_ranges_and_takes_long_keys(
+    trial: Trial,
+) -> Verdict {
+    if !trial.reader().capabilities().contains(Capabilities::NAMED_MAPS) {
+        return Ok(());
+    }
+    let long: Bytes = (0..1024_u32).map(|it| !(it.wrapping_mul(it) >> 3) as u8).collect();
+    let old = ["a", "b", "b\0", "c", "d", "e"].map(|key| entry(key, "old"));
+    let old = [&old[..], &[(long, bytes("old"))]].concat();
+    let first = old.iter().map(|(key, value)| (key.clone(), Some(value.clone()))).collect();
+    let first = Changes { entries: first, ..Changes::default() };
+    trial.commit(&["a", "b", "c"].map(|name| write(name, None, 1, first.clone()))).await?;
+
+    let cleared_ranges = vec![bytes("b")..bytes("d"), bytes("e")..bytes("f")];
+    let second = Changes { cleared_ranges, ..put("c", "new") };
+    let batch = [write("b", Some(7), 2, second.clone()), write("a", Some(1), 2, second)];
+    let left = [old[0].clone(), entry("c", "new"), old[4].clone(), old[6].clone()];
+    for what in ["clearing ranges", "a repeat of that"] {
+        trial.commit(&batch).await?;
+        same_list(&format!("the entries after {what}"), entries(&trial, "a").await?, &left)?;
+    }
+    same_list("the entries after a refused write", entries(&trial, "b").await?, &old)?;
+    same_list("the entries of another bird", entries(&trial, "c").await?, &old)
 }
 
 pub(super) async fn entries_come_in_pages_in_the_order_of_their_bytes(trial: Trial) -> Verdict {

@@ -15,6 +15,9 @@ pub(super) struct Columns<'a> {
     receipt_keys: Vec<&'a [u8]>,
     receipt_values: Vec<&'a [u8]>,
     receipt_lives: Vec<f64>,
+    ranges: Birds<'a>,
+    range_starts: Vec<&'a [u8]>,
+    range_ends: Vec<&'a [u8]>,
 }
 
 /// For each change, the position of its write, counted from 1, and the bird's name.
@@ -29,6 +32,11 @@ impl<'a> Columns<'a> {
             let is_kept = write.row.status == Status::Deleted && !write.row.is_spent_marker();
             all.kept.extend(is_kept.then_some(bird));
             all.cleared.extend(changes.clears_entries.then_some(bird));
+            for range in &changes.cleared_ranges {
+                all.ranges.extend([bird]);
+                all.range_starts.push(&range.start);
+                all.range_ends.push(&range.end);
+            }
             for (key, value) in &changes.entries {
                 all.entries.extend([bird]);
                 all.entry_keys.push(key);
@@ -41,8 +49,21 @@ impl<'a> Columns<'a> {
                 all.receipt_lives.push(receipt.life.as_secs_f64());
             }
         }
-        let kinds = [&all.kept, &all.cleared, &all.entries, &all.receipts];
+        let kinds = [&all.kept, &all.cleared, &all.entries, &all.receipts, &all.ranges];
         kinds.iter().any(|(places, _)| !places.is_empty()).then_some(all)
+    }
+
+    /// The ranges to clear, if there are any. The function doesn't take them.
+    pub(super) fn ranges(&self) -> Option<[(&(dyn ToSql + Sync), Type); 4]> {
+        if self.range_starts.is_empty() {
+            return None;
+        }
+        Some([
+            (&self.ranges.0, Type::INT8_ARRAY),
+            (&self.ranges.1, Type::TEXT_ARRAY),
+            (&self.range_starts, Type::BYTEA_ARRAY),
+            (&self.range_ends, Type::BYTEA_ARRAY),
+        ])
     }
 
     pub(super) fn values(&self) -> [(&(dyn ToSql + Sync), Type); 13] {

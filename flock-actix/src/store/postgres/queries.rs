@@ -26,6 +26,22 @@ const COMMIT_WITH_CHANGES: &str = "
     SELECT flock_change($1, ARRAY(SELECT flock_commit($1, $2, $3, $4, $5, $6, $7, $8, $9)),
         $10, $11, $12, $13, $14, $15, $16, $17, $18, $19, $20, $21, $22)";
 
+/// Not a function, so that a store needs no new schema for it. The count makes the deletion run between
+/// the two functions, and `OFFSET 0` makes each range a look-up of its own.
+const COMMIT_WITH_RANGES: &str = "
+    WITH accepted AS MATERIALIZED (
+        SELECT ARRAY(SELECT flock_commit($1, $2, $3, $4, $5, $6, $7, $8, $9)) AS places
+    ), removed AS (
+        DELETE FROM flock_entries WHERE ctid = ANY (ARRAY(
+            SELECT e.ctid FROM accepted, unnest($23, $24, $25, $26) AS u (place, name, low, high), LATERAL (
+                SELECT ctid FROM flock_entries
+                WHERE flock = $1 AND name = u.name AND key >= u.low AND key < u.high OFFSET 0
+            ) AS e WHERE u.place = ANY (places)
+        )) RETURNING 1
+    )
+    SELECT flock_change($1, places, $10, $11, $12, $13, $14, $15, $16, $17, $18, $19, $20, $21, $22)
+    FROM accepted WHERE (SELECT count(*) FROM removed) >= 0";
+
 pub(super) async fn commit(
     db: &Client,
     flock: &str,
@@ -46,9 +62,16 @@ pub(super) async fn commit(
         (&column(&sorted, |(_, it)| &it.row.record[..]), Type::BYTEA_ARRAY),
     ];
     let changes = Columns::of(sorted.iter().map(|(_, write)| *write));
-    let values: Vec<_> =
+    let mut values: Vec<_> =
         values.iter().cloned().chain(changes.iter().flat_map(Columns::values)).collect();
-    let sql = if changes.is_some() { COMMIT_WITH_CHANGES } else { COMMIT };
+    let sql = match changes.as_ref().map(Columns::ranges) {
+        None => COMMIT,
+        Some(None) => COMMIT_WITH_CHANGES,
+        Some(Some(ranges)) => {
+            values.extend(ranges);
+            COMMIT_WITH_RANGES
+        }
+    };
     let places: Vec<i64> = db.query_typed_one(sql, &values).await?.try_get(0)?;
     let mut accepted = vec![false; writes.len()];
     for place in places {

@@ -18,6 +18,11 @@ pub(super) fn apply(
         let sql = "DELETE FROM flock_entries WHERE flock = ?1 AND name = ?2";
         db.prepare_cached(sql)?.execute((flock, name))?;
     }
+    for range in &changes.cleared_ranges {
+        let sql =
+            "DELETE FROM flock_entries WHERE flock = ?1 AND name = ?2 AND key >= ?3 AND key < ?4";
+        db.prepare_cached(sql)?.execute((flock, name, &range.start[..], &range.end[..]))?;
+    }
     if !changes.entries.is_empty() {
         let mut put = db.prepare_cached("REPLACE INTO flock_entries VALUES (?1, ?2, ?3, ?4)")?;
         let sql = "DELETE FROM flock_entries WHERE flock = ?1 AND name = ?2 AND key = ?3";

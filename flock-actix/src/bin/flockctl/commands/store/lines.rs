@@ -16,7 +16,7 @@ use crate::output::count;
 pub(super) const FORMAT: u32 = 1;
 
 /// The longest key of an entry or a receipt that a store takes.
-const MAX_KEY: usize = 512;
+const MAX_KEY: usize = 1024;
 
 /// The end of the year 9999, in microseconds since 1970.
 const LAST_TIME: i64 = 253_402_300_799_999_999;
@@ -106,7 +106,7 @@ impl Line {
     pub(super) fn into_item(self) -> Result<(String, Item), &'static str> {
         let piece = |name, Base64(key), Base64(value)| {
             let fits = (1..=MAX_KEY).contains(&key.len());
-            fits.then_some(Piece { name, key, value }).ok_or("a key must have 1 to 512 bytes")
+            fits.then_some(Piece { name, key, value }).ok_or("a key must have 1 to 1024 bytes")
         };
         Ok(match self {
             Self::Bird { flock, name, species, status, stamp, wake_at, record } => {

@@ -1,0 +1,47 @@
+//! What a store supports beyond what every store must.
+
+use std::ops::BitOr;
+
+/// The optional parts of the [`Store`](super::Store) contract that a back end supports. Combine them
+/// with `|`.
+///
+/// Flock hands a store nothing that it hasn't declared. A species that needs more is refused, at
+/// [`join`](crate::Builder::join) if that is known, and otherwise when its birds hatch.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Capabilities(u32);
+
+impl Capabilities {
+    /// Only what every store supports.
+    pub const NONE: Self = Self(0);
+
+    /// Birds can have [named maps](crate::Hatching::named_map). The store applies
+    /// [`Changes::cleared_ranges`](super::Changes::cleared_ranges), and takes entries whose keys have
+    /// up to 1,024 bytes.
+    pub const NAMED_MAPS: Self = Self(1);
+
+    const NAMES: [(Self, &str); 1] = [(Self::NAMED_MAPS, "NAMED_MAPS")];
+
+    /// Returns whether all of `others` are supported.
+    pub const fn contains(self, others: Self) -> bool {
+        self.0 & others.0 == others.0
+    }
+
+    /// The error names the first capability that is missing.
+    pub(crate) fn require(self, needs: Self) -> Result<(), String> {
+        let missing = Self::NAMES.iter().find(|(it, _)| needs.contains(*it) && !self.contains(*it));
+        missing.map_or(Ok(()), |(_, name)| {
+            Err(format!(
+                "the store lacks `Capabilities::{name}`; implement that, and declare it in \
+                 `Store::capabilities`"
+            ))
+        })
+    }
+}
+
+impl BitOr for Capabilities {
+    type Output = Self;
+
+    fn bitor(self, other: Self) -> Self {
+        Self(self.0 | other.0)
+    }
+}
