@@ -9,7 +9,9 @@
 //!   hatches.
 //! - `message_handler`: decodes a message, calls the actor's `Handler`, and passes on the answer.
 //! - `method`: handlers whose error undoes their turn.
-//! - `stored`: the state of a durable bird. `stored_map`: the map beside it.
+//! - `gated_answers`: ends the turns of a durable bird's handlers, and holds their answers.
+//! - `undelivered`: the message as which one from the outbox returns.
+//! - `stored`: the state of a durable bird. `stored_map`: the maps beside it.
 //! - `versioned`: the version and upgrade of a state's type.
 //! - `feed`: the events that a bird publishes to its followers.
 //! - `migrate`: birds whose state moves with them to another nest.
@@ -35,8 +37,8 @@ mod on_demand;
 mod stored;
 mod stored_map;
 mod traced_response;
-pub(crate) mod versioned;
 pub(crate) mod undelivered;
+pub(crate) mod versioned;
 mod wire_name;
 
 use std::future::Future;

@@ -16,14 +16,10 @@
 //! - `decode`: decodes messages and answers, and binds the `BirdRef`s in them to this nest.
 //! - `unanswered_calls`: the calls that one instance of a bird is still handling.
 //! - `open_calls`: counts those calls, for an instance that ends.
-//! - `reply`: sends answers to their callers. `gated_answers`: those of durable birds wait first.
+//! - `reply`: sends answers to their callers.
 //! - `encoded_calls`: calls from this nest whose message is already encoded.
 //! - `service`: calls to a nest itself, and the interface of the layer that answers them.
-//!
-//! Keyed calls, fresh reads and outboxes:
-//!
-//! - `terms`: the message that wraps them. `claims`: lets a bird handle each once.
-//! - `route`: delivers the messages of an outbox. `undelivered`: the message as which one returns.
+//! - `for_durable`: the inbox, the replies and the calls as `durable` sees them.
 //!
 //! When something goes wrong:
 //!
@@ -72,6 +68,7 @@ pub(crate) mod envelope;
 pub(crate) mod failed_hatches;
 pub(crate) mod firings;
 pub(crate) mod first_calls;
+mod for_durable;
 pub(crate) mod inbox;
 pub(crate) mod missing_labels;
 pub(crate) mod open_calls;

@@ -9,9 +9,11 @@
 //! The table never decides who is alive: its rows are only addresses to try.
 //!
 //! - `listing`: what one reading of the table shows.
+//! - `row_id`: what the id of a row says about its nest.
 //! - `standing`: whether the nests of the store have accepted this one.
 
 mod listing;
+pub(crate) mod row_id;
 pub(crate) mod standing;
 
 use std::sync::atomic::{AtomicU64, Ordering};

@@ -134,6 +134,15 @@ pub enum StartError {
         "the species {0:?} is durable, but the nest has no store; set one with `.store(\"sqlite:flock.db\")`"
     )]
     NoStore(&'static str),
+    /// A species needs a [capability](crate::store::Capabilities) that the store hasn't declared.
+    #[error("the species {species:?} can't run: {why}")]
+    #[non_exhaustive]
+    StoreLacks {
+        /// The wire name of the species.
+        species: &'static str,
+        /// Which capability is missing.
+        why: String,
+    },
     /// The store can't be opened. The source says why.
     #[error("can't open the store")]
     Store(#[source] StoreError),
@@ -267,6 +276,17 @@ pub enum RequestError {
     /// The request needs a store, but this nest has none. Nothing changed.
     #[error("this nest has no store; set one with `Builder::store`")]
     NoStore,
+    /// [`Flock::resume_outbox`](crate::Flock::resume_outbox) has found no such message, and changed nothing.
+    #[error(
+        "no message with this number waits for this receiver; look at the sender's outbox again"
+    )]
+    NoSuchMessage,
+    /// [`Flock::resume_outbox`](crate::Flock::resume_outbox) would drop the message with this number,
+    /// whose sender expects it back if it can't be delivered. Nothing has changed.
+    #[error(
+        "message {0} returns to its sender by itself, and can't be dropped; resume at that number"
+    )]
+    MessageReturns(u64),
     /// The store fails. The source says why. The request may have taken effect in part, and can be
     /// repeated.
     #[error("the store fails; repeat the request when it works again")]
@@ -480,6 +500,9 @@ pub enum OutboxError {
         "the message couldn't return to this bird; give it a method that takes `Undelivered<{0}>`, or list such a `Handler` in `handlers(…)` or `bird!`"
     )]
     NoReturnHandler(&'static str),
+    /// This nest of an older version uses the store, and can't keep a message that never gives up.
+    #[error("the nest {} runs a version of Flock without `deliver`; upgrade all nests", Shown(.0.as_str()))]
+    OldNest(NestName),
 }
 
 /// Why a checkpoint failed. After any of these errors, the bird's new state has no confirmed copy

@@ -168,8 +168,8 @@ pub use crate::api::topic::{Topic, TopicEvent};
 pub use crate::bird::by_id::{AsId, ById};
 pub use crate::bird::fields::{FromHatching, Hatch};
 pub use crate::bird::macros::{Hatch, species, versioned};
-pub use crate::bird::versioned::Versioned;
 pub use crate::bird::undelivered::Undelivered;
+pub use crate::bird::versioned::Versioned;
 pub use crate::bird::{
     Awake, Bird, Checkpoints, Chirp, Durable, Feed, FenceHandle, Gone, HatchWhy, Hatching, Hears,
     KeepAwake, Migrate, OldState, OnDemand, PresenceChange, Publishes, SnapshotError, Standby,

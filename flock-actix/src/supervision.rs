@@ -23,8 +23,7 @@
 //! For durable birds:
 //!
 //! - `stored_bird`: loads the row before each instance, and waits for the last commit after it.
-//! - `admission`: decides when the bird may take its next message.
-//! - `alarm`: fires the bird's reminders. `postman`: delivers its outbox.
+//! - `alarm`: fires the bird's reminders.
 
 mod alarm;
 pub(crate) mod bird_supervisor;

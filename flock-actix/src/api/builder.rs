@@ -550,7 +550,13 @@ impl Builder {
             DataPlane::new(name.clone(), view, self.species, settings, clock, core.clone(), feeds);
         if let Some(store) = store {
             let clocks = (clock, system_clock.clone());
-            store::start(self.flock.clone(), store, clocks, (&plane, &core), executors);
+            store::start(
+                self.flock.clone(),
+                (store, self.directory.clone()),
+                clocks,
+                (&plane, &core),
+                executors,
+            );
         }
         let (flock, id) = (self.flock, nest.id());
         let identity =

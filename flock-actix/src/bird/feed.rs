@@ -174,8 +174,8 @@ impl<B: Publishes> Feed<B> {
     pub fn publish(&self, event: &B::Event) {
         if let Err(error) = self.try_publish(event) {
             let bird = self.publisher.name();
-            tracing::warn!(%bird, "the followers get a new snapshot in slot of an event: {error}");
-            self.publisher.take(Step::Restart, || None);
+            tracing::warn!(%bird, "the followers get a new snapshot in place of an event: {error}");
+            self.publisher.take(Step::Restart, || self.committed());
         }
     }
 
@@ -192,9 +192,21 @@ impl<B: Publishes> Feed<B> {
         };
         let event = event.inspect_err(|_| _ = counts.refused.fetch_add(1, Ordering::Relaxed))?;
         counts.published.fetch_add(1, Ordering::Relaxed);
-        let committed = || self.turns.as_ref().map(|it| Box::pin(it.committed()) as Committed);
-        self.publisher.take(Step::Publish(Record::new(Content::Event(event))), committed);
+        self.publisher.take(Step::Publish(Record::new(Content::Event(event))), || self.committed());
         Ok(())
+    }
+
+    fn committed(&self) -> Option<Committed> {
+        // Nobody follows a bird that hatches.
+        let turns = self.turns.as_ref().filter(|it| !it.machine().is_hatching())?;
+        let (is_undone, committed) =
+            (turns.change(|parts, _| parts.events.add()), turns.committed());
+        Some(Box::pin(async move {
+            match committed.await {
+                Err(_) if is_undone.load(Ordering::Acquire) => Ok(false),
+                verdict => verdict.map(|()| true),
+            }
+        }))
     }
 
     /// Returns how many followers the bird has on all nests.

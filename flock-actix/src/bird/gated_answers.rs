@@ -1,4 +1,4 @@
-//! Passes the answers of a durable bird through its gate.
+//! Ends the turns of a durable bird's handlers, and passes their answers through its gate.
 
 use std::any::Any;
 use std::cell::Cell;
@@ -15,10 +15,12 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use tokio::sync::{Notify, oneshot};
 
+use crate::bird::method::Returned;
 use crate::delivery::reply::AnswerTo;
 use crate::delivery::unanswered_calls::InFlight;
 use crate::durable::calls::claims::Claimed;
 use crate::durable::turns::Turns;
+use crate::durable::turns::machine::End;
 use crate::error::CallError;
 
 /// Ends the turn of a handler that has answered at once. `since` is the bird's version before it.
@@ -33,9 +35,35 @@ pub(crate) fn finish<R: Serialize + DeserializeOwned + Send + 'static>(
     if let Some((claim, reply)) = answer_to.take_claim() {
         return Claimed { claim, reply, since }.finish(turns, outcome);
     }
-    match turns.end_turn_of_call().and(outcome) {
+    match turns.end_call(End::Keep).and(outcome) {
         Ok(answer) if is_stopping => hold(turns, since, answer_to, answer),
         outcome => pass(turns, since, answer_to, outcome),
+    }
+}
+
+/// Like [`finish`], for a method.
+#[inline]
+pub(crate) fn finish_method<R: Serialize + DeserializeOwned + Send + 'static>(
+    (turns, since): (&Turns, u64),
+    is_stopping: bool,
+    mut answer_to: AnswerTo<R>,
+    Returned { answer, error }: Returned<R>,
+) {
+    let is_kept = if let Some((claim, reply)) = answer_to.take_claim() {
+        Claimed { claim, reply, since }.finish_method(turns, &answer, error)
+    } else {
+        let ended = turns.end_call(if error.is_some() { End::Undo } else { End::KeepOrUndo });
+        let is_kept = error.is_none() && ended.is_ok();
+        match ended {
+            Ok(()) if is_stopping => hold(turns, since, answer_to, answer),
+            Ok(()) => pass(turns, since, answer_to, Ok(answer)),
+            Err(error) if answer_to.is_call() => answer_to.finish(Err(error)),
+            Err(error) => tracing::warn!(bird = %turns.gate().name(), "a cast has failed: {error}"),
+        }
+        is_kept
+    };
+    if is_stopping && !is_kept {
+        turns.undo_stop();
     }
 }
 
@@ -74,7 +102,7 @@ pub(crate) fn follow<R: Serialize + DeserializeOwned + Send + 'static>(
 ) {
     let claimed = answer_to.take_claim().map(|(claim, reply)| Claimed { claim, reply, since });
     let claimed = claimed.and_then(|claimed| claimed.begin(turns));
-    if let Err(error) = turns.end_turn_of_call() {
+    if let Err(error) = turns.end_call(End::Keep) {
         return answer_to.finish(Err(error));
     }
     let pass = move |turns: &Turns, outcome| match claimed {
@@ -97,10 +125,10 @@ pub(crate) fn follow<R: Serialize + DeserializeOwned + Send + 'static>(
             answer.try_recv().ok()
         };
         let outcome = flight.answer(sent).await.and_then(|answer| {
-            turns.end_turn();
-            let is_undone = turns.was_dropped(appearance.turn.load(Ordering::Relaxed))
+            turns.end(End::Keep);
+            let is_undone = turns.machine().was_discarded(appearance.turn.load(Ordering::Relaxed))
                 || saw_undone.is_some_and(|it| it.get());
-            if is_undone { Err(turns.undone(since)) } else { Ok(answer) }
+            if is_undone { Err(turns.machine().error_for_discarded(since)) } else { Ok(answer) }
         });
         pass(&turns, outcome);
         turns.publish();
@@ -123,7 +151,7 @@ pub(crate) fn watch_future<R: 'static>(
         // actix polls the future in a task of its own, whose waker never changes.
         let waker: &Arc<TurnWaker> =
             waker.get_or_insert_with(|| TurnWaker::new(&turns, task.waker()));
-        flag.set(flag.get() || turns.was_dropped(waker.turn.load(Ordering::Relaxed)));
+        flag.set(flag.get() || turns.machine().was_discarded(waker.turn.load(Ordering::Relaxed)));
         future.as_mut().poll(&mut Context::from_waker(&Waker::from(waker.clone())))
     })));
     Some(saw_undone)
@@ -142,7 +170,7 @@ struct TurnWaker {
 impl TurnWaker {
     fn new(turns: &Turns, task: &Waker) -> Arc<Self> {
         Arc::new(Self {
-            turns: turns.turn_counter().clone(),
+            turns: turns.machine().discards.counter.clone(),
             turn: AtomicU64::new(0),
             task: task.clone(),
         })

@@ -9,10 +9,11 @@ use std::sync::Arc;
 
 use actix::dev::MessageResponse;
 use actix::{Actor, ActorContext, Context, MessageResult, ResponseFuture};
-use flock_proto::{MessageId, SpeciesId};
+use flock_proto::{MessageId, Shown, SpeciesId};
 use tokio::sync::oneshot;
 
 use crate::bird::gated_answers;
+use crate::bird::method::Returned;
 use crate::bird::traced_response;
 use crate::bird::{Bird, Hears, Migration, Wire};
 use crate::codec::{self, Format};
@@ -26,15 +27,17 @@ use crate::delivery::reminders_in_progress::is_reminder;
 use crate::delivery::reply::{AnswerTo, Caller};
 use crate::delivery::stored_names::{CHECK, WAKE};
 use crate::delivery::unanswered_calls::LazyInFlight;
-use crate::durable::calls::claims;
+use crate::durable::calls::claims::{self, KeyRules, Verdict};
 use crate::durable::calls::terms::{TERMS, Terms, Wrapped};
 use crate::durable::turns::Turns;
 use crate::durable::turns::firing::{Failure, Outcome};
+use crate::durable::turns::machine::End;
 use crate::error::CallError;
 use crate::feeds::joining::on_follow;
 use crate::feeds::wire::FOLLOW;
 use crate::runtime::activity;
 use crate::spans;
+use crate::store::Capabilities;
 use crate::transport::interface::LinkError;
 
 /// What [`bird!`](crate::bird!) declares about a species. Don't implement it by hand.
@@ -60,6 +63,8 @@ pub trait SpeciesInfo: Actor<Context = Context<Self>> {
     const REHATCHES: bool = false;
     /// True if a store keeps the birds of this species.
     const DURABLE: bool = false;
+    /// What its birds need of the store, as far as that is known before they hatch.
+    const NEEDS: Capabilities = Capabilities::NONE;
     /// Set if the species implements [`OnDemand`](crate::OnDemand).
     const DEMAND: Option<super::Demand> = None;
     /// The idle time, unless the nest sets another.
@@ -71,12 +76,20 @@ pub struct MessageHandler<B: Actor<Context = Context<B>>> {
     name: &'static str,
     message_type: TypeId,
     id: MessageId,
+    pub(crate) is_method: bool,
     run: fn(&mut B, &mut Context<B>, &LazyInFlight, BoxedCall),
     /// Set if the species is durable, whose reminders don't pass through the inbox.
     fire: Option<Fire<B>>,
 }
 
-type Fire<B> = fn(&mut B, &mut Context<B>, &Arc<DataPlane>, &[u8]) -> Result<Outcome, CallError>;
+type Fire<B> = fn(&mut B, &mut Context<B>, &Arc<DataPlane>, &[u8]) -> Result<Fired, CallError>;
+
+/// What the first turn of a reminder's handler has left.
+pub(crate) enum Fired {
+    Handler(Outcome),
+    /// A method has returned, with this error.
+    Method(Option<String>),
+}
 
 impl<B: Actor<Context = Context<B>>> MessageHandler<B> {
     /// Creates the handler for the message `M`.
@@ -87,6 +100,7 @@ impl<B: Actor<Context = Context<B>>> MessageHandler<B> {
         Self {
             name: B::NAME,
             id: B::ID,
+            is_method: B::METHOD.is_some(),
             message_type: TypeId::of::<M>(),
             run: handle_encoded::<B, M>,
             fire: if B::DURABLE { Some(fire::<B, M>) } else { None },
@@ -100,7 +114,7 @@ impl<B: Actor<Context = Context<B>>> MessageHandler<B> {
         ctx: &mut Context<B>,
         plane: &Arc<DataPlane>,
         body: &[u8],
-    ) -> Result<Outcome, CallError> {
+    ) -> Result<Fired, CallError> {
         self.fire.ok_or(CallError::NotHeard)?(bird, ctx, plane, body)
     }
 
@@ -150,7 +164,9 @@ pub(crate) fn run<B: Bird>(
             match call.info.message {
                 TERMS if B::DURABLE => run_on_terms(call, bird, ctx, in_flight),
                 // The row that is due belongs to an earlier bird, and the waker looks after it.
-                WAKE if B::DURABLE && !turns_of(in_flight).is_some_and(Turns::has_row) => {
+                WAKE if B::DURABLE
+                    && !turns_of(in_flight).is_some_and(|it| it.parts().row.exists()) =>
+                {
                     call.into_reply().fail(CallError::NoSuchBird)
                 }
                 WAKE | CHECK if B::DURABLE => {
@@ -194,13 +210,34 @@ fn run_encoded<B: Bird>(
 }
 
 #[inline(never)]
-fn run_on_terms<B: Bird>(call: BoxedCall, bird: &mut B, ctx: &mut Context<B>, lazy: &LazyInFlight) {
+fn run_on_terms<B: Bird>(
+    mut call: BoxedCall,
+    bird: &mut B,
+    ctx: &mut Context<B>,
+    lazy: &LazyInFlight,
+) {
     let in_flight = lazy.get_or_init(Rc::default);
     let Some(turns) = &in_flight.turns else { return call.into_reply().fail(CallError::NotHeard) };
-    if let Some(claims::Unwrapped { call, is_excused }) = claims::unwrap(call, turns) {
-        let _excuse = is_excused.then(|| in_flight.reminders.begin());
-        run_encoded(call.info.message, call, bird, ctx, lazy);
-    }
+    let Some(wrapped) = Wrapped::read(&call.body) else {
+        return call.into_reply().fail(CallError::NotHeard);
+    };
+    let settings = &call.reply.plane.settings;
+    let rules = KeyRules { life: settings.keep_keys_for, max_answer: settings.snapshot_bytes };
+    let claim = match claims::judge(&wrapped, rules, turns) {
+        Ok(Verdict::Handle(claim)) => claim,
+        Ok(Verdict::Answer(it)) => {
+            return claims::answer(turns, turns.version(), call.into_reply(), it);
+        }
+        Err(error) => return call.into_reply().fail(error),
+    };
+    // Flock's own repeats must not count towards the restart limit, or they would ground the bird.
+    let is_excused =
+        matches!(wrapped.terms, Terms::Outbox { .. } | Terms::Once { has_crashed: true, .. });
+    let _excuse = is_excused.then(|| in_flight.reminders.begin());
+    let (message, head) = (wrapped.message, call.body.len() - wrapped.payload.len());
+    call.body.drain(..head);
+    (call.info.message, call.reply.claim) = (message, claim.map(Box::new));
+    run_encoded(message, call, bird, ctx, lazy);
 }
 
 /// Handles the call of a follower, which wraps the message whose answer is the snapshot.
@@ -237,10 +274,14 @@ fn fire<B: Hears<M>, M: Wire>(
     ctx: &mut Context<B>,
     plane: &Arc<DataPlane>,
     body: &[u8],
-) -> Result<Outcome, CallError> {
-    let (message, (to, mut from)) = (plane.decode::<M>(body)?, oneshot::channel());
+) -> Result<Fired, CallError> {
+    let message = plane.decode::<M>(body)?;
+    if let Some(method) = B::METHOD {
+        return Ok(Fired::Method(activity::handling(B::ID, || method(bird, message, ctx)).error));
+    }
+    let (to, mut from) = oneshot::channel();
     activity::handling(B::ID, || B::handle(bird, message, ctx)).handle(ctx, Some(to));
-    Ok(Box::new(move |task| {
+    Ok(Fired::Handler(Box::new(move |task| {
         // `unconstrained`, so that a result is seen in the turn in which it appears.
         Pin::new(&mut tokio::task::unconstrained(&mut from)).poll(task).map(|result| {
             let result =
@@ -250,7 +291,7 @@ fn fire<B: Hears<M>, M: Wire>(
                 _ => Ok(()),
             }
         })
-    }))
+    })))
 }
 
 /// Makes the bird handle a message. `answer_to` gets the answer, at once or when it is ready.
@@ -272,21 +313,17 @@ fn handle<B: Hears<M>, M: Wire>(
     };
     let mut reminder =
         is_reminder::<M>().then(|| in_flight.get_or_init(Rc::default).reminders.begin());
+    if let Some(method) = B::METHOD {
+        let returned = activity::handling(B::ID, || method(bird, message, ctx));
+        return finish_method::<B, M>(gate, ctx, answer_to, returned);
+    }
     let mut response = Some(activity::handling(B::ID, || B::handle(bird, message, ctx)));
     if let Some(answer) = ready_answer::<M, _>(&mut response) {
         return match turns {
-            Some(turns)
-                if !turns.is_quiet()
-                    || !turns.is_committed()
-                    || ctx.state().stopping()
-                    || answer_to.has_claim() =>
-            {
-                finish(ctx, answer_to, Ok(answer));
+            Some(turns) if !ends_as_read(turns, ctx, &answer_to) => {
+                finish(ctx, answer_to, Ok(answer))
             }
-            _ => {
-                turns.inspect(|turns| turns.end_quiet_turn(false));
-                answer_to.finish(Ok(answer));
-            }
+            _ => answer_to.finish(Ok(answer)),
         };
     }
     // actix runs a `ResponseFuture` outside the actor, where no crash interrupts it.
@@ -324,6 +361,49 @@ fn handle<B: Hears<M>, M: Wire>(
             }
         }
     }
+}
+
+#[inline(always)]
+fn finish_method<B: Hears<M>, M: Wire>(
+    gate: Option<(&Rc<Turns>, u64)>,
+    ctx: &Context<B>,
+    answer_to: AnswerTo<M::Result>,
+    returned: Returned<M::Result>,
+) {
+    if let Some(why) = &returned.error
+        && (!answer_to.is_call() || is_reminder::<M>())
+    {
+        warn_of_unheard_error(B::SPECIES, B::NAME, why);
+    }
+    match gate {
+        Some((turns, since)) if B::DURABLE && !ends_as_read(turns, ctx, &answer_to) => {
+            gated_answers::finish_method(
+                (turns, since),
+                ctx.state().stopping(),
+                answer_to,
+                returned,
+            );
+        }
+        _ => answer_to.finish(Ok(returned.answer)),
+    }
+}
+
+#[cold]
+fn warn_of_unheard_error(species: &str, method: &str, why: &str) {
+    tracing::warn!(species, method, "a method has failed, and no caller waits: {}", Shown(why));
+}
+
+/// The short way for reads: ends the turn, if its answer may leave at once.
+#[inline(always)]
+fn ends_as_read<B: Bird, R>(turns: &Turns, ctx: &Context<B>, answer_to: &AnswerTo<R>) -> bool
+where
+    R: serde::Serialize + serde::de::DeserializeOwned,
+{
+    let is_read = turns.machine().is_quiet()
+        && turns.is_committed()
+        && !ctx.state().stopping()
+        && !answer_to.has_claim();
+    is_read && turns.end(End::Keep).is_none()
 }
 
 /// Returns the answer if the handler responded synchronously. This fast path avoids allocating a

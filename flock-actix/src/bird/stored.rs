@@ -12,15 +12,14 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use crate::bird::{Hatching, versioned};
-use crate::codec::{self, Format, Kept};
 use crate::delivery::DataPlane;
 use crate::delivery::bird_entry::BirdEntry;
 use crate::delivery::due::encode_value;
 use crate::delivery::reminders::Reminder;
-use crate::durable::headroom::Limit;
 use crate::durable::record::State;
 use crate::durable::reminders::{Schedule, StoredReminder, Value};
 use crate::durable::turns::Turns;
+use crate::durable::turns::state::{Decode, Typed};
 use crate::error::{CallError, RequestError};
 
 /// The state of a durable bird. No answer leaves the bird before the state that it could have seen
@@ -62,7 +61,7 @@ use crate::error::{CallError, RequestError};
 ///
 /// A *turn* is one synchronous run of the bird's code, such as a handler or the part of an actor
 /// future between two awaits. All that a turn does through this handle commits together. A panic
-/// undoes the turn; returning an error doesn't.
+/// undoes the turn. So does the `Err` of a method, but not that of a hand-written handler.
 ///
 /// Answers, reminders, events and the outbox wait for the commit.
 /// Whatever else the bird does, such as a call to
@@ -133,7 +132,8 @@ impl Hatching {
         let twice = |()| anyhow!("a bird has one state; put everything into one struct");
         let plane = self.entry.home.clone();
         let limit = plane.settings.snapshot_bytes;
-        let value = match turns.loaded_state().map_err(twice)? {
+        let loaded = turns.parts().state.loaded().map_err(twice)?;
+        let value = match loaded {
             None => make(None)?,
             Some(State { version: stored, .. }) if stored > version => bail!(
                 "its stored state has version {stored}, but this build knows only version \
@@ -144,18 +144,25 @@ impl Hatching {
                 if stored == version {
                     old.decode()?
                 } else {
-                    versioned::upgrade(old, |old| make(Some(old))).inspect(|_| turns.write())?
+                    versioned::upgrade(old, |old| make(Some(old)))
+                        .inspect(|_| turns.change(|parts, turn| parts.state.write(turn)))?
                 }
             }
         };
         let value = Rc::new(RefCell::new(value));
-        let (shared, gate) = (value.clone(), turns.gate().clone());
-        let encode = move || {
-            let encoded = encode(&*shared.try_borrow().ok()?, limit);
-            Some(encoded.inspect(|bytes| Limit::StateBytes.watch(&gate, bytes.len(), limit)))
-        };
-        turns.set_state(version, Box::new(encode));
+        let decode = self.decoder_for_undoing();
+        turns.parts().state.attach(Typed {
+            value: value.clone(),
+            version,
+            max_bytes: limit,
+            decode,
+        });
         Ok(Stored { value, turns, entry: self.entry.clone() })
+    }
+
+    pub(super) fn decoder_for_undoing<T: DeserializeOwned + 'static>(&self) -> Option<Decode<T>> {
+        let plane = self.entry.species()?.has_methods.then(|| self.entry.home.clone())?;
+        Some(Box::new(move |bytes| plane.decode(bytes)))
     }
 
     pub(super) fn turns(&self) -> anyhow::Result<Rc<Turns>> {
@@ -163,20 +170,6 @@ impl Hatching {
             "the species isn't durable; remove `in_memory` from `#[species]`, or add `durable` to `bird!`",
         )?;
         Turns::of_hatch(gate).context("the state is available only within `hatch`")
-    }
-}
-
-fn encode<T: Serialize + DeserializeOwned>(state: &T, limit: usize) -> Result<Bytes, String> {
-    match codec::keep(Format::Extended, state) {
-        Ok(Kept { bytes, flaw: None }) if bytes.len() <= limit => Ok(bytes),
-        Ok(Kept { bytes, flaw: None }) => Err(format!(
-            "the bird's state would have {} bytes, more than the {limit} that \
-             `Builder::snapshot_bytes` allows; the change is undone",
-            bytes.len()
-        )),
-        Ok(Kept { flaw: Some(why), .. }) | Err(why) => {
-            Err(format!("the bird's state can't be stored, and the change is undone: {why}"))
-        }
     }
 }
 
@@ -217,7 +210,7 @@ impl<T> Stored<T> {
     /// Returns the state for changing. The turn commits the state, even if nothing has changed.
     #[inline]
     pub fn write(&mut self) -> RefMut<'_, T> {
-        self.turns.write();
+        self.turns.change(|parts, turn| parts.state.write(turn));
         self.value.borrow_mut()
     }
 
@@ -267,18 +260,20 @@ impl<T> Stored<T> {
         value: Option<Value>,
     ) -> Result<(), RequestError> {
         let (name, now) = (BirdName::new(name)?, self.turns.gate().storage().system_time());
-        self.turns.put_reminder(&name.clone(), Some(StoredReminder::new(name, when, value, now)))
+        let reminder = StoredReminder::new(name.clone(), when, value, now);
+        self.turns.change(|parts, turn| parts.reminders.put(turn, &name, Some(reminder)))
     }
 
     /// Deletes the reminder with this name, if there is one. It doesn't fire after this turn.
     pub fn cancel_reminder(&mut self, name: &str) {
         // No reminder has an invalid name, and removing one can't fail.
-        let _ = BirdName::new(name).map(|name| self.turns.put_reminder(&name, None));
+        let _ = BirdName::new(name)
+            .map(|name| self.turns.change(|parts, turn| parts.reminders.put(turn, &name, None)));
     }
 
     /// Returns the bird's reminders, the earliest first.
     pub fn reminders(&self) -> Vec<Reminder> {
-        self.turns.reminders(|list| list.own().map(Reminder::of_stored).collect())
+        self.turns.parts().reminders.list().own().map(Reminder::of_stored).collect()
     }
 
     /// Erases the bird's state, map, arguments and reminders, and ends the bird after this turn. Its
@@ -286,7 +281,7 @@ impl<T> Stored<T> {
     ///
     /// `ctx.stop()` also ends the bird, but keeps its state for the next bird of this name.
     pub fn delete(&mut self) {
-        self.turns.delete();
+        self.turns.change(|parts, _| parts.row.delete());
     }
 
     /// Resolves when this turn and all earlier ones are committed. Await it before an effect that

@@ -1,4 +1,4 @@
-//! [`Undelivered`], the message as which an outbox message returns to its sender.
+//! [`Undelivered`], the message as which one from an outbox returns to its sender.
 
 use actix::Message;
 use flock_proto::BirdName;

@@ -16,6 +16,7 @@ use crate::delivery::boxed_call::BoxedCall;
 use crate::delivery::first_calls::NEVER_STARTS;
 use crate::delivery::reply::ReplyTo;
 use crate::delivery::unanswered_calls::LazyInFlight;
+use crate::durable::calls::terms::{TERMS, Wrapped};
 use crate::error::CallError;
 use crate::runtime::panics::caught;
 use crate::spans::Parent;
@@ -159,6 +160,15 @@ impl Envelope {
         match self {
             Self::Typed(message) => message.info(),
             Self::Encoded(call) => &call.info,
+        }
+    }
+
+    /// The terms of a keyed call, a fresh read or a message from an outbox.
+    #[inline]
+    pub(crate) fn wrapped(&self) -> Option<Wrapped<'_>> {
+        match self {
+            Self::Encoded(call) if call.info.message == TERMS => Wrapped::read(&call.body),
+            _ => None,
         }
     }
 

@@ -6,7 +6,6 @@ use std::collections::VecDeque;
 use flock_proto::{CallId, NestId};
 
 use crate::delivery::envelope::{CallInfo, Envelope};
-use crate::durable::calls::terms::Wrapped;
 
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct InboxLimits {
@@ -107,7 +106,7 @@ impl Inbox {
     pub(super) fn position(&self, judge: impl Fn(&CallInfo) -> Verdict) -> Option<usize> {
         let unwrapped = |envelope: &Envelope| {
             let info = *envelope.info();
-            Wrapped::of(envelope).map_or(info, |it| CallInfo { message: it.message, ..info })
+            envelope.wrapped().map_or(info, |it| CallInfo { message: it.message, ..info })
         };
         let mut verdicts = self.iter().map(|envelope| judge(&unwrapped(envelope))).enumerate();
         let (at, verdict) = verdicts.find(|(_, verdict)| *verdict != Verdict::Skip)?;

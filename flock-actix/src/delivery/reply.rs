@@ -16,6 +16,7 @@ use serde::de::DeserializeOwned;
 use crate::codec;
 use crate::delivery::DataPlane;
 use crate::delivery::pending_calls::Completion;
+use crate::durable::calls::claims::Claim;
 use crate::error::CallError;
 use crate::runtime::lock;
 use crate::transport::interface::{DataLink, LinkError};
@@ -106,12 +107,6 @@ pub(crate) struct ReplyTo {
     /// Whether a reply must still be sent. Never set for a cast.
     pub(crate) armed: bool,
     pub(crate) claim: Option<Box<Claim>>,
-}
-
-/// The receipt that the handler of a keyed call or of an outbox message must leave. See `claims`.
-pub(crate) enum Claim {
-    Call { key: Bytes, digest: u64 },
-    Outbox { key: Bytes, number: u64 },
 }
 
 impl ReplyTo {

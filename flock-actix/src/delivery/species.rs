@@ -32,6 +32,9 @@ pub(crate) struct Species {
     pub(crate) rehatches: bool,
     #[cfg(feature = "http")]
     pub(crate) shows_state: bool,
+    /// Whether a method handles any of its messages, so that turns can be undone in place.
+    pub(crate) has_methods: bool,
+    pub(crate) needs: crate::store::Capabilities,
     pub(crate) args_of_name: Option<ArgsOfName>,
     /// The message id of `Reminder`, if the species handles reminders.
     pub(crate) reminder: Option<MessageId>,

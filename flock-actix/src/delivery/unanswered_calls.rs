@@ -106,7 +106,10 @@ impl InFlight {
     pub(crate) fn has_work(&self) -> bool {
         self.calls() > 0
             || !self.merges.borrow().is_empty()
-            || self.turns.as_ref().is_some_and(|turns| !turns.is_committed() || turns.has_post())
+            || self
+                .turns
+                .as_ref()
+                .is_some_and(|turns| !turns.is_committed() || turns.parts().outbox.has_work())
     }
 
     /// Whether the process was frozen since the instance began to hatch.

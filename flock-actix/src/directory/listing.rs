@@ -8,6 +8,7 @@ use std::time::Duration;
 use flock_proto::{MAX_HINTS, NestName};
 use tokio::time::Instant;
 
+use crate::directory::row_id;
 use crate::store::{ListedNest, NestRow};
 
 /// A row is fresh for this long, so a nest may miss two renewals.
@@ -59,6 +60,14 @@ impl Listing {
     pub(crate) fn written_after(&self, time: Instant) -> impl Iterator<Item = &NestRow> {
         let span = self.begun.map_or(Duration::ZERO, |it| it.saturating_duration_since(time));
         self.rows.values().filter(move |it| it.age < span).map(|it| &it.row)
+    }
+
+    /// A running nest that reads only records of an older format than this one.
+    pub(crate) fn nest_before_format(&self, format: u8) -> Option<NestName> {
+        let fresh = self.rows.values().filter(|it| it.age < FRESH_FOR).map(|it| &it.row);
+        fresh
+            .filter(|it| row_id::format_of(it.id) < format)
+            .find_map(|it| NestName::new(&it.name).ok())
     }
 
     /// The addresses in the fresh rows, the youngest first.

@@ -498,7 +498,8 @@ mod tests {
     fn a_first_commit_with_a_receipt_is_given_up_before_a_rivals_marker_can_expire() {
         let system = SystemClock { host: Default::default(), error: Arc::default() };
         let clocks = (Clock::start(&system), system);
-        let storage = Storage::new("test".into(), Arc::new(MemoryStore::new()), clocks, drop);
+        let storage =
+            Storage::new("test".into(), (Arc::new(MemoryStore::new()), None), clocks, drop);
         let is_attempted = |stamp: Option<i64>, minutes: u64| {
             let name = BirdName::new("robin").expect("a name");
             let gate = Gate::new(

@@ -1,5 +1,9 @@
 //! The messages that a bird has sent through its state, until their fate is known. They
 //! are part of its record, so they commit with the turn that sends them.
+//!
+//! - `dispatcher`: the tasks that deliver the outbox of a bird that is awake.
+//! - `attempts`: one attempt at the messages to one receiver, and when to give up.
+//! - `backlog`: what waits on this nest, for operators.
 
 pub(crate) mod attempts;
 pub(crate) mod backlog;
@@ -14,17 +18,10 @@ use flock_proto::BirdName;
 use serde::{Deserialize, Serialize, Serializer};
 
 use crate::codec::{self, Format};
-use crate::durable::gate::Gate;
-use crate::durable::headroom::Limit;
 use crate::durable::reminders::{Schedule, StoredReminder, Value};
-use crate::error::OutboxError;
 
 /// The size of one encoded message.
 pub(crate) const MAX_MESSAGE: usize = 64 << 10;
-
-/// What an outbox holds. One receiver gets only a part, so that it can't take the room of the others.
-const MAX_LOAD: Load = Load { messages: 4096, bytes: 1 << 20 };
-const MAX_LOAD_OF_ONE: Load = Load { messages: 1024, bytes: 256 << 10 };
 
 /// The sender is woken once a message is one to two times this old, in microseconds. A running sender
 /// has usually removed it by then.
@@ -59,11 +56,24 @@ pub(crate) struct OutboxMessage {
     pub(crate) body: Bytes,
     /// In microseconds since 1970.
     pub(crate) sent_at: i64,
-    /// The wire name of the message as which the message returns. `None` if its sender was deleted.
+    /// The wire name of its `Undelivered`. `None` if it never gives up, or its sender was deleted.
     pub(crate) returns_as: Option<String>,
+    /// Whether the message waits until it arrives, and so never returns.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) never_gives_up: bool,
     /// The instance's version that commits the message. 0 if it was loaded.
     #[serde(skip)]
     pub(crate) version: u64,
+}
+
+/// The oldest messages of an outbox to one receiver.
+pub(crate) struct Batch {
+    pub(crate) outbox: u64,
+    pub(crate) first: Arc<OutboxMessage>,
+    others: Vec<Arc<OutboxMessage>>,
+    /// How many messages wait for this receiver, also beyond the batch, and whether any never gives up.
+    waiting: usize,
+    any_never_gives_up: bool,
 }
 
 /// Why a message is given up.
@@ -80,13 +90,6 @@ pub(crate) struct EncodedUndelivered {
     pub(crate) message: Bytes,
     pub(crate) may_have_arrived: bool,
     pub(crate) why: String,
-}
-
-/// A number of messages, and the size of their messages.
-#[derive(Clone, Copy, Debug, Default)]
-pub(super) struct Load {
-    pub(super) messages: usize,
-    bytes: usize,
 }
 
 impl Outbox {
@@ -107,6 +110,18 @@ impl Outbox {
         to: &BirdName,
     ) -> impl Iterator<Item = &Arc<OutboxMessage>> + use<'_> {
         self.messages.get(to).into_iter().flat_map(|it| &it.0)
+    }
+
+    /// Returns up to `most` messages, or `None` if the receiver has none.
+    pub(crate) fn batch(&self, to: &BirdName, most: usize) -> Option<Batch> {
+        let Queue(all) = self.messages.get(to)?;
+        Some(Batch {
+            outbox: self.id,
+            first: all.front()?.clone(),
+            others: all.iter().take(most).skip(1).cloned().collect(),
+            waiting: all.len(),
+            any_never_gives_up: all.iter().any(|it| it.never_gives_up),
+        })
     }
 
     pub(super) fn messages(&self) -> impl Iterator<Item = &Arc<OutboxMessage>> {
@@ -194,30 +209,5 @@ impl OutboxMessage {
         let name = BirdName::new(&format!("flock.undelivered.{}", self.number)).ok()?;
         let reminder = StoredReminder::new(name, Schedule::after(Duration::ZERO), value, now);
         Some(StoredReminder { is_return: true, ..reminder })
-    }
-}
-
-impl Load {
-    pub(super) fn of<'a>(bodies: impl Iterator<Item = &'a Bytes>) -> Self {
-        bodies.fold(Self::default(), |Self { messages, bytes }, body| Self {
-            messages: messages + 1,
-            bytes: bytes + body.len(),
-        })
-    }
-
-    /// Checks an outbox that would have this load, of which `one` is for the receiver `to`.
-    pub(super) fn check(self, gate: &Gate, to: &BirdName, one: Self) -> Result<(), OutboxError> {
-        let exceeds = |it: Self, most: Self| it.messages > most.messages || it.bytes > most.bytes;
-        if exceeds(one, MAX_LOAD_OF_ONE) {
-            return Err(OutboxError::FullFor(to.clone()));
-        }
-        if exceeds(self, MAX_LOAD) {
-            return Err(OutboxError::Full);
-        }
-        Limit::Messages.watch(gate, self.messages, MAX_LOAD.messages);
-        Limit::OutboxBytes.watch(gate, self.bytes, MAX_LOAD.bytes);
-        Limit::MessagesForOne.watch(gate, one.messages, MAX_LOAD_OF_ONE.messages);
-        Limit::BytesForOne.watch(gate, one.bytes, MAX_LOAD_OF_ONE.bytes);
-        Ok(())
     }
 }

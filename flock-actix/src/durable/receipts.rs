@@ -1,11 +1,9 @@
 //! What the store notes about keyed calls, outbox messages and requests that have taken effect, so that their
 //! repeats are recognised. `docs/internals/durable.md` specifies the format.
 
-use std::collections::{HashMap, HashSet, VecDeque};
 use std::time::Duration;
 
 use bytes::Bytes;
-use flock_proto::Time;
 
 use crate::error::CallError;
 use crate::store::{Changes, Receipt};
@@ -123,85 +121,6 @@ fn head(value: &Bytes) -> Result<(u64, u8), CallError> {
     match value.split_first_chunk() {
         Some((number, [byte, ..])) => Ok((u64::from_le_bytes(*number), *byte)),
         _ => Err(CallError::NotDecodable("a receipt in the store is damaged".into())),
-    }
-}
-
-/// What an instance knows of its bird's receipts. The others are only in the store.
-///
-/// A receipt that another instance writes meanwhile does no harm, because the store then refuses
-/// this instance's next commit.
-#[derive(Default)]
-pub(crate) struct Receipts {
-    /// When the last look-up began, and its results.
-    looked_up: Time,
-    found: HashMap<Bytes, Option<Bytes>>,
-    /// Receipts that a look-up may not find yet, with the version that commits each.
-    written: HashMap<Bytes, (Bytes, u64)>,
-    by_version: VecDeque<(u64, Bytes)>,
-    /// The keys whose handlers have begun in this instance, and not finished.
-    running: HashSet<Bytes>,
-}
-
-/// What an instance knows of one receipt.
-pub(crate) enum Known {
-    Value(Option<Bytes>),
-    Running,
-}
-
-impl Receipts {
-    pub(crate) fn knows(&self, key: &[u8]) -> bool {
-        self.running.contains(key) || self.written.contains_key(key) || self.found.contains_key(key)
-    }
-
-    /// Forgets the last look-up. A receipt is only looked up if it isn't known after this, so no
-    /// result of a look-up can be older than a receipt that this instance has written.
-    pub(crate) fn begin_look_up(&mut self, now: Time) {
-        self.looked_up = now;
-        self.forget_look_up();
-    }
-
-    /// Call this when no message waits, so that no result outlasts its receipt for long.
-    pub(crate) fn forget_look_up(&mut self) {
-        self.found = HashMap::new();
-    }
-
-    pub(super) const fn looked_up(&self) -> Time {
-        self.looked_up
-    }
-
-    pub(crate) fn learn(&mut self, found: impl IntoIterator<Item = (Bytes, Option<Bytes>)>) {
-        self.found.extend(found);
-    }
-
-    pub(crate) fn get(&self, key: &[u8]) -> Option<Known> {
-        if self.running.contains(key) {
-            return Some(Known::Running);
-        }
-        let written = self.written.get(key).map(|(value, _)| Some(value.clone()));
-        written.or_else(|| self.found.get(key).cloned()).map(Known::Value)
-    }
-
-    pub(crate) fn set_running(&mut self, key: &Bytes, is_running: bool) {
-        match is_running {
-            true => self.running.insert(key.clone()),
-            false => self.running.remove(key),
-        };
-    }
-
-    pub(super) fn on_sealed(&mut self, key: &Bytes, value: &Bytes, version: u64) {
-        self.found.remove(key);
-        self.written.insert(key.clone(), (value.clone(), version));
-        self.by_version.push_back((version, key.clone()));
-    }
-
-    /// Forgets the receipts that the store has.
-    #[inline]
-    pub(crate) fn on_committed(&mut self, committed: u64) {
-        while let Some((_, key)) = self.by_version.pop_front_if(|(it, _)| *it <= committed) {
-            if self.written.get(&key).is_some_and(|(_, version)| *version <= committed) {
-                self.written.remove(&key);
-            }
-        }
     }
 }
 

@@ -9,10 +9,13 @@ use crate::store::Status;
 
 /// The greatest first byte of a record. A build refuses a greater one, because it would drop the
 /// fields that it doesn't know when it writes the record back.
-const FORMAT: u8 = 2;
+pub(crate) const FORMAT: u8 = 3;
 
 /// The first format with maps and outboxes.
 const WITH_MAPS: u8 = 2;
+
+/// The first format with named maps, and with messages that never give up.
+const WITH_NAMED_MAPS: u8 = 3;
 
 /// All that the store keeps about a bird, apart from the columns of its row.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -31,6 +34,9 @@ pub(crate) struct Record {
     /// Whether the entries in the store are this bird's map.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) has_map: bool,
+    /// Whether the entries may belong to several maps.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) has_named_maps: bool,
 }
 
 /// Tells a bird from earlier and later birds of the same name.
@@ -60,7 +66,16 @@ impl Record {
     /// The record of a new bird.
     pub(crate) fn new(birth: Birth, args: Bytes, labels: Vec<String>) -> Self {
         let reminders = ReminderList::default();
-        Self { birth, args, labels, reminders, state: None, outbox: None, has_map: false }
+        Self {
+            birth,
+            args,
+            labels,
+            reminders,
+            state: None,
+            outbox: None,
+            has_map: false,
+            has_named_maps: false,
+        }
     }
 
     /// What a stopped bird keeps.
@@ -82,11 +97,20 @@ impl Record {
     pub(crate) fn encode(&self) -> Bytes {
         let state = self.state.as_ref().map_or(0, |state| state.value.len());
         let mut bytes = Vec::with_capacity(state + self.args.len() + 128);
-        // The lowest format that has all these fields, so that older builds can run other birds.
-        bytes.push(if self.outbox.is_some() || self.has_map { WITH_MAPS } else { 1 });
+        bytes.push(self.format());
         rmp_serde::encode::write_named(&mut bytes, self)
             .expect("a record has only numbers, texts and lists, and a `Vec` takes all bytes");
         bytes.into()
+    }
+
+    /// The lowest format that has all these fields, so that older builds can run other birds.
+    fn format(&self) -> u8 {
+        match &self.outbox {
+            _ if self.has_named_maps => WITH_NAMED_MAPS,
+            Some(outbox) if outbox.messages().any(|it| it.never_gives_up) => WITH_NAMED_MAPS,
+            None if !self.has_map => 1,
+            _ => WITH_MAPS,
+        }
     }
 
     /// Whether an encoded record has a map.
@@ -130,7 +154,7 @@ mod tests {
         let mut bytes = record().encode().to_vec();
         assert_eq!(Record::decode(&bytes), Ok(record()));
         bytes[0] = FORMAT + 1;
-        assert!(Record::decode(&bytes).is_err_and(|why| why.contains("has format 3")));
+        assert!(Record::decode(&bytes).is_err_and(|why| why.contains("has format 4")));
     }
 
     #[test]

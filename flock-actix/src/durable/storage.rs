@@ -7,15 +7,17 @@ use std::task::Poll;
 use std::time::Duration;
 
 use bytes::Bytes;
-use flock_proto::{BirdName, Event, Histogram, Time};
+use flock_proto::{BirdName, Event, Histogram, NestName, Time};
 use tokio::time::{sleep, timeout};
 
+use crate::directory::Directory;
 use crate::durable::committer::{Abandoned, Committer, Lane};
 use crate::durable::history::{History, Witnesses};
 use crate::durable::loader::Loader;
 pub(crate) use crate::durable::outage::Operation;
 use crate::durable::outage::Outage;
 use crate::durable::outbox::backlog::Backlog;
+use crate::durable::record;
 use crate::durable::reminders::since_1970;
 use crate::durable::row_end::AnnouncedDeletions;
 use crate::durable::trust::Trust;
@@ -42,6 +44,7 @@ const ENTRIES_AT_ONCE: usize = 2048;
 pub(crate) struct Storage {
     pub(crate) flock: String,
     pub(crate) store: Arc<dyn Store>,
+    directory: Option<Arc<Directory>>,
     pub(crate) trust: Trust,
     pub(crate) history: History,
     pub(crate) counters: StoreCounters,
@@ -80,13 +83,14 @@ pub(crate) struct StoreCounters {
 impl Storage {
     pub(crate) fn new(
         flock: String,
-        store: Arc<dyn Store>,
+        (store, directory): (Arc<dyn Store>, Option<Arc<Directory>>),
         (clock, system_clock): (Clock, SystemClock),
         report: impl Fn(Event) + Send + Sync + 'static,
     ) -> Arc<Self> {
         Arc::new(Self {
             flock,
             store,
+            directory,
             trust: Trust::default(),
             history: History::default(),
             counters: StoreCounters::default(),
@@ -147,6 +151,12 @@ impl Storage {
     /// Notes how many microseconds the time that the nests agree on is ahead of [`Self::now`].
     pub(crate) fn set_agreed_time(&self, ahead: i64) {
         self.agreed_ahead.store(ahead, Ordering::Relaxed);
+    }
+
+    /// A nest on this store that can't read records of the newest format. It couldn't run such a bird,
+    /// and would lose its outbox when deleting it.
+    pub(crate) fn older_nest(&self) -> Option<NestName> {
+        self.directory.as_ref()?.listing().nest_before_format(record::FORMAT)
     }
 
     pub(crate) fn random(&self) -> u64 {

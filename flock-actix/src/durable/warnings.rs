@@ -6,6 +6,7 @@ use std::sync::Mutex;
 use flock_proto::{Event, Shown};
 
 use crate::durable::gate::Gate;
+use crate::durable::key_space::KeySpace;
 use crate::durable::reminders::StoredReminder;
 use crate::runtime::lock;
 
@@ -16,6 +17,7 @@ pub(super) struct Warnings(Mutex<HashSet<(String, Pattern)>>);
 #[derive(PartialEq, Eq, Hash)]
 enum Pattern {
     GuardAcrossAwait,
+    UnusedMap(KeySpace),
     /// With the wire name of the reminder's message, if it has a value.
     HandlerAtRisk(Option<String>),
 }
@@ -34,6 +36,16 @@ impl Warnings {
             tracing::warn!(
                 "{} holds a guard of its state or map across an await, so its messages and answers \
                  wait; drop the guard before the await",
+                Shown(gate.name().as_str())
+            );
+        }
+    }
+
+    pub(super) fn warn_of_unused_map(&self, gate: &Gate, map: KeySpace) {
+        if self.is_new(gate, Pattern::UnusedMap(map.clone())) {
+            tracing::warn!(
+                "{} doesn't ask for {map}, whose entries stay in the store; if you have renamed the \
+                 map, give it its old name again",
                 Shown(gate.name().as_str())
             );
         }

@@ -29,8 +29,8 @@ const BATCH_EVERY: Duration = Duration::from_millis(50);
 /// Names that a feed inherits at a greater age come from a rival instance, and are news to its bird.
 const SUCCEEDS_WITHIN: Duration = Duration::from_secs(10);
 
-/// Resolves when a turn of a durable bird is committed.
-pub(crate) type Committed = Pin<Box<dyn Future<Output = Result<(), CallError>> + Send>>;
+/// Resolves when a turn of a durable bird is committed, or with `false` if it was undone in place.
+pub(crate) type Committed = Pin<Box<dyn Future<Output = Result<bool, CallError>> + Send>>;
 
 /// Tells the bird about a change of presence.
 pub(crate) type Listener = Arc<dyn Fn(&Change) + Send + Sync>;
@@ -200,15 +200,15 @@ impl Publisher {
     async fn release_held(self: Arc<Self>) {
         loop {
             let committed = lock(&self.state).held.front_mut().and_then(|(it, _)| it.take());
-            let is_undone = match committed {
-                Some(committed) => committed.await.is_err(),
-                None => false,
+            let verdict = match committed {
+                Some(committed) => committed.await,
+                None => Ok(true),
             };
             let mut state = lock(&self.state);
             let Some((_, step)) = state.held.pop_front() else { return };
-            // A turn that is undone ends the instance, and no later event may follow the gap.
-            state.is_undone |= is_undone;
-            if !state.is_undone || matches!(step, Step::Close { .. }) {
+            // A turn that is lost ends the instance, and no later event may follow the gap.
+            state.is_undone |= verdict.is_err();
+            if (!state.is_undone && verdict == Ok(true)) || matches!(step, Step::Close { .. }) {
                 self.apply(&mut state, step);
             }
             if state.held.is_empty() {

@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use tokio::sync::oneshot;
 
+use crate::durable::key_space::KeySpace;
 use crate::durable::outbox::Outbox;
 use crate::durable::record::Record;
 use crate::durable::storage::{Operation, Storage};
@@ -144,8 +145,9 @@ impl Kept {
 }
 
 fn entry((key, value): &(Bytes, Bytes)) -> Value {
+    let (space, key) = KeySpace::split(key);
     let part = |bytes| shown(bytes, MAX_VALUE).unwrap_or_else(|why| format!("({why})").into());
-    json!({ "key": part(key), "value": part(value) })
+    json!({ "map": space.name(), "key": part(&key), "value": part(value) })
 }
 
 fn shown(encoded: &[u8], limit: usize) -> Result<Value, String> {

@@ -103,8 +103,8 @@ pub(crate) fn handling<R>(message: MessageId, run: impl FnOnce() -> R) -> R {
     })
 }
 
-/// The message whose handler has panicked, until [`RunningBird::run`] returns.
-pub(crate) fn interrupted_message() -> Option<MessageId> {
+/// The message whose handler runs, or has panicked in this call of [`RunningBird::run`].
+pub(crate) fn message() -> Option<MessageId> {
     let message = ACTIVITY.with(|activity| Some(activity.get()?.message.load(Relaxed)));
     message.filter(|id| *id != 0).map(MessageId)
 }

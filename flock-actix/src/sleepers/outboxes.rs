@@ -9,7 +9,7 @@ use tokio::task::JoinSet;
 
 use crate::delivery::DataPlane;
 use crate::durable::gate::Gate;
-use crate::durable::outbox::attempts::{Round, Route, WINDOW};
+use crate::durable::outbox::attempts::{Round, Route, Transport, WINDOW};
 use crate::durable::outbox::{Outbox, OutboxMessage};
 use crate::durable::record::Record;
 use crate::durable::storage::{PATIENCE, Storage};
@@ -24,7 +24,8 @@ pub(super) struct Outboxes(Mutex<BTreeSet<BirdName>>);
 /// An attempt at the oldest messages to one receiver.
 struct Attempt {
     to: BirdName,
-    messages: Vec<Arc<OutboxMessage>>,
+    /// The oldest message.
+    sent: Arc<OutboxMessage>,
     round: Round,
 }
 
@@ -46,28 +47,36 @@ impl Outboxes {
 async fn deliver(plane: &Arc<DataPlane>, storage: &Arc<Storage>, name: &BirdName) -> Option<()> {
     let rollbacks = storage.history.rollbacks();
     let mut outbox = outbox_of(&storage.load(name).await.ok()??)?;
+    let transport: Arc<dyn Transport> = plane.clone();
     let mut attempts = JoinSet::new();
     let (id, mut next) = (outbox.id, outbox.receivers().cloned().collect::<Vec<_>>());
     loop {
         for to in next.drain(..) {
-            let messages: Vec<_> = outbox.messages_to(&to).take(WINDOW).cloned().collect();
-            let (plane, storage) = (plane.clone(), storage.clone());
+            let Some(batch) = outbox.batch(&to, WINDOW) else { continue };
+            let (transport, storage, from) = (transport.clone(), storage.clone(), name.clone());
             attempts.spawn(async move {
-                let route = Route { plane: &plane, storage: &storage, outbox: id, to: &to };
-                Attempt { round: route.deliver(&messages).await, to, messages }
+                let route = Route {
+                    transport: &transport,
+                    storage: &storage,
+                    from: &from,
+                    outbox: id,
+                    to: &to,
+                };
+                Attempt { round: route.deliver(&batch).await, to, sent: batch.first }
             });
         }
         // All attempts that have ended share one commit, and none waits for a slower one.
         let mut ended = vec![attempts.join_next().await?.ok()?];
         ended.extend(std::iter::from_fn(|| attempts.try_join_next()).flatten());
-        ended.retain(|it| !matches!(it.round, Round::Failed));
+        ended.retain(|it| !matches!(it.round, Round::Failed(_)));
         if ended.is_empty() {
             continue;
         }
         outbox = commit(plane, storage, (name, id), &ended, rollbacks).await?;
-        for Attempt { to, messages, round } in ended {
-            if let (Round::GivenUp(failure), Some(message)) = (round, messages.first()) {
-                Route { plane, storage, outbox: id, to: &to }.report(name, message, failure);
+        for Attempt { to, sent, round } in ended {
+            if let Round::GivenUp(failure) = round {
+                Route { transport: &transport, storage, from: name, outbox: id, to: &to }
+                    .report(&sent, failure);
             }
             next.push(to);
         }
@@ -128,11 +137,10 @@ async fn commit(
 fn settle(row: &Row, id: u64, attempts: &[Attempt], now: i64) -> Option<Version> {
     let mut record = Record::decode(&row.record).ok()?;
     let (outbox, mut has_changed) = (record.outbox.as_mut().filter(|it| it.id == id)?, false);
-    for Attempt { to, messages, round } in attempts {
+    for Attempt { to, sent, round } in attempts {
         // The row's own message counts, because its sender may have been deleted meanwhile.
         let first = outbox.messages_to(to).next().cloned();
-        let first =
-            first.filter(|it| messages.first().is_some_and(|sent| sent.number == it.number));
+        let first = first.filter(|it| sent.number == it.number);
         has_changed |= match (round, first) {
             (Round::Delivered(number), _) => outbox.remove_through(to, *number),
             (Round::GivenUp(failure), Some(message)) => {

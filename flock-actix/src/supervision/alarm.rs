@@ -3,13 +3,14 @@
 use std::pin::Pin;
 use std::rc::Rc;
 use std::sync::Arc;
-use std::task::{Context as TaskContext, Poll};
+use std::task::{Context as TaskContext, Poll, Waker, ready};
 use std::time::Duration;
 
-use actix::Context;
+use actix::{ActorContext, Context};
 use tokio::time::{Sleep, sleep};
 
 use crate::bird::Bird;
+use crate::bird::message_handler::Fired;
 use crate::codec::{self, Format};
 use crate::delivery::DataPlane;
 use crate::delivery::due::EncodedDue;
@@ -18,6 +19,7 @@ use crate::delivery::unanswered_calls::InFlight;
 use crate::durable::reminders::StoredReminder;
 use crate::durable::turns::Turns;
 use crate::durable::turns::firing::{Failure, Outcome};
+use crate::durable::turns::machine::End;
 use crate::error::CallError;
 
 /// The timer runs for at most this long, because the system's clock may be set meanwhile.
@@ -33,7 +35,8 @@ impl Alarm {
     /// Whether the bird must look at its reminders now. If not, its task is woken when it must.
     #[inline]
     pub(super) fn is_due(&mut self, turns: &Turns, task: &mut TaskContext<'_>) -> bool {
-        turns.wake_at().is_some_and(|at| self.poll(at, turns, task))
+        let wake_at = turns.parts().reminders.wake_at();
+        wake_at.is_some_and(|at| self.poll(at, turns, task))
     }
 
     fn poll(&mut self, at: i64, turns: &Turns, task: &mut TaskContext<'_>) -> bool {
@@ -52,21 +55,42 @@ impl Alarm {
     }
 }
 
-/// Runs the first turn of a reminder's handler. Until its last, it counts as a call in progress.
-pub(super) fn handle<B: Bird>(
-    reminder: &StoredReminder,
+/// Fires the earliest reminder, if it is due and no other is being handled. Until its handler's last
+/// turn, it counts as a call in progress. Pending until the turn that has set it is committed.
+pub(super) fn fire<B: Bird>(
+    (turns, task): (&Turns, &Waker),
     (bird, ctx): (&mut B, &mut Context<B>),
     plane: &Arc<DataPlane>,
     in_flight: &Rc<InFlight>,
-) -> Outcome {
-    let flight = in_flight.begin();
-    match start(reminder, bird, ctx, plane) {
-        Ok(mut outcome) => Box::new(move |task| {
+) -> Poll<()> {
+    let Some(due) = ready!(turns.parts().reminders.begin_firing(turns.gate())) else {
+        return Poll::Ready(());
+    };
+    let (flight, fired) = (in_flight.begin(), start(&due, bird, ctx, plane));
+    let may_await = matches!(fired, Ok(Fired::Handler(_)));
+    turns.change(|parts, turn| parts.reminders.on_first_turn(turn, may_await));
+    let outcome: Outcome = match fired {
+        Ok(Fired::Handler(mut outcome)) => Box::new(move |task| {
             let _in_progress = &flight;
             outcome(task)
         }),
-        Err(why) => Box::new(move |_| Poll::Ready(Err(Failure::Unfinished(why.clone())))),
-    }
+        Ok(Fired::Method(error)) => {
+            let error =
+                turns.end(if error.is_some() { End::Undo } else { End::KeepOrUndo }).or(error);
+            if error.is_some() && ctx.state().stopping() {
+                turns.undo_stop();
+            }
+            known(error.map(Failure::Retry))
+        }
+        Err(why) => known(Some(Failure::Unfinished(why))),
+    };
+    turns.parts().reminders.await_outcome(outcome, task);
+    turns.end(End::Keep);
+    Poll::Ready(())
+}
+
+fn known(failure: Option<Failure>) -> Outcome {
+    Box::new(move |_| Poll::Ready(failure.clone().map_or(Ok(()), Err)))
 }
 
 fn start<B: Bird>(
@@ -74,14 +98,14 @@ fn start<B: Bird>(
     bird: &mut B,
     ctx: &mut Context<B>,
     plane: &Arc<DataPlane>,
-) -> Result<Outcome, String> {
+) -> Result<Fired, String> {
     let handler = B::HANDLERS.iter().find(|handler| match &reminder.value {
         Some(value) => handler.name() == value.message,
         None => handler.message_type() == std::any::TypeId::of::<Reminder>(),
     });
     let handler = handler.ok_or_else(|| {
         let message = reminder.value.as_ref().map_or("Reminder", |value| &value.message);
-        format!("the list in `bird!` has no message with the wire name {message:?}")
+        format!("the species has no handler with the wire name {message:?}")
     })?;
     let body = encode(reminder, B::SPECIES).map_err(|error| error.to_string())?;
     handler.fire(bird, ctx, plane, &body).map_err(|error| error.to_string())

@@ -79,6 +79,8 @@ pub(crate) fn species<B: Bird>() -> Species {
             spread: B::MIGRATION.is_some_and(|migration| migration.standby.spread),
         },
         has_checkpoints: B::MIGRATION.is_some_and(|migration| migration.standby.is_on()),
+        has_methods: B::HANDLERS.iter().any(|it| it.is_method),
+        needs: B::NEEDS,
         message: message::<B>,
         args_of_name: B::DEMAND.map(|demand| demand.0),
         reminder: message_of_type::<B>(TypeId::of::<Reminder>()).map(MessageId::of),

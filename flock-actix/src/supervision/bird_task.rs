@@ -332,7 +332,7 @@ impl Restarter {
         if let Some(turns) = self.stored::<B>().and_then(StoredBird::creating) {
             // `start` may return only when the bird is in the store. A future from `started` may keep
             // the first turn open.
-            while turns.is_guarded() && !ended {
+            while turns.machine().is_guarded() && !ended {
                 let ran = self.unless_ended(timeout(LOOK_EVERY, instance.run(&entry))).await?;
                 ended = ran.ok().transpose()?.is_some();
             }

@@ -116,7 +116,7 @@ impl<B> Future for Hatch<B> {
         let task = cx.waker();
         let mut poll = || running.run(|| caught(|| span.in_scope(|| future.as_mut().poll(cx))));
         let polled = match turns {
-            Some(turns) => turns.hatching(task, poll),
+            Some(turns) => turns.poll_hatch(task, poll),
             None => poll(),
         };
         let hatched = match polled {

@@ -19,7 +19,8 @@ use crate::delivery::bird_entry::BirdEntry;
 use crate::delivery::effects::InstanceEnd;
 use crate::delivery::unanswered_calls::{InFlight, LazyInFlight};
 use crate::durable::outbox::dispatcher;
-use crate::durable::turns::{Halt, Turns};
+use crate::durable::turns::Turns;
+use crate::durable::turns::machine::{End, Halt};
 use crate::runtime::activity;
 use crate::runtime::panics::{caught, explained};
 use crate::supervision::checkpointer::Checkpointer;
@@ -41,7 +42,7 @@ pub(super) enum Fault {
 impl Fault {
     #[cold]
     fn of_panic<B: Bird>(panic: String) -> Self {
-        let message = activity::interrupted_message();
+        let message = activity::message();
         let handler = B::HANDLERS.iter().find(|handler| Some(handler.id()) == message);
         Self::Panic(explained(panic, handler.map(|handler| handler.name())))
     }
@@ -72,9 +73,9 @@ impl<B: Bird> Instance<B> {
         loaded: Option<&Loaded>,
     ) -> Self {
         let (mut ctx, in_flight) = (Context::new(), Rc::<LazyInFlight>::default());
-        if let Some(Loaded { turns, has_row, era, .. }) = loaded {
-            turns.end_hatching(*has_row);
-            dispatcher::start(turns, &entry.home, *era);
+        if let Some(Loaded { turns, era, .. }) = loaded {
+            turns.on_hatched();
+            dispatcher::start(turns, entry.home.clone(), *era);
             in_flight.get_or_init(|| InFlight::durable(turns.clone()));
         }
         ctx.spawn(Pump::new::<B>(entry, in_flight.clone(), checkpointer, loaded));
@@ -92,12 +93,15 @@ impl<B: Bird> Instance<B> {
     /// Whether the end of this instance has interrupted the handler of a reminder.
     pub(super) fn was_reminded(&self) -> bool {
         self.in_flight.get().is_some_and(|it| it.reminders.any())
-            || self.turns().is_some_and(|turns| turns.interrupted().is_some())
+            || self.turns().is_some_and(|turns| turns.parts().reminders.interrupted().is_some())
     }
 
     /// Whether a turn has left a state that can't be stored.
     pub(super) fn has_overflowed(&self) -> bool {
-        matches!(self.turns().and_then(|turns| turns.halt()), Some(Halt::NotEncodable { .. }))
+        matches!(
+            self.turns().and_then(|turns| turns.machine().why_halted()),
+            Some(Halt::NotEncodable { .. })
+        )
     }
 
     /// Polls the actor. Ready when the bird has stopped itself, or can't go on.
@@ -118,14 +122,16 @@ impl<B: Bird> Instance<B> {
     #[inline]
     fn poll_durable(
         &mut self,
-        turns: &Turns,
+        turns: &Rc<Turns>,
         running: RunningBird,
         cx: &mut TaskContext<'_>,
     ) -> Poll<Ended> {
-        turns.begin_poll();
-        let polled = if turns.is_halted() { Poll::Pending } else { self.poll_actor(running, cx) };
-        if polled.is_pending() && turns.is_quiet() {
-            turns.end_quiet_turn(true);
+        let polled = turns.poll_actor(|| {
+            if turns.is_halted() { Poll::Pending } else { self.poll_actor(running, cx) }
+        });
+        if polled.is_pending() && turns.machine().is_quiet() {
+            turns.end(End::Keep);
+            turns.publish();
             return Poll::Pending;
         }
         self.end_poll(turns, polled, running, cx)
@@ -140,17 +146,25 @@ impl<B: Bird> Instance<B> {
         cx: &mut TaskContext<'_>,
     ) -> Poll<Ended> {
         match &polled {
-            Poll::Pending => running.run(|| turns.end_poll()),
-            Poll::Ready(Ok(())) => running.run(|| turns.end_stopped()),
-            Poll::Ready(Err(_)) => turns.close(),
+            Poll::Pending => running.run(|| {
+                turns.end(End::Keep);
+                turns.parts().reminders.on_yield(turns.gate());
+                turns.publish();
+            }),
+            Poll::Ready(Ok(())) => running.run(|| turns.on_stopped(false)),
+            Poll::Ready(Err(_)) => _ = turns.end(End::Close { stops_bird: false }),
         }
         if turns.is_halted()
-            && self.in_flight.get().is_some_and(|it| it.calls() > turns.is_firing().into())
+            && self
+                .in_flight
+                .get()
+                .is_some_and(|it| it.calls() > turns.parts().reminders.is_firing().into())
         {
             // The turn may be a later one of a call in progress, which fails now.
             turns.blame_call();
         }
-        match turns.halt() {
+        let halt = turns.machine().why_halted();
+        match halt {
             Some(halt) if !matches!(polled, Poll::Ready(Err(_))) => {
                 Poll::Ready(self.halt(halt, running, cx))
             }
@@ -168,12 +182,12 @@ impl<B: Bird> Instance<B> {
             let _ = self.poll_actor(running, cx);
         }
         running.run(|| self.drop_context());
-        self.turns().inspect(|turns| turns.close());
+        self.turns().inspect(|turns| _ = turns.end(End::Close { stops_bird: false }));
         match halt {
             Halt::Deleted => Ok(()),
             // The bird's own timer may do the same again, so the next hatch needs a pause.
             Halt::NotEncodable { why, is_reported: false } => Err(Fault::Panic(why)),
-            Halt::NotEncodable { .. } | Halt::Superseded => Err(Fault::Outdated),
+            Halt::NotEncodable { .. } | Halt::Superseded | Halt::StopUndone => Err(Fault::Outdated),
         }
     }
 
@@ -193,7 +207,7 @@ impl<B: Bird> Instance<B> {
                     self.in_flight
                         .get()
                         .and_then(|it| it.turns.as_ref())
-                        .inspect(|it| it.undo_turn());
+                        .inspect(|it| it.on_stopped(true));
                 }
                 ended = Ok(());
             }

@@ -16,10 +16,11 @@ use flock_proto::{Event, SpeciesId, Time};
 use crate::bird::{Bird, message_handler};
 use crate::delivery::bird_entry::{BirdEntry, BirdPhase};
 use crate::delivery::envelope::Envelope;
+use crate::delivery::stored_names::CHECK;
 use crate::delivery::unanswered_calls::{Admits, InFlight, LazyInFlight};
 use crate::durable::calls::admission::{Admission, Need};
-use crate::durable::calls::terms::Wrapped;
 use crate::durable::turns::Turns;
+use crate::durable::turns::machine::End;
 use crate::error::CallError;
 use crate::feeds::Feeds;
 use crate::spans;
@@ -115,8 +116,8 @@ impl Pump {
     ) {
         let Some(Durable { turns, admission, alarm }) = self.durable.as_deref_mut() else { return };
         // Timers and actor futures may have run since the last message.
-        turns.end_turn();
-        if turns.is_halted() || !admission.is_open(turns, &self.entry, task) {
+        turns.end(End::Keep);
+        if turns.is_halted() || !admission.is_open(turns, &*self.entry, task) {
             self.may_have_waited = true;
             return;
         }
@@ -124,11 +125,10 @@ impl Pump {
             let (plane, in_flight) = (&self.entry.home, self.in_flight.get_or_init(Rc::default));
             if !admission.admits_reminder(turns, plane.now()) {
                 self.may_have_waited = true;
-                return admission.begin(Need::Row, turns, &self.entry, task);
+                return admission.begin(Need::Row, turns, &*self.entry, task);
             }
             self.idle.iter_mut().for_each(|idle| idle.quiet_ticks = 0);
-            let handle = |due: &_| alarm::handle(due, (bird, ctx), plane, in_flight);
-            if turns.fire(task.waker(), handle).is_pending() {
+            if alarm::fire((turns, task.waker()), (bird, ctx), plane, in_flight).is_pending() {
                 // Messages wait, too, or they could replace the reminder again and again.
                 self.may_have_waited = true;
                 return;
@@ -137,7 +137,7 @@ impl Pump {
         let version = turns.version();
         self.handle_messages(bird, ctx, task);
         let Some(Durable { turns, admission, alarm }) = self.durable.as_deref_mut() else { return };
-        admission.end_poll(turns, &self.entry);
+        admission.end_poll(turns, &*self.entry);
         // A handler may have set a reminder, which needs a timer.
         if turns.version() != version && alarm.is_due(turns, task) {
             task.waker().wake_by_ref();
@@ -149,11 +149,14 @@ impl Pump {
     #[inline]
     fn admit(&mut self, envelope: Envelope, now: Time, task: &TaskContext<'_>) -> Option<Envelope> {
         let Durable { turns, admission, .. } = self.durable.as_deref_mut()?;
-        let Some(need) = admission.need_of(turns, &self.entry, &envelope, now) else {
+        // Flock's own messages are always encoded, so typed ones need no look at their ids.
+        let is_check = matches!(&envelope, Envelope::Encoded(call) if call.info.message == CHECK);
+        let terms = envelope.wrapped().map(|it| it.terms);
+        let Some(need) = admission.need_of(turns, &*self.entry, (terms, is_check), now) else {
             return Some(envelope);
         };
         self.entry.put_back(envelope).into_iter().for_each(|it| it.fail(CallError::Leaving));
-        admission.begin(need, turns, &self.entry, task);
+        admission.begin(need, turns, &*self.entry, task);
         None
     }
 
@@ -177,7 +180,7 @@ impl Pump {
             {
                 return;
             }
-            let must_yield = |it: &Durable| it.turns.is_heavy() || it.turns.is_guarded();
+            let must_yield = |it: &Durable| it.turns.machine().must_yield();
             if B::DURABLE && self.durable.as_deref().is_some_and(must_yield) {
                 break;
             }
@@ -247,7 +250,7 @@ impl Pump {
 
     #[cold]
     fn run_in_span<B: Bird>(&self, envelope: Envelope, bird: &mut B, ctx: &mut Context<B>) {
-        let id = Wrapped::of(&envelope).map_or(envelope.info().message, |it| it.message);
+        let id = envelope.wrapped().map_or(envelope.info().message, |it| it.message);
         let handler = B::HANDLERS.iter().find(|it| it.id() == id);
         let message = handler.map_or("unknown", |it| it.name());
         let (nest, name) = (&self.entry.home.name, &self.entry.name);

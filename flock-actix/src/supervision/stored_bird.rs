@@ -16,7 +16,7 @@ use crate::delivery::bird_entry::BirdEntry;
 use crate::delivery::effects::{InstanceEnd, fail_all};
 use crate::delivery::species::Species;
 use crate::delivery::stored_names::WAKE;
-use crate::durable::calls::admission::fail_waiting_calls;
+use crate::durable::calls::admission::{Inbox as _, Need};
 use crate::durable::gate::{Base, Gate};
 use crate::durable::history::Lineage;
 use crate::durable::receipts::RequestReceipt;
@@ -25,7 +25,8 @@ use crate::durable::reminders::StoredReminder;
 use crate::durable::row_end::{Goal, RowEnd};
 use crate::durable::storage::{READ_AGAIN_AFTER, Storage};
 use crate::durable::trust::Epoch;
-use crate::durable::turns::{Halt, Turns};
+use crate::durable::turns::machine::{End, Halt};
+use crate::durable::turns::{Committed, Turns};
 use crate::error::{CallError, RequestError};
 use crate::runtime::panics::caught;
 use crate::store::{Row, Status, StoreError, StoreErrorKind};
@@ -116,7 +117,7 @@ impl StoredBird {
                     Ok(Some(found)) => return Ok(found),
                     Ok(None) => sleep(READ_AGAIN_AFTER).await,
                     Err(error) => {
-                        fail_waiting_calls(&entry, &error);
+                        entry.fail_calls(Need::Row, &error);
                         if is_first_hatch {
                             return Err(InstanceEnd::NotHatched(format!(
                                 "the store fails: {error}"
@@ -180,11 +181,14 @@ impl StoredBird {
         let gate =
             Gate::new(self.storage.clone(), self.entry.name.clone(), species.name.into(), base);
         let args = record.args.clone();
-        let loaded = Loaded { turns: Turns::new(gate, record, entries), args, has_row, epoch, era };
+        let turns = Turns::new(gate, Committed { record, entries, has_row });
+        let loaded = Loaded { turns, args, has_row, epoch, era };
         if self.is_created_by(&loaded) {
-            loaded.turns.write();
+            loaded.turns.change(|parts, turn| parts.state.write(turn));
         }
-        self.interrupted.iter().for_each(|reminder| loaded.turns.back_off(reminder));
+        if let Some(reminder) = &self.interrupted {
+            loaded.turns.change(|parts, turn| parts.reminders.back_off(turn, reminder));
+        }
         self.instance = Some(loaded);
         Ok(())
     }
@@ -207,7 +211,8 @@ impl StoredBird {
             self.is_created_by(&instance) && instance.turns.gate().last_committed() == 0;
         self.had_row |= instance.may_have_row() && !is_unborn;
         self.previous = instance.turns.gate().lineage().map(Box::new);
-        self.interrupted = instance.turns.interrupted().or(self.interrupted.take());
+        self.interrupted =
+            instance.turns.parts().reminders.interrupted().or(self.interrupted.take());
     }
 
     /// Checks that the stored bird is the one that the registry means.
@@ -292,7 +297,7 @@ impl StoredBird {
     /// or can no longer be.
     pub(super) fn last_commit(&self) -> impl Future<Output = ()> + use<> {
         let committed = self.instance.as_ref().map(|Loaded { turns, .. }| {
-            turns.close();
+            turns.end(End::Close { stops_bird: false });
             turns.gate().committed(turns.version())
         });
         async {
@@ -310,8 +315,10 @@ impl StoredBird {
 
     /// Reports why the last instance ended, if it was for the store's sake, and what that has cut off.
     pub(super) fn report_halt(&mut self) {
-        self.instance.iter().for_each(|it| it.turns.report_cut_handlers());
-        let halt = self.instance.as_ref().and_then(|it| it.turns.halt());
+        self.instance
+            .iter()
+            .for_each(|it| it.turns.parts().reminders.report_cut_handlers(it.turns.gate()));
+        let halt = self.instance.as_ref().and_then(|it| it.turns.machine().why_halted());
         self.was_superseded = matches!(halt, Some(Halt::Superseded));
         let bird = self.entry.name.clone();
         match halt {
@@ -351,8 +358,9 @@ impl StoredBird {
             InstanceEnd::NotHatched(_) => has_row && self.origin.request.is_some(),
             _ => false,
         };
-        let is_done =
-            last.is_some_and(|it| it.turns.status() != Status::Live && it.turns.is_committed());
+        let is_done = last.is_some_and(|it| {
+            it.turns.is_committed() && it.turns.parts().row.status != Status::Live
+        });
         let deletion = self.storage.deletions.take(&self.entry.name);
         let deletion = deletion.filter(|_| matches!(end, InstanceEnd::Stopped(..)));
         let plane = &self.entry.home;

@@ -7,7 +7,9 @@ use flock_proto::NestName;
 
 use crate::control::core_handle::Core;
 use crate::delivery::DataPlane;
-use crate::directory::Directory;
+use crate::delivery::species::Species;
+use crate::directory::{Directory, row_id};
+use crate::durable::record;
 use crate::durable::storage::Storage;
 use crate::runtime::clock::{Clock, SystemClock};
 use crate::runtime::threads::Executors;
@@ -66,7 +68,14 @@ impl Builder {
     /// Checks that durable species have a store, and returns the store without connecting to it.
     pub(super) fn check_store(&self) -> Result<Option<Arc<dyn Store>>, StartError> {
         match (&self.chosen.store, self.species.values().find(|it| it.rules.durable)) {
-            (Some(source), _) => source.clone().into_store().map(Some).map_err(StartError::Store),
+            (Some(source), _) => {
+                let store = source.clone().into_store().map_err(StartError::Store)?;
+                for Species { name: species, needs, .. } in self.species.values() {
+                    let lacks = |why| StartError::StoreLacks { species, why };
+                    store.capabilities().require(*needs).map_err(lacks)?;
+                }
+                Ok(Some(store))
+            }
             (None, Some(species)) => Err(StartError::NoStore(species.name)),
             (None, None) => Ok(None),
         }
@@ -80,7 +89,11 @@ impl Builder {
         name: &NestName,
         address: Option<String>,
     ) -> Result<(), StartError> {
-        let row = NestRow { id: self.host.seed(name.as_str()), name: name.to_string(), address };
+        let row = NestRow {
+            id: row_id::new(self.host.seed(name.as_str()), record::FORMAT),
+            name: name.to_string(),
+            address,
+        };
         let directory = Arc::new(Directory::new(store, self.flock.clone(), row));
         (self.directory, self.config.has_store) = (Some(directory.clone()), true);
         let entered = async move { with_patience(|| directory.enter()).await };
@@ -113,13 +126,13 @@ where
 /// Gives the nest its store, and starts the tasks that commit, load and wake birds.
 pub(super) fn start(
     flock: String,
-    store: Arc<dyn Store>,
+    (store, directory): (Arc<dyn Store>, Option<Arc<Directory>>),
     clocks: (Clock, SystemClock),
     (plane, core): (&Arc<DataPlane>, &Arc<Core>),
     threads: &Executors,
 ) {
     let nest = plane.nest.clone();
-    let storage = Storage::new(flock, store, clocks, move |event| nest.event(event));
+    let storage = Storage::new(flock, (store, directory), clocks, move |event| nest.event(event));
     // A single worker commits for itself, which saves each call two changes of thread. Among several
     // workers, one that is blocked must not hold up the commits of the others.
     storage.start(threads.at((threads.workers() == 1).then_some(0)), threads.at(None));

@@ -15,20 +15,27 @@ use bytes::Bytes;
 use flock_proto::Time;
 use tokio::time::{Sleep, sleep};
 
-use crate::delivery::bird_entry::BirdEntry;
-use crate::delivery::effects::fail_all;
-use crate::delivery::envelope::Envelope;
-use crate::delivery::stored_names::CHECK;
-use crate::durable::calls::terms::{Terms, Wrapped};
+use crate::durable::calls::terms::Terms;
 use crate::durable::storage::{Operation, READ_AGAIN_AFTER};
 use crate::durable::trust::Epoch;
 use crate::durable::turns::Turns;
-use crate::error::CallError;
 use crate::store::StoreError;
 
 /// How often a waiting bird looks whether its store has been failing for too long, and whether a
 /// guard of its state was dropped.
 pub(crate) const LOOK_EVERY: Duration = Duration::from_millis(100);
+
+/// The messages that wait for the bird.
+pub(crate) trait Inbox {
+    /// How many messages wait, and how often some were taken out of their order.
+    fn counts(&self) -> (usize, u32);
+    /// Whether the bird has found the inbox empty, and nothing has arrived since.
+    fn is_drained(&self) -> bool;
+    fn receipt_keys(&self) -> BTreeSet<Bytes>;
+    /// Fails the calls that can't be handled without this read. Casts go on waiting, as nobody would
+    /// learn of their loss.
+    fn fail_calls(&self, need: Need, error: &StoreError);
+}
 
 pub(crate) struct Admission {
     /// The epoch of trust in which the instance last saw its row.
@@ -82,17 +89,17 @@ impl Admission {
     pub(crate) fn is_open(
         &mut self,
         turns: &Turns,
-        entry: &BirdEntry,
+        inbox: &impl Inbox,
         task: &mut Context<'_>,
     ) -> bool {
         self.is_fresh = false;
         if self.has_receipts {
-            turns.receipts().on_committed(turns.gate().last_committed());
+            turns.parts().receipts.on_committed(turns.gate().last_committed());
         }
-        (self.check.is_none() && turns.is_committed()) || self.poll(turns, entry, task)
+        (self.check.is_none() && turns.is_committed()) || self.poll(turns, inbox, task)
     }
 
-    fn poll(&mut self, turns: &Turns, entry: &BirdEntry, task: &mut Context<'_>) -> bool {
+    fn poll(&mut self, turns: &Turns, inbox: &impl Inbox, task: &mut Context<'_>) -> bool {
         if let Some((need, check)) = &mut self.check
             && let Poll::Ready(finding) = check.as_mut().poll(task)
         {
@@ -105,9 +112,9 @@ impl Admission {
                 }
                 Ok(Finding::OtherRow) => {}
                 Ok(Finding::Receipts(keys, values)) => {
-                    turns.receipts().learn(keys.into_iter().zip(values))
+                    turns.parts().receipts.learn(keys.into_iter().zip(values))
                 }
-                Err(error) => need.fail_calls(entry, &error),
+                Err(error) => inbox.fail_calls(need, &error),
             }
             if !goes_on {
                 task.waker().wake_by_ref();
@@ -118,16 +125,16 @@ impl Admission {
         if let Some((need, _)) = &self.check
             && let Some(error) = storage.lasting_error(Operation::Read)
         {
-            need.fail_calls(entry, &error);
+            inbox.fail_calls(*need, &error);
             self.check.take_if(|(need, _)| *need != Need::Row);
         }
         let is_full = !turns.is_committed() && turns.gate().is_full();
-        if self.check.is_none() && !is_full && !turns.is_guarded() {
+        if self.check.is_none() && !is_full && !turns.machine().is_guarded() {
             self.look = None;
             return true;
         }
         if let Some(error) = storage.lasting_error(Operation::Commit).filter(|_| is_full) {
-            fail_waiting_calls(entry, &error);
+            inbox.fail_calls(Need::Row, &error);
         }
         let look = self.look.take().filter(|look| !look.is_elapsed());
         if self
@@ -142,26 +149,25 @@ impl Admission {
         false
     }
 
-    /// What the bird must read before it may handle this message, which it took from its inbox before
-    /// `now`.
+    /// What the bird must read before it may handle a message with these terms, which it took from its
+    /// inbox before `now`.
     #[inline]
     pub(crate) fn need_of(
         &mut self,
         turns: &Turns,
-        entry: &BirdEntry,
-        envelope: &Envelope,
+        inbox: &impl Inbox,
+        (terms, demands_check): (Option<Terms<'_>>, bool),
         now: Time,
     ) -> Option<Need> {
-        let terms = Wrapped::of(envelope).map(|it| it.terms);
-        if terms.and_then(|it| it.receipt_key()).is_some_and(|key| !turns.receipts().knows(&key)) {
+        if terms
+            .and_then(|it| it.receipt_key())
+            .is_some_and(|key| !turns.parts().receipts.knows(&key))
+        {
             return Some(Need::Receipts);
         }
-        if self.covered > 0 && self.take_cover(entry) {
+        if self.covered > 0 && self.take_cover(inbox) {
             return None;
         }
-        // Flock's own messages are always encoded, so typed ones need no look at their ids.
-        let demands_check =
-            matches!(envelope, Envelope::Encoded(call) if call.info.message == CHECK);
         if demands_check || !self.is_trusted(turns, now) {
             return Some(Need::Row);
         }
@@ -170,15 +176,15 @@ impl Admission {
 
     /// Forgets the receipts that the bird needs no longer.
     #[inline]
-    pub(crate) fn end_poll(&self, turns: &Turns, entry: &BirdEntry) {
-        if self.has_receipts && self.check.is_none() && entry.is_asleep() {
-            turns.receipts().forget_look_up();
+    pub(crate) fn end_poll(&self, turns: &Turns, inbox: &impl Inbox) {
+        if self.has_receipts && self.check.is_none() && inbox.is_drained() {
+            turns.parts().receipts.forget_look_up();
         }
     }
 
     #[cold]
-    fn take_cover(&mut self, entry: &BirdEntry) -> bool {
-        let is_valid = entry.with(|state| state.withdrawals()) == self.withdrawals;
+    fn take_cover(&mut self, inbox: &impl Inbox) -> bool {
+        let is_valid = inbox.counts().1 == self.withdrawals;
         self.covered = if is_valid { self.covered - 1 } else { 0 };
         is_valid
     }
@@ -199,12 +205,12 @@ impl Admission {
         &mut self,
         need: Need,
         turns: &Rc<Turns>,
-        entry: &BirdEntry,
+        inbox: &impl Inbox,
         task: &Context<'_>,
     ) {
         let read = match need {
-            Need::Row | Need::FreshRow => self.check_row(turns.clone(), entry),
-            Need::Receipts => look_up_receipts(turns, entry),
+            Need::Row | Need::FreshRow => self.check_row(turns.clone(), inbox),
+            Need::Receipts => look_up_receipts(turns, inbox),
         };
         self.has_receipts |= need == Need::Receipts;
         let check = Box::pin(async {
@@ -218,8 +224,8 @@ impl Admission {
         task.waker().wake_by_ref();
     }
 
-    fn check_row(&mut self, turns: Rc<Turns>, entry: &BirdEntry) -> Check {
-        let (messages, withdrawals) = entry.with(|state| (state.inbox.len(), state.withdrawals()));
+    fn check_row(&mut self, turns: Rc<Turns>, inbox: &impl Inbox) -> Check {
+        let (messages, withdrawals) = inbox.counts();
         (self.covered, self.withdrawals) = (0, withdrawals);
         let storage = turns.gate().storage();
         let epoch = storage.trust.epoch(storage.now());
@@ -227,40 +233,22 @@ impl Admission {
             let Some(record) = turns.gate().check_row(|| turns.version()).await? else {
                 return Ok(Finding::OtherRow);
             };
-            turns.follow_inherited_outbox(&record);
+            if !turns.parts().row.exists() {
+                turns.parts().outbox.follow_inherited(&record);
+            }
             Ok(Finding::OwnRow(epoch, messages))
         })
     }
 }
 
-impl Need {
-    /// Fails the calls in the inbox that can't be handled without this read.
-    fn fail_calls(self, entry: &BirdEntry, error: &StoreError) {
-        if self == Self::Row {
-            return fail_waiting_calls(entry, error);
-        }
-        let has_terms = |envelope: &Envelope| Wrapped::of(envelope).is_some();
-        let calls = entry.with(|state| state.withdraw(|inbox| inbox.take_if(has_terms)));
-        fail_all(calls, &CallError::NotStored { reason: error.to_string() });
-    }
-}
-
-fn look_up_receipts(turns: &Turns, entry: &BirdEntry) -> Check {
-    let key_of = |envelope: &Envelope| Wrapped::of(envelope)?.terms.receipt_key();
-    let keys: BTreeSet<_> = entry.with(|state| state.inbox.iter().filter_map(key_of).collect());
-    turns.receipts().begin_look_up(entry.home.now());
-    let keys: Vec<_> = keys.into_iter().filter(|key| !turns.receipts().knows(key)).collect();
+fn look_up_receipts(turns: &Turns, inbox: &impl Inbox) -> Check {
+    let (keys, receipts) = (inbox.receipt_keys(), &mut turns.parts().receipts);
+    receipts.begin_look_up(turns.gate().storage().now());
+    let keys: Vec<_> = keys.into_iter().filter(|key| !receipts.knows(key)).collect();
     let gate = turns.gate().clone();
     Box::pin(async move {
         let storage = gate.storage();
         let values = storage.patiently(|| storage.receipts(gate.name(), &keys)).await?;
         Ok(Finding::Receipts(keys, values))
     })
-}
-
-/// Fails the calls in the inbox of a bird that can't take them because its store fails. Casts go on
-/// waiting, as nobody would learn of their loss.
-pub(crate) fn fail_waiting_calls(entry: &BirdEntry, error: &StoreError) {
-    let calls = entry.with(|state| state.withdraw(|inbox| inbox.take_if(|it| it.info().is_call)));
-    fail_all(calls, &CallError::NotStored { reason: error.to_string() });
 }

@@ -4,61 +4,58 @@
 //! writes the receipt, so that the receipt commits with the handler's changes or not at all.
 
 use std::sync::atomic::Ordering;
+use std::time::Duration;
 
 use bytes::Bytes;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use crate::codec::{self, Format};
-use crate::delivery::boxed_call::BoxedCall;
-use crate::delivery::reply::{Claim, ReplyTo};
-use crate::durable::calls::terms::{Terms, Wrapped};
-use crate::durable::receipts::{CallReceipt, Known, OutboxReceipt};
+use crate::durable::calls::terms::{Refusal, Terms, Wrapped};
+use crate::durable::receipts::{CallReceipt, OutboxReceipt};
 use crate::durable::turns::Turns;
+use crate::durable::turns::machine::End;
+use crate::durable::turns::receipts::Known;
 use crate::error::CallError;
+use crate::store::Receipt;
 
 /// The answers `false` and `true`, encoded.
 const FATES: [&[u8]; 2] = [&[0xc2], &[0xc3]];
 
-/// A message whose handler may run.
-pub(crate) struct Unwrapped {
-    pub(crate) call: BoxedCall,
-    /// Whether a panic of the handler doesn't count towards the restart limit. Otherwise Flock's own
-    /// repeats would ground the bird.
-    pub(crate) is_excused: bool,
+/// Where the answer to a wrapped message goes.
+pub(crate) trait Reply: Send + 'static {
+    fn send(self, outcome: Result<Bytes, CallError>);
+}
+
+/// The nest's settings for keyed calls.
+#[derive(Clone, Copy)]
+pub(crate) struct KeyRules {
+    pub(crate) life: Duration,
+    pub(crate) max_answer: usize,
+}
+
+/// The receipt that a handler must leave.
+pub(crate) enum Claim {
+    Call { key: Bytes, digest: u64, rules: KeyRules },
+    Outbox { key: Bytes, number: u64 },
 }
 
 /// What becomes of a wrapped message.
-enum Verdict {
+pub(crate) enum Verdict {
     Handle(Option<Claim>),
-    /// The caller gets this once all that the bird has changed so far is committed.
+    /// The caller gets this through [`answer`].
     Answer(Result<Bytes, CallError>),
 }
 
-/// Takes the terms off a message, or answers it without its handler. The bird must know the receipt.
-pub(crate) fn unwrap(mut call: BoxedCall, turns: &Turns) -> Option<Unwrapped> {
-    let (since, wrapped) = (turns.version(), Wrapped::read(&call.body));
-    let verdict = wrapped.ok_or(CallError::NotHeard).and_then(|it| judge(&it, &call.reply, turns));
-    match (verdict, wrapped) {
-        (Ok(Verdict::Handle(claim)), Some(Wrapped { terms, message, payload })) => {
-            let is_excused =
-                matches!(terms, Terms::Outbox { .. } | Terms::Once { has_crashed: true, .. });
-            let head = call.body.len() - payload.len();
-            call.body.drain(..head);
-            (call.info.message, call.reply.claim) = (message, claim.map(Box::new));
-            return Some(Unwrapped { call, is_excused });
-        }
-        (Ok(Verdict::Answer(outcome)), _) => answer(turns, since, call.into_reply(), outcome),
-        (verdict, _) => call.into_reply().fail(verdict.err().unwrap_or(CallError::NotHeard)),
-    }
-    None
-}
-
-fn judge(wrapped: &Wrapped<'_>, reply: &ReplyTo, turns: &Turns) -> Result<Verdict, CallError> {
+/// Decides whether the handler runs. The bird must know the message's receipt.
+pub(crate) fn judge(
+    wrapped: &Wrapped<'_>,
+    rules: KeyRules,
+    turns: &Turns,
+) -> Result<Verdict, CallError> {
     let Some(key) = wrapped.terms.receipt_key() else { return Ok(Verdict::Handle(None)) };
-    // The sender asks again after this error, which is all that a repeat needs while the handler runs.
-    let Some(Known::Value(receipt)) = turns.receipts().get(&key) else {
-        return Err(CallError::Overloaded);
+    let Some(Known::Value(receipt)) = turns.parts().receipts.get(&key) else {
+        return Err(Refusal::StillRunning.into());
     };
     let counters = &turns.gate().storage().counters;
     let (number, after) = match wrapped.terms {
@@ -67,13 +64,13 @@ fn judge(wrapped: &Wrapped<'_>, reply: &ReplyTo, turns: &Turns) -> Result<Verdic
         Terms::Once { .. } | Terms::Fresh => {
             let digest = digest(wrapped);
             let Some(receipt) = receipt else {
-                return Ok(Verdict::Handle(Some(Claim::Call { key, digest })));
+                return Ok(Verdict::Handle(Some(Claim::Call { key, digest, rules })));
             };
             counters.repeated_calls.fetch_add(1, Ordering::Relaxed);
             let outcome = first_outcome(&receipt, digest).unwrap_or_else(|| {
                 // A rival may still run the handler. This commit keeps it from storing its answer.
                 let receipt = CallReceipt { digest, outcome: Some(Err(CallError::Unfinished)) };
-                turns.put_receipt(key, receipt.encode(reply.plane.settings.keep_keys_for));
+                put(turns, key, receipt.encode(rules.life));
                 Err(CallError::Unfinished)
             });
             return Ok(Verdict::Answer(outcome));
@@ -88,9 +85,9 @@ fn judge(wrapped: &Wrapped<'_>, reply: &ReplyTo, turns: &Turns) -> Result<Verdic
         (None, Some(after)) if receipt.allows(after) => {
             Ok(Verdict::Handle(Some(Claim::Outbox { key, number })))
         }
-        (None, Some(_)) => Err(CallError::Overloaded),
+        (None, Some(_)) => Err(Refusal::OutOfOrder.into()),
         (None, None) => {
-            turns.put_receipt(key, OutboxReceipt { number, is_withdrawn: true }.encode());
+            put(turns, key, OutboxReceipt { number, is_withdrawn: true }.encode());
             Ok(Verdict::Answer(Ok(fate(false))))
         }
     }
@@ -114,80 +111,121 @@ const fn fate(is_handled: bool) -> Bytes {
     Bytes::from_static(FATES[is_handled as usize])
 }
 
-/// Ends the open turn, and sends `outcome` when that is committed.
-fn answer(turns: &Turns, since: u64, reply: ReplyTo, outcome: Result<Bytes, CallError>) {
-    match turns.end_turn_of_call() {
+fn put(turns: &Turns, key: Bytes, receipt: Receipt) {
+    turns.change(|parts, _| parts.receipts.put(key, receipt));
+}
+
+/// Ends the open turn, and sends `outcome` when that is committed. `since` is the bird's version
+/// before the call.
+pub(crate) fn answer(
+    turns: &Turns,
+    since: u64,
+    reply: impl Reply,
+    outcome: Result<Bytes, CallError>,
+) {
+    match turns.end_call(End::Keep) {
         Ok(()) => turns.hold(since, move |verdict| reply.send(verdict.and(outcome))),
-        Err(error) => reply.fail(error),
+        Err(error) => reply.send(Err(error)),
     }
 }
 
 /// A message whose handler has begun. `since` is the bird's version before that.
-pub(crate) struct Claimed {
+pub(crate) struct Claimed<R> {
     pub(crate) claim: Claim,
-    pub(crate) reply: ReplyTo,
+    pub(crate) reply: R,
     pub(crate) since: u64,
 }
 
-impl Claimed {
+impl<R: Reply> Claimed<R> {
     /// Ends the first turn of a handler that takes several. An outbox message is delivered with this turn.
     pub(crate) fn begin(self, turns: &Turns) -> Option<Self> {
-        let Claim::Call { key, digest } = &self.claim else {
-            self.redeem(turns, Ok(fate(true)));
+        let Claim::Call { key, digest, rules } = &self.claim else {
+            self.finish(turns, Ok(()));
             return None;
         };
-        let receipt = CallReceipt { digest: *digest, outcome: None };
-        turns.put_receipt(key.clone(), receipt.encode(self.reply.plane.settings.keep_keys_for));
-        if let Err(error) = turns.end_turn_of_call() {
-            self.reply.fail(error);
+        put(turns, key.clone(), CallReceipt { digest: *digest, outcome: None }.encode(rules.life));
+        if let Err(error) = turns.end_call(End::Keep) {
+            self.reply.send(Err(error));
             return None;
         }
-        turns.receipts().set_running(key, true);
+        turns.parts().receipts.set_running(key, true);
         Some(self)
     }
 
-    /// Ends the turn in which the handler's result is known.
-    pub(crate) fn finish<R: Serialize + DeserializeOwned>(
+    /// Ends the turn in which the result of a hand-written handler is known.
+    pub(crate) fn finish<A: Serialize + DeserializeOwned>(
         self,
         turns: &Turns,
-        outcome: Result<R, CallError>,
+        result: Result<A, CallError>,
     ) {
-        let limit = self.reply.plane.settings.snapshot_bytes;
-        let outcome = match self.claim {
-            Claim::Outbox { .. } => Ok(fate(true)),
-            Claim::Call { .. } => {
-                outcome.or(Err(CallError::Unfinished)).and_then(|it| encode(&it, limit))
-            }
+        if turns.is_halted() {
+            return self.reply.send(Err(CallError::Interrupted));
+        }
+        let outcome = match (&self.claim, result) {
+            (Claim::Outbox { .. }, _) => Ok(fate(true)),
+            (Claim::Call { rules, .. }, Ok(it)) => rules.encode(&it, "the call was handled, but"),
+            (Claim::Call { .. }, Err(_)) => Err(CallError::Unfinished),
         };
-        self.redeem(turns, outcome);
+        self.claim.redeem(turns, outcome.clone());
+        answer(turns, self.since, self.reply, outcome);
     }
 
-    fn redeem(self, turns: &Turns, outcome: Result<Bytes, CallError>) {
-        let Self { claim, reply, since } = self;
-        if turns.is_halted() {
-            return reply.fail(CallError::Interrupted);
+    /// Ends the turn of a method, and returns whether its changes are kept. The `Err` of a keyed call
+    /// is its answer, and gets a receipt. An outbox message whose turn is undone gets none.
+    pub(crate) fn finish_method<A: Serialize + DeserializeOwned>(
+        self,
+        turns: &Turns,
+        result: &A,
+        error: Option<String>,
+    ) -> bool {
+        let has_failed = error.is_some();
+        let mut outcome = match (&self.claim, error) {
+            (Claim::Call { rules, .. }, _) => rules.encode(result, "the call is undone, because"),
+            (Claim::Outbox { .. }, None) => Ok(fate(true)),
+            (Claim::Outbox { .. }, Some(why)) => Err(Refusal::Undone(why).into()),
+        };
+        if has_failed || outcome.is_err() {
+            outcome = turns.end_call(End::Undo).and(outcome);
         }
-        match claim {
-            Claim::Call { key, digest } => {
-                turns.receipts().set_running(&key, false);
-                let receipt = CallReceipt { digest, outcome: Some(outcome.clone()) };
-                turns.put_receipt(key, receipt.encode(reply.plane.settings.keep_keys_for));
-            }
-            Claim::Outbox { key, number } => {
-                turns.put_receipt(key, OutboxReceipt { number, is_withdrawn: false }.encode());
-            }
+        if outcome.is_ok() {
+            self.claim.redeem(turns, outcome.clone());
+            outcome = turns.end_call(End::KeepOrUndo).and(outcome);
         }
-        answer(turns, since, reply, outcome);
+        let (is_kept, reply) = (!has_failed && outcome.is_ok(), self.reply);
+        turns.hold(self.since, move |verdict| reply.send(verdict.and(outcome)));
+        is_kept
     }
 }
 
-fn encode<R: Serialize + DeserializeOwned>(answer: &R, limit: usize) -> Result<Bytes, CallError> {
-    let encoded = codec::encode_for("the answer", Format::Extended, answer)?;
-    match encoded.0.len() {
-        length if length <= limit => Ok(Bytes::copy_from_slice(&encoded.0)),
-        length => Err(CallError::NotEncodable(format!(
-            "the call was handled, but its answer has {length} bytes, more than the {limit} that \
-             `Builder::snapshot_bytes` allows a keyed call to store"
-        ))),
+impl Claim {
+    /// Writes the receipt in the open turn.
+    fn redeem(self, turns: &Turns, outcome: Result<Bytes, CallError>) {
+        match self {
+            Self::Call { key, digest, rules } => {
+                turns.parts().receipts.set_running(&key, false);
+                put(turns, key, CallReceipt { digest, outcome: Some(outcome) }.encode(rules.life));
+            }
+            Self::Outbox { key, number } => {
+                put(turns, key, OutboxReceipt { number, is_withdrawn: false }.encode());
+            }
+        }
+    }
+}
+
+impl KeyRules {
+    /// `effect` begins the error for an answer that is too large.
+    fn encode<A: Serialize + DeserializeOwned>(
+        self,
+        answer: &A,
+        effect: &str,
+    ) -> Result<Bytes, CallError> {
+        let encoded = codec::encode_for("the answer", Format::Extended, answer)?;
+        match (encoded.0.len(), self.max_answer) {
+            (length, limit) if length <= limit => Ok(Bytes::copy_from_slice(&encoded.0)),
+            (length, limit) => Err(CallError::NotEncodable(format!(
+                "{effect} its answer has {length} bytes, more than the {limit} that \
+                 `Builder::snapshot_bytes` allows a keyed call to store"
+            ))),
+        }
     }
 }

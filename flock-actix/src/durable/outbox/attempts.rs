@@ -4,18 +4,18 @@
 //! which says that it will never handle the message. So no attempt can take effect afterwards, not even
 //! one by another instance of the sender.
 
+use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use flock_proto::{BirdName, Event, MessageId, SpeciesId};
 
-use crate::delivery::DataPlane;
-use crate::delivery::envelope::CallInfo;
-use crate::durable::calls::terms::{TERMS, Terms, Wrapped};
+use crate::durable::calls::terms::{Refusal, Terms, Wrapped};
 use crate::durable::gate::{Base, Gate};
 use crate::durable::history::Delivery;
-use crate::durable::outbox::{Failure, OutboxMessage};
+use crate::durable::outbox::backlog::{Obstacle, STALLED_AFTER, Stall};
+use crate::durable::outbox::{Batch, Failure, OutboxMessage};
 use crate::durable::receipts::{OUTBOX_RECEIPT_LIFE, OutboxReceipt};
 use crate::durable::reminders::micros;
 use crate::durable::storage::Storage;
@@ -36,10 +36,25 @@ const WARM_UP: Duration = Duration::from_secs(60);
 /// How often a withdrawal tries to write the row of a receiver that keeps changing.
 const WRITES: usize = 3;
 
+/// Whether the receiver has handled the message.
+pub(crate) type Answer = Pin<Box<dyn Future<Output = Result<bool, CallError>> + Send>>;
+
+/// The nest that carries the messages.
+pub(crate) trait Transport: Send + Sync {
+    /// Sends at once, so that messages leave in the order of these calls.
+    fn call(self: Arc<Self>, to: &BirdName, species: SpeciesId, message: Wrapped<'_>) -> Answer;
+    fn is_closed(&self) -> bool;
+    /// How long a message is tried after errors that may pass.
+    fn deliver_within(&self) -> Duration;
+    #[cfg(feature = "testing")]
+    fn delivers_twice(&self) -> bool;
+}
+
 /// The way from one outbox to one receiver.
 pub(crate) struct Route<'a> {
-    pub(crate) plane: &'a Arc<DataPlane>,
+    pub(crate) transport: &'a Arc<dyn Transport>,
     pub(crate) storage: &'a Arc<Storage>,
+    pub(crate) from: &'a BirdName,
     pub(crate) outbox: u64,
     pub(crate) to: &'a BirdName,
 }
@@ -51,53 +66,104 @@ pub(crate) enum Round {
     /// The first message must return to its sender. No other may be sent until that is committed.
     GivenUp(Failure),
     /// The first message must be tried again.
-    Failed,
+    Failed(Obstacle),
 }
 
 impl Route<'_> {
     /// Makes one attempt at the oldest messages to the receiver, which must be committed.
-    pub(crate) async fn deliver(&self, messages: &[Arc<OutboxMessage>]) -> Round {
-        let Some((first, others)) = messages.split_first() else { return Round::Failed };
-        if self.is_older(first, OUTBOX_RECEIPT_LIFE / 2) {
-            let why = "it is so old that its receiver may have forgotten it".into();
-            return self.give_up(first, Failure { why, may_have_arrived: true }, false).await;
+    pub(crate) async fn deliver(&self, batch: &Batch) -> Round {
+        let round = match self.check_age(batch).await {
+            Some(round) => round,
+            None => self.attempt(&batch.first, &batch.others).await,
+        };
+        let Self { storage, from, to, .. } = *self;
+        match &round {
+            Round::Failed(why) if self.is_older(&batch.first, STALLED_AFTER) => {
+                storage.outboxes.note_stall(Stall::new(
+                    from,
+                    to,
+                    batch,
+                    why.clone(),
+                    storage.now(),
+                ));
+            }
+            _ => storage.outboxes.forget_stall(from, to),
         }
+        round
+    }
+
+    pub(crate) fn may_be_forgotten(&self, message: &OutboxMessage) -> bool {
+        self.is_older(message, OUTBOX_RECEIPT_LIFE / 2)
+    }
+
+    /// Decides about a message whose receipt may have expired. Returns `None` if it can be sent.
+    ///
+    /// Any receipt for this outbox shows how far the receiver has come. So while a message that never
+    /// gives up is in doubt, only an operator may write one.
+    async fn check_age(&self, Batch { first, any_never_gives_up, .. }: &Batch) -> Option<Round> {
+        if !self.may_be_forgotten(first) {
+            return None;
+        }
+        let why = "it is so old that its receiver may have forgotten it".into();
+        let failure = Failure { why, may_have_arrived: true };
+        if !any_never_gives_up {
+            return Some(self.give_up(first, failure, false).await);
+        }
+        Some(match self.receipt().await {
+            None => Round::Failed(Obstacle::Error("its receipt can't be read".into())),
+            Some(OutboxReceipt { number: 0, .. }) => Round::Failed(Obstacle::Parked),
+            Some(receipt) => match receipt.fate_of(first.number)? {
+                false if !first.never_gives_up => Round::GivenUp(failure),
+                _ => Round::Delivered(first.number),
+            },
+        })
+    }
+
+    async fn attempt(&self, first: &Arc<OutboxMessage>, others: &[Arc<OutboxMessage>]) -> Round {
         // The first message names the one delivered before it. If the store has lost that delivery, the
         // receiver refuses this message, whose receipt would otherwise hide the loss.
         let (history, rollbacks) = (&self.storage.history, self.storage.history.rollbacks());
         let before = history.last_delivered(self.storage, self.outbox, self.to);
         let answer = self.send(first, before.unwrap_or(0));
+        let messages = || [first].into_iter().chain(others);
         let others: Vec<_> = others
             .iter()
-            .zip(messages)
+            .zip(messages())
             .map(|(it, before)| (it.number, self.send(it, before.number)))
             .collect();
         let (mut answer, mut attempts) = (answer.await, 1);
-        if let (Err(CallError::Overloaded), Some(before)) = (&answer, before) {
+        if let Some(before) = before
+            && answer.as_ref().is_err_and(Refusal::may_be_out_of_order)
+        {
             match self.receipt().await {
                 Some(receipt) if receipt.number < before => {
                     history.note_rollback(self.storage, self.to, rollbacks);
-                    return Round::Failed;
+                    return Round::Failed(Obstacle::Error("the store has lost commits".into()));
                 }
                 // A message in between was withdrawn, or delivered by another nest.
                 Some(receipt) if !receipt.allows(before) => answer = self.send(first, 0).await,
                 _ => {}
             }
         }
-        while answer == Err(CallError::Crashed) && attempts < ATTEMPTS_THAT_CRASH {
+        while answer == Err(CallError::Crashed)
+            && attempts < ATTEMPTS_THAT_CRASH
+            && !first.never_gives_up
+        {
             (answer, attempts) = (self.send(first, 0).await, attempts + 1);
         }
         let failure = |why: String| Failure { why, may_have_arrived: false };
         match answer {
             Ok(true) => {}
+            // An operator has dropped it.
+            Ok(false) if first.never_gives_up => return Round::Delivered(first.number),
             Ok(false) => {
                 return Round::GivenUp(failure("an earlier attempt has failed for good".into()));
             }
             Err(error) if self.is_hopeless(first, &error) => {
                 let may_run = error != CallError::NoSuchBird;
-                return self.give_up(first, failure(error.to_string()), may_run).await;
+                return self.give_up(first, failure(Refusal::explain(&error)), may_run).await;
             }
-            Err(_) => return Round::Failed,
+            Err(error) => return Round::Failed(Obstacle::Error(Refusal::explain(&error))),
         }
         let mut last = self.delivered(first.number);
         for (number, answer) in others {
@@ -107,8 +173,8 @@ impl Route<'_> {
             last = self.delivered(number);
         }
         #[cfg(feature = "testing")]
-        if self.plane.settings.delivers_twice.load(Ordering::Relaxed) {
-            for message in messages.iter().take_while(|it| it.number <= last) {
+        if self.transport.delivers_twice() {
+            for message in messages().take_while(|it| it.number <= last).collect::<Vec<_>>() {
                 let _ = self.send(message, 0).await;
             }
         }
@@ -130,33 +196,21 @@ impl Route<'_> {
     }
 
     /// Reports a message whose return, or loss, is committed.
-    pub(crate) fn report(&self, sender: &BirdName, message: &OutboxMessage, failure: Failure) {
+    pub(crate) fn report(&self, message: &OutboxMessage, failure: Failure) {
         self.storage.counters.undelivered_messages.fetch_add(1, Ordering::Relaxed);
         let (bird, to, is_returned) =
-            (sender.clone(), self.to.clone(), message.returns_as.is_some());
+            (self.from.clone(), self.to.clone(), message.returns_as.is_some());
         self.storage.report(Event::Undelivered { bird, to, why: failure.why, is_returned });
     }
 
-    fn send(
-        &self,
-        message: &OutboxMessage,
-        after: u64,
-    ) -> impl Future<Output = Result<bool, CallError>> + use<> {
+    fn send(&self, message: &OutboxMessage, after: u64) -> Answer {
         let terms = Terms::Outbox { outbox: self.outbox, number: message.number, after };
         self.call(message, terms, &message.body)
     }
 
-    fn call(
-        &self,
-        message: &OutboxMessage,
-        terms: Terms<'_>,
-        payload: &[u8],
-    ) -> impl Future<Output = Result<bool, CallError>> + use<> {
-        let body = Wrapped { terms, message: MessageId::of(&message.name), payload }.write();
-        let info = CallInfo::new(self.plane.me(), SpeciesId::of(&message.species), TERMS);
-        let (info, within) =
-            (CallInfo { made: self.plane.hlc(), ..info }, self.plane.settings.call_deadline);
-        self.plane.call_encoded(self.to.as_str(), info, &body, within)
+    fn call(&self, message: &OutboxMessage, terms: Terms<'_>, payload: &[u8]) -> Answer {
+        let wrapped = Wrapped { terms, message: MessageId::of(&message.name), payload };
+        self.transport.clone().call(self.to, SpeciesId::of(&message.species), wrapped)
     }
 
     fn is_older(&self, message: &OutboxMessage, age: Duration) -> bool {
@@ -164,8 +218,9 @@ impl Route<'_> {
     }
 
     fn is_hopeless(&self, message: &OutboxMessage, error: &CallError) -> bool {
-        let patience = self.plane.settings.deliver_within;
+        let patience = self.transport.deliver_within();
         match error {
+            _ if message.never_gives_up => false,
             CallError::NoSuchBird
             | CallError::WrongSpecies { .. }
             | CallError::Crashed
@@ -180,27 +235,37 @@ impl Route<'_> {
         }
     }
 
-    /// Withdraws a message. If the receiver `may_run`, it is asked to write the receipt itself, because
-    /// a write from here would supersede its instance.
     async fn give_up(&self, message: &OutboxMessage, failure: Failure, may_run: bool) -> Round {
-        let terms = Terms::Withdrawal { outbox: self.outbox, number: message.number };
-        let answer = if may_run { Some(self.call(message, terms, &[]).await) } else { None };
-        let is_handled = match answer {
-            Some(Ok(is_handled)) => Some(is_handled),
-            // The receiver runs on a nest of an older version, and may not be durable there.
-            Some(Err(CallError::NotHeard)) => None,
-            _ => self.withdraw_in_store(message).await,
-        };
-        match is_handled {
+        match self.withdraw(message, message.number, may_run).await {
             Some(true) => Round::Delivered(self.delivered(message.number)),
             Some(false) => Round::GivenUp(failure),
-            None => Round::Failed,
+            None => Round::Failed(Obstacle::Error(failure.why)),
         }
     }
 
-    /// Returns whether the receiver has handled the message, or `None` if that isn't settled.
-    async fn withdraw_in_store(&self, message: &OutboxMessage) -> Option<bool> {
-        let (key, number) = (OutboxReceipt::key(self.outbox), message.number);
+    /// Makes sure that the receiver of `message` handles none up to this number any more. Returns whether
+    /// it has handled the one with this number, or `None` if that isn't settled.
+    ///
+    /// If the receiver `may_run`, it is asked to write the receipt itself, because a write from here
+    /// would supersede its instance.
+    pub(crate) async fn withdraw(
+        &self,
+        message: &OutboxMessage,
+        number: u64,
+        may_run: bool,
+    ) -> Option<bool> {
+        let terms = Terms::Withdrawal { outbox: self.outbox, number };
+        let answer = if may_run { Some(self.call(message, terms, &[]).await) } else { None };
+        match answer {
+            Some(Ok(is_handled)) => Some(is_handled),
+            // The receiver runs on a nest of an older version, and may not be durable there.
+            Some(Err(CallError::NotHeard)) => None,
+            _ => self.withdraw_in_store(message, number).await,
+        }
+    }
+
+    async fn withdraw_in_store(&self, message: &OutboxMessage, number: u64) -> Option<bool> {
+        let key = OutboxReceipt::key(self.outbox);
         for _ in 0..WRITES {
             // In this order, so that the store refuses the write if the receipt has changed.
             let row = self.storage.load(self.to).await.ok()?;

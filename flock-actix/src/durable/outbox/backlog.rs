@@ -1,29 +1,130 @@
-//! The number and age of the messages of this nest's birds, for metrics.
+//! What waits in the outboxes that this nest delivers, for health and metrics.
 
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
+use std::fmt;
 use std::sync::Mutex;
+use std::time::Duration;
 
-use crate::durable::outbox::Outbox;
+use flock_proto::{BirdName, Shown, Time};
+
+use crate::durable::outbox::{Batch, Outbox};
 use crate::runtime::lock;
 
-/// For each instance with messages: their number, and when the oldest was sent.
+/// A message that fails at this age counts as stalled. Moves and restarts end sooner.
+pub(super) const STALLED_AFTER: Duration = Duration::from_secs(30);
+
+/// A stall is forgotten if no attempt has failed for this long, because another nest makes them now.
+const FORGET_AFTER: Duration = Duration::from_secs(60);
+
+const MAX_STALLS: usize = 10_000;
+
 #[derive(Debug, Default)]
-pub(crate) struct Backlog(Mutex<HashMap<i64, (usize, i64)>>);
+pub(crate) struct Backlog {
+    /// For each instance with messages: their number, and when the oldest was sent.
+    instances: Mutex<HashMap<i64, (usize, i64)>>,
+    /// By sender and receiver.
+    stalls: Mutex<BTreeMap<(BirdName, BirdName), Stall>>,
+}
+
+/// The messages of one sender to one receiver, whose oldest can't be delivered.
+#[derive(Clone, Debug)]
+pub(crate) struct Stall {
+    pub(crate) from: BirdName,
+    pub(crate) to: BirdName,
+    pub(crate) messages: usize,
+    /// The number of the oldest message, and when it was sent.
+    pub(crate) number: u64,
+    sent_at: i64,
+    pub(crate) why: Obstacle,
+    noted: Time,
+}
+
+/// Why a message wasn't delivered.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum Obstacle {
+    Error(String),
+    /// It may have arrived, and its receiver may have forgotten that.
+    Parked,
+}
+
+impl Stall {
+    pub(super) fn new(
+        from: &BirdName,
+        to: &BirdName,
+        batch: &Batch,
+        why: Obstacle,
+        noted: Time,
+    ) -> Self {
+        let (number, sent_at) = (batch.first.number, batch.first.sent_at);
+        Self {
+            from: from.clone(),
+            to: to.clone(),
+            messages: batch.waiting,
+            number,
+            sent_at,
+            why,
+            noted,
+        }
+    }
+
+    pub(crate) fn is_parked(&self) -> bool {
+        self.why == Obstacle::Parked
+    }
+}
+
+impl fmt::Display for Obstacle {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::Error(why) => why,
+            Self::Parked => {
+                "it is parked, because its receiver may have forgotten whether it has arrived; find \
+                 that out, and then use `flockctl resume`"
+            }
+        })
+    }
+}
 
 impl Backlog {
     /// Notes the outbox of an instance. `None` if the instance has ended.
     pub(crate) fn note(&self, instance: i64, outbox: Option<&Outbox>) {
         let figures = outbox.and_then(|it| Some((it.messages().count(), it.oldest()?)));
         match figures {
-            Some(figures) => lock(&self.0).insert(instance, figures),
-            None => lock(&self.0).remove(&instance),
+            Some(figures) => lock(&self.instances).insert(instance, figures),
+            None => lock(&self.instances).remove(&instance),
         };
+    }
+
+    /// Warns of the first stall, and of each message that becomes parked.
+    pub(super) fn note_stall(&self, stall: Stall) {
+        let (mut all, key) = (lock(&self.stalls), (stall.from.clone(), stall.to.clone()));
+        if all.len() >= MAX_STALLS && !all.contains_key(&key) {
+            return;
+        }
+        if all.is_empty() || (stall.is_parked() && !all.get(&key).is_some_and(Stall::is_parked)) {
+            let (from, to, why) =
+                (Shown(key.0.as_str()), Shown(key.1.as_str()), stall.why.to_string());
+            tracing::warn!("message {} from {from} to {to} waits: {}", stall.number, Shown(&why));
+        }
+        all.insert(key, stall);
+    }
+
+    pub(super) fn forget_stall(&self, from: &BirdName, to: &BirdName) {
+        lock(&self.stalls).remove(&(from.clone(), to.clone()));
+    }
+
+    /// The current stalls: the parked ones first, and then the oldest.
+    pub(crate) fn stalls(&self, now: Time) -> Vec<Stall> {
+        let mut all = lock(&self.stalls);
+        all.retain(|_, it| now.since(it.noted) < FORGET_AFTER);
+        let mut stalls: Vec<_> = all.values().cloned().collect();
+        stalls.sort_by_key(|it| (!it.is_parked(), it.sent_at));
+        stalls
     }
 
     /// The number of all messages, and when the oldest was sent.
     #[cfg(feature = "metrics")]
     pub(crate) fn sum(&self) -> (usize, Option<i64>) {
-        let all = lock(&self.0);
+        let all = lock(&self.instances);
         (all.values().map(|(count, _)| count).sum(), all.values().map(|(_, at)| *at).min())
     }
 }

@@ -9,9 +9,10 @@ use std::time::Duration;
 use flock_proto::BirdName;
 use tokio::time::sleep;
 
-use crate::delivery::DataPlane;
-use crate::durable::outbox::attempts::{Round, Route, WINDOW};
+use crate::durable::outbox::attempts::{Round, Route, Transport, WINDOW};
+use crate::durable::outbox::{Batch, Failure, OutboxMessage};
 use crate::durable::turns::Turns;
+use crate::durable::turns::machine::End;
 
 /// The pause after a failed attempt. It doubles with each further failure, up to [`LAST_PAUSE`].
 const FIRST_PAUSE: Duration = Duration::from_millis(10);
@@ -20,57 +21,127 @@ const LAST_PAUSE: Duration = Duration::from_secs(5);
 /// How long the removal of a delivered message waits for a commit that the bird makes anyway.
 const TIDY_AFTER: Duration = Duration::from_millis(100);
 
-/// Begins to deliver the messages that the instance has loaded, and those that it will send. `era` is
-/// the one in which it has read its row.
-pub(crate) fn start(turns: &Rc<Turns>, plane: &Arc<DataPlane>, era: u64) {
-    let checked = Rc::new(Cell::new(era));
-    let (weak, plane) = (Rc::downgrade(turns), Arc::downgrade(plane));
-    turns.start_deliveries(Box::new(move |to| {
-        if let Some((turns, plane)) = weak.upgrade().zip(plane.upgrade()) {
-            let checked = checked.clone();
-            actix_rt::spawn(async move {
-                deliver(&turns, &plane, &to, &checked).await;
-                turns.tidy_after(sleep(TIDY_AFTER)).await;
-            });
-        }
-    }));
+/// What the tasks of one instance share.
+struct Shared {
+    /// The store's era in which the instance last saw its row.
+    checked: Cell<u64>,
+    will_tidy: Cell<bool>,
 }
 
-/// Runs until the receiver has no message left. After the instance has ended, it stops at the first
-/// failure.
-async fn deliver(turns: &Turns, plane: &Arc<DataPlane>, to: &BirdName, checked: &Cell<u64>) {
-    let (storage, mut window, mut pause) = (turns.gate().storage(), WINDOW, FIRST_PAUSE);
-    while let Some((outbox, messages)) = turns.next_messages(to, window).await {
-        // After an interruption, the store may no longer have these messages.
-        let era = storage.history.era(storage);
-        if era != checked.get() {
-            match turns.gate().check_row(|| turns.version()).await {
-                Ok(Some(_)) => checked.set(era),
-                Err(_) if !turns.is_halted() && !plane.is_closed() => continue,
-                _ => return,
+/// The task for one receiver.
+struct Dispatcher {
+    turns: Rc<Turns>,
+    transport: Arc<dyn Transport>,
+    shared: Rc<Shared>,
+    to: BirdName,
+}
+
+/// Begins to deliver the messages that the instance has loaded, and those that it will send. `era` is
+/// the one in which it has read its row.
+pub(crate) fn start(turns: &Rc<Turns>, transport: Arc<dyn Transport>, era: u64) {
+    let shared = Rc::new(Shared { checked: Cell::new(era), will_tidy: Cell::new(false) });
+    let (weak, transport) = (Rc::downgrade(turns), Arc::downgrade(&transport));
+    let start = Box::new(move |to| {
+        if let Some((turns, transport)) = weak.upgrade().zip(transport.upgrade()) {
+            let task = Dispatcher { turns, transport, shared: shared.clone(), to };
+            actix_rt::spawn(async move {
+                task.deliver().await;
+                let gate = task.turns.gate();
+                gate.storage().outboxes.forget_stall(gate.name(), &task.to);
+                task.tidy().await;
+            });
+        }
+    });
+    let parts = &mut *turns.parts();
+    parts.outbox.start_deliveries(turns.gate(), parts.row.exists(), start);
+}
+
+impl Dispatcher {
+    /// Runs until the receiver has no message left. After the instance has ended, it stops at the first
+    /// failure.
+    async fn deliver(&self) {
+        let (Self { turns, transport, shared, to }, gate) = (self, self.turns.gate());
+        let (storage, mut window, mut pause) = (gate.storage(), WINDOW, FIRST_PAUSE);
+        while let Some(batch) = self.next_batch(window).await {
+            // After an interruption, the store may no longer have these messages.
+            let era = storage.history.era(storage);
+            if era != shared.checked.get() {
+                match gate.check_row(|| turns.version()).await {
+                    Ok(Some(_)) => shared.checked.set(era),
+                    Err(_) if !turns.is_halted() && !transport.is_closed() => continue,
+                    _ => return,
+                }
+            }
+            let route = Route { transport, storage, from: gate.name(), outbox: batch.outbox, to };
+            // After a failure, the messages behind the first would most likely be sent in vain.
+            window = 1;
+            match route.deliver(&batch).await {
+                Round::Delivered(number) => {
+                    turns.parts().outbox.on_delivered(gate, to, number);
+                    (window, pause) = (WINDOW, FIRST_PAUSE);
+                }
+                Round::GivenUp(failure) => {
+                    if !self.give_up(&batch.first, &failure).await {
+                        return;
+                    }
+                    route.report(&batch.first, failure);
+                }
+                Round::Failed(_) => {
+                    sleep(pause).await;
+                    pause = (pause * 2).min(LAST_PAUSE);
+                    if turns.is_halted() || transport.is_closed() {
+                        return;
+                    }
+                }
             }
         }
-        let route = Route { plane, storage, outbox, to };
-        // After a failure, the messages behind the first would most likely be sent in vain.
-        window = 1;
-        match (route.deliver(&messages).await, messages.first()) {
-            (Round::Delivered(number), _) => {
-                turns.on_delivered(to, number);
-                (window, pause) = (WINDOW, FIRST_PAUSE);
-            }
-            (Round::GivenUp(failure), Some(message)) => {
-                let back = message.returned(to, &failure, storage.earliest_time());
-                if !turns.give_up(to, message.number, back).await {
-                    return;
+    }
+
+    /// Returns the oldest messages once they are committed. After `None`, the task must end.
+    async fn next_batch(&self, most: usize) -> Option<Batch> {
+        let (Self { turns, to, .. }, gate) = (self, self.turns.gate());
+        loop {
+            let batch = turns.parts().outbox.sealed().and_then(|it| it.batch(to, most));
+            let committed = gate.last_committed();
+            match batch {
+                Some(mut batch) if batch.first.version <= committed => {
+                    batch.others.retain(|it| it.version <= committed);
+                    return Some(batch);
                 }
-                route.report(turns.gate().name(), message, failure);
-            }
-            _ => {
-                sleep(pause).await;
-                pause = (pause * 2).min(LAST_PAUSE);
-                if turns.is_halted() || plane.is_closed() {
-                    return;
+                Some(_) if gate.committed(turns.version()).await.is_ok() => {}
+                _ => {
+                    turns.parts().outbox.on_task_ended(to);
+                    return None;
                 }
+            }
+        }
+    }
+
+    /// Replaces a message by the reminder that returns it, in a turn of its own. Returns whether that
+    /// was committed.
+    async fn give_up(&self, message: &OutboxMessage, failure: &Failure) -> bool {
+        let Self { turns, to, .. } = self;
+        if turns.is_halted() {
+            return false;
+        }
+        let back = message.returned(to, failure, turns.gate().storage().earliest_time());
+        turns.change(|parts, turn| {
+            parts.outbox.give_up(to, message.number);
+            back.into_iter().for_each(|back| parts.reminders.add_return(turn, back));
+        });
+        let committed = turns.committed();
+        turns.end(End::Keep);
+        turns.publish();
+        committed.await.is_ok()
+    }
+
+    /// Commits the removal of delivered messages after a pause, unless a turn does so meanwhile.
+    async fn tidy(&self) {
+        if !self.shared.will_tidy.replace(true) {
+            sleep(TIDY_AFTER).await;
+            self.shared.will_tidy.set(false);
+            if !self.turns.is_halted() {
+                self.turns.change(|parts, _| parts.outbox.tidy());
             }
         }
     }

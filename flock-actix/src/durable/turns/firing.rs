@@ -31,10 +31,18 @@ pub(super) struct Firing {
     pub(super) outcome: Option<(Outcome, Waker)>,
     /// Whether the reminder has been replaced by what follows it.
     pub(super) is_advanced: bool,
-    /// Whether the bird has set or cancelled a reminder of this name since it fired. That stands,
-    /// whatever the handler returns.
-    pub(super) is_overruled: bool,
+    pub(super) overruled: Overruled,
+    pub(super) began: i64,
     pub(super) deadline: i64,
+}
+
+/// Whether the bird has set or cancelled a reminder of this name since it fired. That stands,
+/// whatever the handler returns.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Overruled {
+    No,
+    InOpenTurn,
+    Yes,
 }
 
 impl Firing {
@@ -49,9 +57,15 @@ impl Firing {
             successor,
             outcome: None,
             is_advanced: false,
-            is_overruled: false,
+            overruled: Overruled::No,
+            began: now,
             deadline,
         }
+    }
+
+    /// What follows the reminder once it is handled.
+    pub(super) fn next(&self, now: i64) -> Option<StoredReminder> {
+        self.successor.clone().or_else(|| self.reminder.next(now))
     }
 
     pub(super) fn poll(&mut self, now: i64) -> Poll<Result<(), Failure>> {

@@ -1,213 +1,215 @@
-//! How turns send messages, and how these leave the outbox.
+//! The bird's outbox as a participant of turns. `durable/outbox` delivers what is committed.
 
 use std::collections::HashSet;
-use std::sync::Arc;
+use std::mem::take;
 
+use bytes::Bytes;
 use flock_proto::BirdName;
 
-use crate::durable::outbox::{Load, Outbox, OutboxMessage};
+use crate::durable::gate::Gate;
+use crate::durable::headroom::Limit;
+use crate::durable::outbox::{Outbox, OutboxMessage};
 use crate::durable::record::Record;
-use crate::durable::reminders::StoredReminder;
-use crate::durable::turns::{Books, Turns};
+use crate::durable::reminders::ReminderList;
+use crate::durable::turns::participant::{Committed, Participant, Turn};
 use crate::error::OutboxError;
-use crate::store::Status;
+use crate::store::Changes;
 
-/// Starts a task that delivers the messages to one receiver. It is called while `Turns` is borrowed,
-/// so only the task may use `Turns`.
-type StartRound = Box<dyn Fn(BirdName)>;
+/// What an outbox holds. One receiver gets only a part, so that it can't take the room of the others.
+const MAX_LOAD: Load = Load { messages: 4096, bytes: 1 << 20 };
+const MAX_LOAD_OF_ONE: Load = Load { messages: 1024, bytes: 256 << 10 };
 
-/// The deliveries of an instance.
 #[derive(Default)]
-pub(super) struct Post {
-    start: Option<StartRound>,
+pub(crate) struct OutboxPart {
+    sealed: Option<Box<Outbox>>,
+    open: OpenTurn,
+    /// Starts the task that delivers to one receiver. Only that task may use the turns.
+    start: Option<Box<dyn Fn(BirdName)>>,
     /// The receivers that have a task.
     served: HashSet<BirdName>,
     /// Whether the newest version still has messages that were delivered.
     is_untidy: bool,
-    will_tidy: bool,
     has_sent: bool,
 }
 
-/// What the open turn does to the outbox.
 #[derive(Default)]
-pub(super) struct OpenPost {
+struct OpenTurn {
     sent: Vec<(BirdName, OutboxMessage)>,
     given_up: Vec<(BirdName, u64)>,
+    tidies: bool,
 }
 
-impl OpenPost {
-    pub(super) const fn is_empty(&self) -> bool {
-        self.sent.is_empty() && self.given_up.is_empty()
-    }
-}
-
-impl Post {
-    fn serve(&mut self, to: &BirdName) {
-        if let Some(start) = &self.start
-            && self.served.insert(to.clone())
-        {
-            start(to.clone());
-        }
-    }
-}
-
-impl Turns {
-    /// Call this when `hatch` has returned. `start` is then called for each receiver with messages
-    /// that has no task.
-    pub(crate) fn start_deliveries(&self, start: StartRound) {
-        self.books.borrow_mut().post.start = Some(start);
-        // The messages of an earlier bird of this name must not give this one a row.
-        if self.has_row() {
-            self.serve_all(&mut self.books.borrow_mut());
-        }
+impl OutboxPart {
+    pub(crate) fn sealed(&self) -> Option<&Outbox> {
+        self.sealed.as_deref()
     }
 
-    /// Replaces the outbox by the one in the stored `record`, if this bird has no row yet. Those
-    /// messages are from an earlier bird of this name, and `sleepers` removes them from the store.
-    pub(crate) fn follow_inherited_outbox(&self, record: &[u8]) {
-        if !self.has_row() && self.books.borrow().record.outbox.is_some() {
-            self.books.borrow_mut().record.outbox =
-                Record::decode(record).ok().and_then(|it| it.outbox);
-        }
-    }
-
-    fn serve_all(&self, Books { record, post, .. }: &mut Books) {
-        if let Some(outbox) = &record.outbox {
-            outbox.receivers().for_each(|to| post.serve(to));
-            self.note_outbox(outbox);
-        }
-    }
-
-    /// Adds a message in the open turn.
-    pub(crate) fn send(&self, to: &BirdName, message: OutboxMessage) -> Result<(), OutboxError> {
-        let books = self.books.borrow();
-        let sealed =
-            books.record.outbox.iter().flat_map(|it| it.messages_to(to)).map(|it| &it.body);
-        let open = books.open.post.sent.iter().filter(|it| it.0 == *to).map(|it| &it.1.body);
+    /// Adds a message in the open turn. The returns among `reminders` still count towards the limit.
+    pub(crate) fn send(
+        &mut self,
+        turn: Turn<'_>,
+        reminders: &ReminderList,
+        (to, message): (&BirdName, OutboxMessage),
+    ) -> Result<(), OutboxError> {
+        let sealed = self.sealed.iter().flat_map(|it| it.messages_to(to)).map(|it| &it.body);
+        let open = self.open.sent.iter().filter(|it| it.0 == *to).map(|it| &it.1.body);
         let one = Load::of(sealed.chain(open).chain([&message.body]));
-        Load::of(books.unsettled().chain([&message.body])).check(&self.gate, to, one)?;
-        drop(books);
-        self.change(|books| books.open.post.sent.push((to.clone(), message)));
+        Load::of(self.unsettled(reminders).chain([&message.body])).check(turn.gate, to, one)?;
+        self.open.sent.push((to.clone(), message));
         Ok(())
     }
 
-    /// How many messages are neither delivered, nor back with their sender's handler.
-    pub(crate) fn unsettled_messages(&self) -> usize {
-        Load::of(self.books.borrow().unsettled()).messages
+    /// The messages that are neither delivered, nor back with their sender's handler.
+    pub(crate) fn unsettled<'a>(
+        &'a self,
+        reminders: &'a ReminderList,
+    ) -> impl Iterator<Item = &'a Bytes> {
+        let sealed = self.sealed.iter().flat_map(|it| it.messages()).map(|it| &it.body);
+        let returns = reminders.returns().flat_map(|it| &it.value).map(|it| &it.bytes);
+        sealed.chain(returns).chain(self.open.sent.iter().map(|(_, message)| &message.body))
     }
 
-    /// Whether the bird must stay awake for its outbox.
-    pub(crate) fn has_post(&self) -> bool {
-        let post = &self.books.borrow().post;
-        !post.served.is_empty() || post.is_untidy
-    }
-
-    /// Returns the id of the outbox, and the oldest messages to a receiver once they are committed.
-    /// After `None`, the receiver's task must end.
-    pub(crate) async fn next_messages(
-        &self,
-        to: &BirdName,
-        most: usize,
-    ) -> Option<(u64, Vec<Arc<OutboxMessage>>)> {
-        loop {
-            let next = self.books.borrow().record.outbox.as_ref().and_then(|outbox| {
-                let mut messages = outbox.messages_to(to).take(most).peekable();
-                messages.peek()?;
-                let committed = messages.take_while(|it| it.version <= self.gate.last_committed());
-                Some((outbox.id, committed.cloned().collect::<Vec<_>>()))
-            });
-            match next {
-                Some((id, messages)) if !messages.is_empty() => return Some((id, messages)),
-                Some(_) if self.gate.committed(self.version.get()).await.is_ok() => {}
-                _ => {
-                    self.books.borrow_mut().post.served.remove(to);
-                    return None;
-                }
-            }
-        }
+    /// Removes a message in the open turn.
+    pub(crate) fn give_up(&mut self, to: &BirdName, number: u64) {
+        self.open.given_up.push((to.clone(), number));
     }
 
     /// Removes the messages to a receiver up to this number. That needs no commit of its own, because
     /// the receiver recognises a repeat.
-    pub(crate) fn on_delivered(&self, to: &BirdName, number: u64) {
-        let books = &mut *self.books.borrow_mut();
-        let Some(outbox) = &mut books.record.outbox else { return };
-        outbox.remove_through(to, number);
-        self.note_outbox(outbox);
-        books.post.is_untidy = true;
+    pub(crate) fn on_delivered(&mut self, gate: &Gate, to: &BirdName, number: u64) {
+        self.sealed.iter_mut().for_each(|outbox| _ = outbox.remove_through(to, number));
+        self.is_untidy = true;
+        self.note(gate);
     }
 
-    /// Replaces a message by the reminder that returns it, in a turn of its own. Returns whether that
-    /// was committed.
-    pub(crate) async fn give_up(
-        &self,
-        to: &BirdName,
-        number: u64,
-        back: Option<StoredReminder>,
-    ) -> bool {
-        if self.is_halted() {
-            return false;
+    /// Makes the open turn commit the removal of delivered messages, unless another turn has.
+    pub(crate) const fn tidy(&mut self) {
+        self.open.tidies = self.is_untidy;
+    }
+
+    /// Whether the bird must stay awake for its outbox.
+    pub(crate) fn has_work(&self) -> bool {
+        !self.served.is_empty() || self.is_untidy
+    }
+
+    /// Replaces the outbox of an earlier bird of this name by the one in its stored `record`, from
+    /// which `sleepers` removes the messages.
+    pub(crate) fn follow_inherited(&mut self, record: &[u8]) {
+        if self.sealed.is_some() {
+            self.sealed = Record::decode(record).ok().and_then(|it| it.outbox);
         }
-        self.change(|books| {
-            books.open.post.given_up.push((to.clone(), number));
-            if let Some(mut back) = back {
-                back.setting.version = self.version.get() + 1;
-                books.put_reminder(&back.name.clone(), [back]);
+    }
+
+    /// From now on, calls `start` for each receiver with messages that has no task.
+    pub(crate) fn start_deliveries(
+        &mut self,
+        gate: &Gate,
+        has_row: bool,
+        start: Box<dyn Fn(BirdName)>,
+    ) {
+        self.start = Some(start);
+        // The messages of an earlier bird of this name must not give this one a row.
+        if has_row {
+            self.serve_all(gate);
+        }
+    }
+
+    pub(crate) fn on_task_ended(&mut self, to: &BirdName) {
+        self.served.remove(to);
+    }
+
+    fn serve_all(&mut self, gate: &Gate) {
+        let Some((outbox, start)) = self.sealed.as_ref().zip(self.start.as_ref()) else { return };
+        for to in outbox.receivers() {
+            if !self.served.contains(to) {
+                self.served.insert(to.clone());
+                start(to.clone());
             }
-        });
-        let committed = self.committed();
-        self.end_poll();
-        !self.is_halted() && committed.await.is_ok()
+        }
+        self.note(gate);
     }
 
-    /// Commits the removal of delivered messages after `pause`, unless a turn does so meanwhile.
-    pub(crate) async fn tidy_after(&self, pause: impl Future<Output = ()>) {
-        if std::mem::replace(&mut self.books.borrow_mut().post.will_tidy, true) {
-            return;
-        }
-        pause.await;
-        self.books.borrow_mut().post.will_tidy = false;
-        if self.books.borrow().post.is_untidy && self.status() == Status::Live && !self.is_halted()
-        {
-            self.change(|books| books.open.touches = true);
-        }
-    }
-
-    pub(super) fn seal_post(&self, books: &mut Books, is_new_version: bool, open: OpenPost) {
-        books.post.is_untidy &= !is_new_version;
-        if is_new_version && self.version.get() == 1 {
-            self.serve_all(books);
-        }
-        if open.is_empty() {
-            return;
-        }
-        let outbox =
-            books.record.outbox.get_or_insert_with(|| Outbox::new(self.gate.storage().random()));
-        for (to, number) in open.given_up {
-            outbox.remove_through(&to, number);
-        }
-        for (to, message) in open.sent {
-            if !std::mem::replace(&mut books.post.has_sent, true) {
-                outbox.skip_numbers(self.gate.storage().earliest_time());
-            }
-            books.post.serve(&to);
-            outbox.push(to, OutboxMessage { version: self.version.get(), ..message });
-        }
-        self.note_outbox(outbox);
-    }
-
-    fn note_outbox(&self, outbox: &Outbox) {
-        if !self.is_closed.get() {
-            self.gate.storage().outboxes.note(self.gate.id(), Some(outbox));
+    fn note(&self, gate: &Gate) {
+        if self.sealed.is_some() {
+            // The tasks may outlive the instance, whose outbox then no longer counts.
+            gate.storage().outboxes.note(gate.id(), self.start.as_ref().and(self.sealed()));
         }
     }
 }
 
-impl Books {
-    /// The messages that count towards the outbox's limit.
-    fn unsettled(&self) -> impl Iterator<Item = &bytes::Bytes> {
-        let sealed = self.record.outbox.iter().flat_map(|it| it.messages()).map(|it| &it.body);
-        let returns = self.record.reminders.returns().flat_map(|it| &it.value).map(|it| &it.bytes);
-        sealed.chain(returns).chain(self.open.post.sent.iter().map(|(_, message)| &message.body))
+impl Participant for OutboxPart {
+    fn load(bird: &mut Committed) -> Self {
+        Self { sealed: bird.record.outbox.take(), ..Self::default() }
+    }
+
+    fn has_changes(&self) -> bool {
+        self.open.tidies || !self.open.sent.is_empty() || !self.open.given_up.is_empty()
+    }
+
+    fn seal(&mut self, turn: Turn<'_>, _: &mut Changes) {
+        self.is_untidy &= !turn.has_changes;
+        let is_first_version = turn.has_changes && turn.version == 1;
+        if !self.has_changes() && !is_first_version {
+            return;
+        }
+        let (OpenTurn { sent, given_up, .. }, storage) =
+            (take(&mut self.open), turn.gate.storage());
+        for (to, number) in given_up {
+            self.sealed.iter_mut().for_each(|outbox| _ = outbox.remove_through(&to, number));
+        }
+        for (to, message) in sent {
+            let outbox = self.sealed.get_or_insert_with(|| Outbox::new(storage.random()));
+            if !std::mem::replace(&mut self.has_sent, true) {
+                outbox.skip_numbers(storage.earliest_time());
+            }
+            outbox.push(to, OutboxMessage { version: turn.version, ..message });
+        }
+        self.serve_all(turn.gate);
+    }
+
+    fn discard(&mut self) -> Result<(), String> {
+        self.open = OpenTurn::default();
+        Ok(())
+    }
+
+    fn record(&self, record: &mut Record) {
+        record.outbox.clone_from(&self.sealed);
+    }
+
+    fn close(&mut self, gate: &Gate) {
+        self.start = None;
+        self.note(gate);
+    }
+}
+
+/// A number of messages, and their size.
+#[derive(Clone, Copy, Debug, Default)]
+struct Load {
+    messages: usize,
+    bytes: usize,
+}
+
+impl Load {
+    fn of<'a>(bodies: impl Iterator<Item = &'a Bytes>) -> Self {
+        bodies.fold(Self::default(), |Self { messages, bytes }, body| Self {
+            messages: messages + 1,
+            bytes: bytes + body.len(),
+        })
+    }
+
+    /// Checks an outbox that would have this load, of which `one` is for the receiver `to`.
+    fn check(self, gate: &Gate, to: &BirdName, one: Self) -> Result<(), OutboxError> {
+        let exceeds = |it: Self, most: Self| it.messages > most.messages || it.bytes > most.bytes;
+        if exceeds(one, MAX_LOAD_OF_ONE) {
+            return Err(OutboxError::FullFor(to.clone()));
+        }
+        if exceeds(self, MAX_LOAD) {
+            return Err(OutboxError::Full);
+        }
+        Limit::Messages.watch(gate, self.messages, MAX_LOAD.messages);
+        Limit::OutboxBytes.watch(gate, self.bytes, MAX_LOAD.bytes);
+        Limit::MessagesForOne.watch(gate, one.messages, MAX_LOAD_OF_ONE.messages);
+        Limit::BytesForOne.watch(gate, one.bytes, MAX_LOAD_OF_ONE.bytes);
+        Ok(())
     }
 }

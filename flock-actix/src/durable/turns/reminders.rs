@@ -1,203 +1,251 @@
-//! How turns set, cancel and fire the bird's reminders.
+//! The bird's reminders as a participant of turns: how turns set, cancel and fire them.
 
 use std::sync::atomic::Ordering;
 use std::task::{Poll, Waker};
 
 use flock_proto::{BirdName, Event, MAX_REMINDERS};
 
-use crate::durable::gate::HeldAnswer;
+use crate::durable::gate::Gate;
 use crate::durable::headroom::Limit;
-use crate::durable::reminders::{PendingChange, ReminderList, StoredReminder};
-use crate::durable::turns::firing::{Failure, Firing, Outcome};
-use crate::durable::turns::{Books, Turns};
-use crate::error::{CallError, RequestError};
+use crate::durable::record::Record;
+use crate::durable::reminders::{ReminderList, StoredReminder};
+use crate::durable::turns::at_risk::AtRisk;
+use crate::durable::turns::firing::{Failure, Firing, Outcome, Overruled};
+use crate::durable::turns::participant::{Committed, Participant, Turn, Unsealed};
+use crate::error::RequestError;
+use crate::store::Changes;
 
-impl Turns {
-    /// Reads the bird's reminders, with the changes of the open turn.
-    pub(crate) fn reminders<R>(&self, read: impl FnOnce(&ReminderList) -> R) -> R {
-        let books = self.books.borrow();
-        read(books.open.reminders.as_ref().unwrap_or(&books.record.reminders))
+#[derive(Default)]
+pub(crate) struct Reminders {
+    sealed: ReminderList,
+    /// Set if the open turn has changed the list.
+    open: Option<ReminderList>,
+    firing: Option<Box<Firing>>,
+    at_risk: AtRisk,
+    interrupted: Option<Box<StoredReminder>>,
+}
+
+impl Reminders {
+    /// The reminders, with the changes of the open turn.
+    pub(crate) fn list(&self) -> &ReminderList {
+        self.open.as_ref().unwrap_or(&self.sealed)
     }
 
     /// Sets or cancels a reminder in the open turn.
-    pub(crate) fn put_reminder(
-        &self,
+    pub(crate) fn put(
+        &mut self,
+        turn: Turn<'_>,
         name: &BirdName,
-        reminder: Option<StoredReminder>,
+        new: Option<StoredReminder>,
     ) -> Result<(), RequestError> {
-        self.replace_reminder(name, reminder, false)
+        self.replace(turn, name, new, |_| false)
+    }
+
+    /// Like [`Self::put`], for the handle `Reminders`, which never drops a firing that is due.
+    pub(super) fn put_by_handle(
+        &mut self,
+        turn: Turn<'_>,
+        name: &BirdName,
+        new: Option<StoredReminder>,
+    ) -> Result<(), RequestError> {
+        self.replace(turn, name, new, |old| old.retry.is_none())
     }
 
     /// `hatch` and `started` run at each wake-up, and so must neither drop nor keep postponing what an
-    /// earlier instance has set. The handle `Reminders` never drops a firing that is due.
-    fn replace_reminder(
-        &self,
+    /// earlier instance has set. In later turns, `spares` says whether an old reminder that is due stays.
+    fn replace(
+        &mut self,
+        turn: Turn<'_>,
         name: &BirdName,
-        reminder: Option<StoredReminder>,
-        is_by_handle: bool,
+        mut new: Option<StoredReminder>,
+        spares: fn(&StoredReminder) -> bool,
     ) -> Result<(), RequestError> {
-        if reminder.is_some() {
-            self.reminders(|list| list.check_room(name))?;
+        if let Some(new) = &mut new {
+            self.list().check_room(name)?;
+            new.setting.version = turn.version;
         }
-        let mut old = self.reminders(|list| list.named(name).min_by_key(|it| it.due).cloned());
-        if let Some(firing) = &mut self.books.borrow_mut().firing
-            && firing.reminder.name == *name
-        {
-            (firing.is_overruled, old) = (true, None);
+        let old = self.list().named(name).min_by_key(|it| it.due).cloned();
+        let mut old =
+            old.filter(|it| if turn.is_first { it.setting.version == 0 } else { spares(it) });
+        if let Some(firing) = self.firing.as_mut().filter(|it| it.reminder.name == *name) {
+            (firing.overruled, old) = (firing.overruled.max(Overruled::InOpenTurn), None);
         }
-        let (now, is_first_turn) =
-            (self.gate.storage().system_time(), self.count.load(Ordering::Relaxed) <= 1);
-        old.take_if(|old| match is_first_turn {
-            true => old.setting.version > 0,
-            false => !is_by_handle || old.retry.is_some(),
-        });
-        let reminder = reminder.map(|mut it| {
-            it.setting.version = self.version.get() + 1;
-            it
-        });
-        let new = match (old, reminder) {
-            (Some(old), Some(new)) if is_first_turn && new.only_postpones(&old, now) => {
+        let now = turn.gate.storage().system_time();
+        let new = match (old, new) {
+            (Some(old), Some(new)) if turn.is_first && new.only_postpones(&old, now) => {
                 [None, Some(StoredReminder { due: old.due, retry: old.retry, ..new })]
             }
             (Some(old), Some(new)) if (old.due..new.due).contains(&now) => [Some(old), Some(new)],
             (_, new) => [None, new],
         };
-        if self.reminders(|list| list.named(name).ne(new.iter().flatten())) {
-            self.change(|books| books.put_reminder(name, new.into_iter().flatten()));
-            Limit::Reminders.watch(&self.gate, self.reminders(ReminderList::count), MAX_REMINDERS);
+        if self.list().named(name).ne(new.iter().flatten()) {
+            self.set(name, new.into_iter().flatten());
+            Limit::Reminders.watch(turn.gate, self.list().count(), MAX_REMINDERS);
         }
         Ok(())
     }
 
-    pub(super) fn grant(&self, PendingChange { change, answer }: PendingChange) {
-        let changed = change.map_or(Ok(()), |(name, new)| self.replace_reminder(&name, new, true));
-        let list = changed.map(|()| self.reminders(Clone::clone));
-        // The sends fail if nobody waits any more.
-        if list.is_err() || self.books.borrow().is_hatching {
-            return drop(answer.send(list));
-        }
-        let release = Box::new(move |verdict: Result<(), CallError>| {
-            drop(answer.send(verdict.map_err(|_| RequestError::NoSuchBird).and(list)));
-        });
-        self.change(|books| books.open.waiters.push(HeldAnswer { since: 0, needs: 0, release }));
+    fn set(&mut self, name: &BirdName, new: impl IntoIterator<Item = StoredReminder>) {
+        self.open.get_or_insert_with(|| self.sealed.clone()).put(name, new);
     }
 
-    /// The reminder that was firing when the instance ended.
-    pub(crate) fn interrupted(&self) -> Option<StoredReminder> {
-        self.books.borrow().interrupted.clone()
-    }
-
-    /// Reports the handlers that the end of this instance has cut off for good.
-    pub(crate) fn report_cut_handlers(&self) {
-        self.books.borrow_mut().at_risk.report(&self.gate);
+    /// Adds the reminder that brings an undelivered message back.
+    pub(crate) fn add_return(&mut self, turn: Turn<'_>, mut back: StoredReminder) {
+        back.setting.version = turn.version;
+        self.set(&back.name.clone(), [back]);
     }
 
     /// Postpones a reminder that an earlier instance didn't finish, unless it has changed since.
-    pub(crate) fn back_off(&self, reminder: &StoredReminder) {
-        if self.reminders(|list| list.all().contains(reminder)) {
-            let mut again = reminder.again(self.gate.storage().system_time());
+    pub(crate) fn back_off(&mut self, turn: Turn<'_>, reminder: &StoredReminder) {
+        if self.list().all().contains(reminder) {
+            let mut again = reminder.again(turn.gate.storage().system_time());
             // This instance has loaded the reminder, and has versions of its own.
             again.setting.version = 0;
-            let successor = self.reminders(|list| list.successor_of(reminder));
-            let both = successor.into_iter().chain([again]);
-            self.change(|books| books.put_reminder(&reminder.name, both));
+            self.set(&reminder.name, self.list().successor_of(reminder).into_iter().chain([again]));
         }
-    }
-
-    pub(crate) fn is_firing(&self) -> bool {
-        self.books.borrow().firing.is_some()
     }
 
     /// When the bird must next look at its reminders, in microseconds since 1970.
     #[inline]
     pub(crate) fn wake_at(&self) -> Option<i64> {
-        let books = self.books.borrow();
-        books.firing.as_ref().map(|it| it.deadline).or_else(|| books.record.reminders.wake_at())
+        self.firing.as_ref().map(|it| it.deadline).or_else(|| self.sealed.wake_at())
     }
 
-    /// Fires the earliest reminder, if it is due and no other is being handled. `handle` runs the
-    /// first turn of the bird's handler. Pending until the turn that has set the reminder is committed.
-    pub(crate) fn fire(
-        &self,
-        task: &Waker,
-        handle: impl FnOnce(&StoredReminder) -> Outcome,
-    ) -> Poll<()> {
-        let now = self.gate.storage().system_time();
-        let due =
-            self.reminders(|list| list.all().first().filter(|it| it.fires_at() <= now).cloned());
-        let Some(due) = due.filter(|_| !self.is_firing()) else { return Poll::Ready(()) };
-        if self.gate.stalls_for(due.setting.version) {
+    pub(crate) const fn is_firing(&self) -> bool {
+        self.firing.is_some()
+    }
+
+    /// Begins to fire the earliest reminder, if it is due and no other is being handled. Pending until
+    /// the turn that has set it is committed.
+    pub(crate) fn begin_firing(&mut self, gate: &Gate) -> Poll<Option<StoredReminder>> {
+        let now = gate.storage().system_time();
+        let due = self.list().all().first().filter(|it| it.fires_at() <= now && !self.is_firing());
+        let Some(due) = due.cloned() else { return Poll::Ready(None) };
+        if gate.stalls_for(due.setting.version) {
             return Poll::Pending;
         }
-        let successor = self.reminders(|list| list.successor_of(&due));
-        self.change(|books| books.firing = Some(Firing::new(due.clone(), successor.clone(), now)));
-        let outcome = handle(&due);
-        {
-            let books = &mut *self.books.borrow_mut();
-            let has_changes = books.open.has_changes();
-            let Some(firing) = &mut books.firing else { return Poll::Ready(()) };
-            firing.outcome = Some((outcome, task.clone()));
-            if has_changes && !firing.is_overruled {
-                firing.is_advanced = true;
-                books.put_reminder(&due.name, successor.or_else(|| due.next(now)));
-            }
-            if has_changes {
-                books.at_risk.begin(&self.gate, due.name, self.version.get() + 1);
-            }
-        }
-        self.end_turn();
-        Poll::Ready(())
+        self.firing = Some(Firing::new(due.clone(), self.list().successor_of(&due), now).into());
+        Poll::Ready(Some(due))
     }
 
-    /// If the handler of the firing reminder has finished, records its result in the open turn.
-    pub(super) fn follow_firing(&self) {
-        let books = &mut *self.books.borrow_mut();
-        let Some(firing) = &mut books.firing else { return };
-        let storage = self.gate.storage();
-        let now = storage.system_time();
-        let Poll::Ready(outcome) = firing.poll(now) else { return };
-        let Some(Firing { reminder, successor, is_advanced, is_overruled, .. }) =
-            books.firing.take()
-        else {
-            return;
-        };
+    /// If the handler's first turn has changes, removes the firing in that turn.
+    pub(crate) fn on_first_turn(&mut self, turn: Turn<'_>, may_await: bool) {
+        let Some(firing) = self.firing.as_mut().filter(|_| turn.has_changes) else { return };
+        let name = firing.reminder.name.clone();
+        if firing.overruled == Overruled::No {
+            firing.is_advanced = true;
+            let next = firing.next(firing.began);
+            self.set(&name, next);
+        }
+        if may_await {
+            self.at_risk.begin(turn.gate, name, turn.version);
+        }
+    }
+
+    /// From now on, the end of each turn polls for the handler's result.
+    pub(crate) fn await_outcome(&mut self, outcome: Outcome, task: &Waker) {
+        if let Some(firing) = &mut self.firing {
+            firing.outcome = Some((outcome, task.clone()));
+        }
+    }
+
+    /// Records the result of the firing's handler in the open turn.
+    fn finish(&mut self, gate: &Gate, firing: Firing, outcome: Result<(), Failure>) {
+        let (storage, name) = (gate.storage(), firing.reminder.name.clone());
+        let (now, is_overruled) = (storage.system_time(), firing.overruled != Overruled::No);
         if matches!(outcome, Err(Failure::Unfinished(_))) {
-            books.at_risk.give_up(&self.gate);
+            self.at_risk.give_up(gate);
         }
         match outcome {
             Ok(()) => {
-                storage
-                    .counters
-                    .reminders
-                    .fetch_add((!reminder.is_return).into(), Ordering::Relaxed);
-                if !is_advanced && !is_overruled {
-                    books.put_reminder(&reminder.name, successor.or_else(|| reminder.next(now)));
+                let is_own = !firing.reminder.is_return;
+                storage.counters.reminders.fetch_add(is_own.into(), Ordering::Relaxed);
+                if !firing.is_advanced && !is_overruled {
+                    self.set(&name, firing.next(now));
                 }
             }
             // Its changes are committed without it, so another firing would repeat them.
-            Err(Failure::Unfinished(_)) if is_advanced => {}
+            Err(Failure::Unfinished(_)) if firing.is_advanced => {}
             Err(Failure::Retry(why) | Failure::Unfinished(why)) => {
                 if !is_overruled {
-                    let both = successor.into_iter().chain([reminder.again(now)]);
-                    books.put_reminder(&reminder.name, both);
+                    self.set(
+                        &name,
+                        firing.successor.into_iter().chain([firing.reminder.again(now)]),
+                    );
                 }
-                let bird = self.gate.name().clone();
-                storage.report(Event::ReminderFailed { bird, reminder: reminder.name, why });
+                storage.report(Event::ReminderFailed {
+                    bird: gate.name().clone(),
+                    reminder: name,
+                    why,
+                });
             }
         }
-        books.at_risk.finish(self.version.get() + u64::from(books.open.has_changes()));
         // The next reminder may be due, or need a timer.
-        self.gate.wake_task();
+        gate.wake_task();
+    }
+
+    /// Warns if the bird yields while a handler runs that nothing would repeat.
+    pub(crate) fn on_yield(&self, gate: &Gate) {
+        if let Some(firing) = self.firing.as_ref().filter(|_| self.at_risk.is_running()) {
+            gate.storage().warnings.warn_of_handler(gate, &firing.reminder);
+        }
+    }
+
+    /// The reminder that was firing when the instance ended.
+    pub(crate) fn interrupted(&self) -> Option<StoredReminder> {
+        self.interrupted.as_deref().cloned()
+    }
+
+    /// Reports the handlers that the end of this instance has cut off for good.
+    pub(crate) fn report_cut_handlers(&mut self, gate: &Gate) {
+        self.at_risk.report(gate);
+    }
+
+    fn settle_overruling(&mut self, to: Overruled) {
+        let firing = self.firing.iter_mut().filter(|it| it.overruled == Overruled::InOpenTurn);
+        firing.for_each(|it| it.overruled = to);
     }
 }
 
-impl Books {
-    pub(super) fn put_reminder(
-        &mut self,
-        name: &BirdName,
-        new: impl IntoIterator<Item = StoredReminder>,
-    ) {
-        let sealed = &self.record.reminders;
-        self.open.reminders.get_or_insert_with(|| sealed.clone()).put(name, new);
+impl Participant for Reminders {
+    fn load(bird: &mut Committed) -> Self {
+        Self { sealed: std::mem::take(&mut bird.record.reminders), ..Self::default() }
+    }
+
+    fn has_changes(&self) -> bool {
+        self.open.is_some()
+    }
+
+    fn prepare(&mut self, turn: Turn<'_>) -> Result<(), Unsealed> {
+        // Undoing a method must not take another handler's result with it.
+        if let Some(firing) = self.firing.as_mut().filter(|_| !turn.is_method)
+            && let Poll::Ready(outcome) = firing.poll(turn.gate.storage().system_time())
+            && let Some(firing) = self.firing.take()
+        {
+            self.finish(turn.gate, *firing, outcome);
+        }
+        Ok(())
+    }
+
+    fn seal(&mut self, turn: Turn<'_>, _: &mut Changes) {
+        self.open.take().into_iter().for_each(|list| self.sealed = list);
+        self.settle_overruling(Overruled::Yes);
+        if !self.is_firing() {
+            self.at_risk.finish(turn.version - u64::from(!turn.has_changes));
+        }
+    }
+
+    fn discard(&mut self) -> Result<(), String> {
+        self.open = None;
+        self.settle_overruling(Overruled::No);
+        Ok(())
+    }
+
+    fn record(&self, record: &mut Record) {
+        record.reminders.clone_from(&self.sealed);
+    }
+
+    fn close(&mut self, _: &Gate) {
+        self.interrupted = self.firing.take().map(|firing| firing.reminder.into());
     }
 }

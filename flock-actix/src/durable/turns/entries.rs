@@ -1,0 +1,192 @@
+//! The entries of one map with their types, and what the open turn has done to them.
+
+use std::borrow::Borrow;
+use std::cell::RefCell;
+use std::collections::{BTreeMap, BTreeSet};
+
+use bytes::Bytes;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+
+use crate::codec::{self, Format};
+use crate::durable::gate::Gate;
+use crate::durable::headroom::Limit;
+use crate::durable::turns::participant::Unsealed;
+use crate::durable::turns::state::Decode;
+use crate::error::CallError;
+use crate::store::Changes;
+
+const MAX_KEY: usize = 512;
+
+pub(crate) struct Entries<K, V> {
+    all: BTreeMap<K, V>,
+    max_value: usize,
+    /// What the open turn has done, in the order in which it is applied to the store.
+    is_cleared: bool,
+    removed: Vec<K>,
+    changed: BTreeSet<K>,
+    /// `None` if the species has no methods.
+    undo: Option<UndoLog<K, V>>,
+}
+
+/// What the open turn has replaced. Values are kept encoded, because the bird gets the old ones.
+struct UndoLog<K, V> {
+    encode: fn(&V) -> Result<Vec<u8>, CallError>,
+    decode: Decode<V>,
+    /// `None` for a key that had no entry.
+    before: BTreeMap<K, Option<Result<Vec<u8>, CallError>>>,
+    /// The entries at the turn's first `clear`. Later changes needn't be noted.
+    cleared: Option<BTreeMap<K, V>>,
+}
+
+/// A map without its types.
+pub(crate) trait AnyEntries {
+    /// Encodes what the open turn has changed, as if the bird had no other map.
+    fn changes(&self, gate: &Gate) -> Result<Changes, Unsealed>;
+    /// Follows a successful call of `changes`.
+    fn keep(&self);
+    fn restore(&self) -> Result<(), String>;
+}
+
+impl<K: Ord + Clone, V> Entries<K, V> {
+    pub(crate) fn new(all: BTreeMap<K, V>, max_value: usize, decode: Option<Decode<V>>) -> Self
+    where
+        V: Serialize + DeserializeOwned,
+    {
+        let encode =
+            |value: &V| Ok(codec::encode_for("a value", Format::Extended, value)?.0.clone());
+        let undo =
+            decode.map(|decode| UndoLog { encode, decode, before: BTreeMap::new(), cleared: None });
+        Self {
+            all,
+            max_value,
+            is_cleared: false,
+            removed: Vec::new(),
+            changed: BTreeSet::new(),
+            undo,
+        }
+    }
+
+    pub(crate) fn insert(&mut self, key: K, value: V) -> Option<V> {
+        self.note(&key);
+        self.changed.insert(key.clone());
+        self.all.insert(key, value)
+    }
+
+    pub(crate) fn get_mut<Q: Ord + ?Sized>(&mut self, key: &Q) -> Option<&mut V>
+    where
+        K: Borrow<Q>,
+    {
+        let own = self.all.get_key_value(key)?.0.clone();
+        self.note(&own);
+        self.changed.insert(own);
+        self.all.get_mut(key)
+    }
+
+    pub(crate) fn remove<Q: Ord + ?Sized>(&mut self, key: &Q) -> Option<V>
+    where
+        K: Borrow<Q>,
+    {
+        let (own, value) = self.all.remove_entry(key)?;
+        self.undo.iter_mut().for_each(|undo| undo.note(&own, Some(&value)));
+        self.changed.remove(key);
+        self.removed.push(own);
+        Some(value)
+    }
+
+    pub(crate) fn clear(&mut self) {
+        let all = std::mem::take(&mut self.all);
+        if let Some(undo) = &mut self.undo {
+            undo.cleared.get_or_insert(all);
+        }
+        (self.is_cleared, self.removed, self.changed) = (true, Vec::new(), BTreeSet::new());
+    }
+
+    fn note(&mut self, key: &K) {
+        if let Some(undo) = &mut self.undo {
+            // The map's own key counts, as equal keys may have different encodings.
+            let (own, value) = self.all.get_key_value(key).unzip();
+            undo.note(own.unwrap_or(key), value);
+        }
+    }
+}
+
+impl<K, V> Entries<K, V> {
+    pub(crate) const fn all(&self) -> &BTreeMap<K, V> {
+        &self.all
+    }
+
+    fn forget_turn(&mut self) {
+        (self.is_cleared, self.removed, self.changed) = Default::default();
+        if let Some(undo) = &mut self.undo {
+            (undo.before, undo.cleared) = Default::default();
+        }
+    }
+}
+
+impl<K: Ord + Clone, V> UndoLog<K, V> {
+    fn note(&mut self, key: &K, value: Option<&V>) {
+        if self.cleared.is_none() && !self.before.contains_key(key) {
+            self.before.insert(key.clone(), value.map(self.encode));
+        }
+    }
+}
+
+impl<K, V> AnyEntries for RefCell<Entries<K, V>>
+where
+    K: Ord + Serialize + DeserializeOwned,
+    V: Serialize + DeserializeOwned,
+{
+    fn changes(&self, gate: &Gate) -> Result<Changes, Unsealed> {
+        // Mutably, so that `keep` can't fail.
+        let map = self.try_borrow_mut().or(Err(Unsealed::Guarded))?;
+        let mut changes = Changes { clears_entries: map.is_cleared, ..Changes::default() };
+        // A key that can't be stored was added in this turn.
+        changes.entries.extend(map.removed.iter().flat_map(encode_key).map(|key| (key, None)));
+        for (key, value) in map.changed.iter().filter_map(|key| map.all.get_key_value(key)) {
+            let value = encode(value, map.max_value, "a value").map_err(unstorable)?;
+            Limit::ValueBytes.watch(gate, value.len(), map.max_value);
+            changes.entries.insert(encode_key(key).map_err(unstorable)?, Some(value));
+        }
+        Ok(changes)
+    }
+
+    fn keep(&self) {
+        self.borrow_mut().forget_turn();
+    }
+
+    fn restore(&self) -> Result<(), String> {
+        let map = &mut *self.try_borrow_mut().or(Err("a guard of a map is held"))?;
+        let undo = map.undo.as_mut().ok_or("the species has no methods")?;
+        if let Some(all) = undo.cleared.take() {
+            map.all = all;
+        }
+        for (key, before) in std::mem::take(&mut undo.before) {
+            let before = before.map(|bytes| (undo.decode)(&bytes?)).transpose();
+            map.all.remove(&key);
+            map.all.extend(before.map_err(|error| error.text().to_owned())?.map(|it| (key, it)));
+        }
+        map.forget_turn();
+        Ok(())
+    }
+}
+
+pub(super) fn unstorable(why: String) -> Unsealed {
+    Unsealed::Unstorable(format!("the bird's map can't be stored, and the change is undone: {why}"))
+}
+
+pub(crate) fn encode_key<K: Serialize + DeserializeOwned>(key: &K) -> Result<Bytes, String> {
+    encode(key, MAX_KEY, "a key")
+}
+
+fn encode<T: Serialize + DeserializeOwned>(
+    it: &T,
+    limit: usize,
+    what: &str,
+) -> Result<Bytes, String> {
+    let bytes = codec::encode_args(what, Format::Extended, it)?;
+    match bytes.len() {
+        length if length <= limit => Ok(bytes),
+        length => Err(format!("{what} has {length} bytes, more than the limit of {limit}")),
+    }
+}

@@ -1,0 +1,243 @@
+//! The bird's maps as a participant of turns. They share the bird's entries in the store, and their limits.
+
+use std::collections::{BTreeMap, HashMap};
+use std::rc::Rc;
+
+use bytes::Bytes;
+use xxhash_rust::xxh3::xxh3_64;
+
+use crate::durable::gate::Gate;
+use crate::durable::headroom::Limit;
+use crate::durable::key_space::KeySpace;
+use crate::durable::record::Record;
+use crate::durable::turns::entries::{AnyEntries, unstorable};
+use crate::durable::turns::participant::{Committed, Participant, Turn, Unsealed};
+use crate::store::{Capabilities, Changes};
+
+/// A bird reads all its maps before it hatches, and a deletion erases them in one commit. Both must
+/// end well within the time limits of calls and of the store.
+const MAX_ENTRIES: usize = 500_000;
+const MAX_BYTES: usize = 64 << 20;
+
+const MAX_MAPS: usize = 32;
+const MAX_CHANGES_PER_TURN: usize = 50_000;
+const MAX_BYTES_PER_TURN: usize = 16 << 20;
+
+pub(crate) struct Maps {
+    /// The stored maps that `hatch` has yet to ask for.
+    loaded: BTreeMap<KeySpace, Vec<(Bytes, Bytes)>>,
+    open: Vec<Map>,
+    /// The number and the size of all sealed entries, also of the maps that aren't open.
+    usage: Usage,
+    prepared_usage: Usage,
+    is_changed: bool,
+    /// The flags of the record.
+    has_map: bool,
+    has_named: bool,
+}
+
+/// The position of a map among those of its instance.
+#[derive(Clone, Copy)]
+pub(crate) struct MapId(usize);
+
+struct Map {
+    space: KeySpace,
+    entries: Rc<dyn AnyEntries>,
+    /// The size of each sealed entry, by the hash of its encoded key.
+    sizes: HashMap<u64, usize>,
+    is_changed: bool,
+    prepared: Option<Changes>,
+}
+
+#[derive(Clone, Copy, Default)]
+struct Usage {
+    entries: usize,
+    bytes: usize,
+}
+
+impl Maps {
+    /// The entries of a map as they were loaded.
+    pub(crate) fn loaded(&self, space: &KeySpace) -> Result<Vec<(Bytes, Bytes)>, String> {
+        if self.open.iter().any(|it| it.space == *space) {
+            return Err(format!("the bird has {space} already; give each map a name of its own"));
+        }
+        if self.open.len() == MAX_MAPS {
+            return Err(format!("a bird has at most {MAX_MAPS} maps; use an enum as a key"));
+        }
+        Ok(self.loaded.get(space).cloned().unwrap_or_default())
+    }
+
+    pub(crate) fn attach(&mut self, space: KeySpace, entries: Rc<dyn AnyEntries>) -> MapId {
+        let loaded = self.loaded.remove(&space).unwrap_or_default();
+        let sizes = loaded.iter().map(|(key, it)| (xxh3_64(key), key.len() + it.len())).collect();
+        // Most birds have one map, and a nest has many birds.
+        self.open.reserve_exact(1);
+        self.open.push(Map { space, entries, sizes, is_changed: false, prepared: None });
+        MapId(self.open.len() - 1)
+    }
+
+    pub(super) fn on_hatched(&mut self, gate: &Gate) {
+        for space in std::mem::take(&mut self.loaded).into_keys() {
+            gate.storage().warnings.warn_of_unused_map(gate, space);
+        }
+    }
+
+    /// Makes the open turn write the entries of this map that have changed.
+    pub(crate) fn write(&mut self, MapId(place): MapId) {
+        self.is_changed = true;
+        self.open.get_mut(place).into_iter().for_each(|map| map.is_changed = true);
+    }
+
+    /// Whether the bird has a named map in the store once the open turn is sealed.
+    fn will_have_named(&self) -> bool {
+        self.has_named || self.open.iter().any(|it| it.is_changed && it.space.name().is_some())
+    }
+
+    fn check_format(&self, gate: &Gate) -> Result<(), String> {
+        if self.will_have_named() {
+            gate.storage().store.capabilities().require(Capabilities::NAMED_MAPS)?;
+            if let Some(nest) = gate.storage().older_nest().filter(|_| !self.has_named) {
+                return Err(format!(
+                    "the nest {nest} runs a version of Flock without named maps; upgrade all nests"
+                ));
+            }
+        }
+        Ok(())
+    }
+}
+
+impl Participant for Maps {
+    fn load(bird: &mut Committed) -> Self {
+        let (mut loaded, mut usage) = (BTreeMap::<_, Vec<_>>::new(), Usage::default());
+        for (key, value) in std::mem::take(&mut bird.entries) {
+            let (space, key) = KeySpace::split(&key);
+            usage.add(key.len() + value.len());
+            loaded.entry(space).or_default().push((key, value));
+        }
+        let Record { has_map, has_named_maps: has_named, .. } = bird.record;
+        Self {
+            loaded,
+            open: Vec::new(),
+            usage,
+            prepared_usage: usage,
+            is_changed: false,
+            has_map,
+            has_named,
+        }
+    }
+
+    fn has_changes(&self) -> bool {
+        self.is_changed
+    }
+
+    fn prepare(&mut self, turn: Turn<'_>) -> Result<(), Unsealed> {
+        if !self.is_changed || turn.deletes {
+            return Ok(());
+        }
+        self.check_format(turn.gate).map_err(unstorable)?;
+        let (mut usage, mut written) = (self.usage, Usage::default());
+        for map in self.open.iter_mut().filter(|it| it.is_changed) {
+            let changes = map.entries.changes(turn.gate)?;
+            map.count(&changes, &mut usage, &mut written);
+            map.prepared = Some(changes);
+        }
+        self.prepared_usage = usage;
+        usage.check(turn.gate, written).map_err(unstorable)
+    }
+
+    fn seal(&mut self, turn: Turn<'_>, changes: &mut Changes) {
+        if !std::mem::take(&mut self.is_changed) || turn.deletes {
+            return;
+        }
+        (self.usage, self.has_named) = (self.prepared_usage, self.will_have_named());
+        // A build without maps may have deleted an earlier bird, and left its entries behind.
+        changes.clears_entries |= !std::mem::replace(&mut self.has_map, true);
+        for map in &mut self.open {
+            if let Some(own) = map.prepared.take() {
+                map.keep(&own);
+                changes.absorb(if self.has_named { map.space.confine(own) } else { own });
+            }
+        }
+    }
+
+    fn discard(&mut self) -> Result<(), String> {
+        self.is_changed = false;
+        self.open.iter_mut().filter(|it| it.is_changed).try_for_each(|map| {
+            (map.is_changed, map.prepared) = (false, None);
+            map.entries.restore()
+        })
+    }
+
+    fn record(&self, record: &mut Record) {
+        (record.has_map, record.has_named_maps) = (self.has_map, self.has_named);
+    }
+
+    fn close(&mut self, _: &Gate) {
+        drop(std::mem::take(&mut self.open));
+    }
+}
+
+impl Map {
+    /// Applies changes of this map to the bird's `usage`, and adds them to what the turn has `written`.
+    fn count(&self, changes: &Changes, usage: &mut Usage, written: &mut Usage) {
+        if changes.clears_entries {
+            self.sizes.values().for_each(|size| usage.remove(*size));
+        }
+        for (key, value) in &changes.entries {
+            let size = key.len() + value.as_ref().map_or(0, Bytes::len);
+            let old = self.sizes.get(&xxh3_64(key)).filter(|_| !changes.clears_entries);
+            old.into_iter().for_each(|old| usage.remove(*old));
+            value.iter().for_each(|_| usage.add(size));
+            written.add(size);
+        }
+    }
+
+    fn keep(&mut self, changes: &Changes) {
+        self.is_changed = false;
+        self.entries.keep();
+        if changes.clears_entries {
+            self.sizes = HashMap::new();
+        }
+        for (key, value) in &changes.entries {
+            match value {
+                Some(value) => self.sizes.insert(xxh3_64(key), key.len() + value.len()),
+                None => self.sizes.remove(&xxh3_64(key)),
+            };
+        }
+    }
+}
+
+impl Usage {
+    const fn add(&mut self, size: usize) {
+        *self = Self { entries: self.entries + 1, bytes: self.bytes + size };
+    }
+
+    const fn remove(&mut self, size: usize) {
+        *self = Self {
+            entries: self.entries.saturating_sub(1),
+            bytes: self.bytes.saturating_sub(size),
+        };
+    }
+
+    fn check(self, gate: &Gate, written: Self) -> Result<(), String> {
+        let Self { entries, bytes } = written;
+        if entries > MAX_CHANGES_PER_TURN {
+            return Err(format!(
+                "one turn can change {MAX_CHANGES_PER_TURN} entries, not {entries}"
+            ));
+        }
+        if bytes > MAX_BYTES_PER_TURN {
+            return Err(format!("one turn can change {MAX_BYTES_PER_TURN} bytes, not {bytes}"));
+        }
+        let Self { entries, bytes } = self;
+        if entries > MAX_ENTRIES || bytes > MAX_BYTES {
+            return Err(format!(
+                "it would have {entries} entries and {bytes} bytes, but the limits for all maps of a \
+                 bird are {MAX_ENTRIES} and {MAX_BYTES}"
+            ));
+        }
+        Limit::Entries.watch(gate, entries, MAX_ENTRIES);
+        Limit::MapBytes.watch(gate, bytes, MAX_BYTES);
+        Ok(())
+    }
+}

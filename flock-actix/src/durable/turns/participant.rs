@@ -1,0 +1,101 @@
+//! The interface of all that takes part in a turn. To add a participant, implement the trait in a
+//! file of its own, and add a line to the list at the end of this one.
+
+use bytes::Bytes;
+
+use crate::durable::gate::Gate;
+use crate::durable::record::Record;
+use crate::store::Changes;
+
+/// One part of a bird. It keeps the changes of the open turn apart from what is sealed.
+///
+/// A turn ends in two steps: all participants prepare, and then all seal or all discard.
+pub(super) trait Participant {
+    /// Takes its share of what the store has.
+    fn load(bird: &mut Committed) -> Self
+    where
+        Self: Sized;
+
+    /// Whether the open turn needs a commit for this participant's sake.
+    fn has_changes(&self) -> bool;
+
+    /// Encodes the open turn's changes, and checks their limits. May be called again.
+    fn prepare(&mut self, _: Turn<'_>) -> Result<(), Unsealed> {
+        Ok(())
+    }
+
+    /// Makes the prepared changes part of the next version. Those that the store keeps beside the
+    /// row go into `changes`.
+    fn seal(&mut self, turn: Turn<'_>, changes: &mut Changes);
+
+    /// Goes back to the last sealed version. After an error, the instance must end.
+    fn discard(&mut self) -> Result<(), String>;
+
+    /// Writes what is sealed into the record of a commit.
+    fn record(&self, _: &mut Record) {}
+
+    /// Lets go of the user's values, because the instance has ended. `discard` follows.
+    fn close(&mut self, _: &Gate) {}
+}
+
+/// What an instance begins with.
+pub(crate) struct Committed {
+    pub(crate) record: Record,
+    pub(crate) entries: Vec<(Bytes, Bytes)>,
+    /// Whether the bird exists in the store.
+    pub(crate) has_row: bool,
+}
+
+/// What a participant knows about the open turn.
+#[derive(Clone, Copy)]
+pub(crate) struct Turn<'a> {
+    pub(super) gate: &'a Gate,
+    /// The version that commits the turn, if it has changes.
+    pub(super) version: u64,
+    /// Whether any participant has changes.
+    pub(super) has_changes: bool,
+    /// Whether this is the turn of `hatch` and `started`.
+    pub(super) is_first: bool,
+    /// Whether the turn is ending as that of a method, and so may yet be undone.
+    pub(super) is_method: bool,
+    pub(super) deletes: bool,
+}
+
+/// Why a turn can't be sealed.
+pub(crate) enum Unsealed {
+    /// A future holds a guard of the state or of a map.
+    Guarded,
+    Unstorable(String),
+}
+
+macro_rules! participants {
+    ($($name:ident: $type:ty,)*) => {
+        pub(crate) struct Participants {
+            $(pub(crate) $name: $type,)*
+        }
+
+        impl Participants {
+            pub(super) fn load(bird: &mut Committed) -> Self {
+                Self { $($name: Participant::load(bird),)* }
+            }
+
+            pub(super) fn has_changes(&self) -> bool {
+                $(self.$name.has_changes())||*
+            }
+
+            pub(super) fn each(&mut self) -> impl Iterator<Item = &mut dyn Participant> {
+                [$(&mut self.$name as &mut dyn Participant),*].into_iter()
+            }
+        }
+    };
+}
+
+participants! {
+    reminders: super::reminders::Reminders,
+    state: super::state::StatePart,
+    maps: super::maps::Maps,
+    outbox: super::outbox::OutboxPart,
+    receipts: super::receipts::Receipts,
+    events: super::events::Events,
+    row: super::row::RowPart,
+}

@@ -1,0 +1,109 @@
+//! The bird's receipts as a participant of turns.
+
+use std::collections::{BTreeMap, HashMap, HashSet, VecDeque};
+
+use bytes::Bytes;
+use flock_proto::Time;
+
+use crate::durable::turns::participant::{Committed, Participant, Turn};
+use crate::store::{Changes, Receipt};
+
+/// What an instance knows of its bird's receipts. The others are only in the store.
+///
+/// A receipt that another instance writes meanwhile does no harm, because the store then refuses
+/// this instance's next commit.
+#[derive(Default)]
+pub(crate) struct Receipts {
+    /// When the last look-up began, and its results.
+    looked_up: Time,
+    found: HashMap<Bytes, Option<Bytes>>,
+    /// Receipts that a look-up may not find yet, with the version that commits each.
+    written: HashMap<Bytes, (Bytes, u64)>,
+    by_version: VecDeque<(u64, Bytes)>,
+    /// The keys whose handlers have begun in this instance, and not finished.
+    running: HashSet<Bytes>,
+    open: BTreeMap<Bytes, Receipt>,
+}
+
+/// What an instance knows of one receipt.
+pub(crate) enum Known {
+    Value(Option<Bytes>),
+    Running,
+}
+
+impl Receipts {
+    pub(crate) fn knows(&self, key: &[u8]) -> bool {
+        self.running.contains(key) || self.written.contains_key(key) || self.found.contains_key(key)
+    }
+
+    /// Forgets the last look-up. A receipt is only looked up if it isn't known after this, so no
+    /// result of a look-up can be older than a receipt that this instance has written.
+    pub(crate) fn begin_look_up(&mut self, now: Time) {
+        self.looked_up = now;
+        self.forget_look_up();
+    }
+
+    /// Call this when no message waits, so that no result outlasts its receipt for long.
+    pub(crate) fn forget_look_up(&mut self) {
+        self.found = HashMap::new();
+    }
+
+    pub(crate) fn learn(&mut self, found: impl IntoIterator<Item = (Bytes, Option<Bytes>)>) {
+        self.found.extend(found);
+    }
+
+    pub(crate) fn get(&self, key: &[u8]) -> Option<Known> {
+        if self.running.contains(key) {
+            return Some(Known::Running);
+        }
+        let written = self.written.get(key).map(|(value, _)| Some(value.clone()));
+        written.or_else(|| self.found.get(key).cloned()).map(Known::Value)
+    }
+
+    pub(crate) fn set_running(&mut self, key: &Bytes, is_running: bool) {
+        match is_running {
+            true => self.running.insert(key.clone()),
+            false => self.running.remove(key),
+        };
+    }
+
+    /// Makes the open turn write a receipt.
+    pub(crate) fn put(&mut self, key: Bytes, receipt: Receipt) {
+        self.open.insert(key, receipt);
+    }
+
+    /// Forgets the receipts that the store has.
+    #[inline]
+    pub(crate) fn on_committed(&mut self, committed: u64) {
+        while let Some((_, key)) = self.by_version.pop_front_if(|(it, _)| *it <= committed) {
+            if self.written.get(&key).is_some_and(|(_, version)| *version <= committed) {
+                self.written.remove(&key);
+            }
+        }
+    }
+}
+
+impl Participant for Receipts {
+    fn load(_: &mut Committed) -> Self {
+        Self::default()
+    }
+
+    fn has_changes(&self) -> bool {
+        !self.open.is_empty()
+    }
+
+    fn seal(&mut self, turn: Turn<'_>, changes: &mut Changes) {
+        for (key, receipt) in std::mem::take(&mut self.open) {
+            turn.gate.rely_on_look_up(self.looked_up);
+            self.found.remove(&key);
+            self.written.insert(key.clone(), (receipt.value.clone(), turn.version));
+            self.by_version.push_back((turn.version, key.clone()));
+            changes.receipts.insert(key, receipt);
+        }
+    }
+
+    fn discard(&mut self) -> Result<(), String> {
+        self.open.clear();
+        Ok(())
+    }
+}

@@ -1,0 +1,134 @@
+//! The bird's state as a participant of turns. A turn that writes encodes all of it, and undoing
+//! decodes the last sealed bytes.
+
+use std::cell::RefCell;
+use std::rc::Rc;
+
+use bytes::Bytes;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+
+use crate::codec::{self, Format, Kept};
+use crate::durable::gate::Gate;
+use crate::durable::headroom::Limit;
+use crate::durable::record::{Record, State};
+use crate::durable::turns::participant::{Committed, Participant, Turn, Unsealed};
+use crate::error::CallError;
+use crate::store::Changes;
+
+/// Decodes a value when a turn is undone. Only a species with methods needs one.
+pub(crate) type Decode<T> = Box<dyn Fn(&[u8]) -> Result<T, CallError>>;
+
+pub(crate) struct StatePart {
+    sealed: Option<State>,
+    /// `None` until `hatch` asks for the state.
+    value: Option<Box<dyn Value>>,
+    is_written: bool,
+    prepared: Option<State>,
+    /// What undoing goes back to while a new bird has no sealed state.
+    initial: Option<Bytes>,
+}
+
+/// The state with its type.
+pub(crate) struct Typed<T> {
+    pub(crate) value: Rc<RefCell<T>>,
+    pub(crate) version: u32,
+    pub(crate) max_bytes: usize,
+    pub(crate) decode: Option<Decode<T>>,
+}
+
+trait Value {
+    fn encode(&self, gate: &Gate) -> Result<State, Unsealed>;
+    fn can_restore(&self) -> bool;
+    fn restore(&self, bytes: &[u8]) -> Result<(), String>;
+}
+
+impl StatePart {
+    /// The state as it was loaded. `Err` if the bird has taken its state already.
+    pub(crate) fn loaded(&self) -> Result<Option<State>, ()> {
+        self.value.is_none().then(|| self.sealed.clone()).ok_or(())
+    }
+
+    pub(crate) fn attach<T: Serialize + DeserializeOwned + 'static>(&mut self, value: Typed<T>) {
+        self.value = Some(Box::new(value));
+    }
+
+    /// Makes the open turn write the state. Call this before the value changes.
+    pub(crate) fn write(&mut self, turn: Turn<'_>) {
+        if !std::mem::replace(&mut self.is_written, true) && self.sealed.is_none() {
+            let value = self.value.as_ref().filter(|it| it.can_restore());
+            self.initial = value.and_then(|it| Some(it.encode(turn.gate).ok()?.value));
+        }
+    }
+}
+
+impl Participant for StatePart {
+    fn load(bird: &mut Committed) -> Self {
+        let sealed = bird.record.state.take();
+        Self { sealed, value: None, is_written: false, prepared: None, initial: None }
+    }
+
+    fn has_changes(&self) -> bool {
+        self.is_written
+    }
+
+    fn prepare(&mut self, turn: Turn<'_>) -> Result<(), Unsealed> {
+        let is_needed = self.is_written || (self.sealed.is_none() && turn.has_changes);
+        let value = self.value.as_ref().filter(|_| is_needed && !turn.deletes);
+        self.prepared = value.map(|it| it.encode(turn.gate)).transpose()?;
+        Ok(())
+    }
+
+    fn seal(&mut self, _: Turn<'_>, _: &mut Changes) {
+        self.sealed = self.prepared.take().or(self.sealed.take());
+        (self.is_written, self.initial) = (false, None);
+    }
+
+    fn discard(&mut self) -> Result<(), String> {
+        let before = self.initial.take().or_else(|| Some(self.sealed.as_ref()?.value.clone()));
+        self.prepared = None;
+        match (std::mem::take(&mut self.is_written), &self.value) {
+            (true, Some(value)) => value.restore(&before.ok_or("the first state can't be stored")?),
+            _ => Ok(()),
+        }
+    }
+
+    fn record(&self, record: &mut Record) {
+        record.state.clone_from(&self.sealed);
+    }
+
+    fn close(&mut self, _: &Gate) {
+        drop(self.value.take());
+    }
+}
+
+impl<T: Serialize + DeserializeOwned> Value for Typed<T> {
+    fn encode(&self, gate: &Gate) -> Result<State, Unsealed> {
+        let (state, limit) = (self.value.try_borrow().or(Err(Unsealed::Guarded))?, self.max_bytes);
+        Err(Unsealed::Unstorable(match codec::keep(Format::Extended, &*state) {
+            Ok(Kept { bytes, flaw: None }) if bytes.len() <= limit => {
+                Limit::StateBytes.watch(gate, bytes.len(), limit);
+                return Ok(State { version: self.version, value: bytes });
+            }
+            Ok(Kept { bytes, flaw: None }) => format!(
+                "the bird's state would have {} bytes, more than the {limit} that \
+                 `Builder::snapshot_bytes` allows; the change is undone",
+                bytes.len()
+            ),
+            Ok(Kept { flaw: Some(why), .. }) | Err(why) => {
+                format!("the bird's state can't be stored, and the change is undone: {why}")
+            }
+        }))
+    }
+
+    fn can_restore(&self) -> bool {
+        self.decode.is_some()
+    }
+
+    fn restore(&self, bytes: &[u8]) -> Result<(), String> {
+        let decode = self.decode.as_ref().ok_or("the species has no methods")?;
+        let before = decode(bytes).map_err(|error| error.text().to_owned())?;
+        *self.value.try_borrow_mut().or(Err("a guard of the state is held"))? = before;
+        Ok(())
+    }
+}
