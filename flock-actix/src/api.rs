@@ -6,6 +6,7 @@
 //! - `stored`: stops, deletes and lists the birds that a store keeps.
 //! - `request`: the type of the requests to start, stop or revive birds.
 //! - `info`: reports on birds and nests.
+//! - `outbox`: drops or releases the messages that wait in an outbox.
 //! - `placement`: restricts a bird to labelled nests, and predicts where a bird would run.
 //! - `reminders`: timers that survive crashes, moves and idle timeouts.
 //! - `topic`: publishes and subscribes by name.
@@ -19,6 +20,7 @@ pub(crate) mod bulk;
 pub(crate) mod flock;
 pub(crate) mod info;
 pub(crate) mod leave;
+mod outbox;
 mod placement;
 pub(crate) mod quorum;
 pub(crate) mod rebalance;

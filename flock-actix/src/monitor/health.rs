@@ -7,6 +7,7 @@ use flock_proto::{BirdName, Event, NestName, Shown};
 
 use crate::delivery::failed_hatches::RecentFailures;
 use crate::delivery::missing_labels::MissingLabel;
+use crate::durable::outbox::backlog::Stall;
 use crate::flock::Flock;
 use crate::runtime::lock;
 
@@ -103,6 +104,23 @@ pub enum Problem {
     },
     /// In the last hour, this nest has seen that the store had lost confirmed commits.
     StoreWentBack,
+    /// Messages in outboxes have waited for more than 30 s, and the nest keeps trying. Those that are
+    /// parked need [`Flock::resume_outbox`].
+    #[non_exhaustive]
+    OutboxStalled {
+        /// How many messages wait, in all outboxes that this nest delivers.
+        messages: usize,
+        /// How many of them are parked, or wait behind one that is.
+        parked: usize,
+        /// The sender of the oldest parked message, or else of the oldest one.
+        from: BirdName,
+        /// That message's receiver.
+        to: BirdName,
+        /// That message's number.
+        number: u64,
+        /// Why that message waits.
+        why: String,
+    },
     /// A worker thread has been blocked for at least a second.
     Blocked {
         /// The bird and the message that block the thread.
@@ -164,6 +182,7 @@ impl Flock {
         let rollback = plane.storage.get().and_then(|it| it.history.last_rollback());
         let rollback = rollback.filter(|at| plane.now().since(*at) < ROLLBACK_SHOWN_FOR);
         problems.extend(rollback.map(|_| Problem::StoreWentBack));
+        problems.extend(plane.storage.get().and_then(|it| stalled(&it.outboxes.stalls(it.now()))));
         let blocked = lock(&plane.stats.blocked).clone();
         problems.extend(blocked.into_iter().map(|(by, time)| Problem::Blocked { by, time }));
         let ready = alive
@@ -173,6 +192,13 @@ impl Flock {
             && (!is_alone || plane.settings.ready_when_alone);
         Health { alive, ready, problems }
     }
+}
+
+fn stalled(stalls: &[Stall]) -> Option<Problem> {
+    let Stall { from, to, number, why, .. } = stalls.first()?.clone();
+    let messages = stalls.iter().map(|it| it.messages).sum();
+    let parked = stalls.iter().filter(|it| it.is_parked()).map(|it| it.messages).sum();
+    Some(Problem::OutboxStalled { messages, parked, from, to, number, why: why.to_string() })
 }
 
 impl fmt::Display for Problem {
@@ -239,6 +265,14 @@ impl fmt::Display for Problem {
                 f,
                 "the store has lost commits in the last hour, so answered changes are gone; check \
                  what happened before the failover or restore"
+            ),
+            Self::OutboxStalled { messages, parked, from, to, number, why } => write!(
+                f,
+                "stalled messages in outboxes: {messages}, parked: {parked}; message {number} from \
+                 {} to {} waits: {}",
+                Shown(from.as_str()),
+                Shown(to.as_str()),
+                Shown(why)
             ),
             Self::Blocked { by, time } => {
                 write!(f, "{} has blocked its thread for {} s", Shown(by), time.as_secs())

@@ -1,0 +1,76 @@
+//! What an operator does with the messages that wait in an outbox.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use flock_proto::{BirdName, Shown};
+use tokio::sync::oneshot;
+
+use crate::durable::outbox::attempts::{Route, Transport};
+use crate::durable::record::Record;
+use crate::durable::storage::Storage;
+use crate::error::RequestError;
+use crate::flock::Flock;
+
+/// Long enough to ask a receiver that doesn't answer, and then to write its row.
+const WITHIN: Duration = Duration::from_secs(15);
+
+impl Flock {
+    /// Lets the outbox of the bird `from` go on with its messages to the bird `to`, beginning with the
+    /// one that has this `number`. **The messages before it are dropped.** Returns how many those are.
+    ///
+    /// Use it for messages that [never give up](crate::Stored::deliver): to drop one that its receiver
+    /// will never take, or to release those that are parked. For parked ones, you vouch that this message
+    /// and the later ones haven't arrived. [`Problem::OutboxStalled`](crate::Problem::OutboxStalled) has
+    /// the number of the oldest. That number drops nothing, and the next number drops only that message.
+    ///
+    /// The sender needn't run, and notices within 30 s. Repeating the request is safe.
+    ///
+    /// # Errors
+    /// [`NoSuchMessage`](RequestError::NoSuchMessage) unless a message with this number, or the number
+    /// before it, waits. [`TimedOut`](RequestError::TimedOut) if the receiver or the store doesn't
+    /// answer.
+    pub async fn resume_outbox(
+        &self,
+        from: &str,
+        to: &str,
+        number: u64,
+    ) -> Result<usize, RequestError> {
+        let (from, to) = (BirdName::new(from)?, BirdName::new(to)?);
+        let storage = self.plane().storage.get().ok_or(RequestError::NoStore)?.clone();
+        let (transport, (done, result)) = (self.plane().clone(), oneshot::channel());
+        // In a task of the nest, because the caller's runtime may have no timers.
+        self.plane().spawn(async move {
+            let _ = done.send(resume(transport, &storage, (&from, &to), number).await);
+        });
+        result.await.unwrap_or(Err(RequestError::Closed))
+    }
+}
+
+async fn resume(
+    transport: Arc<dyn Transport>,
+    storage: &Arc<Storage>,
+    (from, to): (&BirdName, &BirdName),
+    number: u64,
+) -> Result<usize, RequestError> {
+    let row = storage.load_patiently(from).await.map_err(RequestError::Store)?;
+    let outbox = row.and_then(|row| Record::decode(&row.record).ok()?.outbox);
+    let (outbox, last) = outbox.zip(number.checked_sub(1)).ok_or(RequestError::NoSuchMessage)?;
+    // A number that is too high would also drop messages that have yet to be sent.
+    let named = outbox.messages_to(to).find(|it| (last..=number).contains(&it.number));
+    let named = named.ok_or(RequestError::NoSuchMessage)?;
+    let route = Route { transport: &transport, storage, from, outbox: outbox.id, to };
+    let dropped: Vec<_> = outbox.messages_to(to).take_while(|it| it.number < number).collect();
+    if let Some(returning) =
+        dropped.iter().find(|it| !it.never_gives_up && !route.may_be_forgotten(it))
+    {
+        return Err(RequestError::MessageReturns(returning.number));
+    }
+    let withdrawn = tokio::time::timeout(WITHIN, route.withdraw(named, last, true)).await;
+    withdrawn.ok().flatten().ok_or(RequestError::TimedOut)?;
+    let (from, to, dropped) = (Shown(from.as_str()), Shown(to.as_str()), dropped.len());
+    tracing::warn!(
+        "the outbox of {from} goes on with message {number} to {to}; dropped: {dropped}"
+    );
+    Ok(dropped)
+}
