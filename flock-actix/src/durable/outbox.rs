@@ -47,6 +47,7 @@ pub(crate) struct Outbox {
 struct Queue(VecDeque<Arc<OutboxMessage>>);
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(Default))]
 pub(crate) struct OutboxMessage {
     pub(crate) number: u64,
     /// The wire names of the receiver's species and of the message.

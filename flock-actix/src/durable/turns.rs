@@ -25,6 +25,8 @@ pub(crate) mod receipts;
 mod reminders;
 mod row;
 pub(crate) mod state;
+#[cfg(all(test, feature = "testing"))]
+mod tests;
 
 use std::cell::{Cell, Ref, RefCell, RefMut};
 use std::rc::Rc;
