@@ -5,8 +5,8 @@ use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
 use flock_actix::store::{
-    Bytes, DueQuery, ListedBird, ListedNest, NestRow, Row, Store, StoreError, StoreErrorKind,
-    StoreFuture, WakeUp, Write,
+    Bytes, Capabilities, DueQuery, ListedBird, ListedNest, NestRow, Row, Store, StoreError,
+    StoreErrorKind, StoreFuture, WakeUp, Write,
 };
 use flock_actix::testing::{MemoryStore, TestFlock};
 use flock_actix::{BirdName, BirdRef, Builder, CallError, Event, Events, Flock};
@@ -64,6 +64,7 @@ pub(crate) struct Valve {
     held: Arc<AtomicUsize>,
     /// How long a commit takes to reach the store.
     distance: Duration,
+    lacks_capabilities: bool,
     /// The writes of the last commit.
     pub(crate) last: Arc<Mutex<Vec<Write>>>,
     /// The key of the receipt that was written last.
@@ -71,6 +72,10 @@ pub(crate) struct Valve {
 }
 
 impl Valve {
+    pub(crate) fn without_capabilities() -> Self {
+        Self { lacks_capabilities: true, ..Self::default() }
+    }
+
     pub(crate) fn set(&self, commits: Commits) {
         self.commits.send_replace(commits);
     }
@@ -101,6 +106,10 @@ impl Valve {
 }
 
 impl Store for Valve {
+    fn capabilities(&self) -> Capabilities {
+        if self.lacks_capabilities { Capabilities::NONE } else { self.memory.capabilities() }
+    }
+
     fn open(&self) -> StoreFuture<'_, ()> {
         self.memory.open()
     }

@@ -7,6 +7,7 @@
 //! - `names`: starts, stops and deletions. `evolution`: states of other builds.
 //! - `reminders`: reminders that commit with the state. `deploy`: a species that becomes durable.
 //! - `clerk`: a bird with an outbox and a map. `outbox`, `map`: their tests.
+//! - `order`: a bird with methods. `undo`, `named_maps`, `deliver`: their tests.
 //! - `keys`: calls with an idempotency key. `fresh`: reads that the store confirms.
 //! - `reuse`: names that are used again. `deletions`: requests that erase once, and leave nothing.
 //! - `till`: a bird with a feed, slow reminders and a shared state. `effects`: nothing leaves before
@@ -17,6 +18,7 @@ mod bench;
 mod birds;
 mod clerk;
 mod deletions;
+mod deliver;
 mod deploy;
 mod effects;
 mod ends;
@@ -28,12 +30,15 @@ mod keys;
 mod limits;
 mod lives;
 mod map;
+mod named_maps;
 mod names;
+mod order;
 mod outages;
 mod outbox;
 mod reminders;
 mod reuse;
 mod rivals;
 mod till;
+mod undo;
 #[path = "../common/waiting.rs"]
 mod waiting;
