@@ -19,7 +19,8 @@ use crate::error::RequestError;
 /// `Handler<Due<T>>`, and add `Due<T>` to the list in [`bird!`](crate::bird!).
 ///
 /// If the handler returns an error, the reminder fires again after 1 s. The pause doubles with each
-/// further error, up to 10 minutes. An error doesn't undo what the handler has changed.
+/// further error, up to 10 minutes. An error undoes the turn of a method, but not that of a
+/// hand-written handler.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Due<T> {

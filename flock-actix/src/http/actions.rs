@@ -11,8 +11,8 @@ use crate::error::RequestError;
 use crate::http::{Context, access, error};
 use crate::inspector::{Absent, Inspector, Query};
 
-pub(super) const NAMES: [&str; 7] =
-    ["stop", "revive", "delete", "drain", "undrain", "forget", "rebalance"];
+pub(super) const NAMES: [&str; 8] =
+    ["stop", "revive", "delete", "drain", "undrain", "forget", "rebalance", "resume"];
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -20,6 +20,10 @@ struct Body {
     /// The name of the bird or nest.
     #[serde(default)]
     name: String,
+    /// The receiver and the message at which an outbox resumes. The number is a text, because many
+    /// tools round large numbers.
+    to: Option<String>,
+    number: Option<String>,
 }
 
 /// The response to an action that has succeeded.
@@ -29,9 +33,12 @@ struct Done {
     /// The names of the reminders that a stop has deleted. Left out if they couldn't be read.
     #[serde(skip_serializing_if = "Option::is_none")]
     deleted_reminders: Option<Vec<String>>,
+    /// How many messages of an outbox were dropped.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    dropped: Option<usize>,
 }
 
-const DONE: Done = Done { done: true, deleted_reminders: None };
+const DONE: Done = Done { done: true, deleted_reminders: None, dropped: None };
 
 type Outcome = Result<Done, (StatusCode, String)>;
 
@@ -50,15 +57,17 @@ pub(super) async fn respond(
         return error(StatusCode::UNSUPPORTED_MEDIA_TYPE, "send `Content-Type: application/json`");
     }
 
-    let name = match serde_json::from_slice(&body) {
-        Ok(Body { name }) => name,
+    let body: Body = match serde_json::from_slice(&body) {
+        Ok(body) => body,
         Err(why) => return error(StatusCode::BAD_REQUEST, format!("the body is invalid: {why}")),
     };
     // A separate task, so that the result is logged even if the client disconnects.
     let done = actix_rt::spawn(async move {
         let action = request.match_info().query("action");
-        let outcome = act(&context.inspector, action, &name).await;
-        log(&context.inspector, &request, format!("{action} {name}").trim_end(), &outcome);
+        let outcome = act(&context.inspector, action, &body).await;
+        let words = [Some(action), Some(&body.name), body.to.as_deref(), body.number.as_deref()];
+        let asked = words.into_iter().flatten().collect::<Vec<_>>().join(" ");
+        log(&context.inspector, &request, asked.trim_end(), &outcome);
         outcome
     });
     match done.await {
@@ -68,8 +77,17 @@ pub(super) async fn respond(
     }
 }
 
-async fn act(inspector: &Inspector, action: &str, name: &str) -> Outcome {
+async fn act(inspector: &Inspector, action: &str, Body { name, to, number }: &Body) -> Outcome {
     let done = match action {
+        "resume" if let (Some(to), Some(Ok(number))) = (to, number.as_deref().map(str::parse)) => {
+            let dropped = inspector.flock.resume_outbox(name, to, number).await;
+            dropped.map(|dropped| Done { dropped: Some(dropped), ..DONE })
+        }
+        _ if action == "resume" || to.is_some() || number.is_some() => {
+            let why =
+                "the body is invalid: `resume`, and only that, takes `to` and a `number` as a text";
+            return Err((StatusCode::BAD_REQUEST, why.into()));
+        }
         "stop" => stop(inspector, name).await,
         "revive" => inspector.flock.revive(name).await.map(|()| DONE),
         "delete" => inspector.flock.delete(name).await.map(|()| DONE),
@@ -84,7 +102,9 @@ async fn act(inspector: &Inspector, action: &str, name: &str) -> Outcome {
     done.map_err(|error| {
         let status = match error {
             RequestError::BadName(_) => StatusCode::BAD_REQUEST,
-            RequestError::NoSuchBird | RequestError::NoSuchNest => StatusCode::NOT_FOUND,
+            RequestError::NoSuchBird | RequestError::NoSuchNest | RequestError::NoSuchMessage => {
+                StatusCode::NOT_FOUND
+            }
             // After both, the action may have taken effect.
             RequestError::TimedOut | RequestError::Store(_) => StatusCode::GATEWAY_TIMEOUT,
             _ => StatusCode::CONFLICT,

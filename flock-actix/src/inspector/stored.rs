@@ -1,5 +1,6 @@
 //! Shows what the store keeps about a bird, without waking it.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -14,16 +15,18 @@ use crate::durable::record::Record;
 use crate::durable::storage::{Operation, Storage};
 use crate::flock::Flock;
 use crate::inspector::{DEADLINE, Inspector, Query, as_json};
-use crate::store::{Row, Status};
+use crate::store::{Row, Status, StoreError};
 
 /// The largest encoded state that is shown. As JSON it still fits into an answer between nests.
 const MAX_STATE: usize = 256 << 10;
 
-/// How many entries of a map, and how many receivers in an outbox, are shown.
+/// How many entries of a map, receivers in an outbox, and messages for each of them are shown.
 const LISTED: usize = 20;
+const LISTED_MAPS: usize = 32;
 
-/// The largest encoded value of a map that is shown.
+/// The largest encoded value of a map, and the largest message, that are shown.
 const MAX_VALUE: usize = 8 << 10;
+const MAX_MESSAGE: usize = 1 << 10;
 
 /// What the store keeps under one name.
 #[derive(Default, Serialize, Deserialize)]
@@ -34,7 +37,7 @@ pub(super) struct Kept {
     state_bytes: usize,
     state_version: Option<u32>,
     state: Value,
-    /// The first entries of the map. `None` if there is no map, or if it isn't shown.
+    /// The first entries of each map. `None` if there is no map, or if it isn't shown.
     entries: Option<Vec<Value>>,
     more_entries: bool,
     /// Why the state or the map isn't shown.
@@ -107,7 +110,7 @@ impl Kept {
             Ok(record) => record,
             Err(why) => return Ok(Self { withheld: Some(why), ..kept }),
         };
-        record.outbox.as_deref().inspect(|outbox| kept.add_outbox(outbox));
+        record.outbox.as_deref().inspect(|outbox| kept.add_outbox(outbox, withheld.is_none()));
         kept.state_bytes = record.state.as_ref().map_or(0, |state| state.value.len());
         kept.state_version = record.state.as_ref().map(|state| state.version);
         if let Some(why) = withheld {
@@ -119,26 +122,50 @@ impl Kept {
             None => {}
         }
         if record.has_map {
-            let read = storage
-                .run(Operation::Read, |store, flock| store.entries(flock, &name, &[], LISTED + 1));
-            let entries = read.await.map_err(|error| error.to_string())?;
-            kept.more_entries = entries.len() > LISTED;
-            kept.entries = Some(entries.iter().take(LISTED).map(entry).collect());
+            kept.add_maps(storage, &name).await.map_err(|error| error.to_string())?;
         }
         Ok(kept)
     }
 
-    fn add_outbox(&mut self, outbox: &Outbox) {
+    /// Reads the first entries of each map, and skips the rest of it.
+    async fn add_maps(&mut self, storage: &Storage, name: &BirdName) -> Result<(), StoreError> {
+        let (mut maps, mut after) = (BTreeMap::<_, Vec<_>>::new(), Bytes::new());
+        while maps.len() <= LISTED_MAPS {
+            let read = storage.run(Operation::Read, |store, flock| {
+                store.entries(flock, name, &after, LISTED + 1)
+            });
+            let page = read.await?;
+            page.iter()
+                .for_each(|it| maps.entry(KeySpace::split(&it.0).0).or_default().push(entry(it)));
+            let Some((last, _)) = page.get(LISTED) else { break };
+            let space = KeySpace::split(last).0;
+            let rest = space.ranges().into_iter().find(|it| it.contains(last));
+            after = rest.filter(|_| maps[&space].len() > LISTED).map_or(last.clone(), |it| it.end);
+        }
+        // Several maps share the room of two.
+        let each = LISTED.min(2 * LISTED / maps.len().clamp(1, LISTED_MAPS));
+        self.more_entries = maps.len() > LISTED_MAPS || maps.values().any(|it| it.len() > each);
+        self.entries = Some(
+            maps.into_values().take(LISTED_MAPS).flat_map(|it| it.into_iter().take(each)).collect(),
+        );
+        Ok(())
+    }
+
+    fn add_outbox(&mut self, outbox: &Outbox, with_values: bool) {
         for to in outbox.receivers() {
             let messages = outbox.messages_to(to).count();
             self.outbox_messages += messages;
             if let Some(oldest) =
                 outbox.messages_to(to).next().filter(|_| self.outbox.len() < LISTED)
             {
-                let (oldest, sent_ms) = (&oldest.name, oldest.sent_at / 1000);
-                self.outbox.push(
-                    json!({ "to": to, "messages": messages, "oldest": oldest, "sent_ms": sent_ms }),
-                );
+                let next = outbox.messages_to(to).take(LISTED).map(|it| {
+                    let value = with_values.then(|| part(&it.body, MAX_MESSAGE));
+                    json!({ "number": it.number.to_string(), "name": it.name, "value": value })
+                });
+                self.outbox.push(json!({
+                    "to": to, "messages": messages, "oldest": oldest.name, "sent_ms": oldest.sent_at / 1000,
+                    "next": next.collect::<Vec<_>>(),
+                }));
             }
         }
     }
@@ -146,8 +173,13 @@ impl Kept {
 
 fn entry((key, value): &(Bytes, Bytes)) -> Value {
     let (space, key) = KeySpace::split(key);
-    let part = |bytes| shown(bytes, MAX_VALUE).unwrap_or_else(|why| format!("({why})").into());
-    json!({ "map": space.name(), "key": part(&key), "value": part(value) })
+    let mut entry = json!({ "key": part(&key, MAX_VALUE), "value": part(value, MAX_VALUE) });
+    space.name().into_iter().for_each(|name| entry["map"] = name.into());
+    entry
+}
+
+fn part(encoded: &[u8], limit: usize) -> Value {
+    shown(encoded, limit).unwrap_or_else(|why| format!("({why})").into())
 }
 
 fn shown(encoded: &[u8], limit: usize) -> Result<Value, String> {

@@ -189,6 +189,9 @@ fn store(out: &mut Writer<'_>, storage: &Storage) -> fmt::Result {
     out.counters("outbox_settled", "Messages that have left an outbox.", ["outcome"], rows)?;
     let (messages, oldest) = storage.outboxes.sum();
     out.gauge("outbox_messages", "Messages in the outboxes of birds that are awake.", messages)?;
+    let parked = storage.outboxes.stalls(storage.now()).into_iter().filter(|it| it.is_parked());
+    let parked: usize = parked.map(|it| it.messages).sum();
+    out.gauge("outbox_parked_messages", "Messages in outboxes that wait for an operator.", parked)?;
     let age = oldest.map_or(0, |at| storage.system_time().saturating_sub(at).max(0));
     out.gauge("outbox_age_seconds", "The age of the oldest of those messages.", age as f64 / 1e6)
 }

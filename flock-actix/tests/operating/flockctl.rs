@@ -10,6 +10,7 @@ mod acting;
 mod diary;
 mod failures;
 mod looking;
+mod outboxes;
 mod program;
 mod released;
 mod stores;

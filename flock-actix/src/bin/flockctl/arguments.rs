@@ -53,6 +53,8 @@ pub(crate) enum Command {
     },
     /// Stop a bird and erase its stored state
     Delete(Confirmed),
+    /// Let a stalled or parked outbox go on at a message, and drop those before it
+    Resume(Resume),
     /// Move all birds away from a nest
     Drain(Drain),
     /// Give a drained nest its birds back
@@ -119,6 +121,20 @@ pub(crate) enum Level {
 pub(crate) struct Confirmed {
     /// Its name
     pub(crate) name: String,
+    /// Don't ask for confirmation
+    #[arg(long, short)]
+    pub(crate) yes: bool,
+}
+
+#[derive(Args)]
+pub(crate) struct Resume {
+    /// The name of the bird that has sent the messages
+    pub(crate) from: String,
+    /// The name of their receiver
+    pub(crate) to: String,
+    /// The number of the first message to deliver. `flockctl bird FROM` shows the numbers; add 1 to
+    /// drop a message
+    pub(crate) number: u64,
     /// Don't ask for confirmation
     #[arg(long, short)]
     pub(crate) yes: bool,

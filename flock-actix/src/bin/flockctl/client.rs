@@ -55,8 +55,12 @@ impl Client {
 
     /// Asks for an action on the bird or nest of this name.
     pub(crate) fn post(&self, action: &str, name: &str) -> Result<Value> {
+        self.post_json(action, &serde_json::json!({ "name": name }))
+    }
+
+    pub(crate) fn post_json(&self, action: &str, body: &Value) -> Result<Value> {
         let request = self.authorized(self.agent.post(self.address(action)));
-        let body = serde_json::json!({ "name": name }).to_string();
+        let body = body.to_string();
         let response = request.content_type("application/json").send(body).map_err(|why| {
             let unknown = format!("{} didn't confirm the action ({why})", self.url);
             if was_sent(&why) { Code::Unknown.because(unknown) } else { self.unreachable(&why) }

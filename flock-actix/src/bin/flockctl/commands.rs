@@ -45,6 +45,7 @@ pub(crate) fn run(arguments: Arguments, output: &Output) -> Result {
         Command::Stop(bird) => actions::stop(&client()?, output, &bird),
         Command::Revive { name } => actions::revive(&client()?, output, &name),
         Command::Delete(bird) => actions::delete(&client()?, output, &bird),
+        Command::Resume(outbox) => actions::resume(&client()?, output, &outbox),
         Command::Drain(nest) => drain::run(&client()?, output, &nest),
         Command::Undrain { name } => actions::undrain(&client()?, output, &name),
         Command::Forget(nest) => actions::forget(&client()?, output, &nest),

@@ -10,6 +10,7 @@ export function storedParts({ stored, store_error }) {
   if (!stored) return [];
   const hasState = stored.state_version !== null;
   const entries = [
+    ...(stored.entries?.some((it) => it.map) ? [["Map", (it) => it.map ?? ""]] : []),
     ["Key", (it) => html("code", {}, JSON.stringify(it.key))],
     ["Value", (it) => html("code", {}, JSON.stringify(it.value))],
   ];
@@ -17,6 +18,7 @@ export function storedParts({ stored, store_error }) {
     ["To", (it) => birdLink(it.to)],
     ["Messages", (it) => number(it.messages), "number"],
     ["Oldest", (it) => `${it.oldest}, ${new Date(it.sent_ms).toLocaleString()}`],
+    ["Its number", (it) => html("code", {}, it.next?.[0].number ?? "")],
   ];
   return [
     (hasState || stored.withheld) && html("h2", {}, "Stored state"),

@@ -1,6 +1,6 @@
 //! The commands that change a bird or a nest with one request.
 
-use crate::arguments::Confirmed;
+use crate::arguments::{Confirmed, Resume};
 use crate::client::Client;
 use crate::commands::{NO_SUCH_BIRD, NO_SUCH_NEST};
 use crate::failure::{Code, Result};
@@ -41,6 +41,24 @@ pub(super) fn delete(
     let hint = "check the name: the store has nothing under it either";
     let done = client.post("delete", name).map_err(|it| it.hint_for(Code::NotFound, hint))?;
     output.result(&done, format!("deleted {name}"))
+}
+
+pub(super) fn resume(
+    client: &Client,
+    output: &Output,
+    Resume { from, to, number, yes }: &Resume,
+) -> Result {
+    if !yes {
+        output.confirm(format!(
+            "Drop the messages from {from} to {to} before {number}, and send the others? A parked one \
+             that has arrived before takes effect again."
+        ))?;
+    }
+    let body = serde_json::json!({ "name": from, "to": to, "number": number.to_string() });
+    let hint = "`flockctl bird FROM` shows its outbox";
+    let done = client.post_json("resume", &body).map_err(|it| it.hint_for(Code::NotFound, hint))?;
+    let dropped: u64 = client.read(&done["dropped"])?;
+    output.result(&done, format!("{from} goes on within 30 s; dropped messages: {dropped}"))
 }
 
 pub(super) fn undrain(client: &Client, output: &Output, name: &str) -> Result {

@@ -19,6 +19,7 @@ pub(super) struct Stored {
 
 #[derive(Deserialize)]
 struct MapEntry {
+    map: Option<String>,
     key: Value,
     value: Value,
 }
@@ -29,6 +30,15 @@ struct Receiver {
     messages: u64,
     oldest: String,
     sent_ms: u64,
+    #[serde(default)]
+    next: Vec<Message>,
+}
+
+#[derive(Deserialize)]
+struct Message {
+    number: String,
+    name: String,
+    value: Value,
 }
 
 impl Stored {
@@ -44,15 +54,24 @@ impl Stored {
             }
             (None, None) => {}
         }
-        let entries = self.entries.iter().flatten();
-        let rows = entries.map(|it| [&it.key, &it.value].map(json_line).map(Field::text).into());
-        let title = if self.more_entries { "Map, in part" } else { "Map" };
-        output.section(title, &["KEY", "VALUE"], rows.collect())?;
+        for entries in self.entries.as_deref().unwrap_or_default().chunk_by(|a, b| a.map == b.map) {
+            let rows = entries
+                .iter()
+                .map(|it| [&it.key, &it.value].map(json_line).map(Field::text).into());
+            let name = entries[0].map.as_ref().map(|name| format!(" {name:?}")).unwrap_or_default();
+            let part = if self.more_entries { ", in part" } else { "" };
+            output.section(&format!("Map{name}{part}"), &["KEY", "VALUE"], rows.collect())?;
+        }
         let rows = self.outbox.iter().map(|it| {
             let [to, oldest, sent] = [&it.to, &it.oldest, &time(it.sent_ms)].map(Field::text);
             vec![to, Field::number(it.messages), oldest, sent]
         });
         let title = format!("Outbox, {} on the way", self.outbox_messages);
-        output.section(&title, &["TO", "MESSAGES", "OLDEST", "SENT"], rows.collect())
+        output.section(&title, &["TO", "MESSAGES", "OLDEST", "SENT"], rows.collect())?;
+        let messages = self.outbox.iter().flat_map(|it| it.next.iter().map(|next| (&it.to, next)));
+        let rows = messages.map(|(to, it)| {
+            [to, &it.number, &it.name, &json_line(&it.value)].map(Field::text).into()
+        });
+        output.section("Next messages", &["TO", "NUMBER", "MESSAGE", "VALUE"], rows.collect())
     }
 }
