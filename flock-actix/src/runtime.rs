@@ -1,6 +1,7 @@
 //! Threads, sockets and clocks, of this machine or of a simulated host, and the process's logger.
 
 pub(crate) mod activity;
+pub(crate) mod around;
 mod callers;
 pub(crate) mod clock;
 pub(crate) mod heap;

@@ -6,13 +6,12 @@
 use std::any::Any;
 use std::cell::Cell;
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
-use std::pin::Pin;
 use std::rc::Rc;
-use std::task::{Context, Poll};
 
-use actix::{Actor, ActorFuture, ActorResponse, AtomicResponse, ResponseActFuture};
+use actix::{Actor, ActorResponse, AtomicResponse, ResponseActFuture};
 
 use crate::delivery::reminders_in_progress::{InProgress, RemindersInProgress};
+use crate::runtime::around;
 
 /// Watches the handler of one repeated message.
 pub(crate) struct Blame {
@@ -51,28 +50,12 @@ impl Blame {
         self.excuse.set((is_hidden && self.gives_up).then(|| self.excuses.begin()));
         if let Some(response) = response.downcast_mut::<Option<ResponseActFuture<B, R>>>() {
             self.sees_all.set(true);
-            *response = response.take().map(|future| Box::pin(Watched(future, self)) as _);
+            around::each_poll(response, move |poll, task| self.run(|| poll(task), || ()));
         }
     }
 
     /// Whether the handler has panicked. `None` if that can't be told.
     pub(crate) fn has_panicked(&self) -> Option<bool> {
         (self.has_panicked.get() || self.sees_all.get()).then_some(self.has_panicked.get())
-    }
-}
-
-struct Watched<B, R>(ResponseActFuture<B, R>, Rc<Blame>);
-
-impl<B: Actor, R> ActorFuture<B> for Watched<B, R> {
-    type Output = R;
-
-    fn poll(
-        self: Pin<&mut Self>,
-        bird: &mut B,
-        ctx: &mut B::Context,
-        task: &mut Context<'_>,
-    ) -> Poll<R> {
-        let Self(future, blame) = self.get_mut();
-        blame.run(|| future.as_mut().poll(bird, ctx, task), || ())
     }
 }
