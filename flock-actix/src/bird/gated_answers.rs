@@ -8,8 +8,9 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::task::{Context, Poll, Wake, Waker};
+use std::thread::{self, ThreadId};
 
-use actix::ResponseFuture;
+use actix::{Actor, ResponseActFuture, ResponseFuture};
 use flock_proto::MessageId;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -22,6 +23,7 @@ use crate::durable::calls::claims::Claimed;
 use crate::durable::turns::Turns;
 use crate::durable::turns::machine::End;
 use crate::error::CallError;
+use crate::runtime::around::{self, PollWith};
 
 /// Ends the turn of a handler that has answered at once. `since` is the bird's version before it.
 /// If the handler has called `ctx.stop()`, its answer waits for that, too.
@@ -135,25 +137,38 @@ pub(crate) fn follow<R: Serialize + DeserializeOwned + Send + 'static>(
     });
 }
 
-/// If `response` is a `ResponseFuture` in an `Option`, returns a flag that is set when a turn that
-/// was undone has woken it.
+/// If `response` is a future in an `Option`, returns a flag that is set when a turn that was undone has
+/// woken it. A long poll gets its answer through a channel from another turn, and must share that turn's
+/// fate.
 ///
-/// Such a future runs apart from the bird, and outlives the panics of other calls. But a long poll
-/// gets its answer through a channel from another turn, and must share that turn's fate.
-pub(crate) fn watch_future<R: 'static>(
+/// A `ResponseFuture` runs apart from the bird, and so outlives the panics of other calls. An actor
+/// future outlives only the turns of methods.
+pub(crate) fn watch_future<B: Actor, R: 'static>(
     turns: &Rc<Turns>,
     response: &mut dyn Any,
 ) -> Option<Rc<Cell<bool>>> {
-    let response = response.downcast_mut::<Option<ResponseFuture<R>>>()?;
-    let (mut future, saw_undone) = (response.take()?, Rc::new(Cell::new(false)));
-    let (turns, flag, mut waker) = (turns.clone(), saw_undone.clone(), None);
-    *response = Some(Box::pin(poll_fn(move |task| {
-        // actix polls the future in a task of its own, whose waker never changes.
-        let waker: &Arc<TurnWaker> =
-            waker.get_or_insert_with(|| TurnWaker::new(&turns, task.waker()));
-        flag.set(flag.get() || turns.machine().was_discarded(waker.turn.load(Ordering::Relaxed)));
-        future.as_mut().poll(&mut Context::from_waker(&Waker::from(waker.clone())))
-    })));
+    if !response.is::<Option<ResponseFuture<R>>>()
+        && !response.is::<Option<ResponseActFuture<B, R>>>()
+    {
+        return None;
+    }
+    let saw_undone = Rc::new(Cell::new(false));
+    let (turns, flag, mut waker) = (turns.clone(), saw_undone.clone(), None::<Arc<TurnWaker>>);
+    let mut watch = move |poll: PollWith<'_, R>, task: &mut Context<'_>| {
+        let woken_in = waker.as_ref().map_or(0, |it| it.turn.load(Ordering::Relaxed));
+        flag.set(flag.get() || turns.machine().was_discarded(woken_in));
+        waker.take_if(|it| !it.task.will_wake(task.waker()));
+        let waker = waker.get_or_insert_with(|| TurnWaker::new(&turns, task.waker()));
+        poll(&mut Context::from_waker(&Waker::from(waker.clone())))
+    };
+    if let Some(response) = response.downcast_mut::<Option<ResponseFuture<R>>>() {
+        let mut future = response.take()?;
+        *response = Some(Box::pin(poll_fn(move |task| {
+            watch(&mut |task| future.as_mut().poll(task), task)
+        })));
+    } else {
+        around::each_poll::<B, R>(response.downcast_mut()?, watch);
+    }
     Some(saw_undone)
 }
 
@@ -165,6 +180,8 @@ struct TurnWaker {
     turns: Arc<AtomicU64>,
     turn: AtomicU64,
     task: Waker,
+    /// The bird's thread. A wake-up from another one has nothing to do with the open turn.
+    thread: ThreadId,
 }
 
 impl TurnWaker {
@@ -173,13 +190,16 @@ impl TurnWaker {
             turns: turns.machine().discards.counter.clone(),
             turn: AtomicU64::new(0),
             task: task.clone(),
+            thread: thread::current().id(),
         })
     }
 }
 
 impl Wake for TurnWaker {
     fn wake(self: Arc<Self>) {
-        self.turn.store(self.turns.load(Ordering::Relaxed), Ordering::Relaxed);
+        if thread::current().id() == self.thread {
+            self.turn.store(self.turns.load(Ordering::Relaxed), Ordering::Relaxed);
+        }
         self.task.wake_by_ref();
     }
 }

@@ -333,7 +333,7 @@ fn handle<B: Hears<M>, M: Wire>(
     }
     let span = spans::are_on().then(|| traced_response::instrument::<B, M::Result>(&mut response));
     let saw_undone =
-        turns.and_then(|it| gated_answers::watch_future::<M::Result>(it, &mut response));
+        turns.and_then(|it| gated_answers::watch_future::<B, M::Result>(it, &mut response));
     let Some(response) = response else {
         return finish(ctx, answer_to, Err(CallError::Interrupted));
     };

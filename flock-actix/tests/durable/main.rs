@@ -8,6 +8,7 @@
 //! - `reminders`: reminders that commit with the state. `deploy`: a species that becomes durable.
 //! - `clerk`: a bird with an outbox and a map. `outbox`, `map`: their tests.
 //! - `order`: a bird with methods. `undo`, `named_maps`, `deliver`: their tests.
+//! - `long_polls`: hand-written handlers beside methods.
 //! - `keys`: calls with an idempotency key. `fresh`: reads that the store confirms.
 //! - `reuse`: names that are used again. `deletions`: requests that erase once, and leave nothing.
 //! - `till`: a bird with a feed, slow reminders and a shared state. `effects`: nothing leaves before
@@ -29,6 +30,7 @@ mod gate;
 mod keys;
 mod limits;
 mod lives;
+mod long_polls;
 mod map;
 mod named_maps;
 mod names;
