@@ -9,11 +9,11 @@ use std::sync::Arc;
 
 use actix::dev::MessageResponse;
 use actix::{Actor, ActorContext, Context, MessageResult, ResponseFuture};
-use flock_proto::{MessageId, Shown, SpeciesId};
+use flock_proto::{MessageId, SpeciesId};
 use tokio::sync::oneshot;
 
 use crate::bird::gated_answers;
-use crate::bird::method::Returned;
+use crate::bird::method::{Returned, warn_of_unheard_error};
 use crate::bird::traced_response;
 use crate::bird::{Bird, Hears, Migration, Wire};
 use crate::codec::{self, Format};
@@ -386,11 +386,6 @@ fn finish_method<B: Hears<M>, M: Wire>(
         }
         _ => answer_to.finish(Ok(returned.answer)),
     }
-}
-
-#[cold]
-fn warn_of_unheard_error(species: &str, method: &str, why: &str) {
-    tracing::warn!(species, method, "a method has failed, and no caller waits: {}", Shown(why));
 }
 
 /// The short way for reads: ends the turn, if its answer may leave at once.

@@ -1,10 +1,11 @@
 //! Methods: handlers whose turn is undone if they return an error.
 
 use actix::{ActorContext, Context, Message, MessageResult};
+use flock_proto::Shown;
 
-use crate::bird::{Bird, Wire};
+use crate::bird::{Hears, Wire};
 use crate::durable::turns::Turns;
-use crate::durable::turns::machine::End;
+use crate::durable::turns::machine::{End, Halt};
 use crate::runtime::activity;
 
 /// Calls a method of the species `B` with the arguments in a message.
@@ -20,7 +21,7 @@ pub struct Returned<R> {
 }
 
 /// The body of a method's `Handler`, for messages from actix's mailbox. Flock calls the method itself.
-pub fn handle_with<B: Bird, M: Wire>(
+pub fn handle_with<B: Hears<M>, M: Wire>(
     method: Method<B, M>,
     bird: &mut B,
     message: M,
@@ -31,11 +32,19 @@ pub fn handle_with<B: Bird, M: Wire>(
     let Some(turns) = turns else { return MessageResult(method(bird, message, ctx).answer) };
     turns.end(End::Keep);
     let was_running = !ctx.state().stopping();
-    let Returned { answer, error } = method(bird, message, ctx);
-    // The mailbox can't carry the error of a limit, so that ends the instance.
-    turns.end(if error.is_some() { End::Undo } else { End::Keep });
-    if error.is_some() && was_running && ctx.state().stopping() {
-        turns.undo_stop();
+    let Returned { answer, error } = activity::handling(B::ID, || method(bird, message, ctx));
+    let how = if error.is_some() { End::Undo } else { End::KeepOrUndo };
+    if let Some(why) = turns.end(how).or(error) {
+        warn_of_unheard_error(B::SPECIES, B::NAME, &why);
+        if was_running && ctx.state().stopping() {
+            // The next instance may send itself the same message, so its hatch needs a pause.
+            turns.end(End::Halt(Halt::NotEncodable { why, is_reported: false }));
+        }
     }
     MessageResult(answer)
+}
+
+#[cold]
+pub(super) fn warn_of_unheard_error(species: &str, method: &str, why: &str) {
+    tracing::warn!(species, method, "a method has failed outside a call: {}", Shown(why));
 }

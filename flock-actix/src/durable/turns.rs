@@ -236,6 +236,14 @@ impl Turns {
         self.stop.set(Stop::IsUndone);
     }
 
+    /// Notes that the actor runs, also if its `stopping` has refused a stop.
+    #[inline]
+    pub(crate) fn on_running(&self) {
+        if self.stop.get() == Stop::IsUndone {
+            self.stop.set(Stop::EndsBird);
+        }
+    }
+
     /// Ends the last turn of an actor that has stopped.
     pub(crate) fn on_stopped(&self, has_panicked: bool) {
         if self.stop.get() == Stop::IsUndone {
@@ -250,10 +258,6 @@ impl Turns {
     #[inline]
     pub(crate) fn publish(&self) {
         self.is_polled.set(false);
-        if self.stop.get() == Stop::IsUndone {
-            // The actor's `stopping` has refused.
-            self.stop.set(Stop::EndsBird);
-        }
         let output = self.machine.borrow_mut().take_output();
         if let Some(Output { version, held, failed }) = output {
             for (answer, error) in failed {

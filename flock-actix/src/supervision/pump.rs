@@ -115,6 +115,9 @@ impl Pump {
         task: &mut TaskContext<'_>,
     ) {
         let Some(Durable { turns, admission, alarm }) = self.durable.as_deref_mut() else { return };
+        if !ctx.waiting() {
+            turns.on_running();
+        }
         // Timers and actor futures may have run since the last message.
         turns.end(End::Keep);
         if turns.is_halted() || !admission.is_open(turns, &*self.entry, task) {

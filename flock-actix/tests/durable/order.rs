@@ -37,6 +37,8 @@ pub(crate) enum Op {
     Deliver(u64, Vec<Op>),
     /// Runs these through actix's mailbox.
     Notify(Vec<Op>),
+    /// Runs these through the method's `Handler`, in this turn.
+    Handle(Vec<Op>),
     Delete,
     Stop,
     Fail,
@@ -118,6 +120,7 @@ impl Order {
                 self.log.deliver(&self.flock.by_id::<Self>(to)?, Run { ops })?
             }
             Op::Notify(ops) => ctx.address().do_send(Run { ops }),
+            Op::Handle(ops) => self.handle(Run { ops }, ctx).0?,
             Op::Delete => self.log.delete(),
             Op::Stop => ctx.stop(),
             Op::FailUntil(line) if !self.diary.lines(&line).is_empty() => {}

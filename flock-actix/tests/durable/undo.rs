@@ -131,7 +131,13 @@ async fn a_stop_is_undone_with_its_turn() {
 async fn a_method_from_the_actors_mailbox_has_a_turn_of_its_own() {
     let bench = Bench::with(1, with_orders).await;
     let one = order(&bench, 1);
-    turn(&one, [vec![Put(1)], vec![Put(2), Fail], vec![Put(3)]].map(Notify)).await.unwrap();
+    turn(
+        &one,
+        [vec![Put(1)], vec![Put(2), Handle(vec![Put(2)]), Fail], vec![BloatState], vec![Put(3)]]
+            .map(Notify),
+    )
+    .await
+    .unwrap();
 
     eventually(async || contents(&one).await.log.contains(&3)).await;
     assert_eq!(contents(&one).await, Contents::of(&[1, 3]));
