@@ -27,7 +27,7 @@ use crate::delivery::reminders_in_progress::is_reminder;
 use crate::delivery::reply::{AnswerTo, Caller};
 use crate::delivery::stored_names::{CHECK, WAKE};
 use crate::delivery::unanswered_calls::LazyInFlight;
-use crate::durable::calls::claims::{self, KeyRules, Verdict};
+use crate::durable::calls::claims::{self, Claim, KeyRules, Verdict};
 use crate::durable::calls::terms::{TERMS, Terms, Wrapped};
 use crate::durable::turns::Turns;
 use crate::durable::turns::firing::{Failure, Outcome};
@@ -261,6 +261,14 @@ fn handle_encoded<B: Hears<M>, M: Wire>(
     in_flight: &LazyInFlight,
     call: BoxedCall,
 ) {
+    // The sender's build has a method here, whose `Err` returns the message. This handler's would be lost.
+    if B::DURABLE
+        && B::METHOD.is_none()
+        && matches!(call.reply.claim.as_deref(), Some(Claim::Outbox { .. }))
+        && std::any::type_name::<M::Result>().starts_with("core::result::Result<")
+    {
+        return call.into_reply().fail(CallError::NotHeard);
+    }
     let decoded = call.reply.plane.decode::<M>(&call.body);
     let reply = call.into_reply();
     match decoded {

@@ -74,10 +74,7 @@ impl<T> Stored<T> {
         B: Hears<M> + Durable,
         M: Wire + Message<Result: NoAnswer>,
     {
-        match self.turns.gate().storage().older_nest() {
-            Some(nest) => Err(OutboxError::OldNest(nest)),
-            None => self.put(to, &message, None),
-        }
+        self.put(to, &message, None)
     }
 
     fn put<B, M>(
@@ -96,6 +93,11 @@ impl<T> Stored<T> {
                 "an outbox would ignore the `Err` of a hand-written handler; make the receiver's \
                  handler a method, or let it return `()`"
             );
+        }
+        if (returns_as.is_none() || <M::Result as NoAnswer>::MAY_FAIL)
+            && let Some(nest) = self.turns.gate().storage().older_nest()
+        {
+            return Err(OutboxError::OldNest(nest));
         }
         let body = codec::encode_args(B::NAME, Format::Extended, message);
         let body = body.map_err(OutboxError::NotEncodable)?;

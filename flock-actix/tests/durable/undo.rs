@@ -2,12 +2,12 @@
 
 use std::time::Duration;
 
-use flock_actix::{CallError, Follow};
+use flock_actix::{CallError, Flock, Follow, Hatch, MethodError, Problem, species};
 
 use crate::bench::{Bench, Commits, HOUR, eventually, is_held, until_told};
 use crate::order::Op::*;
 use crate::order::{
-    Contents, OrderCalls, Show, contents, order, turn, until_outbox_is_empty, with_orders,
+    Contents, OrderCalls, Run, Show, contents, order, turn, until_outbox_is_empty, with_orders,
 };
 
 #[actix::test]
@@ -141,4 +141,33 @@ async fn a_method_from_the_actors_mailbox_has_a_turn_of_its_own() {
 
     eventually(async || contents(&one).await.log.contains(&3)).await;
     assert_eq!(contents(&one).await, Contents::of(&[1, 3]));
+}
+
+/// The orders of an earlier build, whose hand-written handler declines everything.
+#[derive(Hatch)]
+struct EarlierOrder;
+
+#[species("order", id = u64, handlers(Run))]
+impl EarlierOrder {}
+
+impl actix::Handler<Run> for EarlierOrder {
+    type Result = Result<(), MethodError>;
+
+    fn handle(&mut self, _: Run, _: &mut actix::Context<Self>) -> Self::Result {
+        Err("declined".into())
+    }
+}
+
+#[actix::test]
+async fn a_message_for_a_method_is_not_lost_to_a_hand_written_handler_after_a_rollback() {
+    let mut bench = Bench::with(1, with_orders).await;
+    turn(&order(&bench, 1), [Deliver(2, vec![Fail])]).await.unwrap();
+    bench.flock.kill(0).await;
+
+    let nest = Flock::builder("test").store(bench.store.clone()).clock_ahead(HOUR);
+    let nest = nest.species::<EarlierOrder>().local().await.unwrap();
+
+    let is_refused =
+        |problem: &Problem| problem.to_string().contains("doesn't accept this message");
+    eventually(async || nest.health().problems.iter().any(is_refused)).await;
 }
