@@ -62,6 +62,8 @@ pub(crate) struct Directory {
     is_withdrawn: tokio::sync::Mutex<bool>,
     /// The last reading that succeeded.
     listing: Mutex<Arc<Listing>>,
+    /// The names of the other members of the flock.
+    members: Mutex<Vec<NestName>>,
     /// How many readings have begun. They don't overlap.
     readings: AtomicU64,
     /// The number of the last reading that has finished, and whether it succeeded.
@@ -90,6 +92,7 @@ impl Directory {
             standing: Mutex::default(),
             is_withdrawn: tokio::sync::Mutex::new(false),
             listing: Mutex::default(),
+            members: Mutex::default(),
             readings: AtomicU64::new(0),
             last_reading: Mutex::new((0, true)),
             reading_finished: Notify::new(),
@@ -111,6 +114,15 @@ impl Directory {
     /// nest's own name is among them if another process has it, or had it a moment ago.
     pub(crate) fn fresh_nests(&self) -> Arc<[NestName]> {
         lock(&self.listing).names.clone()
+    }
+
+    pub(crate) fn set_members(&self, members: impl Iterator<Item = NestName>) {
+        *lock(&self.members) = members.filter(|name| name.as_str() != self.row.name).collect();
+    }
+
+    /// A running nest on this store that reads only records of an older format than this one.
+    pub(crate) fn nest_before_format(&self, format: u8) -> Option<NestName> {
+        self.listing().nest_before_format(format, &lock(&self.members))
     }
 
     /// Writes this nest's row, and then reads the others. Because of this order, of two nests that

@@ -336,6 +336,9 @@ impl NestActor {
         let view = self.nest.view();
         let members = view.members().iter().map(|member| member.id);
         self.plane.unproven.set(members.filter(|&id| self.nest.is_unproven(id)).collect());
+        if let Some(directory) = self.links.directory() {
+            directory.set_members(view.members().iter().map(|member| member.name.clone()));
+        }
         self.renew_trust(|nest| {
             let listed = self.links.directory().map(|directory| directory.fresh_nests());
             status::contact(nest, listed.as_deref().unwrap_or_default())

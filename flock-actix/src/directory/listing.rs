@@ -62,12 +62,18 @@ impl Listing {
         self.rows.values().filter(move |it| it.age < span).map(|it| &it.row)
     }
 
-    /// A running nest that reads only records of an older format than this one.
-    pub(crate) fn nest_before_format(&self, format: u8) -> Option<NestName> {
-        let fresh = self.rows.values().filter(|it| it.age < FRESH_FOR).map(|it| &it.row);
-        fresh
-            .filter(|it| row_id::format_of(it.id) < format)
-            .find_map(|it| NestName::new(&it.name).ok())
+    /// A running nest that reads only records of an older format than this one. After an outage no row
+    /// is fresh, so the newest row of each of these `members` counts, too.
+    pub(super) fn nest_before_format(&self, format: u8, members: &[NestName]) -> Option<NestName> {
+        let older = self.rows.values().filter(|it| row_id::format_of(it.row.id) < format);
+        let runs = |it: &&ListedNest| {
+            let is_newest = || {
+                self.rows.values().all(|other| other.row.name != it.row.name || other.age >= it.age)
+            };
+            it.age < FRESH_FOR
+                || (members.iter().any(|name| name.as_str() == it.row.name) && is_newest())
+        };
+        older.filter(runs).find_map(|it| NestName::new(&it.row.name).ok())
     }
 
     /// The addresses in the fresh rows, the youngest first.
@@ -103,6 +109,20 @@ mod tests {
         let names: Vec<_> = listing.names.iter().map(NestName::as_str).collect();
         assert_eq!(names, ["nest-2", "nest-5", "nest-6", "nest-7", "nest-8", "nest-3"]);
         assert!(listing.has(4) && !listing.has(1));
+    }
+
+    #[test]
+    fn a_stale_row_shows_an_older_nest_until_that_is_gone_or_upgraded() {
+        let (old, mut new) = (row(2, None, 9000), row(2, None, 8000));
+        new.row.id = row_id::new(u64::MAX, 3);
+        let name = NestName::new("nest-2").ok();
+        let older = |rows, members| {
+            Listing::new(rows, &row(1, None, 0).row, Instant::now()).nest_before_format(3, members)
+        };
+        assert_eq!(older(vec![row(2, None, 0)], &[]), name);
+        assert_eq!(older(vec![old.clone()], name.as_slice()), name);
+        assert_eq!(older(vec![old.clone()], &[]), None);
+        assert_eq!(older(vec![old, new], name.as_slice()), None);
     }
 
     #[test]

@@ -156,7 +156,7 @@ impl Storage {
     /// A nest on this store that can't read records of the newest format. It couldn't run such a bird,
     /// and would lose its outbox when deleting it.
     pub(crate) fn older_nest(&self) -> Option<NestName> {
-        self.directory.as_ref()?.listing().nest_before_format(record::FORMAT)
+        self.directory.as_ref()?.nest_before_format(record::FORMAT)
     }
 
     pub(crate) fn random(&self) -> u64 {

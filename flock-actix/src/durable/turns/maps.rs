@@ -232,8 +232,8 @@ impl Usage {
         let Self { entries, bytes } = self;
         if entries > MAX_ENTRIES || bytes > MAX_BYTES {
             return Err(format!(
-                "it would have {entries} entries and {bytes} bytes, but the limits for all maps of a \
-                 bird are {MAX_ENTRIES} and {MAX_BYTES}"
+                "it would have {entries} entries and {bytes} bytes, but the limits are {MAX_ENTRIES} \
+                 and {MAX_BYTES} for all maps of a bird"
             ));
         }
         Limit::Entries.watch(gate, entries, MAX_ENTRIES);
