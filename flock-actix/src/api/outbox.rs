@@ -12,8 +12,8 @@ use crate::durable::storage::Storage;
 use crate::error::RequestError;
 use crate::flock::Flock;
 
-/// Long enough to ask a receiver that doesn't answer, and then to write its row.
-const WITHIN: Duration = Duration::from_secs(15);
+/// How long the store may take, after a receiver that hasn't answered by the deadline of calls.
+const WRITE_WITHIN: Duration = Duration::from_secs(10);
 
 impl Flock {
     /// Lets the outbox of the bird `from` go on with its messages to the bird `to`, beginning with the
@@ -41,7 +41,10 @@ impl Flock {
         let (transport, (done, result)) = (self.plane().clone(), oneshot::channel());
         // In a task of the nest, because the caller's runtime may have no timers.
         self.plane().spawn(async move {
-            let _ = done.send(resume(transport, &storage, (&from, &to), number).await);
+            let within = transport.settings.call_deadline.saturating_add(WRITE_WITHIN);
+            let resumed =
+                tokio::time::timeout(within, resume(transport, &storage, (&from, &to), number));
+            let _ = done.send(resumed.await.unwrap_or(Err(RequestError::TimedOut)));
         });
         result.await.unwrap_or(Err(RequestError::Closed))
     }
@@ -66,9 +69,11 @@ async fn resume(
     {
         return Err(RequestError::MessageReturns(returning.number));
     }
-    let withdrawn = tokio::time::timeout(WITHIN, route.withdraw(named, last, true)).await;
-    withdrawn.ok().flatten().ok_or(RequestError::TimedOut)?;
-    let (from, to, dropped) = (Shown(from.as_str()), Shown(to.as_str()), dropped.len());
+    // The stored outbox may still have messages that have arrived.
+    let settled = route.receipt().await.ok_or(RequestError::TimedOut)?.number;
+    let is_handled = route.withdraw(named, last, true).await.ok_or(RequestError::TimedOut)?;
+    let dropped = dropped.iter().filter(|it| it.number > settled && !is_handled).count();
+    let (from, to) = (Shown(from.as_str()), Shown(to.as_str()));
     tracing::warn!(
         "the outbox of {from} goes on with message {number} to {to}; dropped: {dropped}"
     );

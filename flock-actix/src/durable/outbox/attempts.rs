@@ -106,10 +106,10 @@ impl Route<'_> {
         }
         let why = "it is so old that its receiver may have forgotten it".into();
         let failure = Failure { why, may_have_arrived: true };
-        if !any_never_gives_up {
-            return Some(self.give_up(first, failure, false).await);
-        }
         Some(match self.receipt().await {
+            // An earlier message has arrived lately, so this one hasn't.
+            Some(it) if !it.is_withdrawn && (1..first.number).contains(&it.number) => return None,
+            _ if !any_never_gives_up => self.give_up(first, failure, false).await,
             None => Round::Failed(Obstacle::Error("its receipt can't be read".into())),
             Some(OutboxReceipt { number: 0, .. }) => Round::Failed(Obstacle::Parked),
             Some(receipt) => match receipt.fate_of(first.number)? {
@@ -190,7 +190,7 @@ impl Route<'_> {
     }
 
     /// Reads the receiver's receipt for this outbox. `None` if that fails.
-    async fn receipt(&self) -> Option<OutboxReceipt> {
+    pub(crate) async fn receipt(&self) -> Option<OutboxReceipt> {
         let receipt = self.storage.receipt(self.to, OutboxReceipt::key(self.outbox)).await.ok()?;
         OutboxReceipt::decode(receipt.as_ref()).ok()
     }
