@@ -35,7 +35,7 @@ impl<B: Hears<M> + Durable, M: Wire> Outgoing<B, M> {
     /// crashes, moves and partitions until its deadline, which is 30 s by default.
     ///
     /// The bird stores the key and its answer together with the handler's changes. Another call to
-    /// this bird with the same key gets that answer, from any nest, for
+    /// this bird with the same key gets that answer, even if it is an `Err`, from any nest, for
     /// [24 hours](crate::Builder::keep_keys_for). So after any error it is safe to call again.
     ///
     /// A handler of several turns never runs again once its first turn is committed. If it is

@@ -3,7 +3,7 @@
 //!
 //! The instance numbers its versions from 1; version 0 is the row that it has loaded. The bird's
 //! thread publishes versions and answers here. The committer takes the newest version, and releases
-//! the answers when the store has accepted it. One commit is in flight at a time.
+//! the answers when the store has accepted it. A gate has one commit in flight at a time.
 
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};

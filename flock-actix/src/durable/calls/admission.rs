@@ -32,7 +32,7 @@ pub(crate) trait Inbox {
     /// Whether the bird has found the inbox empty, and nothing has arrived since.
     fn is_drained(&self) -> bool;
     fn receipt_keys(&self) -> BTreeSet<Bytes>;
-    /// Fails the calls that can't be handled without this read. Casts go on waiting, as nobody would
+    /// Fails all calls for [`Need::Row`], and otherwise those with terms. Casts go on waiting, as nobody would
     /// learn of their loss.
     fn fail_calls(&self, need: Need, error: &StoreError);
 }

@@ -93,7 +93,7 @@ pub(crate) fn judge(
     }
 }
 
-/// Tells this message from all others.
+/// Tells this message from all others, whatever its terms.
 pub(crate) fn digest(wrapped: &Wrapped<'_>) -> u64 {
     codec::digest(wrapped.payload) ^ wrapped.message.0
 }
@@ -171,7 +171,8 @@ impl<R: Reply> Claimed<R> {
     }
 
     /// Ends the turn of a method, and returns whether its changes are kept. The `Err` of a keyed call
-    /// is its answer, and gets a receipt. An outbox message whose turn is undone gets none.
+    /// is its answer, and gets a receipt. A call that exceeds a limit gets none, nor does an outbox
+    /// message whose turn is undone.
     pub(crate) fn finish_method<A: Serialize + DeserializeOwned>(
         self,
         turns: &Turns,

@@ -20,7 +20,8 @@ const MAX_REASON: usize = 1000;
 pub(crate) enum Terms<'a> {
     /// The bird checks its row first.
     Fresh,
-    /// The bird handles the message unless it has seen this key.
+    /// The bird handles the message unless it has seen this key. If an earlier attempt `has_crashed`,
+    /// a further panic doesn't count towards the bird's restart limit.
     Once { key: &'a [u8], has_crashed: bool },
     /// The bird handles an outbox message, if it has handled the outbox message `after` or if that is 0. The answer
     /// is `false` if the outbox message was withdrawn.

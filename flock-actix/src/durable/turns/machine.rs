@@ -43,7 +43,7 @@ enum Phase {
 /// Why an instance can't go on, although its code hasn't panicked.
 #[derive(Clone, Debug)]
 pub(crate) enum Halt {
-    /// Another instance has written the bird's row.
+    /// The gate is closed: another instance has written the bird's row, or the store has gone back.
     Superseded,
     /// A turn has left a state that can't be stored. `is_reported` if a caller got this error.
     NotEncodable { why: String, is_reported: bool },
