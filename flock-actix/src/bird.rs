@@ -464,6 +464,11 @@ macro_rules! bird {
                 let _ = <DemandProbe<()> as NotOnDemand>::DEMAND;
                 <DemandProbe<$b>>::DEMAND
             };
+            const NEEDS: $crate::store::Capabilities = {
+                use $crate::__private::{Otherwise, Probe};
+                let _ = <Probe<()> as Otherwise>::NEEDS;
+                <Probe<$b>>::NEEDS
+            };
             const HANDLERS: &'static [$crate::__private::MessageHandler<Self>] = &[
                 $crate::__private::MessageHandler::new::<$crate::Chirp>(),
                 $($crate::__private::MessageHandler::new::<$m>(),)*

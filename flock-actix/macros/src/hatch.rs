@@ -10,6 +10,10 @@ use crate::syntax::{at, named, without_self};
 const OPTIONS: &str = "write `#[hatch(id)]`, `#[hatch(args)]`, `#[hatch(data)]`, \
                        `#[hatch(default)]` or `#[hatch(map = \"name\")]`";
 
+/// The limits of `Hatching::named_map`.
+const MAX_MAPS: usize = 32;
+const MAX_MAP_NAME_BYTES: usize = 64;
+
 struct Field {
     ty: TokenStream,
     source: Source,
@@ -44,11 +48,13 @@ pub(crate) fn expand(item: TokenStream) -> Result<TokenStream> {
     }
     let (members, values) = (data.fields.members(), fields.iter().map(Field::value));
     let has_named_maps = fields.iter().any(|it| matches!(it.source, Source::Map(_)));
+    let needs = if has_named_maps { quote!(NAMED_MAPS) } else { quote!(NONE) };
     Ok(quote_spanned! {Span::mixed_site()=>
         #mistakes
         #[automatically_derived]
         impl ::flock_actix::Hatch for #bird {
-            const HAS_NAMED_MAPS: bool = #has_named_maps;
+            const FIELDS_NEED: ::flock_actix::store::Capabilities =
+                ::flock_actix::store::Capabilities::#needs;
 
             fn fill(
                 args: <Self as ::flock_actix::Bird>::Args,
@@ -72,7 +78,7 @@ impl Source {
                     ("id" | "args", Err(_)) => Self::Args,
                     ("data", Err(_)) => Self::Data,
                     ("default", Err(_)) => Self::Default,
-                    ("map", Ok(name)) => Self::Map(name.parse()?),
+                    ("map", Ok(name)) => Self::map(name.parse()?, earlier)?,
                     _ => return refuse(word, format!("unknown option; {OPTIONS}")),
                 };
                 earlier.iter().try_for_each(|it| found.differs_from(&it.source, word))?;
@@ -80,6 +86,17 @@ impl Source {
             })?;
         }
         Ok(source.unwrap_or(Self::Type))
+    }
+
+    fn map(name: LitStr, earlier: &[Field]) -> Result<Self> {
+        if !(1..=MAX_MAP_NAME_BYTES).contains(&name.value().len()) {
+            refuse(name, format!("give the map a name of 1 to {MAX_MAP_NAME_BYTES} bytes"))
+        } else if earlier.iter().filter(|it| matches!(it.source, Self::Map(_))).count() >= MAX_MAPS
+        {
+            refuse(name, format!("a bird has up to {MAX_MAPS} named maps; merge some of them"))
+        } else {
+            Ok(Self::Map(name))
+        }
     }
 
     fn differs_from(&self, earlier: &Self, word: &Ident) -> Result<()> {

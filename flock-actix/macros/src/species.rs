@@ -98,7 +98,7 @@ impl Species {
         let by_id = options.id.as_ref().map(|id| {
             let prefix = options.prefix.as_ref().map_or(format!("{name}-"), |it| it.value());
             quote_spanned! {at(id)=>
-                const _: () = ::flock_actix::__private::is_id::<#id>();
+                const _: fn(::flock_actix::__private::CheckId<#id>) = |_| ();
                 impl ::flock_actix::ById for #bird {
                     const PREFIX: &'static str = #prefix;
                 }

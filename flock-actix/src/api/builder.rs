@@ -190,7 +190,8 @@ impl Builder {
         if B::IMPLEMENTS_MIGRATE && B::MIGRATION.is_none() {
             tracing::warn!(
                 "birds of species {name} lose their state when they move, although the species \
-                 implements `Migrate`; declare it with `bird!(… as \"{name}\", migrates {{ … }})`",
+                 implements `Migrate`; add `migrates` to `#[species]`, or declare it with \
+                 `bird!(… as \"{name}\", migrates {{ … }})`",
                 name = B::SPECIES
             );
         }

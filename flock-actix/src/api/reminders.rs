@@ -51,6 +51,7 @@ pub struct Remind {
     value: Option<Result<ReminderValue, RequestError>>,
 }
 
+#[diagnostic::do_not_recommend]
 impl FromHatching for Reminders {
     fn from_hatching(bird: &Hatching) -> anyhow::Result<Self> {
         Ok(bird.reminders())
@@ -76,7 +77,7 @@ impl Reminders {
     /// reminder (one, in a single-nest flock). If `at` is in the past, the reminder fires at once.
     ///
     /// # Errors
-    /// - [`NoReminderHandler`](RequestError::NoReminderHandler): `bird!` doesn't list [`Reminder`],
+    /// - [`NoReminderHandler`](RequestError::NoReminderHandler): the species lacks [`Reminder`],
     ///   or, for a value of type `T`, `Due<T>`.
     /// - [`BadReminderValue`](RequestError::BadReminderValue): the value is too large or can't be
     ///   encoded.

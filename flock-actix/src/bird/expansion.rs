@@ -14,11 +14,14 @@ use std::marker::PhantomData;
 use std::str::FromStr;
 
 use actix::Message;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
 
 pub use crate::bird::expansion::error_text::{ByDebug, ByDisplay, ByName, NoError, Output};
-pub use crate::bird::expansion::notice::{Notice, NoticeOutput, check_notice};
+pub use crate::bird::expansion::notice::{CheckNotice, Notice, NoticeOutput};
 pub use crate::bird::expansion::unit_as_empty::UnitAsEmpty;
 use crate::bird::fields::{FromHatching, Hatch, Part};
+use crate::store::Capabilities;
 
 /// Finds out which traits a concrete type implements. An inherent constant takes precedence over that
 /// of [`Otherwise`], if its bound is met.
@@ -30,35 +33,43 @@ impl<T: Message> Probe<T> {
     pub const IS_MESSAGE: bool = true;
 }
 
+impl<T: Serialize + DeserializeOwned + Send> Probe<T> {
+    /// The type can be sent to a caller.
+    pub const IS_ANSWER: bool = true;
+}
+
 impl<T: FromHatching> Probe<T> {
     /// What a field of this type is to its bird.
     pub const PART: Part = T::PART;
 }
 
 impl<T: Hatch> Probe<T> {
-    /// Whether a field of the bird is a named map.
-    pub const HAS_NAMED_MAPS: bool = T::HAS_NAMED_MAPS;
+    /// What the bird's fields need of the store.
+    pub const NEEDS: Capabilities = T::FIELDS_NEED;
 }
 
 /// The constants of a [`Probe`] whose type lacks the trait.
 pub trait Otherwise {
     /// Without `Message`.
     const IS_MESSAGE: bool = false;
+    /// Without serde's traits or `Send`.
+    const IS_ANSWER: bool = false;
     /// Without `FromHatching`.
     const PART: Part = Part::Other;
     /// Without `Hatch`.
-    const HAS_NAMED_MAPS: bool = false;
+    const NEEDS: Capabilities = Capabilities::NONE;
 }
 
 impl<T> Otherwise for Probe<T> {}
 
-/// Names a type in a `where` clause, where it may be private.
-pub trait Is {
+/// Names a type in a `where` clause, where it may be private. If the constant fails to evaluate, the
+/// compiler reports that once, and nothing at the places where the type is used.
+pub trait Is<const CHECKED: bool> {
     /// `Self`.
     type Type;
 }
 
-impl<T> Is for T {
+impl<T, const CHECKED: bool> Is<CHECKED> for T {
     type Type = T;
 }
 
@@ -105,4 +116,5 @@ pub trait Id {}
 impl<T: Display + FromStr> Id for T {}
 
 /// Compiles only for an [`Id`].
-pub const fn is_id<T: Id>() {}
+#[derive(Debug)]
+pub struct CheckId<T: Id>(PhantomData<T>);

@@ -8,6 +8,7 @@ use crate::bird::{
     Awake, Bird, Checkpoints, Feed, FenceHandle, HatchWhy, Hatching, Publishes, Stored, StoredMap,
 };
 use crate::flock::Flock;
+use crate::store::Capabilities;
 
 /// A bird whose fields Flock can fill. [Derive](macro@crate::Hatch) it.
 #[diagnostic::on_unimplemented(
@@ -17,7 +18,7 @@ use crate::flock::Flock;
 )]
 pub trait Hatch: Bird {
     #[doc(hidden)]
-    const HAS_NAMED_MAPS: bool = false;
+    const FIELDS_NEED: Capabilities = Capabilities::NONE;
 
     /// Builds the bird. [`#[species]`](macro@crate::species) calls this unless you write `hatch`,
     /// which can call it, too.
@@ -74,7 +75,8 @@ impl<B: Publishes> FromHatching for Feed<B> {
 
 macro_rules! infallible {
     ($bird:ident: $($field:ty = $value:expr;)*) => {
-        $(impl FromHatching for $field {
+        $(#[diagnostic::do_not_recommend]
+        impl FromHatching for $field {
             fn from_hatching($bird: &Hatching) -> anyhow::Result<Self> {
                 Ok($value)
             }

@@ -228,7 +228,7 @@ impl<T> Stored<T> {
     /// # Errors
     /// Nothing has changed after any of these:
     ///
-    /// - [`NoReminderHandler`](RequestError::NoReminderHandler): `bird!` doesn't list the message.
+    /// - [`NoReminderHandler`](RequestError::NoReminderHandler): the species lacks the message.
     /// - [`TooManyReminders`](RequestError::TooManyReminders): the bird already has 64 reminders.
     /// - [`BadName`](RequestError::BadName): the reminder's name is invalid.
     pub fn remind(&mut self, name: &str, when: impl Into<Schedule>) -> Result<(), RequestError> {

@@ -10,7 +10,7 @@ use crate::codec::{self, Format};
 use crate::durable::outbox::EncodedUndelivered;
 
 /// The message that a bird receives if a message `M` in its [outbox](crate::Stored::send) can't be
-/// delivered. Implement `Handler<Undelivered<M>>`, and add `Undelivered<M>` to the list in
+/// delivered. Write a [method](macro@crate::species) that takes it, or list its `Handler` in
 /// [`bird!`](crate::bird!).
 ///
 /// It arrives as a [reminder](crate::Stored::remind) does, so the changes of its handler take effect

@@ -15,8 +15,8 @@ use crate::codec::{self, Format};
 use crate::delivery::species::Species;
 use crate::error::RequestError;
 
-/// The message that a bird receives when a reminder with a value of type `T` is due. Implement
-/// `Handler<Due<T>>`, and add `Due<T>` to the list in [`bird!`](crate::bird!).
+/// The message that a bird receives when a reminder with a value of type `T` is due. Write a
+/// [method](macro@crate::species) that takes it, or list its `Handler` in [`bird!`](crate::bird!).
 ///
 /// If the handler returns an error, the reminder fires again after 1 s. The pause doubles with each
 /// further error, up to 10 minutes. An error undoes the turn of a method, but not that of a

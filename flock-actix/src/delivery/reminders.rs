@@ -19,9 +19,9 @@ use crate::error::CallError;
 /// A reminder whose handler takes longer than this fires again.
 const HANDLE_WITHIN: Duration = Duration::from_secs(600);
 
-/// The message that a bird receives when one of its [reminders](crate::Reminders) is due. Implement
-/// `Handler<Reminder>`, and add `Reminder` to the list in [`bird!`](crate::bird!). A reminder with
-/// a value arrives as [`Due`](crate::Due) instead.
+/// The message that a bird receives when one of its [reminders](crate::Reminders) is due. Write a
+/// [method](macro@crate::species) that takes it, or list its `Handler` in [`bird!`](crate::bird!).
+/// A reminder with a value arrives as [`Due`](crate::Due) instead.
 #[derive(Clone, Debug, PartialEq, Eq, Message, Serialize, Deserialize)]
 #[rtype(result = "()")]
 #[non_exhaustive]

@@ -9,12 +9,20 @@ use crate::syntax::at;
 
 /// Implements `Hears` and `Handler`.
 pub(super) fn implement(method: &Method, species: &Species) -> TokenStream {
-    let (Method { cfgs, message, name, .. }, bird) = (method, &species.ty);
+    let (Method { cfgs, message, name, output, .. }, bird) = (method, &species.ty);
     let (span, body) = (at(&method.ident), body(method, species));
     let private = quote_spanned!(span=> ::flock_actix::__private);
+    let check = (method.kind == Kind::Notice).then(|| {
+        let is_durable = species.options.is_durable();
+        quote_spanned! {span=>
+            const _: #private::CheckNotice<#message, #output> = #private::CheckNotice::new(#is_durable);
+        }
+    });
     quote_spanned! {span=>
         #(#cfgs)*
         const _: () = {
+            #check
+
             #[inline]
             fn __call(
                 __bird: &mut #bird,
@@ -62,10 +70,9 @@ fn body(method: &Method, species: &Species) -> TokenStream {
             <#output as #private::Answers<<#message as #private::actix::Message>::Result>>
                 ::answer(__output)
         },
-        Kind::Notice => quote_spanned! {span=> {
-            const _: () = #private::check_notice::<#message, #output>(#is_durable);
-            <#message as #private::Notice>::answer(__error.as_deref())
-        }},
+        Kind::Notice => {
+            quote_spanned!(span=> <#message as #private::Notice>::answer(__error.as_deref()))
+        }
     };
     // Without a store, nothing is undone, and only a reminder needs the text.
     let error = if is_durable || *kind == Kind::Notice {

@@ -18,7 +18,7 @@ pub(super) fn define(method: &Method, species: &Species) -> Option<TokenStream> 
     });
     let (docs, derives, check) = (&method.docs, &method.options.derives, check_argument(method));
     let transparent = method.options.transparent.iter();
-    let encoding = encoding(method);
+    let (encoding, is_answer) = (encoding(method), check_answer(output));
     Some(quote_spanned! {at(ident)=>
         #(#cfgs)*
         #[doc = #summary]
@@ -35,10 +35,11 @@ pub(super) fn define(method: &Method, species: &Species) -> Option<TokenStream> 
 
         #(#cfgs)*
         const _: () = {
+            const __IS_ANSWER: bool = #is_answer;
             // `type Result = …` would be error E0446 for a `pub fn` that returns a private type.
             impl<__Answer: 'static> ::flock_actix::__private::actix::Message for #message
             where
-                #output: ::flock_actix::__private::Is<Type = __Answer>,
+                #output: ::flock_actix::__private::Is<__IS_ANSWER, Type = __Answer>,
             {
                 type Result = __Answer;
             }
@@ -81,6 +82,18 @@ fn encoding(method: &Method) -> TokenStream {
             }
         }
     }
+}
+
+fn check_answer(output: &TokenStream) -> TokenStream {
+    quote_spanned! {at(output)=> {
+        use ::flock_actix::__private::Otherwise as _;
+        ::core::assert!(
+            <::flock_actix::__private::Probe<#output>>::IS_ANSWER,
+            "this can't be sent to the caller; derive `Serialize` and `Deserialize` for each type in \
+             it, which must also be `Send`. For Flock's errors and `anyhow::Error`, return `MethodError`"
+        );
+        true
+    }}
 }
 
 /// Refuses to wrap an existing message unasked. That would change its bytes, or hide a reminder.

@@ -167,7 +167,7 @@ impl Kind {
             Some(it) if is_generated => {
                 refuse(it, "this message exists already; remove `type`, `derive` and `transparent`")
             }
-            Some(it) if is_marked(it) && !is_notice(it) => Ok(Self::Existing),
+            Some(it) if is_marked(it) => Ok(Self::Existing),
             Some(_) => Ok(Self::Notice),
         }
     }

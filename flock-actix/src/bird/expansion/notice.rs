@@ -1,5 +1,7 @@
 //! The messages that Flock itself sends to a method: reminders and returns.
 
+use std::marker::PhantomData;
+
 use actix::Message;
 
 use crate::bird::undelivered::Undelivered;
@@ -60,15 +62,23 @@ impl<E> NoticeOutput for Result<(), E> {
     const CAN_FAIL: bool = true;
 }
 
-/// Panics, while the user's crate compiles, if a method would never be called, or its error be lost.
-#[track_caller]
-pub const fn check_notice<M: Notice, R: NoticeOutput>(is_durable: bool) {
-    assert!(
-        is_durable || !M::NEEDS_STORE,
-        "only a durable bird has an outbox; remove this method, or `in_memory`"
-    );
-    assert!(
-        is_durable || M::HOLDS_ERROR || !R::CAN_FAIL,
-        "without a store, only a reminder with a value is tried again; take `Due<T>`, or return nothing"
-    );
+/// Checks a method that takes `M` and returns `R`. It is a type, because the compiler reports errors in
+/// types first.
+#[derive(Debug)]
+pub struct CheckNotice<M: Notice, R: NoticeOutput>(PhantomData<(M, R)>);
+
+impl<M: Notice, R: NoticeOutput> CheckNotice<M, R> {
+    /// Panics, while the user's crate compiles, if a method would never be called, or its error be lost.
+    #[track_caller]
+    pub const fn new(is_durable: bool) -> Self {
+        assert!(
+            is_durable || !M::NEEDS_STORE,
+            "only a durable bird has an outbox; remove this method, or `in_memory`"
+        );
+        assert!(
+            is_durable || M::HOLDS_ERROR || !R::CAN_FAIL,
+            "without a store, only a reminder with a value is tried again; take `Due<T>`, or return nothing"
+        );
+        Self(PhantomData)
+    }
 }
