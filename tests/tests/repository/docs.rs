@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
 
-fn root() -> PathBuf {
+pub(crate) fn root() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).parent().expect("the repository").to_owned()
 }
 
@@ -145,7 +145,7 @@ fn every_file_of_tests_belongs_to_a_test_program() {
 }
 
 /// The sources of both crates.
-fn sources() -> String {
+pub(crate) fn sources() -> String {
     let files =
         files_below(vec![root().join("flock-proto/src"), root().join("flock-actix/src")], ".rs");
     files.iter().map(|file| fs::read_to_string(file).expect("a source file")).collect()
