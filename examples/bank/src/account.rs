@@ -62,7 +62,7 @@ impl Account {
     }
 
     #[message(type = Deposit, transparent)]
-    fn deposit(&mut self, cents: i64) {
+    pub(crate) fn deposit(&mut self, cents: i64) {
         let mut book = self.book.write();
         book.cents += cents;
         book.received += 1;

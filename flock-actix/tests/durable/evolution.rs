@@ -1,10 +1,15 @@
 //! States that other builds have written.
 
 use actix::prelude::*;
-use flock_actix::{Bird, ById, CallError, Flock, Hatching, Stored, bird};
+use flock_actix::{
+    Bird, ById, CallError, Durable, Flock, FromHatching, Hatching, OldState, Stored, Versioned,
+    bird, versioned,
+};
+use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use crate::bench::*;
+use crate::birds::List;
 
 /// Adds a point, and returns the state as text.
 #[derive(Debug, Message, Serialize, Deserialize)]
@@ -121,4 +126,72 @@ async fn a_damaged_row_or_one_of_a_later_format_is_refused_until_it_is_deleted()
         let nest = Flock::builder("test").store(store.clone()).local().await.unwrap();
         nest.delete("player-1").await.unwrap();
     }
+}
+
+#[derive(Debug, Default, PartialEq, Serialize, Deserialize)]
+struct Tenfold {
+    points: u64,
+}
+
+#[versioned]
+impl Versioned for Tenfold {
+    const VERSION: u32 = 2;
+
+    fn upgrade(old: OldState) -> anyhow::Result<Self> {
+        Ok(Self { points: old.decode::<Plain>()?.points * 10 })
+    }
+}
+
+build!(AsField, Tenfold, |bird| Stored::from_hatching(bird));
+build!(ByHand, Tenfold, |bird| bird.state());
+build!(WithFirstState, Tenfold, |bird| bird.state_with(2, |_| Ok(Tenfold { points: 100 })));
+build!(Contradicting, Tenfold, |bird| bird.state_with(1, |_| Ok(Tenfold::default())));
+build!(Wrapped, Box<Tenfold>, |bird| bird.state());
+
+#[actix::test]
+async fn the_version_of_a_type_holds_however_a_bird_asks_for_its_state() {
+    async fn upgrades<B: ById<Args = u8> + flock_actix::Hears<Score>>() {
+        let store = Valve::default();
+        score::<First>(&store).await.unwrap();
+        assert_eq!(score::<B>(&store).await.unwrap(), "Tenfold { points: 11 }");
+        assert_eq!(score::<B>(&store).await.unwrap(), "Tenfold { points: 12 }");
+        assert!(is_refused(score::<First>(&store).await, "has version 2"));
+    }
+    upgrades::<AsField>().await;
+    upgrades::<ByHand>().await;
+    upgrades::<WithFirstState>().await;
+
+    let store = Valve::default();
+    assert!(is_refused(score::<Contradicting>(&store).await, "has version 2, not 1"));
+    assert!(is_refused(score::<Wrapped>(&store).await, "doesn't apply to the state"));
+    assert_eq!(score::<WithFirstState>(&store).await.unwrap(), "Tenfold { points: 101 }");
+}
+
+#[actix::test]
+async fn a_state_is_read_and_upgraded_without_its_bird() {
+    async fn read<T: DeserializeOwned + 'static, B: Durable>(
+        store: &Valve,
+    ) -> Result<Option<T>, String> {
+        let nest = Flock::builder("test").store(store.clone()).local().await.unwrap();
+        let state = nest.stored_state::<T>(&nest.bird::<B>("player-1").unwrap()).await;
+        nest.leave().await.unwrap();
+        state.map_err(|error| error.to_string())
+    }
+    let store = Valve::default();
+    assert_eq!(read::<Tenfold, First>(&store).await, Ok(None));
+    score::<First>(&store).await.unwrap();
+    let row = store.row("player-1").await;
+    assert_eq!(read::<Tenfold, First>(&store).await, Ok(Some(Tenfold { points: 10 })));
+    assert_eq!(store.row("player-1").await, row);
+    assert!(read::<Strict, First>(&store).await.unwrap_err().contains("missing field `level`"));
+    assert!(read::<Plain, List>(&store).await.unwrap_err().contains("its species is"));
+
+    score::<ByHand>(&store).await.unwrap();
+    assert_eq!(read::<Tenfold, First>(&store).await, Ok(Some(Tenfold { points: 11 })));
+    assert!(read::<Plain, First>(&store).await.unwrap_err().contains("has version 2"));
+
+    let nest = Flock::builder("test").store(store.clone()).local().await.unwrap();
+    nest.delete("player-1").await.unwrap();
+    nest.leave().await.unwrap();
+    assert_eq!(read::<Tenfold, First>(&store).await, Ok(None));
 }

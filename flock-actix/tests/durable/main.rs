@@ -9,6 +9,7 @@
 //! - `clerk`: a bird with an outbox and a map. `outbox`, `map`: their tests.
 //! - `order`: a bird with methods. `undo`, `named_maps`, `deliver`: their tests.
 //! - `long_polls`: hand-written handlers beside methods.
+//! - `methods`: what the macros write. `method_deploys`: methods beside other builds.
 //! - `keys`: calls with an idempotency key. `fresh`: reads that the store confirms.
 //! - `reuse`: names that are used again. `deletions`: requests that erase once, and leave nothing.
 //! - `till`: a bird with a feed, slow reminders and a shared state. `effects`: nothing leaves before
@@ -32,6 +33,8 @@ mod limits;
 mod lives;
 mod long_polls;
 mod map;
+mod method_deploys;
+mod methods;
 mod named_maps;
 mod names;
 mod order;

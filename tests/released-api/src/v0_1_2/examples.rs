@@ -52,6 +52,21 @@ async fn the_starter_has_its_users() {
     assert_eq!(join.deadline(PATIENCE).await.unwrap(), ["ada", "bob"]);
 }
 
+#[test]
+fn the_messages_have_their_names_and_shapes() {
+    fn names<B: Bird>() -> Vec<&'static str> {
+        B::HANDLERS.iter().map(|it| it.name()).filter(|it| !it.starts_with("flock.")).collect()
+    }
+    assert_eq!(names::<bank::Account>(), ["Pay", "Show", "Deposit", "refund"]);
+    assert_eq!(names::<chat::Room>(), ["History", "Say"]);
+    assert_eq!(names::<starter::Room>(), ["Join"]);
+    assert_eq!(json!([bank::AccountShowMessage {}, chat::History {}]), json!([null, null]));
+    assert_eq!(json!(bank::Deposit { cents: 5 }), 5);
+    assert_eq!(json!(starter::RoomJoinMessage { user: "ada".into() }), "ada");
+    let say = chat::RoomSayMessage { id: "1".into(), author: "ada".into(), text: "hi".into() };
+    assert_eq!(json!(say), json!({ "id": "1", "author": "ada", "text": "hi" }));
+}
+
 #[tokio::test]
 async fn the_ticker_has_its_positions() {
     let (path, _folder) = copy();
