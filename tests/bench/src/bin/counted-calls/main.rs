@@ -1,12 +1,12 @@
 //! Makes a number of calls, for `cargo measure durable` to count their instructions.
 //!
-//! - `calls`: the scenes `local` and `remote`. This file adds `durable`.
+//! - `calls`: the scenes `local` and `remote`. This file adds `durable` and `method`.
 
 mod calls;
 
 use actix::prelude::*;
 use anyhow::{Context as _, Result};
-use flock_actix::{Bird, Hatching, Stored, bird};
+use flock_actix::{Bird, Hatching, Hears, Stored, bird, species};
 use serde_bytes::ByteBuf;
 
 use crate::calls::Get;
@@ -36,13 +36,32 @@ impl Handler<Get> for Durable {
     }
 }
 
+/// The same with a method in place of the handler.
+struct WithMethod(Stored<(u64, ByteBuf)>);
+
+#[species("durable")]
+impl WithMethod {
+    async fn hatch((): (), bird: &Hatching) -> Result<Self> {
+        Ok(Self(Durable::hatch((), bird).await?.0))
+    }
+
+    fn get(&self, #[message] _: Get) -> u64 {
+        self.0.read().0
+    }
+}
+
 #[actix::main]
 async fn main() -> Result<()> {
     let (scene, count) = calls::arguments()?;
-    if scene != "durable" {
-        return calls::play(&scene, count).await;
+    match scene.as_str() {
+        "durable" => read::<Durable>(count).await,
+        "method" => read::<WithMethod>(count).await,
+        _ => calls::play(&scene, count).await,
     }
+}
+
+async fn read<B: Bird<Args = ()> + Hears<Get>>(count: u64) -> Result<()> {
     let store = std::env::args().nth(3).context("the scene needs a store")?;
-    let flock = calls::nest("host").store(store).species::<Durable>().join().await?;
-    calls::call_locally::<Durable>(&flock, count).await
+    let flock = calls::nest("host").store(store).species::<B>().join().await?;
+    calls::call_locally::<B>(&flock, count).await
 }
