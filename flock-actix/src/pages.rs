@@ -11,6 +11,7 @@ pages! {
     Errors "../../docs/errors.md"
     CrateReadme "../README.md"
     Birds "../../docs/birds.md"
+    #[cfg(feature = "testing")] Methods "../../docs/methods.md"
     Durable "../../docs/durable.md"
     ExactlyOnce "../../docs/exactly-once.md"
     #[cfg(feature = "http")] Feeds "../../docs/feeds.md"
