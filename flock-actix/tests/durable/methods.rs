@@ -227,7 +227,7 @@ impl Tally {
     }
 
     fn arm(&self, kind: u8) {
-        let reminder = self.1.remind(&kind.to_string(), SystemTime::now());
+        let reminder = self.1.remind(kind.to_string(), SystemTime::now());
         let reminder = match kind {
             0 => reminder.with(&0_u8),
             1 => reminder.with(&0_u16),
