@@ -80,7 +80,7 @@ spec:
             capabilities: { drop: [ALL] }
       volumes:
         - name: secrets
-          # 288 is mode 0440. Flock refuses a secret that everybody can read.
+          # 288 is mode 0440. Flock refuses the default, 0644.
           secret: { secretName: starter, defaultMode: 288 }
 ---
 apiVersion: policy/v1

@@ -83,7 +83,7 @@ impl Tls {
     ///   authority can replace another.
     /// - `certificate`: this nest's certificate, followed by any intermediate certificates.
     /// - `key`: this nest's private key. Only the file's owner may have access to the file. As an
-    ///   exception, a file owned by root may be group-readable.
+    ///   exception, a file owned by root may be group-readable, and any file may have mode 0444.
     ///
     /// # Errors
     /// - [`TlsError::File`], [`TlsError::OpenToOthers`], [`TlsError::Pem`] or

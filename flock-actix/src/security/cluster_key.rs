@@ -58,7 +58,7 @@ impl ClusterKey {
     /// Reads a key from a file that contains nothing else.
     ///
     /// On Unix, only the file's owner may have access to it. As an exception, a file owned by root
-    /// may be group-readable.
+    /// may be group-readable, and any file may have mode 0444, with which Docker mounts secrets.
     ///
     /// # Errors
     /// [`KeyError::File`] if the file can't be read, and [`KeyError::OpenToOthers`] if its

@@ -24,14 +24,16 @@ pub(crate) fn read_secret(path: &Path, most: u64) -> io::Result<Result<Zeroizing
 }
 
 /// Returns a file's mode if it is too permissive. A file owned by root may be group-readable,
-/// because that is the usual way to share a secret with a non-root service.
+/// because that is the usual way to share a secret with a non-root service. A file that not even
+/// its owner may write counts as a mounted secret, to which Docker gives the mode 0444.
 #[cfg(unix)]
 fn open_to_others(file: &std::fs::Metadata) -> Option<u32> {
     use std::os::unix::fs::MetadataExt;
     let allowed = if file.uid() == 0 { 0o740 } else { 0o700 };
     let mode = file.mode() & 0o777;
+    let is_mounted = mode & !0o444 == 0;
     // The permissions of a pipe don't matter, because only one process receives its content.
-    (file.is_file() && mode & !allowed != 0).then_some(mode)
+    (file.is_file() && !is_mounted && mode & !allowed != 0).then_some(mode)
 }
 
 /// Converts text to UTF-8 without a byte-order mark. Trims each line, drops empty lines, and ends
