@@ -11,10 +11,12 @@
 //! - `listing`: what one reading of the table shows.
 //! - `row_id`: what the id of a row says about its nest.
 //! - `standing`: whether the nests of the store have accepted this one.
+//! - `upkeep`: reports renewals and expiry that fail.
 
 mod listing;
 pub(crate) mod row_id;
 pub(crate) mod standing;
+mod upkeep;
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, OnceLock};
@@ -26,6 +28,7 @@ use tokio::time::{Instant, sleep, timeout};
 
 pub(crate) use crate::directory::listing::Listing;
 use crate::directory::standing::Standing;
+use crate::directory::upkeep::Upkeep;
 use crate::runtime::lock;
 use crate::store::{MARKER_LIFE, NestRow, Store, StoreError, StoreErrorKind, StoreFuture};
 
@@ -57,6 +60,7 @@ pub(crate) struct Directory {
     /// When the row was first written.
     entered: OnceLock<Instant>,
     pub(crate) standing: Mutex<Standing>,
+    pub(crate) upkeep: Mutex<Upkeep>,
     /// Whether the row was withdrawn. Locked during each write, so that no renewal overtakes the
     /// withdrawal.
     is_withdrawn: tokio::sync::Mutex<bool>,
@@ -90,6 +94,7 @@ impl Directory {
             row,
             entered: OnceLock::new(),
             standing: Mutex::default(),
+            upkeep: Mutex::default(),
             is_withdrawn: tokio::sync::Mutex::new(false),
             listing: Mutex::default(),
             members: Mutex::default(),
@@ -136,8 +141,7 @@ impl Directory {
     /// Renews this nest's row, reads the table and removes old rows, for ever. Passes each reading
     /// to `on_listing`.
     pub(crate) async fn maintain(&self, mut on_listing: impl FnMut(&Listing)) {
-        // Failures are only logged at debug level. An absent store is reported by the commits that
-        // it delays.
+        // Only at debug level. An absent store is reported by the commits that it delays.
         let log = |result: Result<(), StoreError>| {
             if let Err(error) = result {
                 tracing::debug!(%error, "can't use the store's table of nests");
@@ -147,7 +151,9 @@ impl Directory {
         let renew = async {
             loop {
                 sleep(RENEW_EVERY).await;
-                log(self.announce().await);
+                let renewed = self.announce().await;
+                lock(&self.upkeep).on_renewal(renewed.as_ref().err());
+                log(renewed);
             }
         };
         let read = async {
@@ -159,7 +165,10 @@ impl Directory {
         };
         let expire = async {
             loop {
-                log(in_time(self.store.expire(&self.flock, MARKER_LIFE)).await);
+                let expired = in_time(self.store.expire(&self.flock, MARKER_LIFE)).await;
+                lock(&self.upkeep).on_expiry(expired.as_ref().err());
+                lock(&self.upkeep).on_warning(self.store.warning());
+                log(expired);
                 sleep(EXPIRE_EVERY).await;
             }
         };

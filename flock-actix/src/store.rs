@@ -9,7 +9,7 @@
 // - `changes`: what a write changes beside the row.
 // - `capabilities`: what a store may or may not support.
 // - `error`: how an operation fails.
-// - `source`: turns a URL into a store.
+// - `source`: turns a URL into a store. `credentials`: where a changing login comes from.
 // - `memory`: the store of `TestFlock`.
 // - `sqlite`: the store in one file.
 // - `postgres`: the store in a PostgreSQL database.
@@ -108,6 +108,23 @@ pub trait Store: Debug + Send + Sync + 'static {
     /// with the number of rows that aren't due.
     fn due<'a>(&'a self, flock: &'a str, query: &'a DueQuery) -> StoreFuture<'a, Vec<WakeUp>>;
 
+    /// Returns for each query whether [`due`](Self::due) has a bird for it, whatever its limit. A
+    /// nest asks this four times a second, with a query for each species. The default calls `due` for
+    /// each; a store on a server should need only one round trip.
+    fn any_due<'a>(
+        &'a self,
+        flock: &'a str,
+        queries: &'a [DueQuery],
+    ) -> StoreFuture<'a, Vec<bool>> {
+        Box::pin(async move {
+            let mut found = Vec::with_capacity(queries.len());
+            for query in queries {
+                found.push(!self.due(flock, &query.first_only()).await?.is_empty());
+            }
+            Ok(found)
+        })
+    }
+
     /// Returns up to `limit` birds of a species whose names come after `after`, in the order of the
     /// names' bytes. Deleted birds are left out.
     fn list<'a>(
@@ -137,6 +154,13 @@ pub trait Store: Debug + Send + Sync + 'static {
     /// store that wraps another one passes this call on.
     fn capabilities(&self) -> Capabilities {
         Capabilities::NONE
+    }
+
+    /// Returns what an operator should mend although the store works, such as a log that keeps
+    /// growing. Flock asks after each [`expire`](Self::expire), logs the text, and shows it in the
+    /// nest's health. It must return at once, and must not panic.
+    fn warning(&self) -> Option<String> {
+        None
     }
 
     /// Returns how often the store has lost a connection. When this number grows, or an operation

@@ -128,6 +128,9 @@ async fn ready(state: State) -> HttpResponse {
         // unauthenticated.
         crate::Problem::Blocked { .. } => "a worker thread is blocked; see the log\n".to_owned(),
         crate::Problem::StoreFails { .. } => "the store fails; see the log\n".to_owned(),
+        crate::Problem::StoreNeedsAttention { .. } => {
+            "the store needs attention; see the log\n".to_owned()
+        }
         crate::Problem::NotHatched { species, .. } => {
             format!("birds of species {species} couldn't hatch; see the log\n")
         }

@@ -138,6 +138,13 @@ pub enum Problem {
     /// These members may have another store. This nest neither calls them nor takes their calls.
     /// While one of them is up, birds can't move.
     UnprovenStore(Vec<NestName>),
+    /// The store has a trouble that fails no call yet: expired rows can't be removed, this nest's
+    /// row can't be renewed, or SQLite's log keeps growing.
+    #[non_exhaustive]
+    StoreNeedsAttention {
+        /// What is wrong, and what to do.
+        why: String,
+    },
 }
 
 impl Flock {
@@ -183,6 +190,8 @@ impl Flock {
         let rollback = rollback.filter(|at| plane.now().since(*at) < ROLLBACK_SHOWN_FOR);
         problems.extend(rollback.map(|_| Problem::StoreWentBack));
         problems.extend(plane.storage.get().and_then(|it| stalled(&it.outboxes.stalls(it.now()))));
+        let troubles = directory.map(|it| lock(&it.upkeep).troubles()).unwrap_or_default();
+        problems.extend(troubles.into_iter().map(|why| Problem::StoreNeedsAttention { why }));
         let blocked = lock(&plane.stats.blocked).clone();
         problems.extend(blocked.into_iter().map(|(by, time)| Problem::Blocked { by, time }));
         let ready = alive
@@ -260,6 +269,9 @@ impl fmt::Display for Problem {
             }
             Self::StoreFails { why } => {
                 write!(f, "the store fails, so calls to durable birds wait or fail: {}", Shown(why))
+            }
+            Self::StoreNeedsAttention { why } => {
+                write!(f, "the store needs attention: {}", Shown(why))
             }
             Self::StoreWentBack => write!(
                 f,

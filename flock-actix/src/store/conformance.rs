@@ -81,7 +81,8 @@ const CHECKS: &[(&str, Check)] = checks![
 /// about 10 MB in them, so use a database for tests.
 ///
 /// Of the optional [capabilities](Store::capabilities), those are checked that the store declares.
-/// No check can tell whether a commit survives a power failure, or what a query costs.
+/// No check can tell whether a commit survives a power failure, whether it stays visible when one
+/// server of a distributed database crashes, or what a query costs.
 ///
 /// # Errors
 /// Lists each check that failed, panicked or took more than two minutes. If the store can't be

@@ -38,6 +38,11 @@ impl StoreError {
         self.kind
     }
 
+    /// Whether a later attempt may succeed although nobody has stepped in.
+    pub(crate) const fn may_pass(&self) -> bool {
+        matches!(self.kind, StoreErrorKind::Unavailable | StoreErrorKind::OutcomeUnknown)
+    }
+
     pub(super) fn misconfigured(text: impl Into<String>) -> Self {
         Self::new(StoreErrorKind::Misconfigured, text)
     }

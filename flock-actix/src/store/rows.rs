@@ -125,6 +125,10 @@ impl DueQuery {
     ) -> Self {
         Self { species, slots, until, after, limit }
     }
+
+    pub(super) fn first_only(&self) -> Self {
+        Self { limit: 1, ..self.clone() }
+    }
 }
 
 /// A bird that must wake. Ordered by time, and then by the name's bytes.

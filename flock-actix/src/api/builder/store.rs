@@ -14,7 +14,7 @@ use crate::durable::storage::Storage;
 use crate::runtime::clock::{Clock, SystemClock};
 use crate::runtime::threads::Executors;
 use crate::sleepers;
-use crate::store::{NestRow, Store, StoreError, StoreErrorKind, StoreSource};
+use crate::store::{NestRow, Store, StoreError, StoreSource};
 use crate::{Builder, StartError};
 
 /// How long a starting nest tries to reach a store that is away. A database that starts together
@@ -34,7 +34,8 @@ impl Builder {
     /// | `postgres://user:password@host/database` | `postgres` | nests on several machines |
     ///
     /// The first nest creates the tables. If the store is away, [`join`](Self::join) tries for
-    /// 10 s, and then fails with [`StartError::Store`].
+    /// 10 s, and then fails with [`StartError::Store`]. For a database that takes longer to wake,
+    /// add `connect_timeout=30` to the URL.
     pub fn store(mut self, store: impl Into<StoreSource>) -> Self {
         self.chosen.store = Some(store.into());
         self
@@ -111,13 +112,15 @@ async fn with_patience<F>(operation: impl Fn() -> F) -> Result<(), StartError>
 where
     F: Future<Output = Result<(), StoreError>>,
 {
-    let begun = tokio::time::Instant::now();
+    let (begun, mut logged) = (tokio::time::Instant::now(), None);
     loop {
         let Err(error) = operation().await else { return Ok(()) };
-        let may_pass =
-            matches!(error.kind(), StoreErrorKind::Unavailable | StoreErrorKind::OutcomeUnknown);
-        if !may_pass || begun.elapsed() >= OPEN_WITHIN {
+        if !error.may_pass() || begun.elapsed() >= OPEN_WITHIN {
             return Err(StartError::Store(error));
+        }
+        if logged.as_ref() != Some(&error) {
+            tracing::warn!("the start waits for the store, for up to {OPEN_WITHIN:?}: {error}");
+            logged = Some(error);
         }
         tokio::time::sleep(OPEN_EVERY).await;
     }

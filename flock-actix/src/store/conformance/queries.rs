@@ -32,7 +32,13 @@ pub(super) async fn due_birds_are_selected_by_time_species_and_slot(trial: Trial
                 row.species == SPECIES && slots.contains(&row.slot()) && row.wake_at <= Some(until)
             });
             let due = trial.reader().due(&trial.flock, &query).await?;
+            let expected = [!due.is_empty(), false, false, true];
+            let rest = DueQuery { after: due.last().cloned(), ..query.clone() };
             same_list(&format!("the answer to {query:?}"), due, &wake_ups(selected))?;
+            let queries =
+                [query, rest, DueQuery { species: "dodo".into(), ..all_due() }, all_due()];
+            let found = trial.reader().any_due(&trial.flock, &queries).await?;
+            same_list(&format!("the answer of `any_due` to {queries:?}"), found, &expected)?;
         }
     }
     Ok(())
