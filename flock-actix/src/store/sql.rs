@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use flock_proto::BirdName;
+use flock_proto::{BirdName, Shown};
 
 use crate::store::{DueQuery, Status, StoreError, StoreErrorKind};
 
@@ -32,6 +32,11 @@ pub(super) fn check_format(found: i32) -> Result<(), StoreError> {
         ),
     };
     Err(StoreError::misconfigured(text))
+}
+
+pub(super) fn log_opening(is_new: bool, store: impl std::fmt::Display) {
+    let what = if is_new { "created a new, empty store" } else { "opened the store" };
+    tracing::info!("{what} in {}", Shown(&store.to_string()));
 }
 
 /// Repeats `remove`, which returns the most rows that it has removed from one table, until none is

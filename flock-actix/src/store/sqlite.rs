@@ -2,7 +2,7 @@
 //!
 //! - `location`: the file's path, and the files beside it.
 //! - `worker`: a thread that runs jobs on one connection.
-//! - `database`: opens a connection, creates the tables, and runs transactions.
+//! - `database`: opens a connection, and runs transactions. `schema`: finds and creates the tables.
 //! - `queries`: the SQL of each operation. `changes`: the SQL for entries and receipts.
 //! - `transfer`: one long transaction that reads or fills the whole file.
 //! - `failure`: says what an error of SQLite means.
@@ -12,10 +12,12 @@ mod database;
 mod failure;
 mod location;
 mod queries;
+mod schema;
 #[cfg(feature = "ctl")]
 pub(super) mod transfer;
 mod worker;
 
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -31,12 +33,18 @@ use crate::store::{
     WakeUp, Write, sql,
 };
 
+/// A longer log is reported. It shrinks to half of this whenever SQLite can start it anew.
+const LONG_LOG_BYTES: u64 = 128 << 20;
+
 /// A [`Store`] with two connections, so that a read never waits for the sync of a commit.
 #[derive(Debug)]
 pub(super) struct SqliteStore {
     // The reader is dropped first. The last connection to close moves the log into the file.
     reader: Worker,
     writer: Worker,
+    location: Location,
+    /// The size of the write-ahead log at the last `expire`.
+    log_bytes: AtomicU64,
 }
 
 impl SqliteStore {
@@ -52,7 +60,9 @@ impl SqliteStore {
     fn start(location: Location) -> Result<Self, StoreError> {
         Ok(Self {
             reader: Worker::spawn(location.clone(), Role::Reader)?,
-            writer: Worker::spawn(location, Role::Writer)?,
+            writer: Worker::spawn(location.clone(), Role::Writer)?,
+            location,
+            log_bytes: AtomicU64::new(0),
         })
     }
 }
@@ -119,6 +129,17 @@ impl Store for SqliteStore {
         run(&self.reader, flock, move |db, flock| queries::due(db, flock, &query))
     }
 
+    fn any_due<'a>(
+        &'a self,
+        flock: &'a str,
+        queries: &'a [DueQuery],
+    ) -> StoreFuture<'a, Vec<bool>> {
+        let queries: Vec<_> = queries.iter().map(DueQuery::first_only).collect();
+        run(&self.reader, flock, move |db, flock| {
+            queries.iter().map(|query| Ok(!queries::due(db, flock, query)?.is_empty())).collect()
+        })
+    }
+
     fn list<'a>(
         &'a self,
         flock: &'a str,
@@ -145,8 +166,24 @@ impl Store for SqliteStore {
     }
 
     fn expire<'a>(&'a self, flock: &'a str, older_than: Duration) -> StoreFuture<'a, ()> {
-        Box::pin(sql::remove_expired(move || {
-            run(&self.writer, flock, move |db, flock| queries::expire(db, flock, older_than))
-        }))
+        Box::pin(async move {
+            let location = self.location.clone();
+            let log_bytes = self.reader.run(move |_| Ok(location.log_bytes())).await?;
+            self.log_bytes.store(log_bytes, Ordering::Relaxed);
+            let expire = move |db: &Connection, flock: &str| queries::expire(db, flock, older_than);
+            sql::remove_expired(move || run(&self.writer, flock, expire)).await
+        })
+    }
+
+    fn warning(&self) -> Option<String> {
+        let bytes = self.log_bytes.load(Ordering::Relaxed);
+        (bytes > LONG_LOG_BYTES).then(|| {
+            format!(
+                "the log (`-wal`) of {} has grown to {} MiB. It grows while any program keeps a \
+                 read open, such as a backup or a stalled Litestream. End that read",
+                self.location,
+                bytes >> 20
+            )
+        })
     }
 }

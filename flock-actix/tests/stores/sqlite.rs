@@ -46,12 +46,17 @@ async fn a_path_that_cannot_be_a_file_is_refused() {
 }
 
 #[tokio::test]
-async fn a_file_that_is_not_flocks_is_refused_and_unchanged() {
+async fn a_file_that_cannot_hold_the_store_is_refused_and_unchanged() {
     let dir = TempDir::new().unwrap();
-    let [text, other] = ["notes.txt", "other.db"].map(|name| dir.path().join(name));
+    let [text, other, wide] =
+        ["notes.txt", "other.db", "wide.db"].map(|name| dir.path().join(name));
     fs::write(&text, "milk and eggs\n").unwrap();
-    Connection::open(&other).unwrap().execute_batch("CREATE TABLE guests (name)").unwrap();
-    for (path, words) in [(text, "isn't an SQLite database"), (other, "another application's")] {
+    Connection::open(&other).unwrap().execute_batch("CREATE TABLE flock_birds (name)").unwrap();
+    let utf_16 = "PRAGMA encoding = 'UTF-16'; CREATE TABLE guests (name)";
+    Connection::open(&wide).unwrap().execute_batch(utf_16).unwrap();
+    for (path, words) in
+        [(text, "isn't an SQLite database"), (other, "another application's"), (wide, "UTF-16")]
+    {
         let before = fs::read(&path).unwrap();
         assert_refused(&url(&path), words).await;
         assert!(fs::read(&path).unwrap() == before, "{path:?} was changed");
@@ -61,7 +66,7 @@ async fn a_file_that_is_not_flocks_is_refused_and_unchanged() {
 #[tokio::test]
 async fn a_newer_format_is_refused() {
     let (_dir, path) = used_file().await;
-    Connection::open(&path).unwrap().execute_batch("PRAGMA user_version = 2").unwrap();
+    Connection::open(&path).unwrap().execute_batch("UPDATE flock_format SET version = 2").unwrap();
     assert_refused(&url(&path), "its format is 2, but this build knows only format 1").await;
 }
 

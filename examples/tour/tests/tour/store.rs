@@ -137,7 +137,7 @@ fn a_foreign_or_damaged_file_is_refused_and_stays_unchanged() {
         (FORMAT_1.replace("007", "0x7").into_bytes(), "line 2 is damaged"),
         ([FORMAT_1.as_bytes(), b"1 \"m\xf6we\"\n"].concat(), "line 4 is damaged"),
         (b"SQLite format 3\0\x10\0".to_vec(), "not a database"),
-        (changed("ALTER TABLE tickers RENAME TO stocks"), "another application's database"),
+        (changed("ALTER TABLE tickers RENAME TO flock_birds"), "another application's table"),
         (changed("UPDATE tickers SET position = -1"), "\"robin\" is damaged"),
     ] {
         let (_temp, file) = file_with("refused", &content);

@@ -1,16 +1,14 @@
-//! Opens a connection, creates the tables, and runs transactions.
+//! Opens a connection, and runs transactions.
 
 use std::time::Duration;
 
 use rusqlite::{Connection, OpenFlags};
 
 use crate::store::StoreError;
-use crate::store::sql::{FORMAT, check_format};
+use crate::store::sql::log_opening;
 use crate::store::sqlite::failure::Failure;
 use crate::store::sqlite::location::{Identity, Location};
-
-/// Marks a file as Flock's, in the header's field for this purpose.
-const APPLICATION_ID: i32 = i32::from_be_bytes(*b"Flck");
+use crate::store::sqlite::schema::{self, Content};
 
 /// The first version with `STRICT` tables.
 const OLDEST_SQLITE: i32 = 3_037_000;
@@ -104,51 +102,30 @@ impl Database {
 }
 
 fn connect(location: &Location, role: Role) -> Result<Connection, Failure> {
-    let mut flags = OpenFlags::SQLITE_OPEN_READ_WRITE | OpenFlags::SQLITE_OPEN_NO_MUTEX;
-    flags.set(OpenFlags::SQLITE_OPEN_CREATE, role == Role::Writer);
+    if role == Role::Writer {
+        location.create()?;
+    }
+    let flags = OpenFlags::SQLITE_OPEN_READ_WRITE | OpenFlags::SQLITE_OPEN_NO_MUTEX;
     let db = Connection::open_with_flags(location.path(), flags)?;
     db.busy_timeout(BUSY_LIMIT)?;
-    // Before anything is written, so that another application's file stays as it is.
-    let is_empty = inspect(&db)?;
+    // Before anything is written, so that a file that is refused stays as it is.
+    let content = schema::inspect(&db)?;
     db.execute_batch(SETTINGS)?;
     if role == Role::Writer {
-        prepare_for_writes(&db, is_empty)?;
+        prepare_for_writes(&db)?;
+        log_opening(schema::create(&db)? != Content::Store, location);
+    } else if content == Content::OtherTables {
+        let text = "it has only another application's tables. Correct the path";
+        return Err(StoreError::misconfigured(text).into());
     }
     Ok(db)
 }
 
-/// Returns whether the file is empty. Fails unless it is empty or has Flock's current format.
-fn inspect(db: &Connection) -> Result<bool, Failure> {
-    let sql = "SELECT application_id, user_version, EXISTS (SELECT 1 FROM sqlite_schema)
-               FROM pragma_application_id, pragma_user_version";
-    match db.query_row(sql, [], |row| Ok((row.get(0)?, row.get(1)?, row.get(2)?)))? {
-        (0, 0, false) => Ok(true),
-        (APPLICATION_ID, format, _) => Ok(check_format(format).map(|()| false)?),
-        _ => Err(StoreError::misconfigured(
-            "it is another application's database. Give Flock a file of its own",
-        )
-        .into()),
-    }
-}
-
-fn prepare_for_writes(db: &Connection, is_empty: bool) -> Result<(), Failure> {
+fn prepare_for_writes(db: &Connection) -> Result<(), Failure> {
     let mode: String = db.query_row("PRAGMA journal_mode = WAL", [], |row| row.get(0))?;
     if mode != "wal" {
         let text = "SQLite can't use a write-ahead log here. Put the file on a local disk";
         return Err(StoreError::misconfigured(text).into());
     }
-    db.execute_batch(WRITER_SETTINGS)?;
-    if is_empty {
-        db.execute_batch(&format!(
-            "BEGIN IMMEDIATE;
-             {}
-             PRAGMA application_id = {APPLICATION_ID};
-             PRAGMA user_version = {FORMAT};
-             COMMIT;",
-            include_str!("schema.sql")
-        ))?;
-    }
-    db.execute_batch(concat!("BEGIN;", include_str!("schema-2.sql"), "COMMIT;"))?;
-    // SQLite opens a read-only file without complaint. This finds that out, and missing tables.
-    Ok(db.execute_batch("DELETE FROM flock_birds WHERE 0; DELETE FROM flock_nests WHERE 0")?)
+    Ok(db.execute_batch(WRITER_SETTINGS)?)
 }

@@ -1,6 +1,6 @@
 //! The path of the SQLite file, and the files beside it.
 //!
-//! Nothing here opens the database file. Closing any descriptor of that file would release all of
+//! Nothing here opens a database file that exists. Closing any descriptor of it would release all of
 //! SQLite's locks in this process: <https://sqlite.org/howtocorrupt.html>, section 2.2.
 
 use std::fs::{self, File};
@@ -10,9 +10,12 @@ use std::{fmt, path};
 
 use crate::store::StoreError;
 
-/// An absolute path, so that a later change of the working directory doesn't matter.
 #[derive(Clone, Debug)]
-pub(super) struct Location(PathBuf);
+pub(super) struct Location {
+    /// Absolute, so that a later change of the working directory doesn't matter.
+    path: PathBuf,
+    must_exist: bool,
+}
 
 impl Location {
     /// Takes what follows `sqlite:` in the URL. The errors don't repeat it, because it may be a
@@ -29,41 +32,62 @@ impl Location {
             "names a server or a user instead of a file"
         } else if path.starts_with(char::is_whitespace) {
             "has a space before its path"
-        } else if !matches!(options, "" | "mode=rwc") {
-            // `mode=rwc` is common in URLs for other libraries, and asks for what Flock does anyway.
-            "takes no options after `?`"
+        } else if !matches!(options, "" | "mode=rwc" | "mode=rw") {
+            "takes no options after `?` but `mode=rw` and `mode=rwc`"
+        } else if let Some(slip) = slip(path).filter(|_| !Path::new(path).exists()) {
+            slip
         } else {
-            return Self::of(path.as_ref());
+            return Ok(Self { must_exist: options == "mode=rw", ..Self::of(path.as_ref())? });
         };
         let text = format!("the SQLite URL {mistake}. Write it like `sqlite:data/flock.db`");
         Err(StoreError::misconfigured(text))
     }
 
     pub(super) fn of(path: &Path) -> Result<Self, StoreError> {
-        path::absolute(path).map(Self).map_err(|why| refusal("find the folder", &why))
+        let path = path::absolute(path).map_err(|why| refusal("find the folder", &why))?;
+        Ok(Self { path, must_exist: false })
     }
 
     pub(super) fn path(&self) -> &Path {
-        &self.0
+        &self.path
     }
 
     /// Opens the file whose lock the writers of all nests take in turn.
     pub(super) fn open_lock(&self) -> Result<File, StoreError> {
-        if fs::metadata(&self.0).is_ok_and(|it| !it.is_file()) {
+        if fs::metadata(&self.path).is_ok_and(|it| !it.is_file()) {
             return Err(StoreError::misconfigured(
                 "this is a directory or a device. Name a file, such as `flock.db` in a directory",
             ));
         }
-        if self.0.file_name().is_none() || self.0.to_string_lossy().ends_with(path::is_separator) {
+        if self.path.file_name().is_none()
+            || self.path.to_string_lossy().ends_with(path::is_separator)
+        {
             return Err(StoreError::misconfigured("the path names a folder. Add a file's name"));
         }
-        let lock = File::options().create(true).append(true).read(true).open(self.beside("-lock"));
-        lock.map_err(|why| match why.kind() {
+        if self.must_exist && matches!(self.path.try_exists(), Ok(false)) {
+            return Err(StoreError::misconfigured(
+                "it doesn't exist. Correct the path, or remove `?mode=rw` to create an empty store",
+            ));
+        }
+        open_or_create(&self.beside("-lock")).map_err(|why| match why.kind() {
             ErrorKind::NotFound | ErrorKind::NotADirectory => StoreError::misconfigured(
                 "its folder doesn't exist. Create it, or correct the path",
             ),
             _ => refusal("open the lock file beside it", &why),
         })
+    }
+
+    /// Creates the file unless it exists. SQLite would let everybody read it, but gives the log the
+    /// mode of this file.
+    pub(super) fn create(&self) -> Result<(), StoreError> {
+        if matches!(self.path.try_exists(), Ok(false)) {
+            open_or_create(&self.path).map_err(|why| refusal("create it", &why))?;
+        }
+        Ok(())
+    }
+
+    pub(super) fn log_bytes(&self) -> u64 {
+        fs::metadata(self.beside("-wal")).map_or(0, |log| log.len())
     }
 
     /// Records which files the paths of the database and its log lead to now.
@@ -72,20 +96,47 @@ impl Location {
             Ok(id) => Ok((path, id)),
             Err(why) => Err(refusal("look at the file and its log", &why)),
         };
-        Ok(Identity([identify(self.0.clone())?, identify(self.beside("-wal"))?]))
+        Ok(Identity([identify(self.path.clone())?, identify(self.beside("-wal"))?]))
     }
 
     /// Follows symbolic links, as SQLite does, so that all nests arrive at the same file.
     fn beside(&self, suffix: &str) -> PathBuf {
-        let mut path = fs::canonicalize(&self.0).unwrap_or_else(|_| self.0.clone());
+        let mut path = fs::canonicalize(&self.path).unwrap_or_else(|_| self.path.clone());
         path.as_mut_os_string().push(suffix);
         path
     }
 }
 
+/// Finds what a file of settings has left in a path, and would become part of a new file's name.
+fn slip(path: &str) -> Option<&'static str> {
+    const QUOTES: [char; 7] = ['"', '\'', '`', '“', '”', '‘', '’'];
+    // A slip in a folder's name does no harm, because Flock creates no folder.
+    let name = path.rsplit('/').next().unwrap_or_default();
+    if name.starts_with('#') || name.contains(" #") {
+        Some("has a comment after its path. Put that on a line of its own")
+    } else if name.contains('$') || name.contains("{{") {
+        Some("refers to a variable that wasn't replaced")
+    } else if name.starts_with(QUOTES) || name.ends_with(QUOTES) {
+        Some("has a stray quote")
+    } else if name.contains(';') || name.ends_with([',', ' ']) {
+        Some("has a semicolon, a comma or a space after its path")
+    } else if name.contains(['\u{200b}', '\u{200e}', '\u{200f}', '\u{feff}']) {
+        Some("has an invisible character")
+    } else {
+        None
+    }
+}
+
+fn open_or_create(path: &Path) -> io::Result<File> {
+    let mut options = File::options();
+    #[cfg(unix)]
+    std::os::unix::fs::OpenOptionsExt::mode(&mut options, 0o640);
+    options.create(true).append(true).read(true).open(path)
+}
+
 impl fmt::Display for Location {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "the SQLite file {}", self.0.display())
+        write!(f, "the SQLite file {}", self.path.display())
     }
 }
 

@@ -1,0 +1,82 @@
+//! Finds and creates Flock's tables, in a file that may have those of other programs, too.
+//!
+//! The format is in a table. The file's header won't do: tools for migrations set its
+//! `user_version`, and `.dump` leaves it out.
+
+use rusqlite::Connection;
+
+use crate::store::StoreError;
+use crate::store::sql::{FORMAT, check_format, damaged};
+use crate::store::sqlite::failure::Failure;
+
+/// Marks a file as Flock's, in the header's field for this purpose.
+const APPLICATION_ID: i32 = i32::from_be_bytes(*b"Flck");
+
+/// What a file holds.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Content {
+    Nothing,
+    OtherTables,
+    Store,
+}
+
+/// Fails if the file can't be the store. Writes nothing.
+pub(super) fn inspect(db: &Connection) -> Result<Content, Failure> {
+    let exists = |rows: &str| {
+        db.query_row(&format!("SELECT EXISTS (SELECT 1 FROM {rows})"), [], |it| {
+            it.get::<_, bool>(0)
+        })
+    };
+    let refuse = |text: &str| Err(StoreError::misconfigured(text).into());
+    if exists("sqlite_schema WHERE name = 'flock_format'")? {
+        let sql = "SELECT max(version) FROM flock_format";
+        let format: Option<i32> = db.query_row(sql, [], |row| row.get(0))?;
+        check_format(format.ok_or_else(|| damaged("the table flock_format is empty"))?)?;
+        Ok(Content::Store)
+    } else if exists("sqlite_schema WHERE name = 'flock_birds_due'")?
+        || exists(&format!("pragma_application_id WHERE application_id = {APPLICATION_ID}"))?
+    {
+        // Version 0.1.2 made no table for the format.
+        Ok(Content::Store)
+    } else if exists(
+        "sqlite_schema WHERE lower(name) IN
+            ('flock_birds', 'flock_nests', 'flock_entries', 'flock_receipts')",
+    )? {
+        refuse("another application's table has the name of one of Flock's. Use another file")
+    } else if exists("pragma_encoding WHERE encoding <> 'UTF-8'")? {
+        refuse("its encoding is UTF-16, which sorts names differently. Use another file")
+    } else if exists("sqlite_schema")?
+        || exists(
+            "pragma_application_id, pragma_user_version WHERE application_id OR user_version",
+        )?
+    {
+        Ok(Content::OtherTables)
+    } else {
+        Ok(Content::Nothing)
+    }
+}
+
+/// Creates the tables that are missing, and returns what the file held before.
+pub(super) fn create(db: &Connection) -> Result<Content, Failure> {
+    // Other programs don't take the nests' lock, so only what this transaction sees counts.
+    db.execute_batch("BEGIN IMMEDIATE")?;
+    let content = inspect(db)?;
+    if content == Content::Nothing {
+        // Version 0.1.2 opens a file only with this header.
+        db.pragma_update(None, "application_id", APPLICATION_ID)?;
+        db.pragma_update(None, "user_version", FORMAT)?;
+    }
+    if content != Content::Store {
+        db.execute_batch(include_str!("schema.sql"))?;
+    }
+    db.execute_batch(include_str!("schema-2.sql"))?;
+    // SQLite opens a read-only file without complaint. `DELETE` finds that out, and missing tables.
+    db.execute_batch(&format!(
+        "CREATE TABLE IF NOT EXISTS flock_format (version INTEGER PRIMARY KEY) STRICT;
+         INSERT OR IGNORE INTO flock_format VALUES ({FORMAT});
+         DELETE FROM flock_birds WHERE 0;
+         DELETE FROM flock_nests WHERE 0;
+         COMMIT"
+    ))?;
+    Ok(content)
+}
