@@ -21,6 +21,7 @@ mod capabilities;
 mod changes;
 #[cfg(feature = "testing")]
 pub mod conformance;
+mod credentials;
 mod error;
 #[cfg(feature = "ctl")]
 mod items;

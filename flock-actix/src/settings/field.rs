@@ -1,6 +1,8 @@
 //! Turns the definition of the settings into a struct, and into a table through which all sources
 //! read and write its fields.
 
+use std::path::{Path, PathBuf};
+
 use serde::Serialize;
 
 use crate::settings::Settings;
@@ -17,6 +19,8 @@ pub(super) struct Field {
 pub(super) enum Input {
     Text(String),
     List(Vec<String>),
+    /// A secret, and the file from which it was read.
+    File(String, PathBuf),
 }
 
 /// A value as it is shown. Reading it gives the same value again, unless it is a secret.
@@ -39,12 +43,17 @@ pub(super) trait Kind<T> {
         Err("it takes one value, not a list".into())
     }
 
+    fn parse_file(text: &str, _path: &Path) -> Result<T, String> {
+        Self::parse(text)
+    }
+
     fn show(value: &T) -> Output;
 }
 
 pub(super) fn parse<T, K: Kind<T>>(input: Input) -> Result<T, String> {
     match input {
         Input::Text(text) => K::parse(&text),
+        Input::File(text, path) => K::parse_file(&text, &path),
         Input::List(items) => K::parse_list(&items),
     }
 }

@@ -75,7 +75,7 @@ impl Reader {
     fn set_field(&mut self, field: &Field, is_file: bool, input: Input) -> Result<(), String> {
         let input = match input {
             Input::List(_) if is_file => return Err("it takes one path, not a list".into()),
-            Input::List(items) => Input::List(items),
+            Input::List(_) | Input::File(..) => input,
             Input::Text(given) => {
                 text::check_length(given.len())?;
                 let given = text::bare(&given);
@@ -84,14 +84,18 @@ impl Reader {
                 if given.is_empty() && (is_file || !field.is_secret) {
                     return Ok(());
                 }
-                let content = is_file.then(|| secrets::read_file(given)).transpose()?;
+                let content = is_file.then(|| secrets::read_file(given.as_ref())).transpose()?;
                 let value = content.as_deref().map_or(given, text::bare);
                 match (field.is_secret, value) {
                     (true, "") => return Err("it is empty: give it a value, or remove it".into()),
                     (true, _) => {}
                     (false, _) => text::check(value)?,
                 }
-                Input::Text(value.to_owned())
+                if is_file {
+                    Input::File(value.into(), given.into())
+                } else {
+                    Input::Text(value.into())
+                }
             }
         };
         if !self.given.insert(field.name) {

@@ -21,15 +21,15 @@ fn hidden() -> Output {
 }
 
 /// Reads the file that holds a secret. Leaves out comment lines, and a `FLOCK_…=` before a value.
-pub(super) fn read_file(path: &str) -> Result<String, String> {
+pub(super) fn read_file(path: &Path) -> Result<String, String> {
     // The path is repeated only if the file exists. Otherwise it may be the secret itself.
-    let bytes = match text_file::read_secret(Path::new(path), text::MAX_BYTES as u64) {
+    let bytes = match text_file::read_secret(path, text::MAX_BYTES as u64) {
         Ok(Ok(bytes)) => bytes,
         Ok(Err(mode)) => {
             return Err(format!(
                 "{} holds a secret and is open to others (mode {mode:o}): `chmod 600` it, or mount \
-                 it with mode 0440",
-                Shown(path)
+                 it with mode 0440 or 0444",
+                Shown(&path.to_string_lossy())
             ));
         }
         Err(error) if advice(&error).is_empty() => {
@@ -56,6 +56,15 @@ impl Kind<StoreSource> for StoreUrl {
     fn parse(text: &str) -> Result<StoreSource, String> {
         let source = StoreSource::from(text);
         source.clone().into_store().map(|_| source).map_err(|error| error.to_string())
+    }
+
+    fn parse_file(text: &str, path: &Path) -> Result<StoreSource, String> {
+        let mut source = Self::parse(text)?;
+        // A pipe can be read only once. Links stay unresolved, as Kubernetes renews a secret by them.
+        if let Some(path) = std::path::absolute(path).ok().filter(|path| path.is_file()) {
+            source.renew_with(move || read_file(&path));
+        }
+        Ok(source)
     }
 
     fn show(_: &StoreSource) -> Output {

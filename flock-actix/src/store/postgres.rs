@@ -3,47 +3,84 @@
 //! Every operation is one unnamed statement outside of a transaction block. So a frozen nest holds
 //! no lock, and a session has no state that a pooler such as PgBouncer could lose.
 //!
-//! - `url`: reads the URL.
+//! - `url`, `options`: split the URL into options. `settings`, `tls_settings`: what those mean.
 //! - `pool`: lends connections, and limits the time of an operation.
-//! - `connection`: finds a server that accepts writes.
+//! - `supply`: keeps idle connections, and makes new ones.
+//! - `connection`: finds a server that accepts writes. `login`: finds the current password.
 //! - `tls`, `channel_binding`: encrypt a connection, and check the server.
 //! - `schema`: creates the tables, and checks their format.
+//! - `place`, `access`: check that a session has the right tables, and may use all their rows.
 //! - `queries`: calls the function of each operation, which is in `schema.sql` or `schema-2.sql`.
 //! - `changes`: the arguments for the entries and receipts of a commit.
 //! - `transfer`: one long transaction that reads or fills all tables. Nests don't use it.
 //! - `failure`: says what an error of PostgreSQL means.
 
+mod access;
 mod changes;
 mod channel_binding;
 mod connection;
 mod failure;
+mod login;
+mod options;
+mod place;
 mod pool;
 mod queries;
 mod schema;
+mod settings;
+mod supply;
 mod tls;
+mod tls_settings;
 #[cfg(feature = "ctl")]
 pub(super) mod transfer;
 mod url;
 
+use std::pin::pin;
+use std::sync::Once;
 use std::time::Duration;
 
 use bytes::Bytes;
 use flock_proto::BirdName;
+use tokio::time::timeout;
 
+use crate::store::credentials::Credentials;
+use crate::store::postgres::connection::Dialer;
 use crate::store::postgres::pool::{Lane, Pool};
-use crate::store::postgres::url::Settings;
 use crate::store::{
     Capabilities, DueQuery, ListedBird, ListedNest, NestRow, Row, Store, StoreError, StoreFuture,
     WakeUp, Write, sql,
 };
 
+/// After this time, the log says which server a start waits for.
+const SLOW_START: Duration = Duration::from_secs(1);
+
 #[derive(Debug)]
-pub(super) struct PostgresStore(Pool);
+pub(super) struct PostgresStore {
+    pool: Pool,
+    warnings: Once,
+}
 
 impl PostgresStore {
-    /// Takes what follows `postgres://` in the URL. Doesn't connect.
-    pub(super) fn new(url: &str) -> Result<Self, StoreError> {
-        Pool::new(Settings::parse(url)?).map(Self)
+    /// Doesn't connect.
+    pub(super) fn new(url: &str, credentials: Credentials) -> Result<Self, StoreError> {
+        Ok(Self { pool: Pool::new(Dialer::new(url, credentials)?)?, warnings: Once::new() })
+    }
+
+    /// Waits for a first connection. Unlike an operation, this may take all of `connect_timeout`.
+    async fn connect(&self) -> Result<(), StoreError> {
+        let (supply, settings) = (&self.pool.supply, self.pool.supply.dialer.settings());
+        self.warnings.call_once(|| {
+            settings.warnings.iter().for_each(|warning| tracing::warn!("{settings}: {warning}"));
+        });
+        let mut connecting = pin!(supply.take());
+        let result = match timeout(SLOW_START, &mut connecting).await {
+            Ok(result) => result,
+            Err(_) => {
+                let limit = settings.connect_timeout;
+                tracing::info!("waiting for a connection to {settings}, for up to {limit:?}");
+                connecting.await
+            }
+        };
+        result.map(|connection| supply.give_back(connection)).map_err(|error| error.of(settings))
     }
 }
 
@@ -53,20 +90,29 @@ impl Store for PostgresStore {
     }
 
     fn open(&self) -> StoreFuture<'_, ()> {
-        // As a read, so that a failure is never an unknown outcome: opening can be repeated.
-        self.0.run(Lane::Read, |db| async move { schema::open(&db).await })
+        Box::pin(async {
+            self.connect().await?;
+            let dialer = &self.pool.supply.dialer;
+            let open =
+                |db: connection::Db| async move { schema::open(&db, dialer.settings()).await };
+            // As a read, so that a failure is never an unknown outcome: opening can be repeated.
+            let place = self.pool.run(Lane::Read, open).await?;
+            dialer.opened.get_or_init(|| place);
+            Ok(())
+        })
     }
 
     fn reconnects(&self) -> u64 {
-        self.0.lost_connections()
+        self.pool.supply.lost_connections()
     }
 
     fn load<'a>(&'a self, flock: &'a str, names: &'a [BirdName]) -> StoreFuture<'a, Vec<Row>> {
-        self.0.run(Lane::Read, move |db| async move { queries::load(&db, flock, names).await })
+        self.pool.run(Lane::Read, move |db| async move { queries::load(&db, flock, names).await })
     }
 
     fn commit<'a>(&'a self, flock: &'a str, writes: &'a [Write]) -> StoreFuture<'a, Vec<bool>> {
-        self.0.run(Lane::Write, move |db| async move { queries::commit(&db, flock, writes).await })
+        self.pool
+            .run(Lane::Write, move |db| async move { queries::commit(&db, flock, writes).await })
     }
 
     fn entries<'a>(
@@ -76,7 +122,7 @@ impl Store for PostgresStore {
         after: &'a [u8],
         limit: usize,
     ) -> StoreFuture<'a, Vec<(Bytes, Bytes)>> {
-        self.0.run(Lane::Read, move |db| async move {
+        self.pool.run(Lane::Read, move |db| async move {
             queries::entries(&db, flock, name, after, limit).await
         })
     }
@@ -86,11 +132,21 @@ impl Store for PostgresStore {
         flock: &'a str,
         wanted: &'a [(BirdName, Bytes)],
     ) -> StoreFuture<'a, Vec<Option<Bytes>>> {
-        self.0.run(Lane::Read, move |db| async move { queries::receipts(&db, flock, wanted).await })
+        self.pool
+            .run(Lane::Read, move |db| async move { queries::receipts(&db, flock, wanted).await })
     }
 
     fn due<'a>(&'a self, flock: &'a str, query: &'a DueQuery) -> StoreFuture<'a, Vec<WakeUp>> {
-        self.0.run(Lane::Read, move |db| async move { queries::due(&db, flock, query).await })
+        self.pool.run(Lane::Read, move |db| async move { queries::due(&db, flock, query).await })
+    }
+
+    fn any_due<'a>(
+        &'a self,
+        flock: &'a str,
+        queries: &'a [DueQuery],
+    ) -> StoreFuture<'a, Vec<bool>> {
+        self.pool
+            .run(Lane::Read, move |db| async move { queries::any_due(&db, flock, queries).await })
     }
 
     fn list<'a>(
@@ -101,26 +157,27 @@ impl Store for PostgresStore {
         limit: usize,
     ) -> StoreFuture<'a, Vec<ListedBird>> {
         let after = after.map_or("", BirdName::as_str);
-        self.0.run(Lane::Read, move |db| async move {
+        self.pool.run(Lane::Read, move |db| async move {
             queries::list(&db, flock, species, after, limit).await
         })
     }
 
     fn announce<'a>(&'a self, flock: &'a str, nest: &'a NestRow) -> StoreFuture<'a, ()> {
-        self.0.run(Lane::Write, move |db| async move { queries::announce(&db, flock, nest).await })
+        self.pool
+            .run(Lane::Write, move |db| async move { queries::announce(&db, flock, nest).await })
     }
 
     fn withdraw<'a>(&'a self, flock: &'a str, id: u64) -> StoreFuture<'a, ()> {
-        self.0.run(Lane::Write, move |db| async move { queries::withdraw(&db, flock, id).await })
+        self.pool.run(Lane::Write, move |db| async move { queries::withdraw(&db, flock, id).await })
     }
 
     fn nests<'a>(&'a self, flock: &'a str) -> StoreFuture<'a, Vec<ListedNest>> {
-        self.0.run(Lane::Read, move |db| async move { queries::nests(&db, flock).await })
+        self.pool.run(Lane::Read, move |db| async move { queries::nests(&db, flock).await })
     }
 
     fn expire<'a>(&'a self, flock: &'a str, older_than: Duration) -> StoreFuture<'a, ()> {
         let expire =
             move |db: connection::Db| async move { queries::expire(&db, flock, older_than).await };
-        Box::pin(sql::remove_expired(move || self.0.run(Lane::Write, expire)))
+        Box::pin(sql::remove_expired(move || self.pool.run(Lane::Write, expire)))
     }
 }

@@ -3,6 +3,7 @@
 use std::fmt;
 use std::sync::Arc;
 
+use crate::store::credentials::Credentials;
 use crate::store::{Store, StoreError};
 
 /// A URL or a [`Store`], as [`Builder::store`](crate::Builder::store) takes it.
@@ -11,7 +12,7 @@ pub struct StoreSource(Source);
 
 #[derive(Clone)]
 enum Source {
-    Url(String),
+    Url(String, Credentials),
     #[cfg(feature = "sqlite-system")]
     SqliteFile(std::path::PathBuf),
     Store(Arc<dyn Store>),
@@ -24,6 +25,44 @@ impl StoreSource {
         Self(Source::SqliteFile(path.into()))
     }
 
+    /// Asks `password` for the password of each new connection to PostgreSQL, for tokens that expire.
+    /// It replaces the URL's password. Other stores never call it.
+    ///
+    /// It runs on the tokio runtime of the store's connections, so it must not block. If it fails,
+    /// panics or takes more than 10 s, the store counts as unavailable, and asks again after a pause.
+    /// Its error is logged.
+    ///
+    /// ```
+    /// # use flock_actix::store::StoreSource;
+    /// # async fn fetch_token() -> anyhow::Result<String> { Ok(String::new()) }
+    /// let store = StoreSource::from("postgres://ada@db.example.org/hotel?sslmode=verify-full")
+    ///     .password_with(|| async { fetch_token().await });
+    /// ```
+    #[must_use]
+    pub fn password_with<F>(mut self, password: impl Fn() -> F + Send + Sync + 'static) -> Self
+    where
+        F: Future<Output = anyhow::Result<String>> + Send + 'static,
+    {
+        if let Source::Url(_, credentials) = &mut self.0 {
+            credentials.password = Some(Arc::new(move || Box::pin(password())));
+        }
+        self
+    }
+
+    /// Takes the login for each new connection from the URL that `read` returns.
+    pub(crate) fn renew_with(
+        &mut self,
+        read: impl Fn() -> Result<String, String> + Send + Sync + 'static,
+    ) {
+        if let Source::Url(_, credentials) = &mut self.0 {
+            credentials.url = Some(Arc::new(move || match Database::parse(&read()?) {
+                Ok(Database::Postgres(url)) => Ok(url.to_owned()),
+                Ok(Database::Sqlite(_)) => Err("it names an SQLite file".to_owned()),
+                Err(error) => Err(error.to_string()),
+            }));
+        }
+    }
+
     /// Returns the store, without connecting to it.
     ///
     /// # Errors
@@ -31,7 +70,7 @@ impl StoreSource {
     pub fn into_store(self) -> Result<Arc<dyn Store>, StoreError> {
         match self.0 {
             Source::Store(store) => Ok(store),
-            Source::Url(url) => Database::parse(&url)?.into_store(),
+            Source::Url(url, credentials) => Database::parse(&url)?.into_store(credentials),
             #[cfg(feature = "sqlite-system")]
             Source::SqliteFile(path) => Ok(Arc::new(super::sqlite::SqliteStore::at(&path)?)),
         }
@@ -40,15 +79,17 @@ impl StoreSource {
     #[cfg(feature = "ctl")]
     pub(super) fn database(&self) -> Result<Database<'_>, StoreError> {
         match &self.0 {
-            Source::Url(url) => Database::parse(url),
+            Source::Url(url, _) => Database::parse(url),
             _ => Err(StoreError::misconfigured("this store has no URL")),
         }
     }
 }
 
-/// The kind of database that a URL names, with the rest of the URL.
+/// The kind of database that a URL names.
 pub(super) enum Database<'a> {
+    /// What follows `sqlite:`.
     Sqlite(&'a str),
+    /// The whole URL, or libpq's list of `key=value`.
     Postgres(&'a str),
 }
 
@@ -65,18 +106,17 @@ impl<'a> Database<'a> {
                 "contains a line break or another control character. Write it on one line",
             );
         }
-        let (scheme, rest) = url.split_once(':').unwrap_or_default();
-        match (scheme.to_ascii_lowercase().as_str(), rest.strip_prefix("//")) {
-            ("sqlite", _) => Ok(Self::Sqlite(rest)),
-            ("postgres" | "postgresql", Some(rest)) => Ok(Self::Postgres(rest)),
+        match url.split_once(':') {
+            Some((scheme, rest)) if scheme.eq_ignore_ascii_case("sqlite") => Ok(Self::Sqlite(rest)),
+            _ if is_postgres(url) => Ok(Self::Postgres(url)),
             _ if url.starts_with(QUOTES) => {
                 refuse("begins with a quote that isn't closed. Remove it")
             }
-            _ => refuse("must begin with `sqlite:` or `postgres://`"),
+            _ => refuse("must begin with `sqlite:`, `postgres://` or an option such as `host=`"),
         }
     }
 
-    fn into_store(self) -> Result<Arc<dyn Store>, StoreError> {
+    fn into_store(self, credentials: Credentials) -> Result<Arc<dyn Store>, StoreError> {
         match self {
             #[cfg(feature = "sqlite-system")]
             Self::Sqlite(rest) => Ok(Arc::new(super::sqlite::SqliteStore::new(rest)?)),
@@ -85,13 +125,24 @@ impl<'a> Database<'a> {
                 refuse("needs the feature `sqlite` of flock-actix. Add it in Cargo.toml")
             }
             #[cfg(feature = "postgres")]
-            Self::Postgres(rest) => Ok(Arc::new(super::postgres::PostgresStore::new(rest)?)),
+            Self::Postgres(url) => {
+                Ok(Arc::new(super::postgres::PostgresStore::new(url, credentials)?))
+            }
             #[cfg(not(feature = "postgres"))]
-            Self::Postgres(_rest) => {
+            Self::Postgres(_) => {
+                drop(credentials);
                 refuse("needs the feature `postgres` of flock-actix. Add it in Cargo.toml")
             }
         }
     }
+}
+
+/// Also knows JDBC's `jdbc:postgresql://` and SQLAlchemy's `postgresql+DRIVER://`.
+fn is_postgres(url: &str) -> bool {
+    let scheme = url.split_once("://").unwrap_or_default().0.to_ascii_lowercase();
+    let key = url.split_once('=').unwrap_or_default().0.trim_end();
+    matches!(scheme.split('+').next(), Some("postgres" | "postgresql" | "jdbc:postgresql"))
+        || (!key.is_empty() && key.chars().all(|c| c.is_ascii_lowercase() || c == '_'))
 }
 
 /// No error repeats the URL, because it may contain a password.
@@ -110,7 +161,7 @@ fn unwrapped(url: &str) -> &str {
 
 impl From<String> for StoreSource {
     fn from(url: String) -> Self {
-        Self(Source::Url(url))
+        Self(Source::Url(url, Credentials::default()))
     }
 }
 

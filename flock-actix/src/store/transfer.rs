@@ -41,6 +41,14 @@ impl Session {
         }))
     }
 
+    /// Returns what was ignored in the URL or the environment.
+    pub fn warnings(&self) -> &[String] {
+        match &self.0 {
+            Connection::Sqlite(_) => &[],
+            Connection::Postgres(it) => it.warnings(),
+        }
+    }
+
     /// Returns the flocks that have rows, apart from those of nests.
     pub async fn flocks(&self) -> Result<BTreeMap<String, Counts>, StoreError> {
         let mut flocks = BTreeMap::<_, Counts>::new();

@@ -1,23 +1,33 @@
 //! What the tests of all stores share.
 
 use std::fmt::Debug;
-use std::sync::Arc;
+use std::process::Command;
+use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 
 use flock_actix::store::{
     Bytes, Receipt, Row, Status, Store, StoreError, StoreErrorKind, StoreSource, Write,
 };
+use flock_actix::{Flock, Problem};
 use flock_proto::BirdName;
 use harness::Postgres;
 
 pub(crate) use crate::waiting::wait_until as until;
+
+use crate::log::Log;
 
 pub(crate) const FLOCK: &str = "hotel";
 
 /// The password of the tests. No error may contain it.
 pub(crate) const SECRET: &str = "hunter2";
 
+/// The log of all tests. It begins with the first store or server.
+static LOG: LazyLock<Log> = LazyLock::new(|| {
+    Log::of(|it| it.is_event() && *it.level() <= tracing::Level::INFO).installed()
+});
+
 pub(crate) fn store(url: &str) -> Arc<dyn Store> {
+    LazyLock::force(&LOG);
     StoreSource::from(url).into_store().unwrap()
 }
 
@@ -29,6 +39,7 @@ pub(crate) async fn open(url: &str) -> Arc<dyn Store> {
 
 /// Returns `None` if the test must be skipped.
 pub(crate) fn postgres(settings: &str) -> Option<Postgres> {
+    LazyLock::force(&LOG);
     Postgres::is_installed().then(|| Postgres::start_with(settings).unwrap())
 }
 
@@ -75,6 +86,40 @@ pub(crate) async fn in_time<T>(operation: impl Future<Output = T>) -> T {
     tokio::time::timeout(Duration::from_secs(10), operation).await.expect("it ends in time")
 }
 
+/// Waits for a line that has all these words.
+pub(crate) async fn until_logged(words: &[&str]) {
+    let is_logged = async || LOG.lines().iter().any(|line| has_all(line, words));
+    until(&format!("{words:?} is logged"), is_logged).await;
+    assert_eq!(LOG.lines().iter().find(|line| line.contains(SECRET)), None);
+}
+
+pub(crate) fn needs_attention(nest: &Flock, words: &[&str]) -> bool {
+    let problems = nest.health().problems;
+    problems
+        .iter()
+        .any(|it| matches!(it, Problem::StoreNeedsAttention { why, .. } if has_all(why, words)))
+}
+
+fn has_all(text: &str, words: &[&str]) -> bool {
+    words.iter().all(|word| text.contains(word))
+}
+
+/// Returns true in the process that is to run the test. In the first process, starts that one
+/// through the command `wrapper`, and returns false when it has passed.
+pub(crate) fn is_own_process(wrapper: &[&str]) -> bool {
+    const MARK: &str = "FLOCK_TESTS_OWN_PROCESS";
+    if std::env::var_os(MARK).is_some() {
+        return true;
+    }
+    let mut command = Command::new("env");
+    command.args(wrapper).arg(std::env::current_exe().unwrap()).env(MARK, "1");
+    let output =
+        command.args(["--exact", std::thread::current().name().unwrap()]).output().unwrap();
+    let text = String::from_utf8_lossy(&output.stdout);
+    assert!(output.status.success() && text.contains("1 passed"), "{text}");
+    false
+}
+
 /// Says that a test is skipped, or fails if `FLOCK_TESTS_REQUIRE` names what is missing.
 pub(crate) fn skip(missing: &str) {
     let required = std::env::var("FLOCK_TESTS_REQUIRE").unwrap_or_default();
@@ -97,6 +142,7 @@ pub(crate) async fn use_a_large_store(store: &Arc<dyn Store>) {
     }
     let nothing_due = DueQuery::new("room".into(), 0..256, 0, None, 10);
     assert_eq!(store.due(FLOCK, &nothing_due).await, Ok(vec![]));
+    assert_eq!(store.any_due(FLOCK, &[nothing_due]).await, Ok(vec![false]));
     assert_eq!(store.list(FLOCK, "room", Some(&middle), 10).await.unwrap().len(), 10);
     assert_eq!(store.list(FLOCK, "guest", None, 10).await, Ok(vec![]));
     store.expire(FLOCK, MARKER_LIFE).await.unwrap();

@@ -7,15 +7,23 @@ mod fences;
 mod format_2;
 mod formats;
 mod helpers;
+#[path = "../common/log.rs"]
+#[allow(dead_code, reason = "these tests wait for lines without blocking")]
+mod log;
+mod logins;
 mod pgbouncer;
 mod postgres;
+mod postgres_access;
 mod postgres_faults;
 mod postgres_tls;
+mod postgres_urls;
 mod sqlite;
 #[cfg(target_os = "linux")]
 mod sqlite_resources;
+mod sqlite_sharing;
 mod urls;
 #[path = "../common/waiting.rs"]
 mod waiting;
 
 use flock_actix::Tls;
+use harness::PATIENCE;

@@ -56,6 +56,9 @@ async fn postgres_conforms_behind_pgbouncer() {
     assert_refused(&url("hunter2", "postgres"), "authentication failed").await;
     assert_refused(&url("right", "postgres?options=-cjit%3Doff"), "unsupported startup").await;
     assert_refused(&url("right", "motel"), "no such database").await;
+    server.query("CREATE SCHEMA app").unwrap();
+    open(&url("right", "postgres?schema=public&pgbouncer=true")).await;
+    assert_refused(&url("right", "postgres?schema=app"), "SET search_path = \"app\"").await;
 
     let store = open(&right).await;
     put(&store, "a", None, 1).await.unwrap();

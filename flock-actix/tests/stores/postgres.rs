@@ -32,14 +32,14 @@ async fn a_wrong_login_is_refused_with_the_cause() {
     assert_refused(&url("ada", "hotel"), "password missing").await;
     assert_refused(&url(ada, "motel"), "does not exist. Create the database").await;
     assert_refused(&url(ada, "latin"), "encoding LATIN1").await;
-    assert_refused(&url(ada, "postgres"), "permission denied for schema").await;
+    assert_refused(&url(ada, "postgres"), "ada: CREATE ON SCHEMA public").await;
     assert_refused(&url(ada, "hotel?sslmode=require"), "does not support TLS").await;
 
     // Tables that another user has made need only these grants.
     open(&server.url()).await;
     let tables = "flock_birds, flock_nests, flock_entries, flock_receipts";
     server.query(&format!("GRANT SELECT ON flock_format, {tables} TO ada")).unwrap();
-    assert_refused(&url(ada, "postgres"), "Grant that permission").await;
+    assert_refused(&url(ada, "postgres"), "DELETE, INSERT, UPDATE ON flock_nests").await;
     server.query(&format!("GRANT INSERT, UPDATE, DELETE ON {tables} TO ada")).unwrap();
     assert_eq!(put(&open(&url(ada, "postgres")).await, "a", None, 1).await, Ok(true));
 }
@@ -127,7 +127,8 @@ async fn a_nest_has_at_most_four_connections_and_closes_them() {
         });
     }
     tasks.join_all().await;
-    assert!((2..=4).contains(&sessions(&server, "true")));
+    until("it has several", async || sessions(&server, "true") >= 2).await;
+    assert!(sessions(&server, "true") <= 4);
     drop(store);
     until("the connections are closed", async || sessions(&server, "true") == 0).await;
 }

@@ -1,12 +1,17 @@
 //! Each `sslmode` encrypts and checks what libpq's does.
 
 use std::fs;
+use std::sync::Arc;
 
 use harness::Postgres;
 use rcgen::{BasicConstraints, CertificateParams, IsCa, KeyPair};
+use rustls::pki_types::pem::PemObject as _;
+use rustls::pki_types::{CertificateDer, PrivateKeyDer};
+use tokio::net::{TcpListener, TcpStream};
 
 use crate::authority::{Authority, Papers};
 use crate::helpers::{assert_refused, open, postgres, put};
+use crate::postgres_urls::export;
 
 /// Restarts the server with a certificate. It accepts `ada` by password and `bob` by certificate,
 /// both only with TLS, and `eve` only without. Returns a function from a user and options to a URL.
@@ -51,9 +56,12 @@ async fn each_mode_checks_what_it_promises() {
     let Some(mut server) = postgres("") else { return };
     let (ours, other) = (Authority::new(), Authority::new());
     let url = serve_papers(&mut server, &ours, &ours.papers(&["127.0.0.1"]));
-    for options in
-        ["", "sslmode=require", "channel_binding=require", &trusting(&ours, "verify-full")]
-    {
+    for options in [
+        "",
+        "sslmode=require",
+        "channel_binding=require&require_auth=scram-sha-256",
+        &trusting(&ours, "verify-full"),
+    ] {
         assert_eq!(put(&open(&url("ada", options)).await, "a", None, 1).await, Ok(true));
     }
     assert_refused(&url("ada", "sslmode=disable"), "pg_hba.conf").await;
@@ -79,6 +87,12 @@ async fn only_verify_full_checks_the_name_also_with_tls_1_2() {
     let url = serve_papers(&mut server, &ours, &ours.papers(&["other.invalid"]));
     open(&url("ada", &trusting(&ours, "verify-ca"))).await;
     assert_refused(&url("ada", &trusting(&ours, "verify-full")), "not valid for name").await;
+    let prisma = format!("sslmode=require&sslaccept=strict&sslcert={}", ours.file().display());
+    assert_refused(&url("ada", &prisma), "not valid for name").await;
+    let jdbc = url("ada", &format!("ssl=true&ssl-ca={}", ours.file().display()));
+    assert_refused(&jdbc.replace("postgres://", "jdbc:postgresql://"), "not valid for name").await;
+    let newest = "sslmode=require&ssl_min_protocol_version=TLSv1.3";
+    assert_refused(&url("ada", newest), "TLS failed").await;
 }
 
 #[tokio::test]
@@ -100,5 +114,59 @@ async fn a_self_signed_certificate_is_its_own_authority_until_it_expires() {
             open(&url("ada", &format!("{own}&sslmode=verify-full"))).await;
             assert_refused(&url("ada", &trusting(&other, "verify-ca")), "TLS failed").await;
         }
+    }
+}
+
+#[tokio::test]
+async fn verify_full_alone_trusts_libpqs_authorities_or_else_the_systems() {
+    let Some(mut server) = postgres("") else { return };
+    let (ours, other) = (Authority::new(), Authority::new());
+    let url = serve_papers(&mut server, &ours, &ours.papers(&["127.0.0.1"]));
+    put(&open(&server.url()).await, "a", None, 1).await.unwrap();
+    let [home, right, wrong] =
+        [other.at(""), ours.file(), other.file()].map(|it| it.display().to_string());
+    let export = |mode: &str, system: &str, libpq: &str| {
+        export(
+            &url("ada", mode),
+            &[("HOME", &home), ("SSL_CERT_FILE", system), ("PGSSLROOTCERT", libpq)],
+        )
+    };
+    let full = "sslmode=verify-full";
+    export(full, &right, "").unwrap();
+    assert!(export(full, &wrong, "").unwrap_err().contains("UnknownIssuer"));
+    assert!(export(full, &right, &wrong).unwrap_err().contains("UnknownIssuer"));
+    assert!(export("sslmode=verify-ca", &right, "").unwrap_err().contains("`sslrootcert=FILE`"));
+    fs::create_dir(other.at(".postgresql")).unwrap();
+    fs::copy(&wrong, other.at(".postgresql/root.crt")).unwrap();
+    assert!(export(full, &right, "").unwrap_err().contains("UnknownIssuer"));
+}
+
+/// A proxy ends TLS here, because PostgreSQL takes a direct handshake only since version 17.
+#[tokio::test]
+async fn a_direct_handshake_names_its_protocol_and_the_host_behind_hostaddr() {
+    let Some(mut server) = postgres("") else { return };
+    let (behind, ours) = (server.listen().unwrap(), Authority::new());
+    let Papers { certificate, key, .. } = ours.papers(&["localhost"]);
+    let chain = vec![CertificateDer::from_pem_file(certificate).unwrap()];
+    #[allow(deprecated, reason = "Flock uses this provider, too")]
+    let provider = Arc::new(rustls::crypto::ring::default_provider());
+    let config = rustls::ServerConfig::builder_with_provider(provider);
+    let config = config.with_safe_default_protocol_versions().unwrap().with_no_client_auth();
+    let mut config =
+        config.with_single_cert(chain, PrivateKeyDer::from_pem_file(key).unwrap()).unwrap();
+    config.alpn_protocols.push(b"postgresql".into());
+    let acceptor = tokio_rustls::TlsAcceptor::from(Arc::new(config));
+    let proxy = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let (port, trust) = (proxy.local_addr().unwrap().port(), trusting(&ours, "verify-full"));
+    for (sni, name) in [(1, Some("localhost")), (0, None)] {
+        let options = format!("hostaddr=127.0.0.1&sslnegotiation=direct&sslsni={sni}&{trust}");
+        let url = format!("postgres://postgres@localhost:{port}/postgres?{options}");
+        tokio::join!(async { drop(open(&url).await) }, async {
+            let mut client = acceptor.accept(proxy.accept().await.unwrap().0).await.unwrap();
+            let hello = client.get_ref().1;
+            assert_eq!((hello.server_name(), hello.alpn_protocol().is_some()), (name, true));
+            let mut server = TcpStream::connect(("127.0.0.1", behind)).await.unwrap();
+            let _ = tokio::io::copy_bidirectional(&mut client, &mut server).await;
+        });
     }
 }

@@ -8,25 +8,10 @@ use harness::TempDir;
 use rusqlite::Connection;
 
 use crate::helpers::{
-    MANY_ROWS, assert_fails, open, put, skip, stamp, store, until, use_a_large_store, write_model,
+    MANY_ROWS, assert_fails, is_own_process, open, put, skip, stamp, store, until,
+    use_a_large_store, write_model,
 };
 use crate::sqlite::url;
-
-/// Returns true in the process that is to run the test. In the first process, starts that one
-/// through the command `wrapper`, and returns false when it has passed.
-fn is_own_process(wrapper: &[&str]) -> bool {
-    const MARK: &str = "FLOCK_TESTS_OWN_PROCESS";
-    if std::env::var_os(MARK).is_some() {
-        return true;
-    }
-    let mut command = Command::new("env");
-    command.args(wrapper).arg(std::env::current_exe().unwrap()).env(MARK, "1");
-    let output =
-        command.args(["--exact", std::thread::current().name().unwrap()]).output().unwrap();
-    let text = String::from_utf8_lossy(&output.stdout);
-    assert!(output.status.success() && text.contains("1 passed"), "{text}");
-    false
-}
 
 #[tokio::test]
 async fn dropping_a_store_ends_its_threads() {

@@ -11,7 +11,13 @@ fn a_malformed_url_is_refused_with_the_cause() {
         (" \r\n", "is empty"),
         ("hotel.db", "must begin with"),
         ("mysql://u:hunter2@localhost/db", "must begin with"),
-        ("host=localhost password=hunter2", "must begin with"),
+        ("Server=localhost;Password=hunter2", "must begin with"),
+        ("host=localhost password=a hunter2", "word without `=`"),
+        ("host=localhost password=a hunter2=b", "unknown option."),
+        ("host=localhost password='hunter2", "quote"),
+        ("host=localhost;password=hunter2", "separated by spaces"),
+        ("host=localhost password= sslmode=require", "without a value"),
+        ("dbname=postgres://u:hunter2@localhost/db", "URL as a value"),
         ("DATABASE_URL=postgres://u:hunter2@localhost/db", "must begin with"),
         ("postgres:u:hunter2@localhost/db", "must begin with"),
         ("\"postgres://u:hunter2@localhost/db", "quote"),
@@ -24,7 +30,7 @@ fn a_malformed_url_is_refused_with_the_cause() {
         ("sqlite://u:hunter2@localhost/db", "names a server"),
         ("sqlite:postgres://u:hunter2@localhost/db", "names a server"),
         ("postgres://", "has no host"),
-        ("postgres://u:hunter2@/db", "has no host"),
+        ("postgres://u:hunter2@/", "has no host"),
         ("postgres://u:hunter2", "port"),
         ("postgres://u:hunter2@localhost:65536/db", "port"),
         ("postgres://u:hunter2@[::1/db", "IPv6"),
@@ -36,10 +42,18 @@ fn a_malformed_url_is_refused_with_the_cause() {
         ("postgres://localhost/db?user=u?password=hunter2", "separated by `&`"),
         ("postgres://localhost/db?password=a&hunter2", "without `=`"),
         ("postgres://localhost/db?password=a&hunter2=b", "unknown option."),
-        ("postgres://u:hunter2@localhost/db?sslcrl=a.pem", "unknown option `sslcrl`"),
+        ("postgres://u:hunter2@localhost/db?sslcrl=a.pem", "asks for `sslcrl`"),
+        ("postgres://localhost/db?sslmod=require", "unknown option `sslmod`"),
+        ("postgres://localhost/db?sslpassword=hunter2", "asks for `sslpassword`"),
+        ("postgres://localhost/db?requirepeer=postgres", "asks for `requirepeer`"),
+        ("postgres://localhost/db?require_auth=scram-sha-256", "channel_binding=require"),
+        ("postgres://localhost/db?sslcertmode=require", "`sslcertmode`"),
+        ("postgres://localhost/db?sslmode=require&ssl-mode=disable", "has both"),
+        ("postgres://localhost/db?sslnegotiation=direct", "`sslmode=require`"),
+        ("postgres://localhost/db?hostaddr=hunter2", "IP address"),
         ("postgres://localhost/db?gssencmode=require", "`gssencmode`"),
         ("postgres://localhost/db?sslmode=hunter2", "`sslmode`"),
-        ("postgres://localhost/db?sslmode=verify-full", "`sslrootcert=FILE`"),
+        ("postgres://localhost/db?sslmode=verify-ca&sslrootcert=system", "`sslrootcert=FILE`"),
         ("postgres://localhost/db?sslmode=require&sslrootcert=system", "verify-full"),
         ("postgres://localhost/db?sslcert=a.pem", "`sslkey`"),
         ("postgres://localhost/db?port=1,2", "numbers of hosts and ports"),
@@ -53,6 +67,10 @@ fn debug_output_shows_the_servers_but_no_password() {
     for (url, servers) in [
         ("postgres://u:hunter2@localhost/db", "localhost:5432"),
         ("postgresql://u:a@hunter2#@[::1]:7,localhost/db", "[::1]:7,localhost:5432"),
+        (
+            "postgres:///db",
+            if cfg!(target_os = "linux") { "/var/run/postgresql:5432" } else { "/tmp:5432" },
+        ),
         ("postgres:///db?host=/run/db&port=7&password=hunter2", "/run/db:7"),
     ] {
         let shown = format!("{:?} {:?}", StoreSource::from(url), store(url));
@@ -82,4 +100,24 @@ async fn a_path_may_contain_what_a_url_cannot() {
     let path = folder.path().join("what? .db ");
     flock_actix::store::StoreSource::sqlite(&path).into_store().unwrap().open().await.unwrap();
     assert!(path.is_file());
+}
+
+#[tokio::test]
+async fn what_a_file_of_settings_leaves_in_a_path_makes_no_new_store() {
+    let dir = TempDir::new().unwrap();
+    for (name, words) in [
+        ("a.db # prod", "has a comment"),
+        ("${STAGE}.db", "wasn't replaced"),
+        ("a.db\"", "stray quote"),
+        ("a.db;", "semicolon"),
+        ("a.db\u{200b}", "invisible"),
+    ] {
+        let path = dir.path().join(name);
+        let url = format!("sqlite:{}", path.display());
+        let refusal = flock_actix::Settings::from_vars([("FLOCK_STORE", &url)]).unwrap_err();
+        assert!(refusal.to_string().contains(words), "{refusal}");
+        // Version 0.1.2 made such files, and they hold birds.
+        std::fs::write(path, include_bytes!("fixtures/format-2.sqlite")).unwrap();
+        open(&url).await;
+    }
 }

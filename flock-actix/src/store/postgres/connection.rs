@@ -1,26 +1,24 @@
 //! Finds a server that accepts writes, and keeps one connection to it.
 
-use std::sync::Arc;
+use std::hash::{BuildHasher as _, RandomState};
 use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use tokio::sync::oneshot;
 use tokio::time::{sleep, timeout};
-use tokio_postgres::Client;
-use tokio_postgres::config::SslMode;
+use tokio_postgres::config::{LoadBalanceHosts, SslMode, SslNegotiation};
+use tokio_postgres::{Client, Config};
 
+use crate::store::credentials::Credentials;
 use crate::store::postgres::failure::Failure;
-use crate::store::postgres::schema;
-use crate::store::postgres::tls::{Connector, Mode};
-use crate::store::postgres::url::{Server, Settings};
+use crate::store::postgres::login::Logins;
+use crate::store::postgres::place::Place;
+use crate::store::postgres::settings::{Login, Server, Settings, add_session_setting};
+use crate::store::postgres::tls::Connector;
+use crate::store::postgres::tls_settings::Mode;
+use crate::store::postgres::{access, schema};
 use crate::store::{StoreError, StoreErrorKind};
-
-/// The longest wait for one server. It is less than an operation's limit, so that the operation
-/// lives to record that the next one should try another server.
-const CONNECT_LIMIT: Duration = Duration::from_secs(4);
-
-/// The default wait for one of several servers, which leaves an operation time for the next.
-const CONNECT_LIMIT_OF_SEVERAL: Duration = Duration::from_secs(2);
 
 /// How long a connection that was dropped waits for the server, to close in good order.
 const CLOSE_LIMIT: Duration = Duration::from_secs(1);
@@ -32,11 +30,29 @@ pub(super) struct Dialer {
     settings: Settings,
     /// The index of the server to try first.
     first: AtomicUsize,
+    logins: Logins,
+    /// Where the store was opened. All later connections must lead there.
+    pub(super) opened: OnceLock<Place>,
+    /// Each connection has a clone.
+    count: Arc<()>,
 }
 
 impl Dialer {
-    pub(super) const fn new(settings: Settings) -> Self {
-        Self { settings, first: AtomicUsize::new(0) }
+    pub(super) fn new(url: &str, credentials: Credentials) -> Result<Self, StoreError> {
+        let settings = Settings::parse(url)?;
+        let is_random = settings.config.get_load_balance_hosts() == LoadBalanceHosts::Random;
+        let first = if is_random { RandomState::new().hash_one(0) as usize } else { 0 };
+        Ok(Self {
+            first: AtomicUsize::new(first % settings.servers.len()),
+            logins: Logins::new(&settings, credentials),
+            opened: OnceLock::new(),
+            count: Arc::default(),
+            settings,
+        })
+    }
+
+    pub(super) fn has_connections(&self) -> bool {
+        Arc::strong_count(&self.count) > 1
     }
 
     pub(super) const fn settings(&self) -> &Settings {
@@ -48,15 +64,17 @@ impl Dialer {
         let Settings { servers, tls, connect_timeout, .. } = &self.settings;
         // Reads the files for each connection, so that renewed certificates need no restart.
         let connector = tls.connector()?;
-        let default = if servers.len() > 1 { CONNECT_LIMIT_OF_SEVERAL } else { CONNECT_LIMIT };
-        let limit = connect_timeout.unwrap_or(default).min(CONNECT_LIMIT);
         let order = servers.iter().enumerate().cycle().skip(self.first.load(Ordering::Relaxed));
         let mut errors = Vec::new();
         for (index, server) in order.take(servers.len()) {
-            let result = timeout(limit, self.connect_to(server, &connector)).await;
-            let error = match result.unwrap_or(Err(Failure::TimedOut)) {
-                Ok(connection) => return Ok(connection),
-                Err(failure) => failure.in_connect(),
+            let config = self.config(server, self.logins.current(&self.settings, server).await?);
+            let error = match timeout(*connect_timeout, self.connect_to(config, &connector)).await {
+                Ok(Ok(connection)) => return Ok(connection),
+                Ok(Err(failure)) => failure.in_connect(),
+                Err(_) => StoreError::unavailable(format!(
+                    "{}. If it needs more than {connect_timeout:?} to wake, raise `connect_timeout`",
+                    Failure::TimedOut
+                )),
             };
             self.first.store((index + 1) % servers.len(), Ordering::Relaxed);
             errors.push(if servers.len() > 1 { error.of(server) } else { error });
@@ -68,7 +86,7 @@ impl Dialer {
         Err(StoreError::new(kind.unwrap_or(StoreErrorKind::Unavailable), texts.join("; ")))
     }
 
-    async fn connect_to(&self, server: &Server, tls: &Connector) -> Result<Connection, Failure> {
+    fn config(&self, server: &Server, login: Login) -> Config {
         let mut config = self.settings.config.clone();
         config.host(&server.host).port(server.port).ssl_mode(match self.settings.tls.mode {
             _ if server.is_unix_socket() => SslMode::Disable,
@@ -76,6 +94,56 @@ impl Dialer {
             Mode::Prefer => SslMode::Prefer,
             Mode::Require | Mode::VerifyCa | Mode::VerifyFull => SslMode::Require,
         });
+        if self.settings.tls.is_direct {
+            config.ssl_negotiation(SslNegotiation::Direct);
+        }
+        if let Some(address) = server.address {
+            config.hostaddr(address);
+        }
+        if let Some(user) = login.user {
+            config.user(user);
+        }
+        if let Some(password) = login.password {
+            config.password(password);
+        }
+        config
+    }
+
+    async fn connect_to(&self, config: Config, tls: &Connector) -> Result<Connection, Failure> {
+        let mut with_schema = config.clone();
+        if let Some(schema) = &self.settings.schema {
+            let quoted = format!("\"{}\"", schema.replace('"', "\"\""));
+            add_session_setting(&mut with_schema, "search_path", &quoted);
+        }
+        let connection = match self.log_in(with_schema, tls).await {
+            // The user's own `search_path` may lead to the schema. The check below finds out.
+            Err(failure) if failure.is_due_to_options() && self.settings.schema.is_some() => {
+                self.log_in(config, tls).await?
+            }
+            result => result?,
+        };
+        let Err(failure) = self.check(&connection.client).await else { return Ok(connection) };
+        Err(access::explain(&connection.client, &failure).await.map_or(failure, Failure::Store))
+    }
+
+    /// Checks each new connection, because the address may lead to another server than before.
+    async fn check(&self, db: &Client) -> Result<(), Failure> {
+        schema::check_server(db).await?;
+        let place = Place::find(db).await?;
+        if let Some(schema) = &self.settings.schema {
+            place.check_schema(schema)?;
+        }
+        if let Some(opened) = self.opened.get() {
+            place.check_same(opened)?;
+        }
+        if place.has_tables {
+            access::check_row_security(db).await?;
+            schema::has_tables(db).await?;
+        }
+        Ok(())
+    }
+
+    async fn log_in(&self, mut config: Config, tls: &Connector) -> Result<Connection, Failure> {
         let may_fall_back =
             config.get_ssl_mode() == SslMode::Prefer && self.settings.tls.roots.is_none();
         let (client, driver) = match config.connect(tls.clone()).await.map_err(Failure::from) {
@@ -94,9 +162,11 @@ impl Dialer {
                 () = async { _ = dropped.await; sleep(CLOSE_LIMIT).await } => {}
             }
         });
-        let connection = Connection { client: Arc::new(client), _keep_open: keep_open };
-        schema::check_server(&connection.client).await?;
-        Ok(connection)
+        Ok(Connection {
+            client: Arc::new(client),
+            _keep_open: keep_open,
+            _count: self.count.clone(),
+        })
     }
 }
 
@@ -105,6 +175,7 @@ impl Dialer {
 pub(super) struct Connection {
     client: Db,
     _keep_open: oneshot::Sender<()>,
+    _count: Arc<()>,
 }
 
 impl Connection {

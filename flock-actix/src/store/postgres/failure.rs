@@ -34,6 +34,11 @@ impl Failure {
             || self.code() == Some(&SqlState::INVALID_AUTHORIZATION_SPECIFICATION)
     }
 
+    /// Whether a pooler has refused the settings for the session.
+    pub(super) fn is_due_to_options(&self) -> bool {
+        self.server_error().is_some_and(|error| error.message().contains("unsupported startup"))
+    }
+
     /// No connection was made.
     pub(super) fn in_connect(self) -> StoreError {
         if let Some(error) = self.tls_error() {
@@ -85,7 +90,7 @@ impl Failure {
             ("53100", _) => return StoreError::unavailable(format!("{text}. Free some space")),
             (_, "28") => "Check the URL's user and password, and the server's pg_hba.conf",
             (_, "3D") => "Create the database, or correct the URL",
-            (_, "3F") => "Create the schema, or correct `search_path`",
+            (_, "3F") => "Create the schema and grant USAGE on it, or correct `search_path`",
             ("42501", _) => "Grant that permission to the URL's user",
             (_, "42") => "Check that the URL leads to Flock's tables, and that they are unchanged",
             (_, "0A" | "22" | "23" | "54") => "Check the database's settings and Flock's tables",
@@ -99,7 +104,7 @@ impl Failure {
     }
 
     /// Leaves out the server's details, which may quote a row.
-    fn text(&self) -> String {
+    pub(super) fn text(&self) -> String {
         match (self.server_error(), self.source()) {
             (Some(error), _) => error.message().into(),
             (None, Some(cause)) => format!("{self}: {cause}"),

@@ -3,19 +3,17 @@
 //! The connections run on a thread of their own. So a commit is sent whole, and a connection is
 //! looked after, even while a bird blocks the caller's runtime.
 
-use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::{io, thread};
 
 use tokio::runtime::{self, Handle};
 use tokio::sync::{Semaphore, oneshot};
-use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout_at};
 
-use crate::runtime::lock;
-use crate::store::postgres::connection::{Connection, Db, Dialer};
+use crate::store::postgres::access;
+use crate::store::postgres::connection::{Db, Dialer};
 use crate::store::postgres::failure::Failure;
-use crate::store::postgres::url::Settings;
+use crate::store::postgres::supply::Supply;
 use crate::store::sql::OPERATION_LIMIT;
 use crate::store::{StoreError, StoreFuture};
 
@@ -31,37 +29,24 @@ pub(super) enum Lane {
 
 #[derive(Debug)]
 pub(super) struct Pool {
-    dialer: Arc<Dialer>,
-    idle: Mutex<Vec<Connection>>,
-    lost: AtomicU64,
+    pub(super) supply: Arc<Supply>,
     reads: Semaphore,
     writes: Semaphore,
-    runtime: Handle,
     /// Dropping this ends the thread, and with it all connections.
     _keep_running: oneshot::Sender<()>,
 }
 
 impl Pool {
-    pub(super) fn new(settings: Settings) -> Result<Self, StoreError> {
+    pub(super) fn new(dialer: Dialer) -> Result<Self, StoreError> {
         let (runtime, keep_running) = spawn_runtime().map_err(|why| {
             StoreError::unavailable(format!("cannot start a thread for PostgreSQL: {why}"))
         })?;
         Ok(Self {
-            dialer: Arc::new(Dialer::new(settings)),
-            idle: Mutex::default(),
-            lost: AtomicU64::new(0),
+            supply: Supply::new(dialer, runtime),
             reads: Semaphore::new(LANE_WIDTH),
             writes: Semaphore::new(LANE_WIDTH),
-            runtime,
             _keep_running: keep_running,
         })
-    }
-
-    /// Drops the connections that the server has closed, and returns how many were lost in all.
-    pub(super) fn lost_connections(&self) -> u64 {
-        let mut idle = lock(&self.idle);
-        let closed = idle.extract_if(.., |connection| !connection.is_open()).count() as u64;
-        self.lost.fetch_add(closed, Ordering::Relaxed) + closed
     }
 
     /// Runs `query`, again if the server has rolled it back because of a rival.
@@ -75,7 +60,7 @@ impl Pool {
     {
         Box::pin(async move {
             let result = self.run_in_time(lane, query).await;
-            result.map_err(|error| error.of(self.dialer.settings()))
+            result.map_err(|error| error.of(self.supply.dialer.settings()))
         })
     }
 
@@ -85,7 +70,7 @@ impl Pool {
     {
         let deadline = Instant::now() + OPERATION_LIMIT;
         let turns = if lane == Lane::Read { &self.reads } else { &self.writes };
-        let ready = async { (turns.acquire().await, self.connection().await) };
+        let ready = async { (turns.acquire().await, self.supply.take().await) };
         let Ok((_turn, connection)) = timeout_at(deadline, ready).await else {
             return Err(Failure::TimedOut.without_effect());
         };
@@ -96,32 +81,19 @@ impl Pool {
             let result = timeout_at(deadline, query(connection.client())).await;
             match result.unwrap_or(Err(Failure::TimedOut)) {
                 Ok(value) => {
-                    lock(&self.idle).push(connection);
+                    self.supply.give_back(connection);
                     return Ok(value);
                 }
                 Err(failure) if failure.is_conflict() && Instant::now() < deadline => {}
                 Err(failure) => break failure,
             }
         };
-        // The others probably lead to the same lost server, and each would cost another timeout.
-        lock(&self.idle).clear();
-        self.lost.fetch_add(1, Ordering::Relaxed);
+        self.supply.on_failure();
+        let db = connection.client();
+        if let Ok(Some(error)) = timeout_at(deadline, access::explain(&db, &failure)).await {
+            return Err(error);
+        }
         Err(if lane == Lane::Read { failure.without_effect() } else { failure.in_write() })
-    }
-
-    async fn connection(&self) -> Result<Connection, StoreError> {
-        self.lost_connections();
-        let idle = lock(&self.idle).pop();
-        if let Some(connection) = idle {
-            return Ok(connection);
-        }
-        // A `JoinSet`, because it ends its task when it is dropped.
-        let (mut dialing, dialer) = (JoinSet::new(), self.dialer.clone());
-        dialing.spawn_on(async move { dialer.connect().await }, &self.runtime);
-        match dialing.join_next().await {
-            Some(Ok(result)) => result,
-            _ => Err(StoreError::unavailable("the task that connects has failed")),
-        }
     }
 }
 

@@ -7,6 +7,7 @@ use flock_proto::BirdName;
 use tokio_postgres::Client;
 use tokio_postgres::types::{ToSql, Type};
 
+use crate::store::postgres::access;
 use crate::store::postgres::changes::Columns;
 use crate::store::postgres::failure::Failure;
 use crate::store::sql::{
@@ -41,6 +42,12 @@ const COMMIT_WITH_RANGES: &str = "
     )
     SELECT flock_change($1, places, $10, $11, $12, $13, $14, $15, $16, $17, $18, $19, $20, $21, $22)
     FROM accepted WHERE (SELECT count(*) FROM removed) >= 0";
+
+/// Row-level security can be turned on at any time. A last row without a name says that it is.
+const LOAD: &str = "
+    SELECT name, species, stamp, status, wake_at, record FROM flock_load($1, $2)
+    UNION ALL SELECT NULL, NULL, NULL, NULL, NULL, NULL WHERE row_security_active('flock_birds')
+        OR row_security_active('flock_entries') OR row_security_active('flock_receipts')";
 
 pub(super) async fn commit(
     db: &Client,
@@ -93,14 +100,18 @@ pub(super) async fn load(
     flock: &str,
     names: &[BirdName],
 ) -> Result<Vec<Row>, Failure> {
-    let sql = "SELECT name, species, stamp, status, wake_at, record FROM flock_load($1, $2)";
     let names: Vec<_> = names.iter().map(BirdName::as_str).collect();
-    select(db, sql, &[(&flock, Type::TEXT), (&names, Type::TEXT_ARRAY)], |row| {
+    let mut rows =
+        db.query_typed(LOAD, &[(&flock, Type::TEXT), (&names, Type::TEXT_ARRAY)]).await?;
+    if rows.pop_if(|last| matches!(last.try_get::<_, Option<&str>>(0), Ok(None))).is_some() {
+        access::check_row_security(db).await?;
+    }
+    let read = |row: &tokio_postgres::Row| {
         let (name, status) = (parse_name(row.try_get(0)?)?, parse_status(row.try_get(3)?)?);
         let record: Vec<u8> = row.try_get(5)?;
         Ok(Row::new(name, row.try_get(1)?, row.try_get(2)?, status, row.try_get(4)?, record))
-    })
-    .await
+    };
+    rows.iter().map(read).collect()
 }
 
 pub(super) async fn entries(
@@ -158,6 +169,28 @@ pub(super) async fn due(
         Ok(WakeUp { at: row.try_get(0)?, name: parse_name(row.try_get(1)?)? })
     })
     .await
+}
+
+pub(super) async fn any_due(
+    db: &Client,
+    flock: &str,
+    queries: &[DueQuery],
+) -> Result<Vec<bool>, Failure> {
+    let sql = "
+        SELECT EXISTS (SELECT FROM flock_due($1, species, after_at, after_name, until, first_slot, end_slot, 1))
+        FROM unnest($2, $3, $4, $5, $6, $7) WITH ORDINALITY
+            AS query (species, after_at, after_name, until, first_slot, end_slot, place)
+        ORDER BY place";
+    let values: &Values<'_> = &[
+        (&flock, Type::TEXT),
+        (&column(queries, |it| &it.species), Type::TEXT_ARRAY),
+        (&column(queries, |it| page_start(it).0), Type::INT8_ARRAY),
+        (&column(queries, |it| page_start(it).1), Type::TEXT_ARRAY),
+        (&column(queries, |it| it.until), Type::INT8_ARRAY),
+        (&column(queries, |it| i32::from(it.slots.start)), Type::INT4_ARRAY),
+        (&column(queries, |it| i32::from(it.slots.end)), Type::INT4_ARRAY),
+    ];
+    select(db, sql, values, |row| Ok(row.try_get(0)?)).await
 }
 
 pub(super) async fn list(

@@ -5,7 +5,9 @@ use tokio_postgres::error::SqlState;
 
 use crate::store::StoreError;
 use crate::store::postgres::failure::Failure;
-use crate::store::sql::{check_format, damaged};
+use crate::store::postgres::place::Place;
+use crate::store::postgres::settings::Settings;
+use crate::store::sql::{check_format, damaged, log_opening};
 
 /// The first version with `plan_cache_mode`.
 const OLDEST_SERVER: i32 = 120_000;
@@ -27,11 +29,24 @@ const TRY_PERMISSIONS: &str = "
     DELETE FROM flock_receipts WHERE false;
     DELETE FROM flock_nests WHERE false;";
 
-/// Checks each new connection, because the address may lead to another server than before.
+/// Fails if any schema has the tables. The lock orders users who start together; its key is "Flck".
+const ONLY_THE_FIRST: &str = "
+    SET TRANSACTION ISOLATION LEVEL READ COMMITTED;
+    SET LOCAL lock_timeout = 3000;
+    SELECT pg_advisory_xact_lock(1181508459);
+    DO $$ BEGIN
+        IF EXISTS (SELECT FROM pg_class WHERE relname = 'flock_format') THEN RAISE duplicate_table; END IF;
+    END $$;";
+
+/// Without this, later tables would go to the first schema that the user searches.
+const BESIDE_THE_FIRST: &str = "
+    SELECT set_config('search_path', relnamespace::regnamespace::text, true)
+    FROM pg_class WHERE oid = 'flock_format'::regclass;";
+
 pub(super) async fn check_server(db: &Client) -> Result<(), Failure> {
     let sql = "SELECT pg_is_in_recovery(), current_setting('transaction_read_only')::boolean,
                       current_setting('server_version_num')::integer,
-                      current_setting('server_encoding'), to_regclass('flock_format') IS NOT NULL";
+                      current_setting('server_encoding')";
     let row = db.query_typed_one(sql, &[]).await?;
     let encoding: &str = row.try_get(3)?;
     // A failover can end the first two conditions. A standby isn't even read, as it may lag.
@@ -45,33 +60,50 @@ pub(super) async fn check_server(db: &Client) -> Result<(), Failure> {
         StoreError::misconfigured(format!(
             "the database's encoding {encoding} can't hold every name. Create one with UTF8"
         ))
-    } else if row.try_get(4)? {
-        return has_tables(db).await.map(drop);
     } else {
         return Ok(());
     };
     Err(error.into())
 }
 
-pub(super) async fn open(db: &Client) -> Result<(), Failure> {
-    create(db, include_str!("schema.sql"), || has_tables(db)).await?;
-    create(db, include_str!("schema-2.sql"), || has_entries(db)).await?;
-    Ok(db.batch_execute(TRY_PERMISSIONS).await?)
+/// Creates the tables that are missing, and logs where they are.
+pub(super) async fn open(db: &Client, settings: &Settings) -> Result<Place, Failure> {
+    let sql = "SELECT source = 'client' FROM pg_settings WHERE name = 'search_path'";
+    let url_names_schema =
+        settings.schema.is_some() || db.query_typed_one(sql, &[]).await?.try_get(0)?;
+    let guard = if url_names_schema { "" } else { ONLY_THE_FIRST };
+    let created = create(db, [guard, include_str!("schema.sql")], || has_tables(db)).await;
+    let place = Place::find(db).await?;
+    if !url_names_schema {
+        place.check_no_second_store()?;
+    }
+    let is_new = created?;
+    create(db, [BESIDE_THE_FIRST, include_str!("schema-2.sql")], || has_entries(db)).await?;
+    db.batch_execute(TRY_PERMISSIONS).await?;
+    log_opening(is_new, format_args!("{settings}, {place}"));
+    if !place.others.is_empty() && (is_new || !url_names_schema) {
+        tracing::warn!(
+            "{settings}: this nest uses {place}, but the schemas {:?} have Flock's tables, too. \
+             Give all nests of a flock the same `schema` in their URL",
+            place.others
+        );
+    }
+    Ok(place)
 }
 
-/// Runs the SQL of one format, unless its tables exist.
-async fn create<F>(db: &Client, sql: &str, exists: impl Fn() -> F) -> Result<(), Failure>
+/// Runs the SQL of one format, unless its tables exist. Returns whether it has created them.
+async fn create<F>(db: &Client, sql: [&str; 2], exists: impl Fn() -> F) -> Result<bool, Failure>
 where
     F: Future<Output = Result<bool, Failure>>,
 {
     if exists().await? {
-        return Ok(());
+        return Ok(false);
     }
     // The statements of one message are one transaction, which needs nothing more from us.
-    match db.batch_execute(sql).await {
+    match db.batch_execute(&sql.concat()).await {
         // If it has failed, another nest may have been faster.
         Err(error) if !exists().await? => Err(error.into()),
-        _ => Ok(()),
+        result => Ok(result.is_ok()),
     }
 }
 
@@ -81,7 +113,7 @@ async fn has_entries(db: &Client) -> Result<bool, Failure> {
 }
 
 /// Fails if the tables have another format.
-async fn has_tables(db: &Client) -> Result<bool, Failure> {
+pub(super) async fn has_tables(db: &Client) -> Result<bool, Failure> {
     match db.query_typed_one("SELECT max(version) FROM flock_format", &[]).await {
         Ok(row) => {
             let format: Option<i32> = row.try_get(0)?;

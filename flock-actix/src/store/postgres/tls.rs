@@ -1,7 +1,7 @@
 //! Encrypts a connection, and checks the server as `sslmode` says.
 
 use std::io;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll};
@@ -12,6 +12,7 @@ use rustls::crypto::{self, WebPkiSupportedAlgorithms};
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime};
 use rustls::server::ParsedCertificate;
+use rustls::version::{TLS12, TLS13};
 use rustls::{
     CertificateError, ClientConfig, DigitallySignedStruct, Error, RootCertStore, SignatureScheme,
 };
@@ -21,32 +22,7 @@ use tokio_postgres::tls::{ChannelBinding, MakeTlsConnect, TlsConnect, TlsStream}
 
 use crate::store::StoreError;
 use crate::store::postgres::channel_binding::server_end_point;
-
-/// The values of `sslmode`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Mode {
-    Disable,
-    Prefer,
-    Require,
-    VerifyCa,
-    VerifyFull,
-}
-
-/// The value of `sslrootcert`.
-#[derive(Debug)]
-pub(super) enum Roots {
-    System,
-    File(PathBuf),
-}
-
-#[derive(Debug)]
-pub(super) struct TlsSettings {
-    pub(super) mode: Mode,
-    /// If there are roots, the server's certificate must lead to one, in every mode.
-    pub(super) roots: Option<Roots>,
-    /// The files of the client's certificate and key.
-    pub(super) identity: Option<(PathBuf, PathBuf)>,
-}
+use crate::store::postgres::tls_settings::{Mode, Roots, TlsSettings};
 
 impl TlsSettings {
     pub(super) fn connector(&self) -> Result<Connector, StoreError> {
@@ -61,12 +37,14 @@ impl TlsSettings {
             checks_name: self.mode == Mode::VerifyFull,
             algorithms: provider.signature_verification_algorithms,
         };
+        let versions = [(3, &TLS13), (2, &TLS12)].into_iter();
+        let versions = versions.filter_map(|(n, it)| self.versions.contains(&n).then_some(it));
         let builder = ClientConfig::builder_with_provider(provider)
-            .with_safe_default_protocol_versions()
+            .with_protocol_versions(&versions.collect::<Vec<_>>())
             .map_err(|why| StoreError::misconfigured(format!("TLS can't be set up: {why}")))?
             .dangerous()
             .with_custom_certificate_verifier(Arc::new(verifier));
-        let config = match self.identity.as_ref().filter(|_| is_used) {
+        let mut config = match self.identity.as_ref().filter(|_| is_used) {
             None => builder.with_no_client_auth(),
             Some((certificate, key)) => {
                 // The parser's errors may quote the key, so they aren't shown.
@@ -76,6 +54,8 @@ impl TlsSettings {
                 builder.with_client_auth_cert(chain, key).map_err(|why| unusable("sslkey", why))?
             }
         };
+        config.enable_sni = self.sends_name;
+        config.alpn_protocols.extend(self.is_direct.then(|| b"postgresql".to_vec()));
         Ok(Connector { config: Arc::new(config), host: String::new() })
     }
 }

@@ -5,12 +5,12 @@ use std::time::Duration;
 use bytes::Bytes;
 use tokio_postgres::types::Type;
 
+use crate::store::credentials::Credentials;
 use crate::store::items::{Item, PAGE, Piece, RUNNING_FOR, Table};
 use crate::store::postgres::connection::{Connection, Dialer};
 use crate::store::postgres::failure::Failure;
 use crate::store::postgres::queries::{Values, column, select};
 use crate::store::postgres::schema;
-use crate::store::postgres::url::Settings;
 use crate::store::sql::{parse_name, parse_status, status_text};
 use crate::store::{Row, StoreError};
 
@@ -35,16 +35,20 @@ pub(in crate::store) struct Transaction {
 
 impl Transaction {
     pub(in crate::store) async fn begin(url: &str, writes: bool) -> Result<Self, StoreError> {
-        let dialer = Dialer::new(Settings::parse(url)?);
+        let dialer = Dialer::new(url, Credentials::default())?;
         let connection = dialer.connect().await.map_err(|error| error.of(dialer.settings()))?;
         let (db, this) = (connection.client(), Self { connection, dialer });
         let begin = async {
             if writes {
-                schema::open(&db).await?;
+                schema::open(&db, this.dialer.settings()).await?;
             }
             Ok(db.batch_execute(if writes { BEGIN_WRITING } else { BEGIN_READING }).await?)
         };
         this.run(begin).await.map(|()| this)
+    }
+
+    pub(in crate::store) fn warnings(&self) -> &[String] {
+        &self.dialer.settings().warnings
     }
 
     pub(in crate::store) async fn count(

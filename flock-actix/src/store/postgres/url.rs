@@ -1,189 +1,71 @@
-//! Reads a URL as libpq does: <https://www.postgresql.org/docs/current/libpq-connect.html>.
+//! Splits a URL, or a list of `key=value`, as libpq does:
+//! <https://www.postgresql.org/docs/current/libpq-connect.html>.
 //!
 //! tokio-postgres has a parser, but it lacks the options for certificates. And a mistyped URL can
 //! put a part of the password into any field, so this parser refuses what is ambiguous, and its
 //! errors repeat no value.
 
-use std::fmt;
-use std::path::PathBuf;
-use std::time::Duration;
-
 use percent_encoding::percent_decode_str;
-use tokio_postgres::Config;
-use tokio_postgres::config::ChannelBinding;
 
-use crate::store::StoreError;
-use crate::store::postgres::tls::{Mode, Roots, TlsSettings};
+use crate::store::postgres::options::{Mistake, Options};
 
-const OPTIONS: &str = "application_name, channel_binding, connect_timeout, dbname, host, options, \
-                       password, port, sslcert, sslkey, sslmode, sslrootcert, user";
-
-/// What a URL says. `Debug` and `Display` show no password.
-pub(super) struct Settings {
-    /// Never empty.
-    pub(super) servers: Vec<Server>,
-    /// Everything but the servers and TLS.
-    pub(super) config: Config,
-    pub(super) tls: TlsSettings,
-    pub(super) connect_timeout: Option<Duration>,
+pub(super) fn read(text: &str) -> Result<Options, Mistake> {
+    let mut options = Options::default();
+    // After a password, an unknown option may be the rest of that password.
+    options.hides_names = has_password(text);
+    match text.split_once("://").filter(|(scheme, _)| !scheme.contains('=')) {
+        Some((scheme, rest)) => {
+            options.is_jdbc = scheme.to_ascii_lowercase().starts_with("jdbc:");
+            read_url(rest, &mut options)?;
+        }
+        None => read_pairs(text, &mut options)?,
+    }
+    Ok(options)
 }
 
-pub(super) struct Server {
-    /// A name, an IP address, or the folder of a Unix socket.
-    pub(super) host: String,
-    pub(super) port: u16,
-}
-
-/// The parts of a URL that later parts can override.
-#[derive(Default)]
-struct Draft {
-    hosts: Vec<String>,
-    ports: Vec<u16>,
-    config: Config,
-    mode: Option<Mode>,
-    roots: Option<Roots>,
-    certificate: Option<PathBuf>,
-    key: Option<PathBuf>,
-    connect_timeout: Option<Duration>,
-}
-
-type Mistake = String;
-
-impl Settings {
-    /// Takes what follows `postgres://`.
-    pub(super) fn parse(url: &str) -> Result<Self, StoreError> {
-        Draft::read(url).and_then(Draft::finish).map_err(|mistake| {
-            StoreError::misconfigured(format!(
-                "the PostgreSQL URL {mistake}. Its form is \
-                 `postgres://USER:PASSWORD@HOST:PORT/DATABASE?OPTION=VALUE&OPTION=VALUE`"
-            ))
-        })
+fn read_url(url: &str, options: &mut Options) -> Result<(), Mistake> {
+    let (login, rest) = split_login(url);
+    let (user, password) = login.split_once(':').unwrap_or((login, ""));
+    let (place, query) = rest.split_once('?').unwrap_or((rest, ""));
+    let (servers, database) = place.split_once('/').unwrap_or((place, ""));
+    let is_login = |option: &str| option.starts_with("user=") || option.starts_with("password=");
+    if place.contains('@') || query.split('&').any(|it| it.contains('@') && !is_login(it)) {
+        return Err("has an `@` after the host. In a password or an option, write `@` as `%40`, \
+                    `/` as `%2F` and `?` as `%3F`"
+            .into());
     }
-}
-
-impl Draft {
-    fn read(url: &str) -> Result<Self, Mistake> {
-        let (authority, rest) = url.split_at(url.find(['/', '?']).unwrap_or(url.len()));
-        if rest.contains('@') {
-            return Err("has an `@` after the host. In a password or an option, write `@` as \
-                        `%40`, `/` as `%2F` and `?` as `%3F`"
-                .into());
-        }
-        let (login, servers) = authority.rsplit_once('@').unwrap_or(("", authority));
-        let (user, password) = login.split_once(':').unwrap_or((login, ""));
-        let (path, options) = rest.split_once('?').unwrap_or((rest, ""));
-        let database = path.strip_prefix('/').unwrap_or(path);
-        if [user, servers, database].iter().any(|part| part.contains(['=', ' '])) {
-            return Err("has a space or `=` before its options, which must follow a `?`".into());
-        }
-
-        let mut draft = Self::default();
-        draft.config.application_name("flock");
-        for server in servers.split(',').filter(|_| !servers.is_empty()) {
-            let (host, port) = split_port(server)?;
-            draft.hosts.push(decode(host)?);
-            draft.ports.push(parse_port(port)?);
-        }
-        for (key, value) in [("user", user), ("password", password), ("dbname", database)] {
-            if !value.is_empty() {
-                draft.set(key, &decode(value)?)?;
-            }
-        }
-        draft.read_options(options)?;
-        Ok(draft)
+    if [user, place].iter().any(|part| part.contains(['=', ' '])) {
+        return Err("has a space or `=` before its options, which must follow a `?`".into());
     }
-
-    fn read_options(&mut self, options: &str) -> Result<(), Mistake> {
-        // After a password, an unknown option may be the rest of that password.
-        let has_password = options.to_ascii_lowercase().contains("password=");
-        for option in options.split('&').filter(|option| !option.is_empty()) {
-            let (key, value) = option.split_once('=').ok_or("has an option without `=`")?;
-            if key != "password" && value.to_ascii_lowercase().contains("password=") {
-                return Err("has options that aren't separated by `&`".into());
-            }
-            if !self.set(key, &decode(value)?)? {
-                let shown = if has_password { String::new() } else { format!(" `{key}`") };
-                return Err(format!("has an unknown option{shown}. Flock knows {OPTIONS}"));
-            }
+    let (hosts, ports): (Vec<_>, Vec<_>) =
+        servers.split(',').map(split_port).collect::<Result<_, _>>()?;
+    let parts = [user, password, &hosts.join(","), &ports.join(","), database];
+    for (key, value) in ["user", "password", "host", "port", "dbname"].into_iter().zip(parts) {
+        if !value.is_empty() {
+            options.set(key, decode(value)?)?;
         }
-        Ok(())
     }
-
-    /// Returns whether the key is known.
-    fn set(&mut self, key: &str, value: &str) -> Result<bool, Mistake> {
-        let config = &mut self.config;
-        match (key, value) {
-            ("user", _) => _ = config.user(value),
-            ("password", _) => _ = config.password(value),
-            ("dbname", _) => _ = config.dbname(value),
-            ("options", _) => _ = config.options(value),
-            ("application_name", _) => _ = config.application_name(value),
-            ("host", _) => self.hosts = value.split(',').map(Into::into).collect(),
-            ("port", _) => {
-                self.ports = value.split(',').map(parse_port).collect::<Result<_, _>>()?
-            }
-            ("connect_timeout", _) => {
-                let seconds = value.parse().or(Err("needs whole seconds as `connect_timeout`"))?;
-                self.connect_timeout = (seconds > 0).then(|| Duration::from_secs(seconds));
-            }
-            ("sslmode", _) => self.mode = Some(parse_mode(value)?),
-            ("sslrootcert", "system") => self.roots = Some(Roots::System),
-            ("sslrootcert", _) => self.roots = Some(Roots::File(value.into())),
-            ("sslcert", _) => self.certificate = Some(value.into()),
-            ("sslkey", _) => self.key = Some(value.into()),
-            ("channel_binding", _) => _ = config.channel_binding(parse_binding(value)?),
-            // These ask for what Flock does anyway.
-            ("target_session_attrs", "any" | "read-write" | "primary")
-            | ("gssencmode", "disable")
-            | ("sslnegotiation", "postgres") => {}
-            ("target_session_attrs" | "gssencmode" | "sslnegotiation", _) => {
-                return Err(format!("has a value of `{key}` that Flock doesn't support"));
-            }
-            _ => return Ok(false),
+    for option in query.split('&').filter(|option| !option.is_empty()) {
+        let (key, value) = option.split_once('=').ok_or("has an option without `=`")?;
+        if key != "password" && has_password(value) {
+            return Err("has options that aren't separated by `&`".into());
         }
-        Ok(true)
-    }
-
-    fn finish(mut self) -> Result<Settings, Mistake> {
-        if self.hosts.is_empty() || self.hosts.iter().any(String::is_empty) {
-            return Err("has no host".into());
-        }
-        if let [] | [_] = self.ports[..] {
-            self.ports =
-                vec![self.ports.pop().map_or_else(|| parse_port(""), Ok)?; self.hosts.len()];
-        }
-        if self.ports.len() != self.hosts.len() {
-            return Err("has different numbers of hosts and ports".into());
-        }
-        let identity = match (self.certificate, self.key) {
-            (Some(certificate), Some(key)) => Some((certificate, key)),
-            (None, None) => None,
-            _ => return Err("needs both `sslcert` and `sslkey`, or neither".into()),
+        let value = match key {
+            // sqlx writes a space as `+`. To libpq that is a plus, which makes no sense here.
+            "options" => decode(&value.replace("-c+", "-c ").replace("+-", " -"))?,
+            _ => decode(value)?,
         };
-        let mode = match (self.mode, &self.roots) {
-            (None | Some(Mode::VerifyFull), Some(Roots::System)) => Mode::VerifyFull,
-            (Some(_), Some(Roots::System)) => {
-                return Err("needs `sslmode=verify-full` with `sslrootcert=system`, because \
-                            anybody can get a certificate from a public authority"
-                    .into());
-            }
-            (Some(Mode::VerifyCa | Mode::VerifyFull), None) => {
-                return Err("needs `sslrootcert=FILE` or `sslrootcert=system` to verify the \
-                            server"
-                    .into());
-            }
-            (mode, _) => mode.unwrap_or(Mode::Prefer),
-        };
-        // Finds a dead idle connection, and keeps a live one in the tables of firewalls.
-        self.config.keepalives_idle(Duration::from_secs(30));
-        let servers = self.hosts.into_iter().zip(self.ports);
-        Ok(Settings {
-            servers: servers.map(|(host, port)| Server { host, port }).collect(),
-            config: self.config,
-            tls: TlsSettings { mode, roots: self.roots, identity },
-            connect_timeout: self.connect_timeout,
-        })
+        options.set(&decode(key)?, value)?;
     }
+    Ok(())
+}
+
+/// The login ends at the last `@` before the path or the first option. So a password may contain a
+/// `?`, unless a `=` follows.
+fn split_login(url: &str) -> (&str, &str) {
+    let first_value = url.find('?').and_then(|query| Some(query + url[query..].find('=')?));
+    let end = url.find('/').into_iter().chain(first_value).min().unwrap_or(url.len());
+    url[..end].rfind('@').map_or(("", url), |at| (&url[..at], &url[at + 1..]))
 }
 
 fn split_port(server: &str) -> Result<(&str, &str), Mistake> {
@@ -192,34 +74,6 @@ fn split_port(server: &str) -> Result<(&str, &str), Mistake> {
     };
     let split = bracketed.split_once("]:").or_else(|| Some((bracketed.strip_suffix(']')?, "")));
     split.ok_or_else(|| "has an IPv6 address that isn't written like `[::1]:5432`".into())
-}
-
-fn parse_port(port: &str) -> Result<u16, Mistake> {
-    match port.parse() {
-        Ok(port @ 1..) => Ok(port),
-        _ if port.is_empty() => Ok(5432),
-        _ => Err("has a port that isn't a number from 1 to 65535, or lacks `@HOST`".into()),
-    }
-}
-
-fn parse_mode(mode: &str) -> Result<Mode, Mistake> {
-    match mode {
-        "disable" => Ok(Mode::Disable),
-        "prefer" => Ok(Mode::Prefer),
-        "require" => Ok(Mode::Require),
-        "verify-ca" => Ok(Mode::VerifyCa),
-        "verify-full" => Ok(Mode::VerifyFull),
-        _ => Err("needs disable, prefer, require, verify-ca or verify-full as `sslmode`".into()),
-    }
-}
-
-fn parse_binding(binding: &str) -> Result<ChannelBinding, Mistake> {
-    match binding {
-        "disable" => Ok(ChannelBinding::Disable),
-        "prefer" => Ok(ChannelBinding::Prefer),
-        "require" => Ok(ChannelBinding::Require),
-        _ => Err("needs disable, prefer or require as `channel_binding`".into()),
-    }
 }
 
 fn decode(text: &str) -> Result<String, Mistake> {
@@ -232,28 +86,41 @@ fn decode(text: &str) -> Result<String, Mistake> {
     }
 }
 
-impl Server {
-    pub(super) fn is_unix_socket(&self) -> bool {
-        self.host.starts_with('/')
+fn read_pairs(mut text: &str, options: &mut Options) -> Result<(), Mistake> {
+    while !text.is_empty() {
+        let pair = text.split_once('=').map(|(key, rest)| (key.trim_end(), rest));
+        let (key, after_key) = pair.filter(|(key, _)| !key.contains(' ')).ok_or(
+            "has a word without `=`. Remove it, or put a value with spaces in single quotes",
+        )?;
+        let start = after_key.trim_start();
+        let (value, rest) = split_value(start)?;
+        // libpq takes `password= sslmode=require` for one option, and so loses the second.
+        if after_key.starts_with(' ') && !start.starts_with('\'') && value.contains('=') {
+            return Err("has an option without a value. Remove it, or write `''`".into());
+        }
+        if key != "password" && (has_password(&value) || value.contains("://")) {
+            return Err("has a URL as a value, or options that aren't separated by spaces".into());
+        }
+        options.set(key, value)?;
+        text = rest.trim_start();
+    }
+    Ok(())
+}
+
+/// Returns the value at the start of `text`, without quotes and backslashes, and what follows it.
+fn split_value(text: &str) -> Result<(String, &str), Mistake> {
+    let (text, end) = text.strip_prefix('\'').map_or((text, ' '), |quoted| (quoted, '\''));
+    let (mut value, mut chars) = (String::new(), text.chars());
+    loop {
+        match chars.next() {
+            Some('\\') => value.extend(chars.next()),
+            Some(c) if c != end => value.push(c),
+            None if end == '\'' => return Err("has a quote that isn't closed".into()),
+            _ => return Ok((value, chars.as_str())),
+        }
     }
 }
 
-impl fmt::Display for Settings {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let servers: Vec<_> = self.servers.iter().map(Server::to_string).collect();
-        write!(f, "PostgreSQL at {}", servers.join(","))
-    }
-}
-
-impl fmt::Debug for Settings {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        fmt::Display::fmt(self, f)
-    }
-}
-
-impl fmt::Display for Server {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { host, port } = self;
-        if host.contains(':') { write!(f, "[{host}]:{port}") } else { write!(f, "{host}:{port}") }
-    }
+fn has_password(text: &str) -> bool {
+    text.to_ascii_lowercase().replace(' ', "").contains("password=")
 }

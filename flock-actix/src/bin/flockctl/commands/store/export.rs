@@ -20,6 +20,7 @@ pub(super) async fn run(
     file: Option<&Path>,
 ) -> Result {
     let session = Session::for_reading(&store).await?;
+    session.warnings().iter().for_each(|warning| output.note(format!("warning: {warning}")));
     let header = header(&session, only).await?;
     for flock in header.flocks.keys() {
         if session.has_nests(flock).await? {

@@ -26,6 +26,7 @@ pub(super) async fn run(output: &Output, store: StoreSource, file: Option<&Path>
     // Before the store is opened, so that a wrong file leaves no tables behind.
     let header = input.header()?;
     let session = Session::for_writing(&store).await?;
+    session.warnings().iter().for_each(|warning| output.note(format!("warning: {warning}")));
     check_target(&session, &header).await?;
     let copied = copy(output, &mut input, &session, &header).await;
     copied.map_err(|it| Failure { text: format!("nothing was imported: {}", it.text), ..it })?;
