@@ -31,8 +31,8 @@ pub(crate) fn start(
     thread: &Executor,
 ) {
     let pace = Arc::new(Pace::new(plane.clone(), storage.clone()));
+    thread.spawn(reminders::wake_when_due(pace.clone()));
     for species in plane.all_species().filter(|species| species.rules.durable) {
-        thread.spawn(reminders::wake_when_due(pace.clone(), species.name));
         if species.rules.idle_after.is_none() {
             thread.spawn(residents::keep_running(pace.clone(), core.clone(), species.name));
         }

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use flock_proto::{BirdName, SpeciesId, Time, reminder_backoff};
+use tokio::task::JoinSet;
 use tokio::time::sleep;
 
 use crate::durable::storage::Operation;
@@ -13,8 +14,8 @@ use crate::sleepers::pace::Pace;
 use crate::sleepers::share;
 use crate::store::{DueQuery, WakeUp};
 
-/// The pause between two passes through the due rows.
-const PASS_EVERY: Duration = Duration::from_millis(250);
+/// The pause between two searches for due rows.
+const POLL_EVERY: Duration = Duration::from_millis(250);
 
 const PAGE: usize = 256;
 
@@ -40,22 +41,46 @@ struct Attempts {
     pass: u64,
 }
 
-pub(super) async fn wake_when_due(pace: Arc<Pace>, species: &'static str) {
-    let mut woken = Woken::default();
-    while !pace.plane.is_closed() {
-        if pass(&pace, species, &mut woken).await.is_some() {
-            woken.end_pass();
+/// Asks the store about all species at once. Each that has due rows gets a pass of its own, so that a
+/// long pass delays no other species.
+pub(super) async fn wake_when_due(pace: Arc<Pace>) {
+    let durable = pace.plane.all_species().filter(|species| species.rules.durable);
+    let mut idle: Vec<_> = durable.map(|species| (species.name, Woken::default())).collect();
+    let mut passes = JoinSet::new();
+    while !pace.plane.is_closed() && idle.len() + passes.len() > 0 {
+        idle.extend(std::iter::from_fn(|| passes.try_join_next()).flatten());
+        let queries: Vec<_> = idle.iter().map(|(species, _)| first_page(&pace, species)).collect();
+        let poll = pace.storage.run(Operation::Read, |store, flock| store.any_due(flock, &queries));
+        if !queries.is_empty()
+            && let Ok(found) = poll.await
+        {
+            for (n, (species, mut woken)) in std::mem::take(&mut idle).into_iter().enumerate() {
+                if found.get(n) == Some(&false) {
+                    idle.push((species, Woken::default()));
+                    continue;
+                }
+                let pace = pace.clone();
+                passes.spawn(async move {
+                    if pass(&pace, species, &mut woken).await.is_some() {
+                        woken.end_pass();
+                    }
+                    (species, woken)
+                });
+            }
         }
-        sleep(PASS_EVERY).await;
+        sleep(POLL_EVERY).await;
     }
+}
+
+fn first_page(pace: &Pace, species: &str) -> DueQuery {
+    let slots = share::slots(&pace.plane.view(), SpeciesId::of(species));
+    DueQuery::new(species.into(), slots, pace.storage.system_time(), None, PAGE)
 }
 
 /// Goes once through the rows that are due now. Returns `None` if the store fails.
 async fn pass(pace: &Pace, species: &'static str, woken: &mut Woken) -> Option<()> {
     let (Pace { plane, storage, .. }, id) = (pace, SpeciesId::of(species));
-    let until = storage.system_time();
-    let mut query =
-        DueQuery { species: species.into(), slots: 0..0, until, after: None, limit: PAGE };
+    let mut query = first_page(pace, species);
     loop {
         query.slots = share::slots(&plane.view(), id);
         let seen = plane.hlc();

@@ -12,6 +12,7 @@ mod helpers;
 mod log;
 mod logins;
 mod pgbouncer;
+mod polling;
 mod postgres;
 mod postgres_access;
 mod postgres_faults;
