@@ -77,15 +77,17 @@ async fn variables_complete_a_url_without_a_host_and_give_any_other_only_the_pas
     let Some((server, port)) = guarded() else { return };
     put(&open(&server.url()).await, "robin", None, 1).await.unwrap();
     let port = port.to_string();
+    // If the variables were skipped, a URL with a database would lead to the machine's own server.
     let mut variables = vec![
         ("PGHOST", "127.0.0.1"),
         ("PGPORT", &port),
         ("PGUSER", "ada"),
+        ("PGDATABASE", "postgres"),
         ("PGPASSWORD", "hunter2"),
     ];
-    assert!(export("postgres:///postgres", &variables).unwrap().contains("robin"));
+    assert!(export("postgres:///", &variables).unwrap().contains("robin"));
     variables.extend([("PGSSLMODE", "require"), ("PGOPTIONS", "-csearch_path=missing")]);
-    assert!(export("postgres:///postgres", &variables).unwrap_err().contains("not support TLS"));
+    assert!(export("postgres:///", &variables).unwrap_err().contains("not support TLS"));
     let told = export(&format!("postgres://ada@127.0.0.1:{port}/postgres"), &variables).unwrap();
     assert!(told.contains("robin") && told.contains("PGOPTIONS is ignored"), "{told}");
 }
