@@ -12,6 +12,7 @@
 //! - `round`: the steps that run after every input.
 //! - `procedures`: the events that concern several topics, such as a new link or a new view.
 //! - `inspect`, `forecast`: read-only access.
+//! - `test_calendar`: the time of reminders in the tests of users.
 //!
 //! The topics about nests, which can't reach any bird:
 //!
@@ -67,6 +68,8 @@ mod replication;
 mod requests;
 mod round;
 mod snapshots;
+#[cfg(feature = "testing")]
+mod test_calendar;
 mod tick;
 
 use crate::nest::birds::Birds;

@@ -40,6 +40,9 @@ pub(crate) struct Io {
     pub(crate) rng: Rng,
     pub(crate) timers: Timers,
     pub(crate) counters: Counters,
+    /// The arguments of `Nest::set_test_calendar`.
+    #[cfg(feature = "testing")]
+    pub(super) test_calendar: (i64, Option<Time>),
     now: Time,
     clocks: Clocks,
     peers: Peers,
@@ -57,6 +60,8 @@ impl Io {
             clocks: Clocks::new(config.max_clock_skew),
             timers: Timers::new(now, &config),
             counters: Counters::default(),
+            #[cfg(feature = "testing")]
+            test_calendar: (0, None),
             effects: Vec::new(),
             me,
             config,
@@ -124,7 +129,10 @@ impl Io {
 
     /// The time by which reminders are due.
     pub(super) fn calendar_time(&self) -> Time {
-        self.clocks.calendar_time(self.now)
+        let time = self.clocks.calendar_time(self.now);
+        #[cfg(feature = "testing")]
+        let time = self.test_calendar.1.unwrap_or(time.shifted(self.test_calendar.0));
+        time
     }
 
     /// Issues a timestamp that is greater than all that this nest has issued or received.

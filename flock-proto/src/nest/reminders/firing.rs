@@ -56,6 +56,12 @@ impl Reminders {
         all
     }
 
+    /// The bird of each reminder, and when this nest would fire it.
+    #[cfg(feature = "testing")]
+    pub(crate) fn times(&self) -> impl Iterator<Item = (&BirdName, Time)> {
+        self.map.all().map(|it| (&it.entry.bird, it.fire_at))
+    }
+
     pub(crate) fn has_reminders(&self, name: &BirdName) -> bool {
         self.map.of(name).next().is_some()
     }

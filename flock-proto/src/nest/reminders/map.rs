@@ -60,6 +60,12 @@ impl ReminderMap {
         ids.filter_map(|id| self.entries.get(id)).filter(move |it| it.entry.bird == *bird)
     }
 
+    /// All reminders, without tombstones.
+    #[cfg(feature = "testing")]
+    pub(super) fn all(&self) -> impl Iterator<Item = &Stored> {
+        self.live.iter().filter_map(|id| self.entries.get(id))
+    }
+
     /// Stores an entry, unless the same or a later version is known.
     pub(crate) fn merge(&mut self, entry: ReminderEntry, now: Time) -> bool {
         let id = id_of(&entry.bird, &entry.key);
