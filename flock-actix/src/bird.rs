@@ -18,12 +18,14 @@
 //! - `checkpoint`: copies of a bird's state on another nest.
 //! - `on_demand`: birds that the first call starts.
 //! - `by_id`: birds on demand whose name is a prefix and an id.
+//! - `clock`: the time that a bird reads.
 //! - `awake`: guards that keep a bird from becoming idle.
 //! - `wire_name`: computes and checks wire names at compile time.
 
 mod awake;
 pub(crate) mod by_id;
 mod checkpoint;
+mod clock;
 pub(crate) mod expansion;
 mod feed;
 pub(crate) mod fields;
@@ -51,6 +53,7 @@ use flock_proto::MessageId;
 
 pub use crate::bird::awake::{Awake, KeepAwake};
 pub use crate::bird::checkpoint::{Checkpoints, Standby};
+pub use crate::bird::clock::Clock;
 pub use crate::bird::feed::{Feed, PresenceChange, Publishes};
 pub use crate::bird::hatching::{FenceHandle, Gone, HatchWhy, Hatching};
 pub use crate::bird::message_handler::{MessageHandler, SpeciesInfo};

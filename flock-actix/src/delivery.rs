@@ -115,7 +115,7 @@ use crate::delivery::unproven::Unproven;
 use crate::durable::storage::Storage;
 use crate::error::CallError;
 use crate::older;
-use crate::runtime::clock::Clock;
+use crate::runtime::clock::{Clock, SystemClock};
 use crate::runtime::lock;
 use crate::runtime::threads::Executor;
 use crate::transport::interface::{DataLink, LinkId, Links, NestHandle};
@@ -164,6 +164,7 @@ pub(crate) struct Settings {
     pub(crate) encodes_all: bool,
     /// How long `join` waits for the other members after this nest is up. One may be frozen.
     pub(crate) settle_timeout: Duration,
+    pub(crate) system_clock: SystemClock,
 }
 
 impl Default for Settings {
@@ -189,6 +190,7 @@ impl Default for Settings {
             #[cfg(feature = "testing")]
             encodes_all: false,
             settle_timeout: Duration::from_secs(1),
+            system_clock: SystemClock::default(),
         }
     }
 }
@@ -431,7 +433,7 @@ impl DataPlane {
     }
 
     /// How many messages wait to be routed again.
-    #[cfg(feature = "metrics")]
+    #[cfg(any(feature = "metrics", feature = "testing"))]
     pub(crate) fn parked_messages(&self) -> usize {
         lock(&self.parked).len()
     }

@@ -171,9 +171,9 @@ pub use crate::bird::macros::{Hatch, species, versioned};
 pub use crate::bird::undelivered::Undelivered;
 pub use crate::bird::versioned::Versioned;
 pub use crate::bird::{
-    Awake, Bird, Checkpoints, Chirp, Durable, Feed, FenceHandle, Gone, HatchWhy, Hatching, Hears,
-    KeepAwake, Migrate, OldState, OnDemand, PresenceChange, Publishes, SnapshotError, Standby,
-    Stored, StoredMap, Wire,
+    Awake, Bird, Checkpoints, Chirp, Clock, Durable, Feed, FenceHandle, Gone, HatchWhy, Hatching,
+    Hears, KeepAwake, Migrate, OldState, OnDemand, PresenceChange, Publishes, SnapshotError,
+    Standby, Stored, StoredMap, Wire,
 };
 pub use crate::calls::bird_ref::BirdRef;
 pub use crate::calls::durable_call::DurableCall;

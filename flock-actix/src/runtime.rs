@@ -14,6 +14,8 @@ pub(crate) mod persistent_actor;
 pub(crate) mod process;
 pub(crate) mod signals;
 pub(crate) mod sockets;
+#[cfg(feature = "testing")]
+pub(crate) mod test_time;
 pub(crate) mod threads;
 
 use std::sync::{Mutex, MutexGuard, PoisonError};

@@ -9,7 +9,7 @@
 //! - `share`: which nest looks after which birds.
 //! - `pace`: limits the wake-ups, so that callers go first.
 
-mod outboxes;
+pub(crate) mod outboxes;
 mod pace;
 mod reminders;
 mod residents;

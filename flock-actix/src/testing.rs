@@ -1,6 +1,7 @@
 //! Helpers for tests: several nests in one process, with network partitions. The helpers panic on
 //! failure.
 
+mod advance;
 #[cfg(all(feature = "testing", feature = "noise"))]
 pub(crate) mod link_decoders;
 
@@ -17,7 +18,9 @@ use crate::api::builder::Builder;
 use crate::flock::Flock;
 use crate::runtime::host::Host;
 use crate::runtime::sockets::dns::Resolver;
+use crate::runtime::test_time::{NestTime, TestTime};
 pub use crate::store::memory::MemoryStore;
+pub use crate::testing::advance::Advanced;
 
 #[cfg(feature = "noise")]
 #[doc(hidden)]
@@ -69,7 +72,7 @@ impl Builder {
 
     /// Uses this clock as the system clock. The test may change it while the nest runs.
     pub fn clock(mut self, clock: &TestClock) -> Self {
-        self.clock_error = clock.0.clone();
+        self.settings.system_clock.error = clock.0.clone();
         self
     }
 
@@ -98,7 +101,7 @@ impl Builder {
 }
 
 /// A system clock that a test can change, as NTP or a user would. It shows the correct time until
-/// it is changed.
+/// it is changed. To let time pass for birds, use [`TestFlock::advance`].
 #[derive(Clone, Debug, Default)]
 pub struct TestClock(Arc<AtomicI64>);
 
@@ -133,6 +136,8 @@ pub struct TestFlock {
     describe: Describe,
     store: MemoryStore,
     delivers_twice: Arc<AtomicBool>,
+    time: Arc<TestTime>,
+    settle_within: Duration,
 }
 
 impl TestFlock {
@@ -154,6 +159,8 @@ impl TestFlock {
             describe,
             store: MemoryStore::new(),
             delivers_twice: Arc::default(),
+            time: Arc::default(),
+            settle_within: advance::SETTLE_WITHIN,
         };
         for i in 0..nests {
             flock.start_nest(&format!("nest-{i}")).await;
@@ -191,6 +198,7 @@ impl TestFlock {
         let wait = if seeds.is_empty() { Duration::from_millis(20) } else { PATIENCE };
         let mut builder = Flock::builder(&self.flock).name(name).seeds(seeds).form_after(wait);
         builder.settings.encodes_all = true;
+        builder.settings.system_clock.test = Some(NestTime::new(&self.time));
         builder.settings.delivers_twice = self.delivers_twice.clone();
         // The nests of a test then enter the ring in one change, which is faster.
         builder.settings.settle_timeout = Duration::ZERO;

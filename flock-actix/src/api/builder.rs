@@ -19,7 +19,7 @@ mod store;
 
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicI64, Ordering};
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use actix::{AsyncContext, Context};
@@ -43,7 +43,7 @@ use crate::flock::leave::Leave;
 use crate::flock::parts::NestParts;
 use crate::flock::router::Router;
 use crate::older;
-use crate::runtime::clock::{Clock, SystemClock};
+use crate::runtime::clock::Clock;
 use crate::runtime::host::Host;
 use crate::runtime::sockets::Listener;
 use crate::runtime::threads::Threads;
@@ -113,7 +113,6 @@ pub struct Builder {
     pub(crate) settings: delivery::Settings,
     /// How far this nest's clock is ahead of the machine's clock. Only set in tests.
     pub(crate) clock_ahead: Duration,
-    pub(crate) clock_error: Arc<AtomicI64>,
     pub(crate) host: Host,
     /// Replaces the addresses of the host. Only set in tests.
     pub(crate) machine_addresses: Option<Vec<IpAddr>>,
@@ -151,7 +150,6 @@ impl Builder {
             config: Config { resolve_for: RESOLVE_TIME, ..Config::default() },
             settings: delivery::Settings::default(),
             clock_ahead: Duration::ZERO,
-            clock_error: Arc::default(),
             host: Host::default(),
             machine_addresses: None,
             events: Arc::default(),
@@ -518,16 +516,21 @@ impl Builder {
     }
 
     /// Creates the nest's components and wires them together. Runs on the control thread.
-    fn assemble(self, opened: Opened, joining: oneshot::Sender<Result<(), StartError>>) -> Flock {
+    fn assemble(
+        mut self,
+        opened: Opened,
+        joining: oneshot::Sender<Result<(), StartError>>,
+    ) -> Flock {
         let Opened { name, advertised, threads, listener, address, store, .. } = opened;
         let executors = &threads.executors;
         let loopback_only = self.is_loopback_only();
         let seeds = self.chosen.seeds.unwrap_or_default();
         if !self.clock_ahead.is_zero() {
             let ahead = i64::try_from(self.clock_ahead.as_micros()).unwrap_or(i64::MAX);
-            self.clock_error.store(ahead, Ordering::Relaxed);
+            self.settings.system_clock.error.store(ahead, Ordering::Relaxed);
         }
-        let system_clock = SystemClock { host: self.host.clone(), error: self.clock_error };
+        self.settings.system_clock.host = self.host.clone();
+        let system_clock = self.settings.system_clock.clone();
         let clock = Clock::start(&system_clock);
         let fenced = self.species.iter().filter(|(_, species)| species.fenced);
         let fenced = fenced.map(|(id, _)| *id).collect();

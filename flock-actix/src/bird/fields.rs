@@ -5,7 +5,8 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use crate::bird::{
-    Awake, Bird, Checkpoints, Feed, FenceHandle, HatchWhy, Hatching, Publishes, Stored, StoredMap,
+    Awake, Bird, Checkpoints, Clock, Feed, FenceHandle, HatchWhy, Hatching, Publishes, Stored,
+    StoredMap,
 };
 use crate::flock::Flock;
 use crate::store::Capabilities;
@@ -88,6 +89,7 @@ infallible! { bird:
     Awake = bird.awake();
     BirdName = bird.name().clone();
     Checkpoints = bird.checkpoints();
+    Clock = bird.clock();
     FenceHandle = bird.fence();
     Flock = bird.flock();
     HatchWhy = bird.why();

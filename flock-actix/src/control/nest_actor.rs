@@ -148,6 +148,10 @@ impl NestActor {
     }
 
     fn on_input(&mut self, input: Input, ctx: &mut Context<Self>) {
+        #[cfg(feature = "testing")]
+        if let Some((ahead, stands_at)) = self.system_clock.test_calendar() {
+            self.nest.set_test_calendar(ahead, stands_at);
+        }
         let audience = self.core.events.has_audience();
         if std::mem::replace(&mut self.audience, audience) != audience {
             self.nest.handle(self.core.time(), Input::Audience(audience));

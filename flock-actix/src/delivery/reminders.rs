@@ -57,6 +57,8 @@ impl DataPlane {
     ) {
         let plane = self.clone();
         self.spawn(async move {
+            #[cfg(feature = "testing")]
+            let _work = plane.settings.system_clock.begin_reminder(&fired.bird);
             let failed = |why: &str| {
                 let (bird, reminder) = (fired.bird.clone(), fired.key.clone());
                 plane.nest.event(Event::ReminderFailed { bird, reminder, why: why.to_owned() });

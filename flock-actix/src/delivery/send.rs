@@ -234,6 +234,12 @@ impl DataPlane {
         fingerprint: Fingerprint,
         remaining: Duration,
     ) -> CallHead<'a> {
+        #[cfg(feature = "testing")]
+        if !info.is_call
+            && let Some(time) = &self.settings.system_clock.test
+        {
+            time.note_cast();
+        }
         CallHead {
             kind: if info.is_call { CallKind::Call } else { CallKind::Cast },
             redirected: false,

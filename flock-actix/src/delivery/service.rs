@@ -18,6 +18,10 @@ use crate::transport::interface::DataLink;
 const NAME: &str = "flock.feeds";
 pub(super) const SERVICE: SpeciesId = SpeciesId::of(NAME);
 
+/// Sent only between the nests of a `TestFlock`. Any answer will do.
+#[cfg(feature = "testing")]
+const PING: MessageId = MessageId::of("flock.ping");
+
 /// A layer above the data plane that lives as long as it does. The module `feeds` implements this.
 pub(crate) trait Service: Any + Send + Sync {
     /// Answers a call from the service of another nest.
@@ -39,21 +43,38 @@ impl DataPlane {
         body: &[u8],
         within: Duration,
     ) -> Result<R, CallError> {
-        let view = self.view();
-        let Step::Forward { link, .. } = pass_on(&view, dest, 0) else {
+        let Step::Forward { link, .. } = pass_on(&self.view(), dest, 0) else {
             return Err(CallError::Interrupted);
         };
         let link = self.link(link, None).ok_or(CallError::Interrupted)?;
+        self.call_over(link, dest, message, body, within).await
+    }
+
+    /// Waits until the peer has read all that was sent over this link, or the link has failed.
+    #[cfg(feature = "testing")]
+    pub(crate) async fn ping(&self, link: Arc<dyn DataLink>) {
+        let (dest, within) = (link.peer(), self.settings.call_deadline);
+        let _ = self.call_over::<()>(link, dest, PING, &[], within).await;
+    }
+
+    async fn call_over<R: DeserializeOwned + Send + 'static>(
+        &self,
+        link: Arc<dyn DataLink>,
+        dest: NestId,
+        message: MessageId,
+        body: &[u8],
+        within: Duration,
+    ) -> Result<R, CallError> {
         let mut info = CallInfo::new(self.me(), SERVICE, message);
         let answer = self.pending.add(&mut info, within, None, Some(link.id()));
         let answer = answer.ok_or(CallError::Overloaded)?;
-        let head = self.head(&info, NAME, dest, view.fingerprint(), within);
+        let head = self.head(&info, NAME, dest, self.view().fingerprint(), within);
         let call = DataFrame::Call(head, body);
         if call.write(|head, body| link.append_one_of(1, head, body)).is_err() {
             self.pending.remove(info.id);
             return Err(CallError::Overloaded);
         }
-        drop((view, link));
+        drop(link);
         poll_fn(|cx| answer.poll(cx)).await
     }
 
@@ -68,6 +89,10 @@ impl DataPlane {
         // No other answer is to be waited for.
         let mut reply = call.into_reply();
         reply.alone = true;
+        #[cfg(feature = "testing")]
+        if head.message == PING {
+            return reply.fail(CallError::NotHeard);
+        }
         self.service.on_call(self, head.message, body, reply);
     }
 }

@@ -88,6 +88,9 @@ struct State {
     deadline: Option<Time>,
     /// The `since` and the status of the last accepted flight.
     accepted: Option<(Time, Status)>,
+    /// Set while there is something to commit.
+    #[cfg(feature = "testing")]
+    work: Option<crate::runtime::test_time::Work>,
 }
 
 /// A commit that the store hasn't accepted yet.
@@ -432,6 +435,12 @@ impl Gate {
         let ready: Vec<_> =
             ready.into_iter().map(|it| (state.verdict(&it, committed), it)).collect();
         let has_work = !is_closed && (state.flight.is_some() || state.next.is_some());
+        #[cfg(feature = "testing")]
+        if let Some(time) = self.storage.test_time()
+            && has_work != state.work.is_some()
+        {
+            state.work = has_work.then(|| time.begin("a commit", &self.name));
+        }
         let must_queue = has_work && !std::mem::replace(&mut state.is_queued, true);
         let is_news = is_closed && !self.has_news.swap(true, Ordering::AcqRel);
         let may_go_on = !state.is_queued || must_queue;
@@ -496,7 +505,7 @@ mod tests {
 
     #[test]
     fn a_first_commit_with_a_receipt_is_given_up_before_a_rivals_marker_can_expire() {
-        let system = SystemClock { host: Default::default(), error: Arc::default() };
+        let system = SystemClock::default();
         let clocks = (Clock::start(&system), system);
         let storage =
             Storage::new("test".into(), (Arc::new(MemoryStore::new()), None), clocks, drop);

@@ -93,8 +93,8 @@ impl Id for Witnesses {
 
 impl Delivery {
     /// Whether its receipt can't have expired.
-    fn is_remembered(&self, now: Time) -> bool {
-        now.since(self.at) < OUTBOX_RECEIPT_LIFE / 4
+    fn is_remembered(&self, storage: &Storage) -> bool {
+        storage.now_after(self.at).since(self.at) < OUTBOX_RECEIPT_LIFE / 4
     }
 }
 
@@ -164,12 +164,12 @@ impl History {
     ) -> Option<u64> {
         let deliveries = &lock(&self.state).deliveries;
         let last = deliveries.iter().find(|it| (it.outbox, &it.to) == (outbox, to))?;
-        last.is_remembered(storage.now()).then_some(last.number)
+        last.is_remembered(storage).then_some(last.number)
     }
 
     /// Compares commits with the stamp of a row that was read after them.
     pub(crate) fn compare(&self, storage: &Storage, lineage: &Lineage, stamp: Option<i64>) {
-        if lineage.is_lost(stamp, storage.now()) {
+        if lineage.is_lost(stamp, storage.now_after(lineage.at)) {
             self.note_rollback(storage, &lineage.name, lineage.rollbacks);
         }
     }
@@ -232,13 +232,14 @@ impl History {
                 self.compare(storage, lineage, row.map(|row| row.stamp));
             }
         }
-        deliveries.retain(|it| it.is_remembered(storage.now()));
+        deliveries.retain(|it| it.is_remembered(storage));
         if !deliveries.is_empty() {
             let keys = deliveries.iter().map(|it| (it.to.clone(), OutboxReceipt::key(it.outbox)));
             let receipts = store.receipts(flock, &keys.collect::<Vec<_>>()).await?;
             for (delivery, receipt) in deliveries.iter().zip(receipts) {
                 if OutboxReceipt::decode(receipt.as_ref())
                     .is_ok_and(|it| it.number < delivery.number)
+                    && delivery.is_remembered(storage)
                 {
                     self.note_rollback(storage, &delivery.to, known);
                 }

@@ -4,10 +4,13 @@
 //! - `dispatcher`: the tasks that deliver the outbox of a bird that is awake.
 //! - `attempts`: one attempt at the messages to one receiver, and when to give up.
 //! - `backlog`: what waits on this nest, for operators.
+//! - `test_attempts`: when a message is tried again while a test moves the time.
 
 pub(crate) mod attempts;
 pub(crate) mod backlog;
 pub(crate) mod dispatcher;
+#[cfg(feature = "testing")]
+pub(crate) mod test_attempts;
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -25,7 +28,7 @@ pub(crate) const MAX_MESSAGE: usize = 64 << 10;
 
 /// The sender is woken once a message is one to two times this old, in microseconds. A running sender
 /// has usually removed it by then.
-const WAKE_AFTER: i64 = 1_000_000;
+pub(crate) const WAKE_AFTER: i64 = 1_000_000;
 
 /// How many numbers an instance skips before its first message, at least.
 const NUMBER_GAP: u64 = 1 << 20;

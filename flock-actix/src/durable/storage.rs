@@ -25,6 +25,8 @@ use crate::durable::warnings::Warnings;
 use crate::runtime::clock::{Clock, SystemClock};
 use crate::runtime::lock;
 use crate::runtime::panics::caught;
+#[cfg(feature = "testing")]
+use crate::runtime::test_time::NestTime;
 use crate::runtime::threads::Executor;
 use crate::store::{Row, Store, StoreError, StoreErrorKind, StoreFuture};
 
@@ -136,15 +138,38 @@ impl Storage {
         self.clock.now()
     }
 
+    /// Like [`Self::now`], to compute the age of something from the time `then`. Whatever is from before
+    /// a jump of a test's time counts as very old.
+    #[cfg_attr(not(feature = "testing"), expect(unused_variables, reason = "no time jumps"))]
+    pub(crate) fn now_after(&self, then: Time) -> Time {
+        #[cfg(feature = "testing")]
+        if self.test_time().is_some_and(|it| it.has_jumped_since(then)) {
+            return Time::NEVER;
+        }
+        self.now()
+    }
+
+    #[cfg(feature = "testing")]
+    pub(crate) const fn test_time(&self) -> Option<&Arc<NestTime>> {
+        self.system_clock.test.as_ref()
+    }
+
     /// The time by which reminders are due, in microseconds since 1970.
     pub(crate) fn system_time(&self) -> i64 {
-        since_1970(self.system_clock.read())
+        since_1970(self.system_clock.calendar())
     }
 
     /// The time for work that is due at once. It ignores that the system clock was set ahead until
     /// a peer confirms it. The work would otherwise wait for that time once the clock is corrected.
     pub(crate) fn earliest_time(&self) -> i64 {
         let agreed = self.now().shifted(self.agreed_ahead.load(Ordering::Relaxed));
+        #[cfg(feature = "testing")]
+        let agreed = match self.test_time() {
+            Some(_) => {
+                agreed.shifted(self.system_clock.calendar().ahead_of(self.system_clock.read()))
+            }
+            None => agreed,
+        };
         self.system_time().min(since_1970(agreed))
     }
 

@@ -8,6 +8,8 @@ use std::time::{SystemTime, UNIX_EPOCH};
 use flock_proto::Time;
 
 use crate::runtime::host::Host;
+#[cfg(feature = "testing")]
+use crate::runtime::test_time::{NestTime, Work};
 
 /// The nest's own clock. It starts at the system time, but ignores later changes to the system
 /// clock. It never runs backwards, and keeps running while the machine sleeps.
@@ -59,9 +61,35 @@ pub(crate) struct SystemClock {
     pub(crate) host: Host,
     /// Added to the clock's time, in microseconds. Tests use this to simulate a wrong clock.
     pub(crate) error: Arc<AtomicI64>,
+    /// Set if the nest is part of a `TestFlock`.
+    #[cfg(feature = "testing")]
+    pub(crate) test: Option<Arc<NestTime>>,
 }
 
 impl SystemClock {
+    /// The time of reminders and of birds. Only `TestFlock::advance` makes it differ from [`Self::read`].
+    pub(crate) fn calendar(&self) -> Time {
+        #[cfg(feature = "testing")]
+        if let Some((ahead, stands_at)) = self.test_calendar() {
+            return stands_at.unwrap_or_else(|| self.read().shifted(ahead));
+        }
+        self.read()
+    }
+
+    /// How many microseconds a test has set the calendar ahead, and where it stands still, if it does.
+    #[cfg(feature = "testing")]
+    pub(crate) fn test_calendar(&self) -> Option<(i64, Option<Time>)> {
+        let (calendar, error) =
+            (self.test.as_ref()?.shared.calendar(), self.error.load(Ordering::Relaxed));
+        Some((calendar.ahead, calendar.stands_at.map(|at| at.shifted(error))))
+    }
+
+    /// Keeps a test from moving the calendar while a bird handles a reminder.
+    #[cfg(feature = "testing")]
+    pub(crate) fn begin_reminder(&self, bird: &flock_proto::BirdName) -> Option<Work> {
+        self.test.as_ref().map(|it| it.begin("the reminder handler", bird))
+    }
+
     pub(crate) fn read(&self) -> Time {
         let since = match self.host {
             Host::Machine(_) => SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default(),

@@ -44,7 +44,11 @@ impl Outboxes {
     }
 }
 
-async fn deliver(plane: &Arc<DataPlane>, storage: &Arc<Storage>, name: &BirdName) -> Option<()> {
+pub(crate) async fn deliver(
+    plane: &Arc<DataPlane>,
+    storage: &Arc<Storage>,
+    name: &BirdName,
+) -> Option<()> {
     let rollbacks = storage.history.rollbacks();
     let mut outbox = outbox_of(&storage.load(name).await.ok()??)?;
     let transport: Arc<dyn Transport> = plane.clone();

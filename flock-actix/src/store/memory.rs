@@ -11,8 +11,8 @@ use tokio::time::Instant;
 
 use crate::runtime::lock;
 use crate::store::{
-    Capabilities, Changes, DueQuery, ListedBird, ListedNest, NestRow, Receipt, Row, Status, Store,
-    StoreError, StoreErrorKind, StoreFuture, WakeUp, Write,
+    Capabilities, Changes, DueQuery, ListedBird, ListedNest, MARKER_LIFE, NestRow, Receipt, Row,
+    Status, Store, StoreError, StoreErrorKind, StoreFuture, WakeUp, Write,
 };
 
 /// A [`Store`] in memory, for tests. Its clones share their rows and their faults.
@@ -35,6 +35,8 @@ struct Tables {
     entries: BTreeMap<BirdName, BTreeMap<Bytes, Bytes>>,
     receipts: BTreeMap<(BirdName, Bytes), (Receipt, Instant)>,
     nests: BTreeMap<u64, (NestRow, Instant)>,
+    /// The time that `TestFlock::advance` has added for birds and receipts. Nests age in real time.
+    skipped: Duration,
 }
 
 impl MemoryStore {
@@ -69,6 +71,14 @@ impl MemoryStore {
         lock(&self.0).flocks.values().map(|tables| tables.receipts.len()).sum()
     }
 
+    /// Makes receipts and deletion markers older, and removes those that a nest would have removed.
+    pub(crate) fn age(&self, span: Duration) {
+        for tables in lock(&self.0).flocks.values_mut() {
+            tables.skipped += span;
+            tables.expire(MARKER_LIFE);
+        }
+    }
+
     fn run<'a, T>(
         &'a self,
         operation: impl FnOnce(&mut Memory) -> Result<T, StoreError> + Send + 'a,
@@ -96,6 +106,19 @@ impl MemoryStore {
 }
 
 impl Tables {
+    fn now(&self) -> Instant {
+        Instant::now() + self.skipped
+    }
+
+    /// Removes old deletion markers and expired receipts.
+    fn expire(&mut self, older_than: Duration) {
+        let now = self.now();
+        self.birds.retain(|_, (row, at)| {
+            row.status != Status::Deleted || row.wake_at.is_some() || now - *at <= older_than
+        });
+        self.receipts.retain(|_, (receipt, at)| now - *at < receipt.life);
+    }
+
     fn rows(&self) -> impl Iterator<Item = &Row> {
         self.birds.values().map(|(row, _)| row)
     }
@@ -104,7 +127,7 @@ impl Tables {
         let stamp = self.birds.get(&row.name).map(|(row, _)| row.stamp);
         let is_accepted = stamp == *seen || stamp == Some(row.stamp);
         if is_accepted {
-            self.birds.insert(row.name.clone(), (row.clone(), Instant::now()));
+            self.birds.insert(row.name.clone(), (row.clone(), self.now()));
             self.apply(&row.name, changes);
         }
         is_accepted
@@ -125,7 +148,7 @@ impl Tables {
             };
         }
         for (key, receipt) in &changes.receipts {
-            self.receipts.insert((name.clone(), key.clone()), (receipt.clone(), Instant::now()));
+            self.receipts.insert((name.clone(), key.clone()), (receipt.clone(), self.now()));
         }
     }
 }
@@ -177,7 +200,7 @@ impl Store for MemoryStore {
         wanted: &'a [(BirdName, Bytes)],
     ) -> StoreFuture<'a, Vec<Option<Bytes>>> {
         self.with_tables(flock, move |tables| {
-            let find = |id| tables.receipts.get(id).filter(|(it, at)| at.elapsed() < it.life);
+            let find = |id| tables.receipts.get(id).filter(|(it, at)| tables.now() - *at < it.life);
             wanted.iter().map(|id| find(id).map(|(receipt, _)| receipt.value.clone())).collect()
         })
     }
@@ -230,12 +253,8 @@ impl Store for MemoryStore {
 
     fn expire<'a>(&'a self, flock: &'a str, older_than: Duration) -> StoreFuture<'a, ()> {
         self.with_tables(flock, move |tables| {
-            let is_young = |at: &Instant| at.elapsed() <= older_than;
-            tables.birds.retain(|_, (row, at)| {
-                row.status != Status::Deleted || row.wake_at.is_some() || is_young(at)
-            });
-            tables.receipts.retain(|_, (receipt, at)| at.elapsed() < receipt.life);
-            tables.nests.retain(|_, (_, at)| is_young(at));
+            tables.expire(older_than);
+            tables.nests.retain(|_, (_, at)| at.elapsed() <= older_than);
         })
     }
 }

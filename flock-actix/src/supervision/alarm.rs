@@ -67,6 +67,8 @@ pub(super) fn fire<B: Bird>(
         return Poll::Ready(());
     };
     let (flight, fired) = (in_flight.begin(), start(&due, bird, ctx, plane));
+    #[cfg(feature = "testing")]
+    let flight = (flight, plane.settings.system_clock.begin_reminder(turns.gate().name()));
     let may_await = matches!(fired, Ok(Fired::Handler(_)));
     turns.change(|parts, turn| parts.reminders.on_first_turn(turn, may_await));
     let outcome: Outcome = match fired {

@@ -70,6 +70,14 @@ impl interface::Links for Links {
 }
 
 impl Links {
+    /// The data links that this nest has dialled, apart from those that a test has cut.
+    #[cfg(feature = "testing")]
+    pub(crate) fn uncut_data_links(&self) -> Vec<Arc<dyn DataLink>> {
+        let outgoing = self.outgoing.load();
+        let uncut = outgoing.all().filter(|link| !self.partition.is_cut(link.peer.name.as_str()));
+        uncut.map(|link| link.clone() as Arc<dyn DataLink>).collect()
+    }
+
     /// Chooses the link for calls that have none yet, and dials it if it is new.
     #[cold]
     fn choose(&self, to: NestId, here: Lane, bird: Option<u64>) -> Option<Arc<Connection>> {

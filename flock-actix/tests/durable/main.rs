@@ -15,6 +15,7 @@
 //! - `till`: a bird with a feed, slow reminders and a shared state. `effects`: nothing leaves before
 //!   its commit. `limits`: birds that outgrow their limits.
 //! - `failover`: a store that loses commits.
+//! - `timers`: birds that note the time. `time`: `TestFlock::advance`.
 
 mod bench;
 mod birds;
@@ -44,6 +45,8 @@ mod reminders;
 mod reuse;
 mod rivals;
 mod till;
+mod time;
+mod timers;
 mod undo;
 #[path = "../common/waiting.rs"]
 mod waiting;

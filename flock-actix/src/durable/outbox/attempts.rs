@@ -15,6 +15,8 @@ use crate::durable::calls::terms::{Refusal, Terms, Wrapped};
 use crate::durable::gate::{Base, Gate};
 use crate::durable::history::Delivery;
 use crate::durable::outbox::backlog::{Obstacle, STALLED_AFTER, Stall};
+#[cfg(feature = "testing")]
+use crate::durable::outbox::test_attempts::TestAttempt;
 use crate::durable::outbox::{Batch, Failure, OutboxMessage};
 use crate::durable::receipts::{OUTBOX_RECEIPT_LIFE, OutboxReceipt};
 use crate::durable::reminders::micros;
@@ -72,10 +74,20 @@ pub(crate) enum Round {
 impl Route<'_> {
     /// Makes one attempt at the oldest messages to the receiver, which must be committed.
     pub(crate) async fn deliver(&self, batch: &Batch) -> Round {
+        #[cfg(feature = "testing")]
+        let test = TestAttempt::begin(self);
         let round = match self.check_age(batch).await {
             Some(round) => round,
-            None => self.attempt(&batch.first, &batch.others).await,
+            None => self.attempt(&batch.first, &batch.others).await.unwrap_or_else(|error| {
+                #[cfg(feature = "testing")]
+                test.on_error(&batch.first, &error);
+                Round::Failed(Obstacle::Error(Refusal::explain(&error)))
+            }),
         };
+        #[cfg(feature = "testing")]
+        if matches!(round, Round::Failed(Obstacle::Parked)) {
+            test.on_parked();
+        }
         let Self { storage, from, to, .. } = *self;
         match &round {
             Round::Failed(why) if self.is_older(&batch.first, STALLED_AFTER) => {
@@ -119,7 +131,12 @@ impl Route<'_> {
         })
     }
 
-    async fn attempt(&self, first: &Arc<OutboxMessage>, others: &[Arc<OutboxMessage>]) -> Round {
+    /// Fails with the error of the first message, if that must be tried again.
+    async fn attempt(
+        &self,
+        first: &Arc<OutboxMessage>,
+        others: &[Arc<OutboxMessage>],
+    ) -> Result<Round, CallError> {
         // The first message names the one delivered before it. If the store has lost that delivery, the
         // receiver refuses this message, whose receipt would otherwise hide the loss.
         let (history, rollbacks) = (&self.storage.history, self.storage.history.rollbacks());
@@ -138,7 +155,7 @@ impl Route<'_> {
             match self.receipt().await {
                 Some(receipt) if receipt.number < before => {
                     history.note_rollback(self.storage, self.to, rollbacks);
-                    return Round::Failed(Obstacle::Error("the store has lost commits".into()));
+                    return Ok(Round::Failed(Obstacle::Error("the store has lost commits".into())));
                 }
                 // A message in between was withdrawn, or delivered by another nest.
                 Some(receipt) if !receipt.allows(before) => answer = self.send(first, 0).await,
@@ -155,15 +172,17 @@ impl Route<'_> {
         match answer {
             Ok(true) => {}
             // An operator has dropped it.
-            Ok(false) if first.never_gives_up => return Round::Delivered(first.number),
+            Ok(false) if first.never_gives_up => return Ok(Round::Delivered(first.number)),
             Ok(false) => {
-                return Round::GivenUp(failure("an earlier attempt has failed for good".into()));
+                return Ok(Round::GivenUp(failure(
+                    "an earlier attempt has failed for good".into(),
+                )));
             }
             Err(error) if self.is_hopeless(first, &error) => {
                 let may_run = error != CallError::NoSuchBird;
-                return self.give_up(first, failure(Refusal::explain(&error)), may_run).await;
+                return Ok(self.give_up(first, failure(Refusal::explain(&error)), may_run).await);
             }
-            Err(error) => return Round::Failed(Obstacle::Error(Refusal::explain(&error))),
+            Err(error) => return Err(error),
         }
         let mut last = self.delivered(first.number);
         for (number, answer) in others {
@@ -178,7 +197,7 @@ impl Route<'_> {
                 let _ = self.send(message, 0).await;
             }
         }
-        Round::Delivered(last)
+        Ok(Round::Delivered(last))
     }
 
     /// Notes that the message with this number has arrived, and returns the number.
@@ -218,7 +237,7 @@ impl Route<'_> {
     }
 
     fn is_hopeless(&self, message: &OutboxMessage, error: &CallError) -> bool {
-        let patience = self.transport.deliver_within();
+        let (patience, opened) = (self.transport.deliver_within(), self.storage.opened);
         match error {
             _ if message.never_gives_up => false,
             CallError::NoSuchBird
@@ -230,7 +249,7 @@ impl Route<'_> {
             // The others may pass. For example, a rolling deploy ends `NotHeard`.
             _ => {
                 self.is_older(message, patience)
-                    && self.storage.now().since(self.storage.opened) >= patience.min(WARM_UP)
+                    && self.storage.now_after(opened).since(opened) >= patience.min(WARM_UP)
             }
         }
     }

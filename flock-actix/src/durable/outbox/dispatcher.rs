@@ -11,6 +11,7 @@ use tokio::time::sleep;
 
 use crate::durable::outbox::attempts::{Round, Route, Transport, WINDOW};
 use crate::durable::outbox::{Batch, Failure, OutboxMessage};
+use crate::durable::storage::Storage;
 use crate::durable::turns::Turns;
 use crate::durable::turns::machine::End;
 
@@ -87,7 +88,7 @@ impl Dispatcher {
                     route.report(&batch.first, failure);
                 }
                 Round::Failed(_) => {
-                    sleep(pause).await;
+                    wait_for_attempt(&route, pause).await;
                     pause = (pause * 2).min(LAST_PAUSE);
                     if turns.is_halted() || transport.is_closed() {
                         return;
@@ -138,11 +139,29 @@ impl Dispatcher {
     /// Commits the removal of delivered messages after a pause, unless a turn does so meanwhile.
     async fn tidy(&self) {
         if !self.shared.will_tidy.replace(true) {
-            sleep(TIDY_AFTER).await;
+            wait_to_tidy(self.turns.gate().storage()).await;
             self.shared.will_tidy.set(false);
             if !self.turns.is_halted() {
                 self.turns.change(|parts, _| parts.outbox.tidy());
             }
         }
     }
+}
+
+#[cfg_attr(not(feature = "testing"), expect(unused_variables, reason = "only tests move time"))]
+async fn wait_for_attempt(route: &Route<'_>, pause: Duration) {
+    #[cfg(feature = "testing")]
+    if let Some(time) = route.storage.test_time() {
+        return time.shared.wait_for_attempt(route.outbox, route.to, pause).await;
+    }
+    sleep(pause).await;
+}
+
+#[cfg_attr(not(feature = "testing"), expect(unused_variables, reason = "only tests move time"))]
+async fn wait_to_tidy(storage: &Storage) {
+    #[cfg(feature = "testing")]
+    if let Some(time) = storage.test_time() {
+        return time.shared.sleep(TIDY_AFTER).await;
+    }
+    sleep(TIDY_AFTER).await;
 }

@@ -1,0 +1,66 @@
+//! Tells `TestFlock::advance` which messages wait for a later time, and for which.
+
+use std::time::Duration;
+
+use flock_proto::Time;
+
+use crate::durable::calls::terms;
+use crate::durable::outbox::OutboxMessage;
+use crate::durable::outbox::attempts::Route;
+use crate::durable::receipts::OUTBOX_RECEIPT_LIFE;
+use crate::error::CallError;
+use crate::runtime::test_time::{Calendar, Refusal};
+
+/// By these factors a message's age grows between two attempts. The pauses of a real nest would take
+/// 17,000 steps a day.
+const GROWTH: u32 = 2;
+const GROWTH_IF_SLOW: u32 = 64;
+
+const FIRST_PAUSE: Duration = Duration::from_secs(1);
+
+/// Whether the error ends by itself, as after a move, or means that something hangs. In both cases the
+/// time must not move.
+pub(crate) const fn holds_time_up(error: &CallError) -> bool {
+    matches!(
+        error,
+        CallError::Overloaded
+            | CallError::OutcomeUnknown
+            | CallError::Interrupted
+            | CallError::Leaving
+            | CallError::TimedOut
+            | CallError::NotStored { .. }
+    )
+}
+
+pub(super) struct TestAttempt<'a> {
+    route: &'a Route<'a>,
+    began: Calendar,
+}
+
+impl<'a> TestAttempt<'a> {
+    pub(super) fn begin(route: &'a Route<'a>) -> Self {
+        let began = route.storage.test_time().map(|it| it.shared.calendar());
+        Self { route, began: began.unwrap_or_default() }
+    }
+
+    pub(super) fn on_error(&self, message: &OutboxMessage, error: &CallError) {
+        let Some(now) = self.began.stands_at.filter(|_| !holds_time_up(error)) else { return };
+        let is_slow = matches!(error, CallError::NotHatched { .. } | CallError::Crashed);
+        let age = self.route.storage.system_time().saturating_sub(message.sent_at);
+        let age = Duration::from_micros(age.try_into().unwrap_or(0));
+        let grown = (age * if is_slow { GROWTH_IF_SLOW } else { GROWTH }).max(age + FIRST_PAUSE);
+        let limits = [self.route.transport.deliver_within(), OUTBOX_RECEIPT_LIFE / 2];
+        let next = limits.into_iter().filter(|limit| *limit > age).fold(grown, Duration::min);
+        self.note(terms::Refusal::explain(error), now + next.saturating_sub(age), is_slow);
+    }
+
+    pub(super) fn on_parked(&self) {
+        self.note("it is parked".into(), Time::NEVER, false);
+    }
+
+    fn note(&self, why: String, retry_at: Time, is_slow: bool) {
+        let Route { storage, outbox, to, .. } = *self.route;
+        let refusal = Refusal { why, step: self.began.step, retry_at, is_slow };
+        storage.test_time().inspect(|it| it.shared.note_refusal(outbox, to, refusal));
+    }
+}

@@ -1,0 +1,163 @@
+//! The time that the nests of a `TestFlock` share, and what they tell `TestFlock::advance` about
+//! their work.
+
+use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use flock_proto::{BirdName, Time};
+use slab::Slab;
+use tokio::sync::watch;
+use tokio::time::timeout;
+
+use crate::runtime::lock;
+
+/// While the time stands still, the pause after an error that passes by itself.
+const RETRY_AFTER: Duration = Duration::from_millis(20);
+
+#[derive(Debug, Default)]
+pub(crate) struct TestTime {
+    calendar: watch::Sender<Calendar>,
+    /// Counts the beginnings and ends of work on all nests.
+    pub(crate) changes: watch::Sender<u64>,
+    /// By outbox and receiver.
+    refusals: Mutex<BTreeMap<(u64, BirdName), Refusal>>,
+}
+
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Calendar {
+    /// How many microseconds the time is ahead of the machine's while it runs.
+    pub(crate) ahead: i64,
+    /// Set during `advance`.
+    pub(crate) stands_at: Option<Time>,
+    /// Grows with each change.
+    pub(crate) step: u64,
+}
+
+/// A failed attempt at an outbox message, which isn't repeated until the time moves.
+#[derive(Clone, Debug)]
+pub(crate) struct Refusal {
+    pub(crate) why: String,
+    /// The step in which the attempt began.
+    pub(crate) step: u64,
+    /// The latest time of the next attempt, as a value of [`Calendar::stands_at`].
+    pub(crate) retry_at: Time,
+    /// Whether an attempt takes seconds of real time, so that none is made before `retry_at`.
+    pub(crate) is_slow: bool,
+}
+
+impl TestTime {
+    pub(crate) fn calendar(&self) -> Calendar {
+        *self.calendar.borrow()
+    }
+
+    /// Makes the time stand at this value.
+    pub(crate) fn stand_at(&self, time: Time) {
+        self.calendar.send_modify(|it| (it.stands_at, it.step) = (Some(time), it.step + 1));
+    }
+
+    /// Lets the time run on from where it stands. `now` is the machine's time.
+    pub(crate) fn resume(&self, now: Time) {
+        self.calendar.send_modify(|it| {
+            it.ahead = it.stands_at.take().map_or(it.ahead, |at| at.ahead_of(now));
+            it.step += 1;
+        });
+        lock(&self.refusals).clear();
+    }
+
+    fn note_change(&self) {
+        self.changes.send_modify(|count| *count += 1);
+    }
+
+    pub(crate) fn note_refusal(&self, outbox: u64, to: &BirdName, refusal: Refusal) {
+        if refusal.step == self.calendar().step {
+            lock(&self.refusals).insert((outbox, to.clone()), refusal);
+            self.note_change();
+        }
+    }
+
+    /// Why the messages to this receiver wait for a later time, if they do.
+    pub(crate) fn refusal(&self, outbox: u64, to: &BirdName) -> Option<Refusal> {
+        let Calendar { stands_at, step, .. } = self.calendar();
+        let (now, refusal) = (stands_at?, lock(&self.refusals).get(&(outbox, to.clone()))?.clone());
+        (refusal.step == step || (refusal.is_slow && now < refusal.retry_at)).then_some(refusal)
+    }
+
+    /// Waits between two attempts at a message: for `pause` while the time runs, and otherwise until
+    /// its refusal no longer holds.
+    pub(crate) async fn wait_for_attempt(&self, outbox: u64, to: &BirdName, pause: Duration) {
+        let mut calendar = self.calendar.subscribe();
+        if self.refusal(outbox, to).is_none() {
+            let pause = self.calendar().stands_at.map_or(pause, |_| RETRY_AFTER);
+            let _ = timeout(pause, calendar.changed()).await;
+        }
+        while self.refusal(outbox, to).is_some() && calendar.changed().await.is_ok() {}
+    }
+
+    /// Sleeps, but not while the time stands still.
+    pub(crate) async fn sleep(&self, span: Duration) {
+        let mut calendar = self.calendar.subscribe();
+        let _ = timeout(span, calendar.wait_for(|it| it.stands_at.is_some())).await;
+    }
+}
+
+/// One nest's part. The work of a killed nest vanishes with it.
+#[derive(Debug, Default)]
+pub(crate) struct NestTime {
+    pub(crate) shared: Arc<TestTime>,
+    work: Mutex<Slab<(&'static str, BirdName)>>,
+    /// When the time last jumped, by the nest's own clock.
+    jumped_at: Mutex<Option<Time>>,
+    has_cast: AtomicBool,
+}
+
+/// The time doesn't move until this is dropped.
+pub(crate) struct Work(Arc<NestTime>, usize);
+
+impl NestTime {
+    pub(crate) fn new(shared: &Arc<TestTime>) -> Arc<Self> {
+        Arc::new(Self { shared: shared.clone(), ..Self::default() })
+    }
+
+    pub(crate) fn begin(self: &Arc<Self>, what: &'static str, bird: &BirdName) -> Work {
+        let key = lock(&self.work).insert((what, bird.clone()));
+        self.shared.note_change();
+        Work(self.clone(), key)
+    }
+
+    /// Describes some work that is in progress.
+    pub(crate) fn work(&self) -> Option<String> {
+        lock(&self.work).iter().next().map(|(_, (what, bird))| format!("{what} of {bird}"))
+    }
+
+    pub(crate) fn note_jump(&self, now: Time) {
+        *lock(&self.jumped_at) = Some(now);
+    }
+
+    pub(crate) fn has_jumped_since(&self, time: Time) -> bool {
+        *lock(&self.jumped_at) >= Some(time)
+    }
+
+    /// Notes that a cast is about to go over a link.
+    pub(crate) fn note_cast(&self) {
+        if !self.has_cast.swap(true, Ordering::SeqCst) {
+            self.shared.note_change();
+        }
+    }
+
+    /// Whether there was such a cast since the last call.
+    pub(crate) fn take_cast(&self) -> bool {
+        self.has_cast.swap(false, Ordering::SeqCst)
+    }
+}
+
+impl Drop for Work {
+    fn drop(&mut self) {
+        let Self(nest, key) = self;
+        // Under the lock, so that whoever finds the work gone also sees the change.
+        let mut work = lock(&nest.work);
+        work.remove(*key);
+        nest.shared.note_change();
+    }
+}

@@ -1,0 +1,170 @@
+//! [`TestFlock::advance`], which moves the time from one due reminder or message to the next.
+//!
+//! At each step it surveys the flock until it finds nothing to wait for, and nothing has changed during
+//! the survey.
+//!
+//! - `survey`: the outcome of one survey.
+//! - `nests`: the work in progress, and the reminders in memory.
+//! - `rows`: the reminders and messages in the store.
+
+mod nests;
+mod rows;
+mod survey;
+
+use std::time::Duration;
+
+use flock_proto::Time;
+use tokio::time::{Instant, timeout};
+
+use crate::runtime::clock::SystemClock;
+use crate::testing::TestFlock;
+use crate::testing::advance::nests::Nests;
+use crate::testing::advance::rows::Rows;
+use crate::testing::advance::survey::Survey;
+
+/// The default for [`TestFlock::settle_within`].
+pub(super) const SETTLE_WITHIN: Duration = Duration::from_secs(30);
+
+/// All steps together may take this many times as long as one.
+const ALL_STEPS: u32 = 10;
+
+/// The numbers of outbox messages are nanoseconds, which overflow in the year 2262.
+const MAX_AHEAD: Duration = Duration::from_secs(36_525 * 24 * 3600);
+
+/// Inboxes and views don't announce their changes, so a survey is repeated after this time at most.
+const SURVEY_EVERY: Duration = Duration::from_millis(5);
+
+/// The outcome of [`TestFlock::advance`].
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Advanced {
+    /// What is due but hasn't happened, each with the reason: the reminders of birds that can't run,
+    /// and the outbox messages that still wait. They are also printed to standard error.
+    pub overdue: Vec<String>,
+}
+
+impl TestFlock {
+    /// Moves the [clock](crate::Clock) of all nests forward by `span`. Stops at each time at which a
+    /// reminder or an outbox message is due, and waits for all that this causes. The clock stands still
+    /// meanwhile, and runs on afterwards. With `Duration::ZERO`, it only waits.
+    ///
+    /// Deadlines of calls, idle times and the timers of actix and tokio stay in real time. Keys expire
+    /// by this clock only in [the flock's own store](Self::store).
+    ///
+    /// # Panics
+    /// - If the flock doesn't [settle in time](Self::settle_within), for example because the store is
+    ///   away or a handler hangs. The message says what is unfinished.
+    /// - If the clock would be more than 100 years ahead, or another `advance` is in progress.
+    pub async fn advance(&self, span: Duration) -> Advanced {
+        let (mut advance, begun) = (Advance::begin(self, span), Instant::now());
+        loop {
+            let Survey { next, overdue, .. } = advance.settle().await;
+            let left = advance.end.since(advance.now);
+            if left.is_zero() {
+                overdue.iter().for_each(|what| eprintln!("overdue after `advance`: {what}"));
+                return Advanced { overdue };
+            }
+            let next = next.filter(|(after, _)| *after <= left);
+            let most = self.settle_within.saturating_mul(ALL_STEPS);
+            if let Some((_, bird)) = next.as_ref().filter(|_| begun.elapsed() > most) {
+                panic!(
+                    "`advance` has {left:?} left after {} steps in {most:?}, and {bird} is due next. \
+                     Does a reminder keep failing, or have a short period? Advance by less, or raise \
+                     `TestFlock::settle_within`.",
+                    advance.steps
+                );
+            }
+            advance.jump(next.map_or(left, |(after, _)| after));
+        }
+    }
+
+    /// Sets how much real time one step of [`advance`](Self::advance) may take. All its steps together
+    /// may take ten times as long. Default: 30 s.
+    pub const fn settle_within(&mut self, time: Duration) {
+        self.settle_within = time;
+    }
+}
+
+/// The time stands still until this is dropped.
+struct Advance<'a> {
+    flock: &'a TestFlock,
+    rows: Rows,
+    now: Time,
+    end: Time,
+    steps: u64,
+}
+
+impl<'a> Advance<'a> {
+    fn begin(flock: &'a TestFlock, span: Duration) -> Self {
+        let (calendar, machine) = (flock.time.calendar(), SystemClock::default().read());
+        assert!(calendar.stands_at.is_none(), "another `advance` is in progress; await it first");
+        let now = machine.shifted(calendar.ahead);
+        let ahead = now.since(machine).saturating_add(span);
+        assert!(ahead <= MAX_AHEAD, "`advance` can move the clock by 100 years in all");
+        flock.time.stand_at(now);
+        Nests::of(flock).tick();
+        Self { flock, rows: Rows::default(), now, end: now + span, steps: 0 }
+    }
+
+    fn jump(&mut self, span: Duration) {
+        let nests = Nests::of(self.flock);
+        (self.now, self.steps) = (self.now + span, self.steps + 1);
+        // First, so that no nest takes an expired receipt for a lost one.
+        nests.note_jump();
+        self.flock.store.age(span);
+        self.flock.time.stand_at(self.now);
+        nests.tick();
+    }
+
+    /// Returns the first survey that finds nothing to wait for.
+    async fn settle(&mut self) -> Survey {
+        let (flock, mut survey, mut unfinished) = (self.flock, Survey::default(), None);
+        let mut changes = flock.time.changes.subscribe();
+        let settled = async {
+            loop {
+                let nests = Nests::of(flock);
+                let before = (*changes.borrow_and_update(), nests.handled());
+                survey = Survey::default();
+                match self.survey(&nests, &mut survey).await {
+                    Ok(()) if before == (*changes.borrow(), nests.handled()) => return,
+                    Ok(()) => tokio::task::yield_now().await,
+                    Err(what) => {
+                        unfinished = Some(what);
+                        let _ = timeout(SURVEY_EVERY, changes.changed()).await;
+                    }
+                }
+            }
+        };
+        if timeout(flock.settle_within, settled).await.is_err() {
+            let what = survey.waking.or(unfinished);
+            panic!(
+                "the flock hasn't settled within {:?}, with {:?} left to advance. It waits for {}. Is \
+                 the store away, does a handler hang, or does a bird keep setting a reminder that is \
+                 due at once? Compute times from `Clock::now`, not from `SystemTime::now`.",
+                flock.settle_within,
+                self.end.since(self.now),
+                what.as_deref().unwrap_or("a busy thread or the store"),
+            );
+        }
+        survey
+    }
+
+    /// The error says what to wait for.
+    async fn survey(&mut self, nests: &Nests<'_>, survey: &mut Survey) -> Result<(), String> {
+        if self.steps == 0 {
+            nests.check_agreement().await?;
+        }
+        nests.check_work()?;
+        self.rows.survey(nests, &self.flock.time, survey).await?;
+        nests.flush().await;
+        nests.survey_reminders(survey).await?;
+        nests.check_work()
+    }
+}
+
+impl Drop for Advance<'_> {
+    fn drop(&mut self) {
+        self.flock.time.resume(SystemClock::default().read());
+        Nests::of(self.flock).tick();
+    }
+}

@@ -1,0 +1,149 @@
+//! Surveys the store for reminders and outbox messages, and wakes the birds for which one is due.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use flock_proto::{BirdName, SpeciesId};
+use tokio::task::JoinSet;
+use tokio::time::Instant;
+
+use crate::delivery::DataPlane;
+use crate::durable::outbox::WAKE_AFTER;
+use crate::durable::outbox::test_attempts::holds_time_up;
+use crate::durable::record::Record;
+use crate::durable::reminders::since_1970;
+use crate::durable::storage::Storage;
+use crate::error::CallError;
+use crate::runtime::test_time::TestTime;
+use crate::sleepers::outboxes;
+use crate::store::{DueQuery, Row, SLOTS, Status, StoreError};
+use crate::testing::advance::nests::Nests;
+use crate::testing::advance::survey::Survey;
+
+/// How many rows are read, and how many birds are woken, at a time.
+const PAGE: usize = 256;
+
+/// A bird whose row stays due and unchanged is woken again after this time.
+const WAKE_EVERY: Duration = Duration::from_millis(250);
+
+#[derive(Default)]
+pub(super) struct Rows {
+    /// The step and the row's stamp at each bird's last wake-up, and its time.
+    woken: BTreeMap<BirdName, ((u64, i64), Instant)>,
+    /// Why a bird can't wake, by its name and its row's stamp.
+    unable: BTreeMap<(BirdName, i64), CallError>,
+}
+
+impl Rows {
+    /// The error says what to wait for.
+    pub(super) async fn survey(
+        &mut self,
+        nests: &Nests<'_>,
+        time: &TestTime,
+        survey: &mut Survey,
+    ) -> Result<(), String> {
+        let (now, mut hosts) = (since_1970(nests.now()), BTreeMap::new());
+        for plane in nests.0.iter().map(|nest| nest.plane()) {
+            let durable = plane.all_species().filter(|it| it.rules.durable);
+            hosts.extend(durable.filter_map(|it| Some((it.name, (plane, plane.storage.get()?)))));
+        }
+        let (mut unfinished, mut wake_ups) = (None, JoinSet::new());
+        for (species, (plane, storage)) in hosts {
+            let rows = earliest_rows(storage, species, now).await;
+            for row in rows.map_err(|error| format!("the store, which fails: {error}"))? {
+                let Some(what) = self.due_in(&row, now, time, survey) else { continue };
+                unfinished.get_or_insert(what);
+                if wake_ups.len() < PAGE && self.may_wake(&row, time.calendar().step) {
+                    let may_run = row.status == Status::Live && self.why_unable(&row).is_none();
+                    wake_ups.spawn(wake(plane.clone(), storage.clone(), row, may_run));
+                }
+            }
+        }
+        survey.waking.clone_from(&unfinished);
+        for (row, why) in wake_ups.join_all().await.into_iter().flatten() {
+            self.woken.remove(&row.name);
+            self.unable.insert((row.name, row.stamp), why);
+        }
+        unfinished.map_or(Ok(()), Err)
+    }
+
+    /// Describes something in this row that must happen now, and notes the rest in `survey`.
+    fn due_in(&self, row: &Row, now: i64, time: &TestTime, survey: &mut Survey) -> Option<String> {
+        let (bird, mut due) = (&row.name, None);
+        row.wake_at?;
+        let unreadable = |why| survey.overdue.push(format!("the row of {bird}: {why}"));
+        let record = Record::decode(&row.record).map_err(unreadable).ok()?;
+        if let Some(first) = record.reminders.all().first().filter(|_| row.status == Status::Live) {
+            let what = format!("the reminder {:?} of {bird}", first.name.as_str());
+            match (u64::try_from(first.fires_at().saturating_sub(now)), self.why_unable(row)) {
+                (Ok(left @ 1..), _) => survey.note_due(Duration::from_micros(left), bird),
+                (_, Some(why)) => survey.overdue.push(format!("{what}: {why}")),
+                (_, None) => due = Some(what),
+            }
+        }
+        let Some(outbox) = &record.outbox else { return due };
+        for to in outbox.receivers() {
+            let what = format!("a message from {bird} to {to}");
+            match time.refusal(outbox.id, to).zip(time.calendar().stands_at) {
+                Some((refusal, now)) => {
+                    survey.note_due(refusal.retry_at.since(now), bird);
+                    survey.overdue.push(format!("{what}: {}", refusal.why));
+                }
+                None => due = Some(what),
+            }
+        }
+        due
+    }
+
+    fn why_unable(&self, row: &Row) -> Option<&CallError> {
+        self.unable.get(&(row.name.clone(), row.stamp))
+    }
+
+    /// Whether to wake this bird now. If so, notes that.
+    fn may_wake(&mut self, row: &Row, step: u64) -> bool {
+        let (state, last) = ((step, row.stamp), self.woken.get(&row.name));
+        let may_wake = last.is_none_or(|(it, at)| *it != state || at.elapsed() >= WAKE_EVERY);
+        if may_wake {
+            self.woken.insert(row.name.clone(), (state, Instant::now()));
+        }
+        may_wake
+    }
+}
+
+/// Reads the rows that are due or may have messages, and the next one after them.
+async fn earliest_rows(storage: &Storage, species: &str, now: i64) -> Result<Vec<Row>, StoreError> {
+    let (Storage { store, flock, .. }, species, mut rows) = (storage, species.into(), Vec::new());
+    let mut query =
+        DueQuery { species, slots: 0..SLOTS, until: i64::MAX, after: None, limit: PAGE };
+    loop {
+        let page = store.due(flock, &query).await?;
+        let soon = page.partition_point(|it| it.at <= now + 2 * WAKE_AFTER);
+        let names: Vec<_> = page.iter().take(soon + 1).map(|it| it.name.clone()).collect();
+        if !names.is_empty() {
+            rows.extend(store.load(flock, &names).await?);
+        }
+        if soon < PAGE {
+            return Ok(rows);
+        }
+        query.after = page.last().cloned();
+    }
+}
+
+/// Wakes a bird that `may_run`, and returns why it can't. Delivers the outbox of any other.
+async fn wake(
+    plane: Arc<DataPlane>,
+    storage: Arc<Storage>,
+    row: Row,
+    may_run: bool,
+) -> Option<(Row, CallError)> {
+    if !may_run {
+        outboxes::deliver(&plane, &storage, &row.name).await;
+        return None;
+    }
+    let (species, within) = (SpeciesId::of(&row.species), plane.settings.call_deadline);
+    let error = plane.wake(&row.name, species, plane.hlc(), within).await.err()?;
+    // The bird has just ended, and the next survey shows what has become of it.
+    let has_ended = matches!(error, CallError::NoSuchBird | CallError::Crashed);
+    (!has_ended && !holds_time_up(&error)).then_some((row, error))
+}
