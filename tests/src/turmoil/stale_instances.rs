@@ -18,6 +18,9 @@ const FROZEN_FOR: u64 = 10_000;
 /// How long birds may show lost changes once the store answers again, in milliseconds.
 const NOTICED_WITHIN: u64 = 5_000;
 
+/// Long enough for a nest to repeat a failed commit and to learn its outcome, in milliseconds.
+const REPEATED_WITHIN: u64 = 500;
+
 impl ScenarioRunner<'_> {
     /// Freezes a diary's nest until others have changed the diary. Only the end of the nest's lease
     /// tells the old instance that it must not answer from memory.
@@ -44,12 +47,15 @@ impl ScenarioRunner<'_> {
     /// Lets a nest that the flock doesn't know of change the diaries. Only fresh reads must see that.
     /// A second such nest builds on commits whose confirmations the flock doesn't get.
     pub(super) fn strangers(&mut self) {
-        self.stranger();
+        // No pause, or the birds could notice the changes without a fresh read.
+        self.stranger(0);
         self.posts.iter().filter_map(Post::store).for_each(|it| it.suffer(Fault::Hangs, 10_000));
-        self.stranger();
+        // A write can hang beyond the fault, and its nest may refuse calls until a commit succeeds.
+        self.stranger(store::HANG + REPEATED_WITHIN);
     }
 
-    fn stranger(&mut self) {
+    /// Reads the diaries `pause` milliseconds after the changes.
+    fn stranger(&mut self, pause: u64) {
         let Some(post) = self.some_up().map(|it| self.posts[it].clone()) else { return };
         let host = post.clone();
         ledger::set_stranger(true);
@@ -67,6 +73,7 @@ impl ScenarioRunner<'_> {
         });
         self.run_until(60_000, |_| !done.is_empty());
         self.store.iter().for_each(store::Server::clear_up);
+        self.run(pause);
         self.read_diaries();
         ledger::set_stranger(false);
     }

@@ -31,7 +31,7 @@ const LATENCY: u64 = 4;
 const LATE: u64 = 3_000;
 
 /// How long after it was applied a write may fail, in milliseconds.
-const HANG: u64 = 1_500;
+pub(super) const HANG: u64 = 1_500;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Fault {
