@@ -65,6 +65,8 @@ pub(crate) struct Valve {
     /// How long a commit takes to reach the store.
     distance: Duration,
     lacks_capabilities: bool,
+    /// The name of each row that was asked for.
+    pub(crate) loaded: Arc<Mutex<Vec<BirdName>>>,
     /// The writes of the last commit.
     pub(crate) last: Arc<Mutex<Vec<Write>>>,
     /// The key of the receipt that was written last.
@@ -115,6 +117,7 @@ impl Store for Valve {
     }
 
     fn load<'a>(&'a self, flock: &'a str, names: &'a [BirdName]) -> StoreFuture<'a, Vec<Row>> {
+        self.loaded.lock().unwrap().extend_from_slice(names);
         self.memory.load(flock, names)
     }
 

@@ -4,9 +4,11 @@ use std::time::Duration;
 
 use flock_actix::store::{Receipt, Row, Store, Write};
 use flock_actix::{CallError, Follow};
+use futures_util::future::join_all;
 use harness::Postgres;
 
 use crate::bench::*;
+use crate::birds::Do;
 use crate::clerk::{Op, Run, desk, settled, tell};
 use crate::till::*;
 
@@ -121,6 +123,29 @@ async fn after_an_outage_a_bird_compares_a_row_that_it_has_only_read() {
         until_told(&mut events, words).await;
     }
     assert_eq!(read(&bench.list(0, 1)).await, [1]);
+}
+
+#[actix::test]
+async fn birds_that_wait_after_an_outage_share_few_reads_of_the_witnesses() {
+    let bench = Bench::new(1).await;
+    let lists: Vec<_> = (1..=200).map(|id| bench.list(0, id)).collect();
+    join_all(lists.iter().map(read)).await;
+    let (witness, mut events) = (bench.list(0, 0), bench.nest(0).events());
+    push(&witness, 1).await.unwrap();
+    bench.store.memory.set_away(true);
+    until_told(&mut events, "the store fails").await;
+
+    // The store comes back slow, so that the birds arrive during the first read.
+    bench.store.memory.set_delay(Duration::from_millis(300));
+    bench.store.loaded.lock().unwrap().clear();
+    bench.store.memory.set_away(false);
+    let answers =
+        lists.iter().map(async |list| list.send(Do(Vec::new())).fresh().deadline(PATIENCE).await);
+    assert_eq!(join_all(answers).await, vec![Ok(Vec::new()); 200]);
+    let loaded = bench.store.loaded.lock().unwrap().clone();
+    let reads = loaded.iter().filter(|name| *name == witness.name()).count();
+    // The nest also looks by itself, every two seconds.
+    assert!(reads <= 20, "the witness was read {reads} times");
 }
 
 #[actix::test]
