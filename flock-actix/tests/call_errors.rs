@@ -63,9 +63,10 @@ async fn a_message_of_another_type_is_not_decodable() {
 async fn only_the_call_that_panicked_fails_with_crashed() {
     let flock = counters(2).await;
     for bird in seen_from_both(&flock).await {
-        let before = bird.send(Add(1)).at_once();
-        let boom = bird.send(Boom).at_once();
-        let behind = bird.send(Add(5)).at_once();
+        // With `RUST_BACKTRACE`, the first panic of a process can take seconds.
+        let before = bird.send(Add(1)).deadline(PATIENCE).at_once();
+        let boom = bird.send(Boom).deadline(PATIENCE).at_once();
+        let behind = bird.send(Add(5)).deadline(PATIENCE).at_once();
         assert!(before.await.is_ok());
         assert_eq!(boom.await, Err(CallError::Crashed));
         assert_eq!(behind.await, Ok(5), "a new instance answers the waiting call");
@@ -77,7 +78,7 @@ async fn calls_to_a_grounded_bird_fail_with_its_last_crash() {
     let flock =
         TestFlock::with(2, |n| n.species::<Counter>().restarts(0, Duration::from_secs(60))).await;
     let [here, there] = seen_from_both(&flock).await;
-    assert_eq!(there.send(Boom).await, Err(CallError::Crashed));
+    assert_eq!(there.send(Boom).deadline(PATIENCE).await, Err(CallError::Crashed));
     for bird in [here, there] {
         let call = bird.send(Add(1)).await;
         let Err(CallError::Grounded { reason }) = call else { panic!("{call:?}") };

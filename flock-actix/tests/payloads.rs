@@ -149,9 +149,9 @@ async fn values_arrive_as_they_were_sent_on_every_nest() {
     let (_flock, birds) = mirrors().await;
     for bird in birds {
         for value in good_values() {
-            bird.send(Swap(value.clone())).await.expect("the message arrives");
-            let back = bird.send(Swap(Value::Nothing)).await.expect("the answer arrives");
-            assert!(back == value, "{value:?} was changed");
+            bird.send(Swap(value.clone())).deadline(PATIENCE).await.expect("the message arrives");
+            let back = bird.send(Swap(Value::Nothing)).deadline(PATIENCE).await;
+            assert!(back.expect("the answer arrives") == value, "{value:?} was changed");
         }
     }
 }

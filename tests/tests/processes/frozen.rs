@@ -36,8 +36,9 @@ fn a_nest_that_is_frozen_for_five_seconds_is_suspected_but_keeps_its_birds() {
         seen.into_iter().find(|seen| seen.name == "nest-2")
     };
 
-    freeze(frozen);
+    // The time that `freeze` takes counts, or a busy machine would freeze the nest for too long.
     let stopped = Instant::now();
+    freeze(frozen);
     let suspected = eventually(Duration::from_secs(4), || {
         let suspects = |by: &&Nest| seen(by).is_some_and(|seen| seen.suspected);
         if awake.iter().all(suspects) { Ok(()) } else { Err("the frozen nest isn't suspected") }

@@ -103,11 +103,15 @@ fn a_network_that_loses_every_twentieth_packet_loses_no_bird() {
         doubled if doubled.is_empty() => Ok(()),
         doubled => Err(format!("{doubled:?}")),
     });
+    // A busy machine sends fewer packets.
+    eventually(SOON, || match network.lost() {
+        lost @ ..=100 => Err(format!("only {lost} packets were lost")),
+        _ => Ok(()),
+    });
     let load = nests.quiet(&callers);
     nests.all_answer(&birds, SOON);
     let lost = network.lost();
     println!("{} calls answered while {lost} packets were lost", load.answered);
-    assert!(lost > 100, "only {lost} packets were lost");
 
     network.heal();
     nests.agree();
