@@ -1,9 +1,9 @@
 //! A room: a durable bird that keeps the last lines, and publishes each new one.
 
 use std::collections::VecDeque;
-use std::time::{SystemTime, UNIX_EPOCH};
+use std::time::UNIX_EPOCH;
 
-use flock_actix::{Feed, Hatch, NestName, OnDemand, Publishes, Stored, species};
+use flock_actix::{Clock, Feed, Hatch, NestName, OnDemand, Publishes, Stored, species};
 use serde::{Deserialize, Serialize};
 
 /// Each commit writes all lines. At their largest, they take 420 KB of the 1 MiB that a state has.
@@ -17,6 +17,7 @@ pub(crate) struct Room {
     lines: Stored<VecDeque<Line>>,
     feed: Feed<Self>,
     nest: NestName,
+    clock: Clock,
 }
 
 #[derive(Clone, Serialize, Deserialize)]
@@ -68,7 +69,7 @@ impl Room {
         if self.lines.read().iter().any(|line| line.id == id) {
             return Ok(());
         }
-        let at = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
+        let at = self.clock.now().duration_since(UNIX_EPOCH).unwrap_or_default();
         let line = Line { id, author, text, at: at.as_millis() as u64 };
         self.feed.publish(&line); // goes out once the line is on disk
         let mut lines = self.lines.write();
