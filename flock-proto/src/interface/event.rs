@@ -422,7 +422,8 @@ impl Event {
             Self::ReminderNotHeard(b) => {
                 write!(
                     f,
-                    "a reminder of {b} is due; add `Reminder` or its `Due<T>` to the list in `bird!`"
+                    "a reminder of {b} is due; add a method for `Reminder` or its `Due<T>`, or add \
+                     that message to the list in `bird!`"
                 )
             }
             Self::StoreFails { why } => {
