@@ -151,8 +151,9 @@ pub trait Store: Debug + Send + Sync + 'static {
     /// checks pass less.
     fn expire<'a>(&'a self, flock: &'a str, older_than: Duration) -> StoreFuture<'a, ()>;
 
-    /// Returns what the store supports beyond the required methods. The answer must never change. A
-    /// store that wraps another one passes this call on.
+    /// Returns what the store supports beyond the required methods. Flock asks after
+    /// [`open`](Self::open), and no capability may go away then. A store that wraps another one passes
+    /// this call on.
     fn capabilities(&self) -> Capabilities {
         Capabilities::NONE
     }

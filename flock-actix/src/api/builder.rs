@@ -468,6 +468,7 @@ impl Builder {
         if let Some(store) = &store {
             let opened = threads.executors.at(None).spawn(store::open(store.clone()));
             opened.await.unwrap_or(Err(StartError::Closed))?;
+            self.check_capabilities(&**store)?;
         }
         let listener =
             if networked { Some(self.open_listener(&threads.executors).await?) } else { None };

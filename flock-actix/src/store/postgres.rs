@@ -10,7 +10,7 @@
 //! - `tls`, `channel_binding`: encrypt a connection, and check the server.
 //! - `schema`: creates the tables, and checks their format.
 //! - `place`, `access`: check that a session has the right tables, and may use all their rows.
-//! - `queries`: calls the function of each operation, which is in `schema.sql` or `schema-2.sql`.
+//! - `queries`: calls the function of each operation, which is in one of the `.sql` files.
 //! - `changes`: the arguments for the entries and receipts of a commit.
 //! - `transfer`: one long transaction that reads or fills all tables. Nests don't use it.
 //! - `failure`: says what an error of PostgreSQL means.
@@ -35,13 +35,14 @@ pub(super) mod transfer;
 mod url;
 
 use std::pin::pin;
-use std::sync::Once;
+use std::sync::{Mutex, Once};
 use std::time::Duration;
 
 use bytes::Bytes;
 use flock_proto::BirdName;
 use tokio::time::timeout;
 
+use crate::runtime::lock;
 use crate::store::credentials::Credentials;
 use crate::store::postgres::connection::Dialer;
 use crate::store::postgres::pool::{Lane, Pool};
@@ -57,12 +58,14 @@ const SLOW_START: Duration = Duration::from_secs(1);
 pub(super) struct PostgresStore {
     pool: Pool,
     warnings: Once,
+    capabilities: Mutex<Capabilities>,
 }
 
 impl PostgresStore {
     /// Doesn't connect.
     pub(super) fn new(url: &str, credentials: Credentials) -> Result<Self, StoreError> {
-        Ok(Self { pool: Pool::new(Dialer::new(url, credentials)?)?, warnings: Once::new() })
+        let pool = Pool::new(Dialer::new(url, credentials)?)?;
+        Ok(Self { pool, warnings: Once::new(), capabilities: Mutex::default() })
     }
 
     /// Waits for a first connection. Unlike an operation, this may take all of `connect_timeout`.
@@ -86,7 +89,7 @@ impl PostgresStore {
 
 impl Store for PostgresStore {
     fn capabilities(&self) -> Capabilities {
-        Capabilities::NAMED_MAPS
+        *lock(&self.capabilities)
     }
 
     fn open(&self) -> StoreFuture<'_, ()> {
@@ -96,8 +99,9 @@ impl Store for PostgresStore {
             let open =
                 |db: connection::Db| async move { schema::open(&db, dialer.settings()).await };
             // As a read, so that a failure is never an unknown outcome: opening can be repeated.
-            let place = self.pool.run(Lane::Read, open).await?;
+            let (place, capabilities) = self.pool.run(Lane::Read, open).await?;
             dialer.opened.get_or_init(|| place);
+            *lock(&self.capabilities) = capabilities;
             Ok(())
         })
     }

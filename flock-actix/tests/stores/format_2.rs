@@ -6,7 +6,6 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use actix::prelude::*;
-use flock_actix::testing::TestClock;
 use flock_actix::{
     Bird, BirdRef, ById, CallError, Event, Flock, Gone, Hatching, Stored, StoredMap, Undelivered,
     bird,
@@ -14,7 +13,7 @@ use flock_actix::{
 use harness::{PATIENCE, TempDir};
 use serde::{Deserialize, Serialize};
 
-use crate::helpers::{FLOCK, postgres, until};
+use crate::helpers::{FLOCK, clock_at, postgres, until};
 
 /// When the fixtures were written, in seconds since 1970. Their letters must not seem too old.
 const WRITTEN_AT: u64 = 1_798_286_400;
@@ -120,11 +119,7 @@ fn guest(nest: &Flock, name: &str) -> BirdRef<Guest> {
 }
 
 async fn nest(url: &str, is_cured: bool, later: u64) -> Flock {
-    let (clock, now) = (TestClock::default(), std::time::UNIX_EPOCH.elapsed().unwrap());
-    match Duration::from_secs(WRITTEN_AT + later) {
-        then if then < now => clock.set_behind(now - then),
-        then => clock.set_ahead(then - now),
-    }
+    let clock = clock_at(WRITTEN_AT + later);
     let nest = Flock::builder(FLOCK).store(url).clock(&clock).data(IsCured(is_cured));
     nest.keep_keys_for(Duration::MAX).species::<Guest>().local().await.unwrap()
 }

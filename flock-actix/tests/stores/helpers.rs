@@ -8,6 +8,7 @@ use std::time::Duration;
 use flock_actix::store::{
     Bytes, Receipt, Row, Status, Store, StoreError, StoreErrorKind, StoreSource, Write,
 };
+use flock_actix::testing::TestClock;
 use flock_actix::{Flock, Problem};
 use flock_proto::BirdName;
 use harness::Postgres;
@@ -41,6 +42,16 @@ pub(crate) async fn open(url: &str) -> Arc<dyn Store> {
 pub(crate) fn postgres(settings: &str) -> Option<Postgres> {
     LazyLock::force(&LOG);
     Postgres::is_installed().then(|| Postgres::start_with(settings).unwrap())
+}
+
+/// A clock that now shows this many seconds since 1970.
+pub(crate) fn clock_at(seconds: u64) -> TestClock {
+    let (clock, now) = (TestClock::default(), std::time::UNIX_EPOCH.elapsed().unwrap());
+    match Duration::from_secs(seconds) {
+        then if then < now => clock.set_behind(now - then),
+        then => clock.set_ahead(then - now),
+    }
+    clock
 }
 
 pub(crate) fn name(name: &str) -> BirdName {
@@ -154,9 +165,17 @@ pub(crate) async fn use_a_large_store(store: &Arc<dyn Store>) {
     change.changes.clears_entries = true;
     change.changes.entries.insert(Bytes::from_static(b"other"), None);
     assert_eq!(store.commit(FLOCK, &[change]).await, Ok(vec![true]));
+    let change = with_changes(clearing_a_range(write("bird-70000", Some(1), 1)));
+    assert_eq!(store.commit(FLOCK, &[change]).await, Ok(vec![true]));
 }
 
-fn with_changes(mut write: Write) -> Write {
+/// The range has the entry of [`with_changes`].
+pub(crate) fn clearing_a_range(mut write: Write) -> Write {
+    write.changes.cleared_ranges.push(Bytes::from_static(b"a")..Bytes::from_static(b"z"));
+    write
+}
+
+pub(crate) fn with_changes(mut write: Write) -> Write {
     let (key, value) = (Bytes::from_static(b"key"), Bytes::from_static(b"value"));
     write.changes.entries.insert(key.clone(), Some(value.clone()));
     write.changes.receipts.insert(key, Receipt { value, life: Duration::from_secs(3600) });

@@ -5,8 +5,8 @@ use harness::Postgres;
 use tokio::task::JoinSet;
 
 use crate::helpers::{
-    MANY_ROWS, assert_fails, assert_refused, open, postgres, put, stamp, store, until,
-    use_a_large_store, write_model,
+    FLOCK, MANY_ROWS, assert_fails, assert_refused, clearing_a_range, open, postgres, put, stamp,
+    store, until, use_a_large_store, with_changes, write, write_model,
 };
 
 pub(crate) fn sessions(server: &Postgres, condition: &str) -> usize {
@@ -145,6 +145,8 @@ async fn no_operation_reads_much_of_a_large_table() {
     server.query("VACUUM ANALYZE").unwrap();
     put(&store, "model", Some(7), 8).await.unwrap();
     put(&store, "model", None, 8).await.unwrap();
+    store.commit(FLOCK, &[with_changes(clearing_a_range(write("other", None, 1)))]).await.unwrap();
+    server.query("DELETE FROM flock_birds WHERE name = 'other'").unwrap();
     server.query(MANY_ROWS).unwrap();
     until("the rows are counted", async || server.query(READ).unwrap().len() > 5).await;
     server.query("SELECT pg_stat_reset()").unwrap();

@@ -3,7 +3,10 @@
 use flock_actix::store::StoreErrorKind::{OutcomeUnknown, Unavailable};
 use harness::Postgres;
 
-use crate::helpers::{assert_fails, in_time, open, postgres, put, stamp, store, until};
+use crate::helpers::{
+    FLOCK, assert_fails, clearing_a_range, in_time, name, open, postgres, put, stamp, store, until,
+    with_changes, write,
+};
 use crate::postgres::sessions;
 
 /// Lets another session run `sql`, and keep its locks until [`release`].
@@ -91,6 +94,38 @@ async fn a_locked_row_fails_commits_without_effect_and_does_not_delay_loads() {
     assert_fails(commits.await.0, Unavailable, "lock timeout");
     release(&server);
     assert_eq!(put(&store, "a", Some(1), 4).await, Ok(true));
+}
+
+#[tokio::test]
+async fn locked_entries_fail_the_clearing_of_a_range_without_effect() {
+    let Some(server) = postgres(CAN_HOLD) else { return };
+    let store = open(&server.url()).await;
+    store.commit(FLOCK, &[with_changes(write("a", None, 1))]).await.unwrap();
+    for lock in ["SELECT FROM flock_entries FOR UPDATE", "LOCK flock_entries"] {
+        hold(&server, lock);
+        let result = store.commit(FLOCK, &[clearing_a_range(write("a", Some(1), 2))]).await;
+        assert_fails(result, Unavailable, "lock timeout");
+        release(&server);
+        assert_eq!(stamp(&store, "a").await, Ok(Some(1)));
+    }
+}
+
+#[tokio::test]
+async fn a_range_is_cleared_of_what_was_written_while_the_commit_waited() {
+    let Some(server) = postgres(CAN_HOLD) else { return };
+    let store = open(&server.url()).await;
+    store.commit(FLOCK, &[with_changes(write("a", None, 1))]).await.unwrap();
+    // What a late attempt of that commit does, if it was the first of a map.
+    let repeat = "UPDATE flock_birds SET stamp = 1; DELETE FROM flock_entries;
+                  INSERT INTO flock_entries VALUES ('hotel', 'a', 'key', 'value')";
+    hold(&server, repeat);
+    let writes = [clearing_a_range(write("a", Some(1), 2))];
+    let (result, ()) = tokio::join!(store.commit(FLOCK, &writes), async {
+        until_blocked(&server, 1).await;
+        server.query("COMMIT PREPARED 'held'").unwrap();
+    });
+    assert_eq!(result, Ok(vec![true]));
+    assert_eq!(store.entries(FLOCK, &name("a"), &[], 10).await, Ok(vec![]));
 }
 
 #[tokio::test]

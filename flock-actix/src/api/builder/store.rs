@@ -69,17 +69,20 @@ impl Builder {
     /// Checks that durable species have a store, and returns the store without connecting to it.
     pub(super) fn check_store(&self) -> Result<Option<Arc<dyn Store>>, StartError> {
         match (&self.chosen.store, self.species.values().find(|it| it.rules.durable)) {
-            (Some(source), _) => {
-                let store = source.clone().into_store().map_err(StartError::Store)?;
-                for Species { name: species, needs, .. } in self.species.values() {
-                    let lacks = |why| StartError::StoreLacks { species, why };
-                    store.capabilities().require(*needs).map_err(lacks)?;
-                }
-                Ok(Some(store))
-            }
+            (Some(source), _) => source.clone().into_store().map(Some).map_err(StartError::Store),
             (None, Some(species)) => Err(StartError::NoStore(species.name)),
             (None, None) => Ok(None),
         }
+    }
+
+    /// Checks that the opened store supports what each species needs.
+    pub(super) fn check_capabilities(&self, store: &dyn Store) -> Result<(), StartError> {
+        self.species.values().try_for_each(|Species { name: species, needs, .. }| {
+            store
+                .capabilities()
+                .require(*needs)
+                .map_err(|why| StartError::StoreLacks { species, why })
+        })
     }
 
     /// Writes this nest's row into the opened store, and reads the other nests' rows.

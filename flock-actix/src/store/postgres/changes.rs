@@ -53,7 +53,7 @@ impl<'a> Columns<'a> {
         kinds.iter().any(|(places, _)| !places.is_empty()).then_some(all)
     }
 
-    /// The ranges to clear, if there are any. The function doesn't take them.
+    /// The arguments of `flock_clear`, if there are ranges to clear.
     pub(super) fn ranges(&self) -> Option<[(&(dyn ToSql + Sync), Type); 4]> {
         if self.range_starts.is_empty() {
             return None;

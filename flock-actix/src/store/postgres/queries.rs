@@ -1,4 +1,4 @@
-//! Calls the function of each operation, which is in `schema.sql` or `schema-2.sql`.
+//! Calls the function of each operation, which is in one of the `.sql` files.
 
 use std::time::Duration;
 
@@ -27,21 +27,10 @@ const COMMIT_WITH_CHANGES: &str = "
     SELECT flock_change($1, ARRAY(SELECT flock_commit($1, $2, $3, $4, $5, $6, $7, $8, $9)),
         $10, $11, $12, $13, $14, $15, $16, $17, $18, $19, $20, $21, $22)";
 
-/// Not a function, so that a store needs no new schema for it. The count makes the deletion run between
-/// the two functions, and `OFFSET 0` makes each range a look-up of its own.
 const COMMIT_WITH_RANGES: &str = "
-    WITH accepted AS MATERIALIZED (
-        SELECT ARRAY(SELECT flock_commit($1, $2, $3, $4, $5, $6, $7, $8, $9)) AS places
-    ), removed AS (
-        DELETE FROM flock_entries WHERE ctid = ANY (ARRAY(
-            SELECT e.ctid FROM accepted, unnest($23, $24, $25, $26) AS u (place, name, low, high), LATERAL (
-                SELECT ctid FROM flock_entries
-                WHERE flock = $1 AND name = u.name AND key >= u.low AND key < u.high OFFSET 0
-            ) AS e WHERE u.place = ANY (places)
-        )) RETURNING 1
-    )
-    SELECT flock_change($1, places, $10, $11, $12, $13, $14, $15, $16, $17, $18, $19, $20, $21, $22)
-    FROM accepted WHERE (SELECT count(*) FROM removed) >= 0";
+    SELECT flock_change($1,
+        flock_clear($1, ARRAY(SELECT flock_commit($1, $2, $3, $4, $5, $6, $7, $8, $9)), $23, $24, $25, $26),
+        $10, $11, $12, $13, $14, $15, $16, $17, $18, $19, $20, $21, $22)";
 
 /// Row-level security can be turned on at any time. A last row without a name says that it is.
 const LOAD: &str = "

@@ -3,11 +3,11 @@
 use tokio_postgres::Client;
 use tokio_postgres::error::SqlState;
 
-use crate::store::StoreError;
 use crate::store::postgres::failure::Failure;
 use crate::store::postgres::place::Place;
 use crate::store::postgres::settings::Settings;
 use crate::store::sql::{check_format, damaged, log_opening};
+use crate::store::{Capabilities, StoreError};
 
 /// The first version with `plan_cache_mode`.
 const OLDEST_SERVER: i32 = 120_000;
@@ -67,7 +67,10 @@ pub(super) async fn check_server(db: &Client) -> Result<(), Failure> {
 }
 
 /// Creates the tables that are missing, and logs where they are.
-pub(super) async fn open(db: &Client, settings: &Settings) -> Result<Place, Failure> {
+pub(super) async fn open(
+    db: &Client,
+    settings: &Settings,
+) -> Result<(Place, Capabilities), Failure> {
     let sql = "SELECT source = 'client' FROM pg_settings WHERE name = 'search_path'";
     let url_names_schema =
         settings.schema.is_some() || db.query_typed_one(sql, &[]).await?.try_get(0)?;
@@ -80,6 +83,7 @@ pub(super) async fn open(db: &Client, settings: &Settings) -> Result<Place, Fail
     let is_new = created?;
     create(db, [BESIDE_THE_FIRST, include_str!("schema-2.sql")], || has_entries(db)).await?;
     db.batch_execute(TRY_PERMISSIONS).await?;
+    let capabilities = extend(db).await?;
     log_opening(is_new, format_args!("{settings}, {place}"));
     if !place.others.is_empty() && (is_new || !url_names_schema) {
         tracing::warn!(
@@ -88,7 +92,17 @@ pub(super) async fn open(db: &Client, settings: &Settings) -> Result<Place, Fail
             place.others
         );
     }
-    Ok(place)
+    Ok((place, capabilities))
+}
+
+/// Creates what is optional. A user who may not do so keeps all that version 0.1.2 can do.
+async fn extend(db: &Client) -> Result<Capabilities, Failure> {
+    match create(db, [BESIDE_THE_FIRST, include_str!("schema-3.sql")], || can_clear(db)).await {
+        Err(error) if error.code() == Some(&SqlState::INSUFFICIENT_PRIVILEGE) => {
+            Ok(Capabilities::NONE)
+        }
+        created => created.and(Ok(Capabilities::NAMED_MAPS)),
+    }
 }
 
 /// Runs the SQL of one format, unless its tables exist. Returns whether it has created them.
@@ -110,6 +124,16 @@ where
 async fn has_entries(db: &Client) -> Result<bool, Failure> {
     let sql = "SELECT to_regclass('flock_entries') IS NOT NULL";
     Ok(db.query_typed_one(sql, &[]).await?.try_get(0)?)
+}
+
+/// Fails if the function exists, and this user may not call it.
+async fn can_clear(db: &Client) -> Result<bool, Failure> {
+    let sql = "SELECT to_regproc('flock_clear') IS NOT NULL";
+    let exists = db.query_typed_one(sql, &[]).await?.try_get(0)?;
+    if exists {
+        db.batch_execute("SELECT flock_clear('', '{}', '{}', '{}', '{}', '{}')").await?;
+    }
+    Ok(exists)
 }
 
 /// Fails if the tables have another format.
