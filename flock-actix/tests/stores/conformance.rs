@@ -4,7 +4,8 @@ use std::time::Duration;
 
 use flock_actix::store::conformance::check;
 use flock_actix::store::{
-    Bytes, DueQuery, ListedBird, ListedNest, NestRow, Row, Store, StoreFuture, WakeUp, Write,
+    Bytes, Capabilities, DueQuery, ListedBird, ListedNest, NestRow, Row, Store, StoreFuture,
+    WakeUp, Write,
 };
 use flock_actix::testing::MemoryStore;
 use flock_proto::BirdName;
@@ -111,6 +112,10 @@ impl Store for Flawed {
     ) -> StoreFuture<'a, Vec<ListedBird>> {
         assert!(self.1 != Flaw::CannotList, "no lists");
         self.0.list(flock, species, after, limit)
+    }
+
+    fn capabilities(&self) -> Capabilities {
+        self.0.capabilities()
     }
 
     fn open(&self) -> StoreFuture<'_, ()> {

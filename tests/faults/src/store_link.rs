@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use flock_actix::BirdName;
 use flock_actix::store::{
-    Bytes, DueQuery, ListedBird, ListedNest, NestRow, Row, Store, StoreError, StoreErrorKind,
-    StoreFuture, StoreSource, WakeUp, Write,
+    Bytes, Capabilities, DueQuery, ListedBird, ListedNest, NestRow, Row, Store, StoreError,
+    StoreErrorKind, StoreFuture, StoreSource, WakeUp, Write,
 };
 
 use crate::nest::lock;
@@ -142,6 +142,10 @@ impl Store for StoreLink {
 
     fn expire<'a>(&'a self, flock: &'a str, older_than: Duration) -> StoreFuture<'a, ()> {
         self.pass(|it| it.expire(flock, older_than))
+    }
+
+    fn capabilities(&self) -> Capabilities {
+        self.store.capabilities()
     }
 
     fn reconnects(&self) -> u64 {

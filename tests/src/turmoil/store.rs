@@ -13,7 +13,7 @@ use std::time::Duration;
 
 use flock_actix::BirdName;
 use flock_actix::store::{
-    Bytes, DueQuery, ListedBird, ListedNest, NestRow, Row, Status, Store, StoreError,
+    Bytes, Capabilities, DueQuery, ListedBird, ListedNest, NestRow, Row, Status, Store, StoreError,
     StoreErrorKind, StoreFuture, WakeUp, Write,
 };
 use flock_actix::testing::MemoryStore;
@@ -258,6 +258,10 @@ const READ: StoreErrorKind = StoreErrorKind::Unavailable;
 const WRITE: StoreErrorKind = StoreErrorKind::OutcomeUnknown;
 
 impl Store for Client {
+    fn capabilities(&self) -> Capabilities {
+        MemoryStore::new().capabilities()
+    }
+
     fn open(&self) -> StoreFuture<'_, ()> {
         self.run(READ, move |rows| async move { rows.open().await })
     }
