@@ -5,6 +5,7 @@ mod authority;
 mod conformance;
 mod fences;
 mod format_2;
+mod format_3;
 mod formats;
 mod helpers;
 #[path = "../common/log.rs"]
