@@ -1,14 +1,17 @@
 //! `JournalBird`: a durable bird with a map, an outbox, a reminder and a feed. Also implements the
 //! test commands for this species. This code runs in the nest under test.
+//!
+//! Releases declare the species with `bird!`. The current build adds methods and a named map, as a user's
+//! next version would.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use actix::{Actor, Context, Handler, Message, MessageResult};
+use actix::{Context, Handler, Message, MessageResult};
 use flock_actix::{
-    Bird, Builder, ById, Due, Feed, Flock, Follow, Following, Gone, Hatching, Publishes, Retry,
-    Schedule, Stored, StoredMap, Undelivered,
+    Builder, Due, Feed, Flock, Follow, Following, Gone, Hatching, Publishes, Retry, Schedule,
+    Stored, StoredMap, Undelivered,
 };
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
@@ -48,6 +51,15 @@ async fn execute(flock: &Flock, name: String, command: JournalCommand) -> anyhow
             return Ok(json!(bird.send(Write(line)).once(key).deadline(PATIENCE).await?));
         }
         JournalCommand::Post { to, line } => bird.send(Post(to, line)).deadline(PATIENCE).await?,
+        JournalCommand::Offer(to) => bird.send(MakeOffer(to)).deadline(PATIENCE).await?,
+        #[cfg(feature = "unreleased")]
+        JournalCommand::Deliver(to) => bird.deliver_title(to).deadline(PATIENCE).await??,
+        #[cfg(feature = "unreleased")]
+        JournalCommand::Index(line) => bird.index(line).deadline(PATIENCE).await?,
+        #[cfg(not(feature = "unreleased"))]
+        JournalCommand::Deliver(_) | JournalCommand::Index(_) => {
+            anyhow::bail!("not in this release")
+        }
         JournalCommand::Remind(value) => bird.send(Remind(value)).deadline(PATIENCE).await?,
         JournalCommand::Read => {
             return Ok(json!(bird.send(Read).fresh().deadline(PATIENCE).await?));
@@ -92,6 +104,15 @@ struct Letter(String);
 
 #[derive(Message, Serialize, Deserialize)]
 #[rtype(result = "()")]
+struct MakeOffer(String);
+
+#[derive(Message, Serialize, Deserialize)]
+#[cfg_attr(feature = "unreleased", rtype(result = "Result<(), String>"))]
+#[cfg_attr(not(feature = "unreleased"), rtype(result = "()"))]
+struct Offer;
+
+#[derive(Message, Serialize, Deserialize)]
+#[rtype(result = "()")]
 struct Remind(String);
 
 #[derive(Message, Serialize, Deserialize)]
@@ -105,6 +126,8 @@ struct JournalBird {
     nest: String,
     state: Stored<State>,
     lines: StoredMap<u64, String>,
+    /// `None` in a release.
+    index: Option<StoredMap<String, u64>>,
     feed: Feed<Self>,
     flock: Flock,
 }
@@ -115,16 +138,61 @@ struct State {
     reminded: BTreeSet<String>,
 }
 
-flock_actix::bird!(JournalBird as "journal", durable {
-    Write, Post, Letter, Remind, Read, Due<String> as "due", Undelivered<Letter> as "returned"
-});
+#[cfg(not(feature = "unreleased"))]
+mod released {
+    use crate::journal_bird::*;
 
-impl Actor for JournalBird {
-    type Context = Context<Self>;
+    flock_actix::bird!(JournalBird as "journal", durable {
+        Write, Post, Letter, MakeOffer, Offer, Remind, Read, Due<String> as "due",
+        Undelivered<Letter> as "returned", Undelivered<Offer> as "refused"
+    });
+
+    impl actix::Actor for JournalBird {
+        type Context = Context<Self>;
+    }
+
+    impl flock_actix::ById for JournalBird {
+        const PREFIX: &str = "journal-";
+    }
+
+    impl flock_actix::Bird for JournalBird {
+        type Args = String;
+
+        async fn hatch(title: String, bird: &Hatching) -> anyhow::Result<Self> {
+            Self::new(title, bird)
+        }
+    }
+
+    impl Handler<Offer> for JournalBird {
+        type Result = ();
+
+        fn handle(&mut self, Offer: Offer, _: &mut Context<Self>) {}
+    }
 }
 
-impl ById for JournalBird {
-    const PREFIX: &str = "journal-";
+#[cfg(feature = "unreleased")]
+#[flock_actix::species("journal", id = String, handlers(
+    Write, Post, Letter, MakeOffer, Remind, Read, Due<String> as "due",
+    Undelivered<Letter> as "returned", Undelivered<Offer> as "refused"
+))]
+impl JournalBird {
+    async fn hatch(title: String, bird: &Hatching) -> anyhow::Result<Self> {
+        Ok(Self { index: Some(bird.named_map("index")?), ..Self::new(title, bird)? })
+    }
+
+    pub(crate) fn index(&mut self, line: String) {
+        let number = self.write(line.clone());
+        self.index.as_mut().expect("this build has the map").insert(line, number);
+    }
+
+    pub(crate) fn deliver_title(&mut self, to: String) -> Result<(), flock_actix::MethodError> {
+        Ok(self.state.deliver(&self.flock.bird::<Self>(&to)?, Letter(self.title.clone()))?)
+    }
+
+    fn refuse(&mut self, #[message] _offer: Offer) -> Result<(), String> {
+        self.write("an offer".into());
+        Err("no, thank you".into())
+    }
 }
 
 impl Publishes for JournalBird {
@@ -132,19 +200,15 @@ impl Publishes for JournalBird {
     type Presence = ();
 }
 
-impl Bird for JournalBird {
-    type Args = String;
-
-    async fn hatch(title: String, bird: &Hatching) -> anyhow::Result<Self> {
+impl JournalBird {
+    fn new(title: String, bird: &Hatching) -> anyhow::Result<Self> {
         let nest = bird.nest().to_string();
         anyhow::ensure!(title != "gone", Gone);
         anyhow::ensure!(title.strip_prefix("on-").is_none_or(|it| it == nest), "not on this nest");
         let (state, lines, feed) = (bird.state()?, bird.map()?, bird.feed()?);
-        Ok(Self { title, nest, state, lines, feed, flock: bird.flock() })
+        Ok(Self { title, nest, state, lines, index: None, feed, flock: bird.flock() })
     }
-}
 
-impl JournalBird {
     fn write(&mut self, line: String) -> u64 {
         self.state.write().count += 1;
         let number = self.state.read().count;
@@ -187,6 +251,23 @@ impl Handler<Undelivered<Letter>> for JournalBird {
     }
 }
 
+impl Handler<MakeOffer> for JournalBird {
+    type Result = ();
+
+    fn handle(&mut self, MakeOffer(to): MakeOffer, _: &mut Context<Self>) {
+        let to = self.flock.bird::<Self>(&to).expect("the name is valid");
+        self.state.send(&to, Offer).expect("the outbox has room");
+    }
+}
+
+impl Handler<Undelivered<Offer>> for JournalBird {
+    type Result = ();
+
+    fn handle(&mut self, back: Undelivered<Offer>, _: &mut Context<Self>) {
+        self.write(if back.may_have_arrived { "it may have arrived".into() } else { back.why });
+    }
+}
+
 impl Handler<Remind> for JournalBird {
     type Result = ();
 
@@ -214,6 +295,7 @@ impl Handler<Read> for JournalBird {
             title: self.title.clone(),
             nest: self.nest.clone(),
             lines: self.lines.read().values().cloned().collect(),
+            index: self.index.iter().flat_map(|it| it.read().clone().into_keys()).collect(),
             outbox: self.state.outbox_len(),
             reminders: self.state.reminders().len(),
             reminded,

@@ -272,6 +272,13 @@ pub enum JournalCommand {
         /// The text. If it comes back, the sender adds it after `returned: `.
         line: String,
     },
+    /// Make the bird send a message to this one, whose method refuses it. Releases ignore it instead.
+    /// If it comes back, the sender adds the reason as a line.
+    Offer(String),
+    /// Make the bird add its title to this one, with a message that never gives up. No release can.
+    Deliver(String),
+    /// Add a line, and put it into a named map, too. No release can.
+    Index(String),
     /// Make the bird set a periodic reminder with this value.
     Remind(String),
     /// Make a fresh read. Result: `Journal`.
@@ -291,6 +298,8 @@ pub struct Journal {
     pub nest: String,
     /// The values of its map.
     pub lines: Vec<String>,
+    /// The keys of its named map.
+    pub index: Vec<String>,
     /// Number of messages in its outbox.
     pub outbox: usize,
     /// Number of its reminders.

@@ -2,7 +2,9 @@
 //! outboxes, maps, reminders, feeds, and names that are used again. Needs version 0.1.2 or later.
 //!
 //! - `pair`: the two nests.
+//! - `format_3`: what version 0.1.2 can't read, and methods that fail.
 
+mod format_3;
 mod pair;
 
 use flock_actix::{CallError, FollowError};

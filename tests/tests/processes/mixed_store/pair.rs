@@ -4,6 +4,8 @@ use std::collections::BTreeSet;
 use std::fmt::Debug;
 use std::time::Duration;
 
+use flock_actix::BirdName;
+use flock_actix::store::{Bytes, Row, StoreSource};
 use flock_tests::protocol::{Command, Journal, JournalCommand, Orders};
 use flock_tests::{Build, Nests, eventually, released_nest};
 use harness::{Postgres, TempDir};
@@ -22,10 +24,19 @@ pub(super) struct Pair {
 /// Runs a test on a new SQLite file and on a new PostgreSQL database, with the names of the two
 /// nests in each order. No nest runs at first.
 pub(super) fn both_ways_on_each_store(test: impl Fn(Pair, &str, &str)) {
+    in_orders(&[BOTH, [BOTH[1], BOTH[0]]], test);
+}
+
+/// Runs a test once on each kind of store.
+pub(super) fn on_each_store(test: impl Fn(Pair)) {
+    in_orders(&[BOTH], |pair, _, _| test(pair));
+}
+
+fn in_orders(orders: &[[&str; 2]], test: impl Fn(Pair, &str, &str)) {
     released_nest();
     let folder = TempDir::new().unwrap();
     let server = Postgres::is_installed().then(|| Postgres::start().unwrap());
-    for (one, other) in BOTH.into_iter().zip(BOTH.into_iter().rev()) {
+    for [one, other] in orders {
         let mut stores = vec![format!("sqlite:{}", folder.path().join(one).display())];
         if let Some(server) = &server {
             server.query(&format!("CREATE DATABASE postgres_{one}")).unwrap();
@@ -100,6 +111,17 @@ impl Pair {
     #[track_caller]
     pub(super) fn post(&self, nest: &str, from: &str, to: &str, line: &str) {
         self.tell(nest, from, JournalCommand::Post { to: to.into(), line: line.into() });
+    }
+
+    /// Reads a bird's row and entries from the store.
+    pub(super) fn stored(&self, bird: &str) -> (Row, Vec<(Bytes, Bytes)>) {
+        actix::System::new().block_on(async {
+            let store = StoreSource::from(&self.store).into_store().unwrap();
+            let (flock, names) = ("flock-tests", [BirdName::new(bird).unwrap()]);
+            store.open().await.unwrap();
+            let row = store.load(flock, &names).await.unwrap().remove(0);
+            (row, store.entries(flock, &names[0], &[], 100).await.unwrap())
+        })
     }
 
     /// Repeats a command until its result is `wanted`.
