@@ -51,6 +51,11 @@ pub enum Rule {
     Followed,
     /// After the store has lost commits, birds and followers return to what it has.
     Forgotten,
+    /// No answer shows anything of a method's turn that was undone, and nothing of it is stored.
+    Unseen,
+    /// A method's turn that was answered with `Ok` is stored once, and so are the turns of its reminder
+    /// and its messages. One with an unknown outcome may have left nothing instead.
+    Whole,
 }
 
 /// What the checker has found.
@@ -178,7 +183,7 @@ fn by_number<'a>(entries: &[&'a RecordedCall]) -> HashMap<u64, &'a RecordedCall>
 
 impl Rule {
     /// All rules.
-    pub const ALL: [Self; 15] = [
+    pub const ALL: [Self; 17] = [
         Self::Kept,
         Self::Once,
         Self::Sent,
@@ -194,6 +199,8 @@ impl Rule {
         Self::Reused,
         Self::Followed,
         Self::Forgotten,
+        Self::Unseen,
+        Self::Whole,
     ];
 }
 
@@ -216,6 +223,8 @@ impl fmt::Display for Rule {
             Self::Reused => "names whose next bird is missing or has a wrong state",
             Self::Followed => "followers that disagree with the stored list",
             Self::Forgotten => "lost commits that are still in use",
+            Self::Unseen => "traces of undone turns",
+            Self::Whole => "kept turns with a part that is missing or repeated",
         })
     }
 }

@@ -12,6 +12,7 @@ use rand::rngs::Xoshiro256PlusPlus;
 use rand::{RngExt as _, SeedableRng as _};
 
 use crate::cluster::{Cluster, PLACES};
+use crate::filing::{Filing, Reply};
 use crate::history::{History, RecordedCall};
 use crate::landlord::Tenancy;
 use crate::nest::{Nest, Pending, lock};
@@ -71,6 +72,10 @@ impl<'a> Clients<'a> {
                 let random = Xoshiro256PlusPlus::seed_from_u64(seeds.random());
                 scope.spawn(move || self.keep_calling(place, has_keys, random));
             }
+            for place in PLACES {
+                let random = Xoshiro256PlusPlus::seed_from_u64(seeds.random());
+                scope.spawn(move || self.keep_filing(place, random));
+            }
             for _ in 0..LANDLORDS {
                 let random = Xoshiro256PlusPlus::seed_from_u64(seeds.random());
                 scope.spawn(move || self.keep_letting(random));
@@ -87,6 +92,20 @@ impl<'a> Clients<'a> {
                 call if call.work.action == Action::Read => self.transfer(places, &mut random),
                 call => self.call_with_key(places, Call { way: Way::Keyed, ..call }),
             }
+            thread::sleep(Duration::from_millis(random.random_range(0..PAUSE_MS)));
+        }
+    }
+
+    fn keep_filing(&self, place: usize, mut random: Xoshiro256PlusPlus) {
+        while !self.is_over.load(Ordering::Relaxed) {
+            let filing = Filing::random(self.new_number(), &mut random);
+            let places = place..=place + usize::from(filing.is_keyed);
+            let replies = places.map(|place| {
+                let reply = self.cluster.nest(place % PLACES.len()).ask(&Order::File(filing));
+                reply.unwrap_or_else(|why| Reply::Unknown(why.to_string()))
+            });
+            let replies = replies.collect();
+            lock(&self.history).filings.push((filing, replies));
             thread::sleep(Duration::from_millis(random.random_range(0..PAUSE_MS)));
         }
     }

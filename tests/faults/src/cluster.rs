@@ -1,16 +1,20 @@
 //! The nests and their store. Each nest has a place, which its successor takes over. The nests get
 //! no seeds: they find each other through the store.
 
+use std::ops::Range;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 
 use anyhow::{Context as _, Result, anyhow, ensure};
 use harness::{Postgres, TempDir, retry};
+use serde::de::DeserializeOwned;
 
 use crate::Plan;
+use crate::filing::Files;
 use crate::nest::{Nest, lock};
 use crate::protocol::{
-    ACCOUNTS, BIRDS, Book, FOLLOWED, Link, Order, Settings, Sighting, Tally, View, is_resident,
+    ACCOUNTS, BIRDS, Book, CLERKS, FOLLOWED, Link, Order, Settings, Sighting, Tally, View,
+    is_resident,
 };
 
 pub(crate) const PLACES: [usize; 3] = [0, 1, 2];
@@ -202,16 +206,26 @@ impl Cluster {
 
     /// Reads each account's book through the first nest, after all outboxes have become empty.
     pub(crate) fn settled_books(&self) -> Result<Vec<Book>> {
-        let read = || {
-            (0..ACCOUNTS)
-                .map(|account| self.insist(&Order::Book(account)))
-                .collect::<Result<Vec<_>>>()
-        };
+        self.settled(0..ACCOUNTS, Order::Book)
+    }
+
+    /// Reads each clerk's files in the same way, after all reminders have fired, too.
+    pub(crate) fn settled_files(&self) -> Result<Vec<Files>> {
+        self.settled(CLERKS, Order::Files)
+    }
+
+    /// Asks twice, because a bird that has settled may still get a message from a later one.
+    fn settled<T: DeserializeOwned>(
+        &self,
+        birds: Range<usize>,
+        order: fn(usize) -> Order,
+    ) -> Result<Vec<T>> {
+        let read = || birds.clone().map(|it| self.insist(&order(it))).collect::<Result<Vec<_>>>();
         read().and_then(|_| read())
     }
 
     /// Repeats an order to the first nest until it succeeds.
-    pub(crate) fn insist<T: serde::de::DeserializeOwned>(&self, order: &Order) -> Result<T> {
+    pub(crate) fn insist<T: DeserializeOwned>(&self, order: &Order) -> Result<T> {
         retry(|| self.nest(0).ask::<Result<T, String>>(order)?.map_err(|why| anyhow!(why)))
             .with_context(|| format!("{order:?} keeps failing"))
     }

@@ -4,8 +4,9 @@ use std::collections::BTreeMap;
 
 use crate::cluster::Store;
 use crate::faults::Fault;
+use crate::filing::{Ending, Files, Reply, Step};
 use crate::history::{History, RecordedCall};
-use crate::protocol::{ACCOUNTS, Action, Kind, Letting, Outcome, Tally, Way};
+use crate::protocol::{ACCOUNTS, Action, BIRDS, CLERKS, Kind, Letting, Outcome, Tally, Way};
 
 const MIN_ACKNOWLEDGED: u64 = 1000;
 
@@ -66,7 +67,7 @@ impl Coverage {
         all.show("starts of a name after its deletion", starts_after(Letting::Delete), MIN_EACH);
         let missed = history.tenancies.iter().map(|it| it.missed).sum();
         all.show("calls that missed such a bird during a freeze or a cut", missed, 0);
-        let events = history.sightings.iter().filter(|it| it.is_event).count();
+        let events = history.sightings.iter().filter(|it| it.is_event && it.bird < BIRDS).count();
         all.show("events that followers got", events as u64, 10 * MIN_EACH);
         all.show("commits whose confirmation was lost", tally.lost_confirmations, 1);
         all.show("idle ends", tally.idle_ends, 1);
@@ -87,6 +88,42 @@ impl Coverage {
             }
         }
         all
+    }
+
+    /// Adds what has happened to the clerks, which have stored these `files`.
+    pub(crate) fn with_clerks(mut self, history: &History, files: &[Files]) -> Self {
+        let with = |is_it: fn(&Reply) -> bool| {
+            history.filings.iter().filter(move |it| it.1.iter().any(is_it)).map(|it| it.0)
+        };
+        let kept = with(|it| matches!(it, Reply::Ok(_)));
+        self.show("kept turns of methods", kept.clone().count() as u64, 5 * MIN_EACH);
+        self.show(
+            "… of them with a key",
+            kept.clone().filter(|it| it.is_keyed).count() as u64,
+            MIN_EACH,
+        );
+        let failing = kept.filter(|it| it.fails_at_first).count() as u64;
+        self.show("… of them whose reminder and receiver failed at first", failing, MIN_EACH);
+        let returned = files.iter().flat_map(|it| Step::Returned.filings(&it.list));
+        self.show("messages that came back after an `Err`", returned.count() as u64, 1);
+        let undone = with(|it| matches!(it, Reply::Err(_) | Reply::OverLimit));
+        for ending in Ending::FAILURES {
+            for (is_keyed, how) in [(false, "without"), (true, "with")] {
+                let these =
+                    undone.clone().filter(|it| (it.ending, it.is_keyed) == (ending, is_keyed));
+                self.show(
+                    &format!("undone turns {how} a key ({ending:?})"),
+                    these.count() as u64,
+                    1,
+                );
+            }
+        }
+        let repeats =
+            history.filings.iter().filter(|it| matches!(it.1[..], [Reply::Err(_), Reply::Err(_)]));
+        self.show("keyed calls that got their `Err` twice", repeats.count() as u64, MIN_EACH);
+        let events = history.sightings.iter().filter(|it| it.is_event && CLERKS.contains(&it.bird));
+        self.show("events that followers got from methods", events.count() as u64, 5 * MIN_EACH);
+        self
     }
 
     fn show(&mut self, what: &str, count: u64, least: u64) {

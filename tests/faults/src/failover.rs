@@ -9,7 +9,7 @@ use crate::check::{Findings, Rule};
 use crate::cluster::{Cluster, PLACES};
 use crate::nest::lock;
 use crate::protocol::{
-    ACCOUNTS, Action, BIRDS, Book, Call, Link, Order, Outcome, Transfer, View, Way,
+    ACCOUNTS, Action, BIRDS, Book, CLERKS, Call, Link, Order, Outcome, Transfer, View, Way,
 };
 
 const TABLES: [&str; 4] = ["flock_birds", "flock_entries", "flock_receipts", "flock_nests"];
@@ -29,6 +29,7 @@ pub(crate) fn check(
 ) -> Result<()> {
     PLACES[1..].iter().try_for_each(|place| cluster.refill(*place, false))?;
     cluster.wait_for_flock(&PLACES)?;
+    let clerk = cluster.list(CLERKS.start)?;
     // A nest in doubt compares its rows anyway.
     cluster.wait_for_trust()?;
     cluster.execute(
@@ -41,7 +42,8 @@ pub(crate) fn check(
     go_back(cluster)?;
 
     // The followers come first, because a call might make their birds notice.
-    let forgotten = cluster.wait_for_followers(|bird| Ok(View::of(&lists[bird])));
+    let forgotten =
+        cluster.wait_for_followers(|bird| Ok(View::of(lists.get(bird).unwrap_or(&clerk))));
     if let Err(why) = forgotten.and_then(|()| wait_for_lists(cluster, lists)) {
         findings.add(Rule::Forgotten, why);
     }

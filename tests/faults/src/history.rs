@@ -5,6 +5,7 @@ use std::fmt;
 use std::ops::Range;
 use std::time::Duration;
 
+use crate::filing::{Filing, Reply};
 use crate::landlord::Tenancy;
 use crate::protocol::{Action, Call, Outcome, Sighting, Transfer, View, Way};
 
@@ -17,6 +18,8 @@ pub(crate) struct History {
     pub(crate) repeats: Vec<(RecordedCall, Outcome)>,
     /// Each transfer, and whether it was acknowledged.
     pub(crate) transfers: Vec<(Transfer, bool)>,
+    /// Each call to a clerk, with the reply to each attempt.
+    pub(crate) filings: Vec<(Filing, Vec<Reply>)>,
     pub(crate) tenancies: Vec<Tenancy>,
     pub(crate) sightings: Vec<Sighting>,
 }

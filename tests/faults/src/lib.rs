@@ -4,12 +4,14 @@
 //! are real processes. Meanwhile one fault follows another. At the end all nests are killed, a new
 //! nest reads the lists from the store, and a checker compares them with what the clients were told.
 //! Some appends have keys, some reads are fresh, and other clients transfer money through outboxes.
-//! Yet others follow birds, or use names again. Last of all, the store loses its newest commits.
+//! Yet others follow birds, use names again, or call methods that fail. Last of all, the store
+//! loses its newest commits.
 //!
 //! In the nests:
 //!
 //! - `birds`: the birds, with a handler for each kind of result. `accounts`: those with money.
-//!   `tenants`: those that are stopped and deleted.
+//!   `tenants`: those that are stopped and deleted. `clerks`: those with methods, whose turns
+//!   `filing` defines.
 //! - `followers`: follow birds. `store_link`: the way to the store, which can fail.
 //! - `stall`: holds up the control thread.
 //! - `nest_program`: executes the orders that `protocol` defines.
@@ -20,18 +22,21 @@
 //! - `clients`: make the calls, and write the `history`. `landlord`: the client of a tenant.
 //! - `faults`: what happens to the cluster. `failover`: the last fault, and its checks.
 //! - `check`: whether the history is one that durable birds allow. `linearizable`: asks a checker that
-//!   this project didn't write. `audit`: whether the money adds up.
+//!   this project didn't write. `audit`: whether the money adds up. `replay`: whether the clerks'
+//!   turns are whole or undone.
 //! - `coverage`: whether enough has happened for that to mean something.
 
 mod accounts;
 mod audit;
 mod birds;
 mod check;
+mod clerks;
 mod clients;
 mod cluster;
 mod coverage;
 mod failover;
 mod faults;
+mod filing;
 mod followers;
 mod history;
 mod landlord;
@@ -39,6 +44,7 @@ mod linearizable;
 mod nest;
 pub mod nest_program;
 mod protocol;
+mod replay;
 mod stall;
 mod store_link;
 mod tenants;
@@ -94,11 +100,14 @@ pub fn run(plan: &Plan, progress: &dyn Fn(&str)) -> anyhow::Result<Verdict> {
     progress("reading the lists from the store");
     let lists = cluster.stored_lists().context("the lists can't be read at the end")?;
     let books = cluster.settled_books().context("the outboxes don't become empty")?;
+    let files = cluster.settled_files().context("the clerks don't come to rest")?;
     history.sightings = cluster.take_sightings();
-    let coverage = Coverage::new(&history, plan.store, &happened, tally);
+    let coverage =
+        Coverage::new(&history, plan.store, &happened, tally).with_clerks(&history, &files);
     let mut findings = check::check(&history, &lists);
     linearizable::check(&history, &lists, &mut findings);
     audit::check(&history.transfers, &books, &mut findings);
+    replay::check(&history, &files, &mut findings);
     followed.unwrap_or_else(|why| findings.add(Rule::Followed, why));
     progress("the store loses its newest commits");
     failover::check(&cluster, &lists, &history.transfers, &mut findings)

@@ -15,8 +15,12 @@ use crate::birds::{
     Answer, Atomic, InActorFuture, InFuture, ORDERED_PANIC, Plain, Resident, SUPERSEDED, Sleeper,
     Whole,
 };
+use crate::clerks::{Clerk, ClerkCalls as _};
+use crate::filing::{Filing, Reply};
 use crate::followers::Followers;
-use crate::protocol::{Call, FOLLOWED, Kind, Order, Outcome, Settings, Tally, Way, is_resident};
+use crate::protocol::{
+    CLERKS, Call, FOLLOWED, Kind, Order, Outcome, Settings, Tally, Way, is_resident,
+};
 use crate::stall;
 use crate::store_link::StoreLink;
 use crate::tenants::{self, Tenant};
@@ -64,9 +68,11 @@ async fn join(settings: &Settings, link: &StoreLink, followers: &Followers) -> R
     }
     let nest = nest.species::<Sleeper>().idle_after::<Sleeper>(IDLE_AFTER);
     let nest = nest.species::<Tenant>().idle_after::<Tenant>(DEADLINE);
+    let nest = nest.species::<Clerk>().idle_after::<Clerk>(IDLE_AFTER);
     let flock = nest.species::<Account>().join().await?;
     for bird in FOLLOWED {
         match is_resident(bird) {
+            _ if CLERKS.contains(&bird) => followers.add(bird, clerk(&flock, bird)),
             true => followers.add(bird, resident(&flock, bird)),
             false => followers.add(bird, sleeper(&flock, bird)),
         }
@@ -94,6 +100,7 @@ async fn execute(flock: &Flock, link: &StoreLink, followers: &Followers, order: 
             json!(as_text(flock.start_or_get::<Resident>(&name, bird).await.map(drop)))
         }
         Order::List(bird) => json!(as_text(match is_resident(bird) {
+            _ if CLERKS.contains(&bird) => clerk(flock, bird).whole(Whole).await,
             true => resident(flock, bird).send(Whole).await,
             false => sleeper(flock, bird).send(Whole).await,
         })),
@@ -102,6 +109,8 @@ async fn execute(flock: &Flock, link: &StoreLink, followers: &Followers, order: 
             json!(as_text(call.once(transfer.id.to_le_bytes()).deadline(DEADLINE).await).flatten())
         }
         Order::Book(id) => json!(as_text(account(flock, id).send(Show).fresh().await).flatten()),
+        Order::File(filing) => json!(file(flock, filing).await),
+        Order::Files(id) => json!(as_text(clerk(flock, id).settled_files().await).flatten()),
         Order::Let(name, letting) => json!(tenants::execute(flock, &name, letting).await),
         Order::Sightings => json!(followers.sightings()),
         Order::Shown(bird) => json!(followers.shown(bird)),
@@ -114,12 +123,7 @@ async fn execute(flock: &Flock, link: &StoreLink, followers: &Followers, order: 
             Value::Null
         }
         Order::RowsRead => json!(link.residents_read()),
-        Order::Members => {
-            let up = flock.nests().await.into_iter().filter(|nest| nest.state == NestState::Up);
-            let mut names: Vec<_> = up.map(|nest| nest.name.to_string()).collect();
-            names.sort_unstable();
-            json!(names)
-        }
+        Order::Members => json!(members(flock).await),
         Order::Tally => json!(Tally {
             idle_ends: flock.counters().await.idle_ends,
             superseded: SUPERSEDED.load(Ordering::Relaxed),
@@ -145,6 +149,13 @@ async fn execute(flock: &Flock, link: &StoreLink, followers: &Followers, order: 
     }
 }
 
+async fn members(flock: &Flock) -> Vec<String> {
+    let up = flock.nests().await.into_iter().filter(|nest| nest.state == NestState::Up);
+    let mut names: Vec<_> = up.map(|nest| nest.name.to_string()).collect();
+    names.sort_unstable();
+    names
+}
+
 fn resident(flock: &Flock, bird: usize) -> BirdRef<Resident> {
     flock.bird(&format!("resident-{bird}")).expect("the name is valid")
 }
@@ -155,6 +166,10 @@ fn sleeper(flock: &Flock, bird: usize) -> BirdRef<Sleeper> {
 
 fn account(flock: &Flock, id: usize) -> BirdRef<Account> {
     flock.by_id::<Account>(id).expect("the name is valid")
+}
+
+fn clerk(flock: &Flock, id: usize) -> BirdRef<Clerk> {
+    flock.by_id::<Clerk>(id).expect("the name is valid")
 }
 
 fn as_text<T>(result: Result<T, impl ToString>) -> Result<T, String> {
@@ -188,6 +203,23 @@ async fn send<B: Durable + Hears<M>, M: Wire>(
             let routed = flock.router().send(flock_actix::Call::new(bird, message)).await;
             routed.unwrap_or(Err(CallError::Leaving))
         }
+    }
+}
+
+async fn file(flock: &Flock, filing: Filing) -> Reply {
+    let call = clerk(flock, filing.clerk).file(filing);
+    let result = match filing.is_keyed {
+        true => call.once(filing.id.to_le_bytes()).deadline(DEADLINE).await,
+        false => call.deadline(DEADLINE).await,
+    };
+    match result {
+        Ok(answer) => answer.map_or_else(Reply::Err, Reply::Ok),
+        Err(CallError::NotEncodable(_)) => Reply::OverLimit,
+        Err(error) => match outcome(Err(error)) {
+            Outcome::Refused(why) => Reply::Refused(why),
+            Outcome::Unknown(why) => Reply::Unknown(why),
+            other => Reply::Wrong(format!("{other:?}")),
+        },
     }
 }
 

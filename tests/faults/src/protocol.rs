@@ -4,9 +4,12 @@
 //! the nest answers with that number and the order's result.
 
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
+use std::ops::Range;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
+
+use crate::filing::Filing;
 
 /// The birds are numbered from 0.
 pub(crate) const BIRDS: usize = 48;
@@ -17,8 +20,11 @@ pub(crate) const fn is_resident(bird: usize) -> bool {
     bird.is_multiple_of(2)
 }
 
-/// Each nest follows these birds: a busy and a quiet one of each species.
-pub(crate) const FOLLOWED: [usize; 4] = [0, 1, BIRDS - 2, BIRDS - 1];
+/// The numbers of the clerks follow those of the birds.
+pub(crate) const CLERKS: Range<usize> = BIRDS..BIRDS + 12;
+
+/// Each nest follows these birds: a busy and a quiet one of each species, and the busy clerk.
+pub(crate) const FOLLOWED: [usize; 5] = [0, 1, BIRDS - 2, BIRDS - 1, CLERKS.start];
 
 /// The accounts are numbered from 0. The account with this number doesn't exist.
 pub(crate) const ACCOUNTS: usize = 12;
@@ -37,12 +43,16 @@ pub(crate) enum Order {
     Call(Call),
     /// Starts this resident. Gives a `Result<(), String>`.
     Start(usize),
-    /// Gives the whole list of this bird, as a `Result<Vec<u64>, String>`.
+    /// Gives the whole list of this bird or clerk, as a `Result<Vec<u64>, String>`.
     List(usize),
     /// Gives a `Result<(), String>`.
     Transfer(Transfer),
     /// Gives the [`Book`] of this account if its outbox is empty, as a `Result<Book, String>`.
     Book(usize),
+    /// Gives a `Reply`.
+    File(Filing),
+    /// Gives what this clerk has if no message or reminder is left, as a `Result<Files, String>`.
+    Files(usize),
     /// Does something with the tenant of this name. Gives a [`Told`].
     Let(String, Letting),
     /// Gives each [`Sighting`] so far.

@@ -1,0 +1,141 @@
+//! A durable species with methods. Its turns change all that a turn can change, and many then fail.
+
+use std::collections::BTreeSet;
+use std::sync::Mutex;
+use std::time::Duration;
+
+use flock_actix::{
+    Due, Feed, Flock, Hatch, MethodError, Publishes, Stored, StoredMap, Undelivered, species,
+};
+use serde::{Deserialize, Serialize};
+
+use crate::birds::Whole;
+use crate::filing::{Edit, Ending, Files, Filing, Glance, Step, edits, neighbour};
+use crate::nest::lock;
+use crate::protocol::View;
+
+/// The numbers of the later steps that have returned `Err` in this process.
+static FAILED: Mutex<BTreeSet<u64>> = Mutex::new(BTreeSet::new());
+
+/// Long enough for other turns to come between.
+const REMIND_AFTER: Duration = Duration::from_millis(50);
+
+#[derive(Hatch)]
+pub(crate) struct Clerk {
+    state: Stored<State>,
+    unnamed: StoredMap<String, u64>,
+    // One name begins with the other, and clearing either must leave the other alone.
+    #[hatch(map = "file")]
+    first: StoredMap<String, u64>,
+    #[hatch(map = "files")]
+    second: StoredMap<String, u64>,
+    feed: Feed<Self>,
+    flock: Flock,
+}
+
+#[derive(Default, Serialize, Deserialize)]
+struct State {
+    list: Vec<u64>,
+    ballast: String,
+}
+
+impl Publishes for Clerk {
+    type Event = u64;
+    type Presence = ();
+}
+
+#[species("clerk", id = usize)]
+impl Clerk {
+    pub(crate) fn file(&mut self, filing: Filing) -> Result<Glance, Glance> {
+        let glance = Glance::new(
+            View::of(&self.state.read().list),
+            [&self.unnamed.read(), &self.first.read(), &self.second.read()],
+        );
+        self.begin(filing).and(Ok(glance)).or(Err(glance))
+    }
+
+    fn remember(&mut self, due: Due<Filing>) -> Result<(), MethodError> {
+        self.follow_up(Step::Reminded, due.value)
+    }
+
+    #[message(type = Receive)]
+    fn receive(&mut self, filing: Filing, ballast: String) -> Result<(), MethodError> {
+        drop(ballast);
+        self.follow_up(Step::Received, filing)
+    }
+
+    fn take_back(&mut self, back: Undelivered<Receive>) -> Result<(), MethodError> {
+        self.follow_up(Step::Returned, back.message.filing)
+    }
+
+    #[message(type = Accept)]
+    fn accept(&mut self, filing: Filing) -> Result<(), MethodError> {
+        self.follow_up(Step::Delivered, filing)
+    }
+
+    pub(crate) fn whole(&self, #[message] _whole: Whole) -> Vec<u64> {
+        self.state.read().list.clone()
+    }
+
+    pub(crate) fn settled_files(&self) -> Result<Files, String> {
+        let maps = [&self.unnamed, &self.first, &self.second].map(|it| it.read().clone());
+        match (self.state.outbox_len(), self.state.reminders().len()) {
+            (0, 0) => Ok(Files { list: self.state.read().list.clone(), maps }),
+            (messages, due) => Err(format!("{messages} messages and {due} reminders are left")),
+        }
+    }
+}
+
+impl Clerk {
+    fn begin(&mut self, filing: Filing) -> Result<(), MethodError> {
+        self.write(Step::Called.number(filing.id));
+        if filing.ending != Ending::Ok {
+            self.cancel_reminders();
+        }
+        let next = self.flock.by_id::<Self>(neighbour(filing.clerk))?;
+        self.state.remind_with(&filing.id.to_string(), REMIND_AFTER, &filing)?;
+        self.state.send(&next, Receive { filing, ballast: String::new() })?;
+        self.state.deliver(&next, Accept { filing })?;
+        match filing.ending {
+            Ending::Ok => {}
+            Ending::Err => return Err("the call asked for an error".into()),
+            Ending::FullOutbox => loop {
+                self.state.send(&next, Receive { filing, ballast: "x".repeat(60_000) })?;
+            },
+            Ending::LargeState => self.state.write().ballast = "x".repeat(1 << 20),
+            Ending::LongKey => _ = self.second.insert("x".repeat(512), 0),
+        }
+        Ok(())
+    }
+
+    fn follow_up(&mut self, step: Step, filing: Filing) -> Result<(), MethodError> {
+        let number = step.number(filing.id);
+        self.write(number);
+        if filing.fails_at_first && lock(&FAILED).insert(number) {
+            self.cancel_reminders();
+            return Err("this is the first attempt".into());
+        }
+        Ok(())
+    }
+
+    fn write(&mut self, number: u64) {
+        self.state.write().list.push(number);
+        self.feed.publish(&number);
+        let maps = [&mut self.unnamed, &mut self.first, &mut self.second];
+        for (edit, map, key) in edits(number) {
+            match edit {
+                Edit::Insert => _ = maps[map].insert(key, number),
+                Edit::Add => maps[map].get_mut(&key).into_iter().for_each(|mut it| *it += number),
+                Edit::Remove => _ = maps[map].remove(&key),
+                Edit::Clear => maps[map].clear(),
+            }
+        }
+    }
+
+    /// Only turns that will fail do this, so all reminders must fire nevertheless.
+    fn cancel_reminders(&mut self) {
+        for reminder in self.state.reminders() {
+            self.state.cancel_reminder(&reminder.name);
+        }
+    }
+}
