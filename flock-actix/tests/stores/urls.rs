@@ -56,6 +56,8 @@ fn a_malformed_url_is_refused_with_the_cause() {
         ("postgres://localhost/db?sslmode=verify-ca&sslrootcert=system", "`sslrootcert=FILE`"),
         ("postgres://localhost/db?sslmode=require&sslrootcert=system", "verify-full"),
         ("postgres://localhost/db?sslcert=a.pem", "`sslkey`"),
+        ("postgres://localhost/db?pgbouncer=true?sslmode=verify-full", "Separate options"),
+        ("host=localhost;uid=ada;pwd=hunter2", "in a host"),
         ("postgres://localhost/db?port=1,2", "numbers of hosts and ports"),
     ] {
         assert_fails(StoreSource::from(url).into_store(), StoreErrorKind::Misconfigured, words);

@@ -76,6 +76,12 @@ impl Logins {
         {
             return Err("it names another server or database. Restart the nest to use that".into());
         }
+        if new.tls != settings.tls
+            || new.config.get_channel_binding() != settings.config.get_channel_binding()
+            || new.schema != settings.schema
+        {
+            return Err("it has other options for security, or another schema. Restart the nest to use them".into());
+        }
         *lock(&self.latest) = new.login;
         Ok(())
     }

@@ -178,7 +178,11 @@ impl Options {
 
     /// Refuses the options that nobody has taken, and returns the warnings.
     pub(super) fn finish(mut self) -> Result<Vec<String>, Mistake> {
-        self.given.retain(|key, _| !WITHOUT_EFFECT.contains(&key.as_str()));
+        let ignored = self.given.extract_if(.., |key, _| WITHOUT_EFFECT.contains(&key.as_str()));
+        // Its value may have swallowed an option that asks for security.
+        if let Some((name, _)) = ignored.map(|(_, it)| it).find(|(_, value)| value.contains('=')) {
+            return Err(format!("has a `=` in the value of `{name}`. Separate options with `&`"));
+        }
         for (key, remedy) in UNSUPPORTED {
             if let Some((name, _)) = self.given.remove(key).filter(|(_, it)| !it.is_empty()) {
                 return Err(format!("asks for `{name}`, which Flock doesn't support. {remedy}"));

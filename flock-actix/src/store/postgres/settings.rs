@@ -167,6 +167,12 @@ fn servers(options: &mut Options, has_database: bool) -> Result<Vec<Server>, Mis
     if hosts.is_empty() || hosts.iter().any(String::is_empty) {
         return Err("has no host".into());
     }
+    // A host is logged and looked up, so it must not hold a password.
+    if hosts.iter().any(|host| !host.starts_with('/') && host.contains(['@', ';', '='])) {
+        return Err(
+            "has `@`, `;` or `=` in a host. Separate the pairs of `KEY=VALUE` with spaces".into()
+        );
+    }
     if ports.len() > 1 && ports.len() != hosts.len() {
         return Err("has different numbers of hosts and ports".into());
     }

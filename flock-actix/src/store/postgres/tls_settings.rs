@@ -34,7 +34,7 @@ pub(super) enum Roots {
     File(PathBuf),
 }
 
-#[derive(Debug)]
+#[derive(Debug, PartialEq, Eq)]
 pub(super) struct TlsSettings {
     pub(super) mode: Mode,
     /// If there are roots, the server's certificate must lead to one, in every mode.
