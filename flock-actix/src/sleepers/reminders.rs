@@ -51,9 +51,9 @@ pub(super) async fn wake_when_due(pace: Arc<Pace>) {
         idle.extend(std::iter::from_fn(|| passes.try_join_next()).flatten());
         let queries: Vec<_> = idle.iter().map(|(species, _)| first_page(&pace, species)).collect();
         let poll = pace.storage.run(Operation::Read, |store, flock| store.any_due(flock, &queries));
-        if !queries.is_empty()
-            && let Ok(found) = poll.await
-        {
+        if !queries.is_empty() {
+            // After an error each species asks for itself, so that one damaged row can't stop the others.
+            let found = poll.await.unwrap_or_default();
             for (n, (species, mut woken)) in std::mem::take(&mut idle).into_iter().enumerate() {
                 if found.get(n) == Some(&false) {
                     idle.push((species, Woken::default()));
