@@ -82,6 +82,9 @@ async fn a_new_file_is_logged_and_closed_to_others_and_has_the_released_header()
     let (dir, path) = new_path();
     let existing = format!("{}?mode=rw", url(&path));
     assert_refused(&existing, "it doesn't exist").await;
+    fs::write(&path, "").unwrap();
+    assert_refused(&existing, "it holds no store").await;
+    fs::remove_file(&path).unwrap();
     let _store = open(&url(&path)).await;
     until_logged(&["created a new, empty store", path.to_str().unwrap()]).await;
     let files = fs::read_dir(dir.path()).unwrap().map(|file| file.unwrap().metadata().unwrap());

@@ -110,6 +110,11 @@ fn connect(location: &Location, role: Role) -> Result<Connection, Failure> {
     db.busy_timeout(BUSY_LIMIT)?;
     // Before anything is written, so that a file that is refused stays as it is.
     let content = schema::inspect(&db)?;
+    if location.must_exist && content != Content::Store {
+        let text =
+            "it holds no store. Correct the path, or remove `?mode=rw` to create an empty store";
+        return Err(StoreError::misconfigured(text).into());
+    }
     db.execute_batch(SETTINGS)?;
     if role == Role::Writer {
         prepare_for_writes(&db)?;

@@ -14,7 +14,7 @@ use crate::store::StoreError;
 pub(super) struct Location {
     /// Absolute, so that a later change of the working directory doesn't matter.
     path: PathBuf,
-    must_exist: bool,
+    pub(super) must_exist: bool,
 }
 
 impl Location {
@@ -69,7 +69,7 @@ impl Location {
                 "it doesn't exist. Correct the path, or remove `?mode=rw` to create an empty store",
             ));
         }
-        open_or_create(&self.beside("-lock")).map_err(|why| match why.kind() {
+        open_or_create(&self.beside("-lock"), 0o660).map_err(|why| match why.kind() {
             ErrorKind::NotFound | ErrorKind::NotADirectory => StoreError::misconfigured(
                 "its folder doesn't exist. Create it, or correct the path",
             ),
@@ -81,7 +81,7 @@ impl Location {
     /// mode of this file.
     pub(super) fn create(&self) -> Result<(), StoreError> {
         if matches!(self.path.try_exists(), Ok(false)) {
-            open_or_create(&self.path).map_err(|why| refusal("create it", &why))?;
+            open_or_create(&self.path, 0o640).map_err(|why| refusal("create it", &why))?;
         }
         Ok(())
     }
@@ -127,10 +127,10 @@ fn slip(path: &str) -> Option<&'static str> {
     }
 }
 
-fn open_or_create(path: &Path) -> io::Result<File> {
+fn open_or_create(path: &Path, mode: u32) -> io::Result<File> {
     let mut options = File::options();
     #[cfg(unix)]
-    std::os::unix::fs::OpenOptionsExt::mode(&mut options, 0o640);
+    std::os::unix::fs::OpenOptionsExt::mode(&mut options, mode);
     options.create(true).append(true).read(true).open(path)
 }
 
