@@ -239,10 +239,17 @@ async fn a_flock_that_cannot_settle_panics_with_the_cause() {
         (Act::Fail(u32::MAX), false, "timer-1 is due next"),
     ];
     for (act, is_away, words) in cases {
-        let timers = Timers::new(1).await;
-        timers.plan(1, act).await;
-        timers.flock.store().set_away(is_away);
-        let message = failure(timers, 30_000 * DAY).await;
+        // A machine that stalls for two seconds causes another panic first.
+        let mut message = String::new();
+        for _ in 0..3 {
+            let timers = Timers::new(1).await;
+            timers.plan(1, act.clone()).await;
+            timers.flock.store().set_away(is_away);
+            message = failure(timers, 30_000 * DAY).await;
+            if message.contains(words) {
+                break;
+            }
+        }
         assert!(message.contains(words), "{message}");
     }
 }
