@@ -207,12 +207,12 @@ pub enum RequestError {
     )]
     OldNests,
     /// The bird already has 64 reminders. Nothing changed.
-    #[error("a bird can have at most {max} reminders; cancel some", max = flock_proto::MAX_REMINDERS)]
+    #[error("a bird can have at most {max} reminders; cancel some, or keep the deadlines in its state and set one reminder for the earliest", max = flock_proto::MAX_REMINDERS)]
     TooManyReminders,
     /// The species doesn't accept the message [`Reminder`](crate::Reminder), or
     /// [`Due`](crate::Due) with this type of value. Nothing was sent.
     #[error(
-        "the bird can't receive reminders; give it a method that takes `Reminder` (for a value: `Due<T>` with the value's type), or list such a `Handler` in `handlers(…)` or `bird!`"
+        "the bird can't receive reminders of this type; give it a method that takes `Reminder` (for a value: `Due<T>` with the value's type), or list such a `Handler` in `handlers(…)` or `bird!`"
     )]
     NoReminderHandler,
     /// The value of a reminder is too large or can't be encoded. Nothing changed.
