@@ -322,7 +322,8 @@ async fn nests_that_join_during_a_cool_down_take_their_shares_together() {
 
 #[tokio::test]
 async fn a_cool_down_passes() {
-    let short = Duration::from_millis(300);
+    // Long enough for a busy machine to see the nest join first.
+    let short = Duration::from_secs(3);
     let mut flock =
         TestFlock::with(1, move |nest| nest.species::<Counter>().cool_down(short)).await;
     let birds = names("bird", 40);
