@@ -468,9 +468,10 @@ macro_rules! bird {
                 <DemandProbe<$b>>::DEMAND
             };
             const NEEDS: $crate::store::Capabilities = {
-                use $crate::__private::{Otherwise, Probe};
-                let _ = <Probe<()> as Otherwise>::NEEDS;
-                <Probe<$b>>::NEEDS
+                // An imported name would hide a species of that name.
+                use $crate::__private::Otherwise as _;
+                let _ = <$crate::__private::Probe<()>>::NEEDS;
+                <$crate::__private::Probe<$b>>::NEEDS
             };
             const HANDLERS: &'static [$crate::__private::MessageHandler<Self>] = &[
                 $crate::__private::MessageHandler::new::<$crate::Chirp>(),
