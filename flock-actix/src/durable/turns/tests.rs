@@ -121,7 +121,7 @@ impl World {
 
 impl<'a> Instance<'a> {
     fn hatch(world: &'a mut World) -> Self {
-        let system = SystemClock { host: Default::default(), error: Arc::default() };
+        let system = SystemClock::default();
         let clocks = (Clock::start(&system), system);
         let storage =
             Storage::new("test".into(), (Arc::new(MemoryStore::new()), None), clocks, drop);
@@ -256,8 +256,8 @@ impl<'a> Instance<'a> {
             self.world.seen.insert("guard");
             kind = 5 + self.world.below(8);
         }
-        let mut texts = self.open.maps.iter().flat_map(BTreeMap::values).chain([&self.open.state]);
-        let fits = self.deletes || texts.all(|text| text.len() < MAX_BYTES);
+        let texts = self.open.maps.iter().flat_map(BTreeMap::values).chain([&self.open.state]);
+        let fits = texts.map(String::len).max() < Some(MAX_BYTES) || self.deletes;
         let kept = if self.deletes { "deleted" } else { "kept" };
         let (how, what) = match kind {
             4 => (End::Close { stops_bird: true }, "stop"),
