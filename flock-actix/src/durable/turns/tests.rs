@@ -281,7 +281,11 @@ impl<'a> Instance<'a> {
         match what {
             "kept" => self.sealed = self.open.clone(),
             "deleted" => self.sealed = Bird { outbox, receipts, ..Bird::default() },
-            "stop" => self.sealed.reminders.clear(),
+            "stop" => {
+                self.sealed.reminders.clear();
+                // The answers since the last commit wait for the stop, too.
+                self.fates.values_mut().flatten().for_each(|needs| *needs = self.machine.version());
+            }
             _ => {}
         }
         (self.open, self.deletes) = (self.sealed.clone(), false);
