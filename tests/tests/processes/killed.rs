@@ -105,11 +105,16 @@ fn twenty_restarts_under_one_name_leave_one_member() {
     let birds = names(60);
     let mut nests = Nests::of(NEST, 3);
     nests.start("nest-0", &birds);
+    let homes = nests.one_life_each(&birds, RECOVERY);
     for _ in 0..20 {
         nests.kill("nest-2");
         nests.join("nest-2");
     }
     nests.agree();
+    // A bird that moves back between two calls answers from two instances.
+    eventually(10 * RECOVERY, || {
+        (nests.homes(&birds)? == homes).then_some(()).ok_or("birds are still away".to_owned())
+    });
     nests.all_answer(&birds, RECOVERY);
     nests.one_life_each(&birds, RECOVERY);
 }
