@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use flock_actix::{CallError, Flock, Follow, Hatch, MethodError, Problem, species};
 
-use crate::bench::{Bench, Commits, HOUR, eventually, is_held, until_told};
+use crate::bench::{Bench, Commits, HOUR, PATIENCE, eventually, is_held, until_told};
 use crate::order::Op::*;
 use crate::order::{
     Contents, OrderCalls, Run, Show, contents, order, turn, until_outbox_is_empty, with_orders,
@@ -31,7 +31,8 @@ async fn an_error_or_a_limit_undoes_all_of_a_turn_and_nobody_else_notices() {
     }
     turn(&one, [Put(2)]).await.unwrap();
 
-    assert_eq!(follower.next().await, Some(Follow::Event(2.into())));
+    let event = tokio::time::timeout(PATIENCE, follower.next()).await;
+    assert_eq!(event, Ok(Some(Follow::Event(2.into()))));
     assert_eq!(bench.diary.lines("started").len(), 1);
     bench.flock.restart_all().await;
     assert_eq!(contents(&order(&bench, 1)).await, Contents::of(&[1, 2]));
