@@ -83,7 +83,7 @@ fn no_scenario_violates_an_invariant() {
 #[test]
 fn no_scenario_with_a_key_violates_an_invariant_and_traces_are_reproducible() {
     let mut all = Tally::default();
-    // In the last one, a nest whose clock is behind calls a sleeping bird under a reused name.
+    // In the last one, a call waits for a deleted bird whose name is reused beyond a partition.
     for seed in seeds(3).chain([1_356_012]) {
         let ScenarioResult { did, broken, .. } = run_with_key(seed);
         if let Some(broken) = broken {

@@ -375,11 +375,30 @@ impl StoredBird {
                     break;
                 }
             }
+            self.spare_calls_for_successor(birth).await;
         };
         tokio::select! {
             biased;
             () = mark => {}
             () = plane.cut_short() => {}
+        }
+    }
+
+    /// Beyond a partition, the name can get its next bird as soon as the row has ended. The calls that
+    /// wait here must then not be told that there is none.
+    async fn spare_calls_for_successor(&self, own: Option<Birth>) {
+        let Self { entry, storage, .. } = self;
+        if entry.with(|state| state.inbox.is_empty()) {
+            return;
+        }
+        if let Ok(Some(row)) = storage.load(&entry.name).await
+            && row.status == Status::Live
+            && Record::decode(&row.record).is_ok_and(|it| Some(it.birth) != own)
+        {
+            let calls =
+                entry.with(|state| state.withdraw(|inbox| inbox.take_if(|it| it.info().is_call)));
+            let reason = "another nest has started a new bird of this name".into();
+            fail_all(calls, &CallError::NotStored { reason });
         }
     }
 
