@@ -27,6 +27,6 @@ pub(crate) use crate::codec::digest::digest;
 pub(crate) use crate::codec::format::{Format, is_readable};
 pub(crate) use crate::codec::kept::{Kept, encode_args, keep};
 pub(crate) use crate::codec::read::decode;
-#[cfg(any(test, feature = "testing"))]
+#[cfg(any(test, all(feature = "testing", feature = "noise")))]
 pub(crate) use crate::codec::write::encode;
 pub(crate) use crate::codec::write::encode_for;
