@@ -147,8 +147,18 @@ impl Turns {
     }
 
     /// Ends the open turn. Returns the reason if its changes can't be stored.
-    #[inline]
+    #[inline(always)]
     pub(crate) fn end(&self, how: End) -> Option<String> {
+        // A call that only reads comes here three times, with nothing to seal.
+        if matches!(how, End::Keep) && !self.machine().is_dirty() {
+            self.machine().discards.next_turn();
+            return None;
+        }
+        self.end_in_machine(how)
+    }
+
+    #[inline(never)]
+    fn end_in_machine(&self, how: End) -> Option<String> {
         let outcome = self.machine.borrow_mut().end(&self.gate, how);
         match outcome {
             Outcome::Unstorable(why) => return Some(why),
@@ -206,7 +216,7 @@ impl Turns {
         }
         let outer = CURRENT.replace(Some(self.clone()));
         let polled = poll();
-        CURRENT.set(outer);
+        CURRENT.replace(outer);
         polled
     }
 

@@ -162,7 +162,6 @@ impl Machine {
         }
     }
 
-    #[inline(always)]
     pub(super) fn end(&mut self, gate: &Gate, how: End) -> Outcome {
         let outcome = match how {
             End::Close { stops_bird } => self.close(gate, stops_bird),
@@ -309,6 +308,7 @@ impl Machine {
         self.version
     }
 
+    #[inline]
     pub(super) const fn is_dirty(&self) -> bool {
         self.is_dirty
     }
