@@ -37,9 +37,10 @@ impl Flock {
         number: u64,
     ) -> Result<usize, RequestError> {
         let (from, to) = (BirdName::new(from)?, BirdName::new(to)?);
-        let storage = self.plane().storage.get().ok_or(RequestError::NoStore)?.clone();
+        let storage = self.storage()?;
         let (transport, (done, result)) = (self.plane().clone(), oneshot::channel());
-        // In a task of the nest, because the caller's runtime may have no timers.
+        // In a task of the nest, because the caller's runtime may have no timers. Not `run_detached`,
+        // which would go on to drop messages after the deadline.
         self.plane().spawn(async move {
             let within = transport.settings.call_deadline.saturating_add(WRITE_WITHIN);
             let resumed =

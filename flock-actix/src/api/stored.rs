@@ -104,7 +104,7 @@ impl Flock {
         record.map_err(RequestError::UnreadableState)
     }
 
-    fn storage(&self) -> Result<Arc<Storage>, RequestError> {
+    pub(super) fn storage(&self) -> Result<Arc<Storage>, RequestError> {
         self.plane().storage.get().cloned().ok_or(RequestError::NoStore)
     }
 

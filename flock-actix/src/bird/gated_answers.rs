@@ -54,7 +54,7 @@ pub(crate) fn finish_method<R: Serialize + DeserializeOwned + Send + 'static>(
     let is_kept = if let Some((claim, reply)) = answer_to.take_claim() {
         Claimed { claim, reply, since }.finish_method(turns, &answer, error)
     } else {
-        let ended = turns.end_call(if error.is_some() { End::Undo } else { End::KeepOrUndo });
+        let ended = turns.end_call(End::of_method(error.is_some()));
         let is_kept = error.is_none() && ended.is_ok();
         match ended {
             Ok(()) if is_stopping => hold(turns, since, answer_to, answer),

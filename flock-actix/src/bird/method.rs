@@ -33,7 +33,7 @@ pub fn handle_with<B: Hears<M>, M: Wire>(
     turns.end(End::Keep);
     let was_running = !ctx.state().stopping();
     let Returned { answer, error } = activity::handling(B::ID, || method(bird, message, ctx));
-    let how = if error.is_some() { End::Undo } else { End::KeepOrUndo };
+    let how = End::of_method(error.is_some());
     if let Some(why) = turns.end(how).or(error) {
         warn_of_unheard_error(B::SPECIES, B::NAME, &why);
         if was_running && ctx.state().stopping() {

@@ -1,6 +1,7 @@
 //! The inbox, the replies and the calls of the data plane, as `durable` sees them.
 
 use std::collections::BTreeSet;
+use std::fmt::Display;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -17,7 +18,6 @@ use crate::durable::calls::claims::Reply;
 use crate::durable::calls::terms::{TERMS, Wrapped};
 use crate::durable::outbox::attempts::{Answer, Transport};
 use crate::error::CallError;
-use crate::store::StoreError;
 
 impl Inbox for BirdEntry {
     fn counts(&self) -> (usize, u32) {
@@ -34,12 +34,12 @@ impl Inbox for BirdEntry {
         self.with(|state| state.inbox.iter().filter_map(key_of).collect())
     }
 
-    fn fail_calls(&self, need: Need, error: &StoreError) {
+    fn fail_calls(&self, need: Need, why: &dyn Display) {
         let fails = |it: &Envelope| {
             if need == Need::Row { it.info().is_call } else { it.wrapped().is_some() }
         };
         let calls = self.with(|state| state.withdraw(|inbox| inbox.take_if(fails)));
-        fail_all(calls, &CallError::NotStored { reason: error.to_string() });
+        fail_all(calls, &CallError::NotStored { reason: why.to_string() });
     }
 }
 

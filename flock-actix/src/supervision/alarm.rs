@@ -77,8 +77,7 @@ pub(super) fn fire<B: Bird>(
             outcome(task)
         }),
         Ok(Fired::Method(error)) => {
-            let error =
-                turns.end(if error.is_some() { End::Undo } else { End::KeepOrUndo }).or(error);
+            let error = turns.end(End::of_method(error.is_some())).or(error);
             if error.is_some() && ctx.state().stopping() {
                 turns.undo_stop();
             }

@@ -395,10 +395,7 @@ impl StoredBird {
             && row.status == Status::Live
             && Record::decode(&row.record).is_ok_and(|it| Some(it.birth) != own)
         {
-            let calls =
-                entry.with(|state| state.withdraw(|inbox| inbox.take_if(|it| it.info().is_call)));
-            let reason = "another nest has started a new bird of this name".into();
-            fail_all(calls, &CallError::NotStored { reason });
+            entry.fail_calls(Need::Row, &"another nest has started a new bird of this name");
         }
     }
 

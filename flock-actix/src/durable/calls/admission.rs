@@ -6,6 +6,7 @@
 //! receipt, which is looked up together with those of all others in the inbox.
 
 use std::collections::BTreeSet;
+use std::fmt::Display;
 use std::pin::Pin;
 use std::rc::Rc;
 use std::task::{Context, Poll};
@@ -34,7 +35,7 @@ pub(crate) trait Inbox {
     fn receipt_keys(&self) -> BTreeSet<Bytes>;
     /// Fails all calls for [`Need::Row`], and otherwise those with terms. Casts go on waiting, as nobody would
     /// learn of their loss.
-    fn fail_calls(&self, need: Need, error: &StoreError);
+    fn fail_calls(&self, need: Need, why: &dyn Display);
 }
 
 pub(crate) struct Admission {

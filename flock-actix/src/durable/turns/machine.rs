@@ -69,6 +69,12 @@ pub(crate) enum End {
     },
 }
 
+impl End {
+    pub(crate) const fn of_method(has_failed: bool) -> Self {
+        if has_failed { Self::Undo } else { Self::KeepOrUndo }
+    }
+}
+
 /// What has become of a turn.
 #[must_use]
 #[derive(Debug, PartialEq, Eq)]
