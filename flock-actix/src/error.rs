@@ -500,7 +500,7 @@ pub enum OutboxError {
         "the message couldn't return to this bird; give it a method that takes `Undelivered<{0}>`, or list such a `Handler` in `handlers(…)` or `bird!`"
     )]
     NoReturnHandler(&'static str),
-    /// This nest of an older version uses the store, and can neither keep a message that never gives
+    /// The named nest uses the store and runs an older version. It can neither keep a message that never gives
     /// up, nor return one after an `Err`.
     #[error("the nest {} runs a version of Flock without `deliver`, whose outbox also ignores an `Err`; upgrade all nests", Shown(.0.as_str()))]
     OldNest(NestName),

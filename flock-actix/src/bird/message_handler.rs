@@ -261,7 +261,8 @@ fn handle_encoded<B: Hears<M>, M: Wire>(
     in_flight: &LazyInFlight,
     call: BoxedCall,
 ) {
-    // The sender's build has a method here, whose `Err` returns the message. This handler's would be lost.
+    // A hand-written handler's `Err` can't return an outbox message, so the message would be lost. Its
+    // sender has a build in which this handler is a method.
     if B::DURABLE
         && B::METHOD.is_none()
         && matches!(call.reply.claim.as_deref(), Some(Claim::Outbox { .. }))

@@ -1,5 +1,5 @@
-//! The id of a nest's row, which also tells the newest format of records that the nest reads. A column
-//! for that would be dropped by a store that was written without it.
+//! The id of a nest's row, which also tells the newest format of records that the nest reads. It isn't a
+//! new field of `NestRow`, because a user's own `Store` for version 0.1.2 wouldn't keep one.
 
 /// The highest 24 bits. Four bits for the format follow, and 36 random ones.
 const TAG: u64 = 0xf1_0c4b;

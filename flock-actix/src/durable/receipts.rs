@@ -11,7 +11,7 @@ use crate::store::{Changes, Receipt};
 /// How long a receiver remembers an outbox after the last message from it.
 pub(crate) const OUTBOX_RECEIPT_LIFE: Duration = Duration::from_secs(30 * 86_400);
 
-/// How long a [`RequestReceipt`] is remembered. No request is repeated for nearly as long.
+/// How long a [`RequestReceipt`] is stored. That is far longer than any request is retried.
 const REQUEST_RECEIPT_LIFE: Duration = Duration::from_secs(86_400);
 
 const ANSWERED: u8 = 0;

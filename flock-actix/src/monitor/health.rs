@@ -112,7 +112,7 @@ pub enum Problem {
         messages: usize,
         /// How many of them are parked, or wait behind one that is.
         parked: usize,
-        /// The sender of the oldest parked message, or else of the oldest one.
+        /// The sender of the oldest parked message. If none is parked, that of the oldest stalled one.
         from: BirdName,
         /// That message's receiver.
         to: BirdName,

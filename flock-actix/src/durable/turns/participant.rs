@@ -50,7 +50,7 @@ pub(crate) struct Committed {
 #[derive(Clone, Copy)]
 pub(crate) struct Turn<'a> {
     pub(super) gate: &'a Gate,
-    /// The version that commits the turn, if it has changes.
+    /// The number that the bird's next version gets. A turn without changes makes no version.
     pub(super) version: u64,
     /// Whether any participant has changes.
     pub(super) has_changes: bool,

@@ -126,7 +126,7 @@ async fn has_entries(db: &Client) -> Result<bool, Failure> {
     Ok(db.query_typed_one(sql, &[]).await?.try_get(0)?)
 }
 
-/// Fails if the function exists, and this user may not call it.
+/// Whether the database has the function `flock_clear`. Fails if it has, but this user may not call it.
 async fn can_clear(db: &Client) -> Result<bool, Failure> {
     let sql = "SELECT to_regproc('flock_clear') IS NOT NULL";
     let exists = db.query_typed_one(sql, &[]).await?.try_get(0)?;
