@@ -107,6 +107,12 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: "The store of {{ $labels.instance }} fails, so calls to durable birds fail. The log has the reason."
+      - alert: FlockCommitsHeldUp
+        expr: flock_store_held_up_birds > 0
+        for: 2m
+        labels: { severity: warning }
+        annotations:
+          summary: "Some birds of {{ $labels.instance }} can't commit, although the store works. The log names them."
       - alert: FlockStoreWentBack
         expr: increase(flock_store_rollbacks_total[1h]) > 0
         for: 1m

@@ -21,7 +21,7 @@
 //! - `version`: what one commit writes of a bird.
 //! - `warnings`: risky patterns in a bird's code. `headroom`: birds that come near their limits.
 //! - `row_end`: stops or erases a row from outside its instance.
-//! - `loader`: reads the rows, or the receipts, of many birds together.
+//! - `reads`: reads rows, maps and receipts. `loader`: does so for many birds together.
 //! - `trust`: whether another instance of a bird may have run unnoticed.
 //! - `outage`: whether the store works. `history`: whether it still has what it has confirmed.
 
@@ -34,6 +34,7 @@ pub(crate) mod key_space;
 mod loader;
 mod outage;
 pub(crate) mod outbox;
+mod reads;
 pub(crate) mod receipts;
 pub(crate) mod record;
 pub(crate) mod reminders;

@@ -7,6 +7,7 @@
 //
 // - `rows`: what a store holds.
 // - `changes`: what a write changes beside the row.
+// - `bounded`: reads that are bounded in bytes.
 // - `capabilities`: what a store may or may not support.
 // - `error`: how an operation fails.
 // - `source`: turns a URL into a store. `credentials`: where a changing login comes from.
@@ -17,6 +18,7 @@
 // - `transfer`, `items`: read or fill a whole store, for `flockctl`.
 // - `conformance`: checks a store.
 
+mod bounded;
 mod capabilities;
 mod changes;
 #[cfg(feature = "testing")]
@@ -46,6 +48,7 @@ use std::time::Duration;
 pub use bytes::Bytes;
 use flock_proto::BirdName;
 
+pub use crate::store::bounded::{Bounds, Preview};
 pub use crate::store::capabilities::Capabilities;
 pub use crate::store::changes::{Changes, Receipt};
 pub use crate::store::error::{StoreError, StoreErrorKind};
@@ -82,6 +85,21 @@ pub trait Store: Debug + Send + Sync + 'static {
     /// occurs twice in `names`.
     fn load<'a>(&'a self, flock: &'a str, names: &'a [BirdName]) -> StoreFuture<'a, Vec<Row>>;
 
+    /// Like [`load`](Self::load), but may leave out each record that exceeds `bounds`, and may add a
+    /// bird's entries if they all fit. Flock reads what is left out apart from the small birds. The
+    /// default returns whole rows without entries; a store on a server should do better.
+    fn preview<'a>(
+        &'a self,
+        flock: &'a str,
+        names: &'a [BirdName],
+        _bounds: Bounds,
+    ) -> StoreFuture<'a, Vec<Preview>> {
+        Box::pin(async move {
+            let rows = self.load(flock, names).await?;
+            Ok(rows.into_iter().map(|row| Preview::new(row, 0, None)).collect())
+        })
+    }
+
     /// Applies each write whose [condition](Write) holds, and returns for each whether it did. No
     /// name occurs twice in `writes`. When the future resolves, the accepted writes survive a power
     /// failure.
@@ -97,6 +115,18 @@ pub trait Store: Debug + Send + Sync + 'static {
         limit: usize,
     ) -> StoreFuture<'a, Vec<(Bytes, Bytes)>>;
 
+    /// Like [`entries`](Self::entries), but the page may also end once its keys and values have
+    /// `bounds.bytes` or more. The default bounds only their number.
+    fn entries_within<'a>(
+        &'a self,
+        flock: &'a str,
+        name: &'a BirdName,
+        after: &'a [u8],
+        bounds: Bounds,
+    ) -> StoreFuture<'a, Vec<(Bytes, Bytes)>> {
+        self.entries(flock, name, after, bounds.entries)
+    }
+
     /// Returns the value of the receipt for each name and key, in the order of `wanted`. It is `None`
     /// if there is no such receipt, or if it has expired.
     fn receipts<'a>(
@@ -104,6 +134,17 @@ pub trait Store: Debug + Send + Sync + 'static {
         flock: &'a str,
         wanted: &'a [(BirdName, Bytes)],
     ) -> StoreFuture<'a, Vec<Option<Bytes>>>;
+
+    /// Like [`receipts`](Self::receipts), but the list may end early once its values have `bytes` or
+    /// more. The default returns all.
+    fn receipts_within<'a>(
+        &'a self,
+        flock: &'a str,
+        wanted: &'a [(BirdName, Bytes)],
+        _bytes: usize,
+    ) -> StoreFuture<'a, Vec<Option<Bytes>>> {
+        self.receipts(flock, wanted)
+    }
 
     /// Returns the birds that must wake, ordered by time and then by name. The cost must not grow
     /// with the number of rows that aren't due.

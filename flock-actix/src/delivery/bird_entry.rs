@@ -17,6 +17,7 @@ use crate::delivery::inbox::{Inbox, Verdict};
 use crate::delivery::species::Restart;
 use crate::delivery::species::Species;
 use crate::runtime::lock;
+use crate::store::Row;
 
 /// What this nest knows about the bird with a certain name.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -111,6 +112,8 @@ pub(super) struct Rare {
     awake: Arc<AtomicBool>,
     pub(super) firings: Vec<MessageId>,
     look_up: LookUp,
+    /// The row that the look-up has found, until the instance reads its own.
+    looked_up: Option<Box<Row>>,
     withdrawals: u32,
 }
 
@@ -202,6 +205,14 @@ impl State {
 
     pub(crate) fn end_look_up(&mut self, found_nothing: bool) {
         self.rare().look_up = if found_nothing { LookUp::FoundNothing } else { LookUp::None };
+    }
+
+    pub(crate) fn keep_looked_up(&mut self, row: Row) {
+        self.rare().looked_up = Some(Box::new(row));
+    }
+
+    pub(crate) fn take_looked_up(&mut self) -> Option<Row> {
+        self.rare.as_mut()?.looked_up.take().map(|row| *row)
     }
 
     /// Whether the store had no bird of this name when it was looked up.

@@ -44,7 +44,11 @@ impl DataPlane {
         self.spawn(async move {
             let (plane, name) = (&entry.home, &entry.name);
             let call = match storage.load_patiently(name).await {
-                Ok(row) => row.and_then(|row| first_call(row, &info)).transpose(),
+                Ok(None) => Ok(None),
+                Ok(Some(row)) => {
+                    entry.with(|state| state.keep_looked_up(row.clone()));
+                    first_call(row, &info).transpose()
+                }
                 Err(error) => Err(CallError::NotStored { reason: error.to_string() }),
             };
             entry.with(|state| state.end_look_up(matches!(call, Ok(None))));

@@ -1,22 +1,30 @@
 //! Commits the changes of many birds together (group commit), and repeats failed commits.
 //!
 //! There is no timer. The birds that change during one commit make the next batch, and each is
-//! written as it is when that batch begins. A full batch doesn't wait for that commit: it takes a
-//! second lane, so that the store has work while the nest releases answers.
+//! written as it is when that batch begins.
+//!
+//! - `queue`: the lanes, in which small writes pass large ones and those that fail.
+//! - `held_up`: the birds whose commits fail or wait alone.
 
-use std::collections::{HashSet, VecDeque};
-use std::sync::atomic::Ordering;
+mod held_up;
+mod queue;
+
+use std::collections::HashSet;
+use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use tokio::sync::Notify;
 
+pub(super) use crate::durable::committer::held_up::Cause;
+use crate::durable::committer::held_up::HeldUp;
+pub(crate) use crate::durable::committer::held_up::Summary;
+use crate::durable::committer::queue::Queues;
+pub(super) use crate::durable::committer::queue::{Lane, Place};
 use crate::durable::gate::Gate;
-use crate::durable::storage::{Operation, Storage};
+use crate::durable::storage::{Effort, Operation, Storage};
 use crate::runtime::lock;
 use crate::store::{StoreError, StoreErrorKind, Write};
-
-const MAX_ROWS: usize = 256;
 
 /// A batch takes no further row once its records and changes have this size.
 const MAX_BYTES: usize = 4 << 20;
@@ -27,34 +35,12 @@ const LAST_PAUSE: Duration = Duration::from_millis(250);
 
 #[derive(Default)]
 pub(super) struct Committer {
-    queue: Mutex<Queue>,
+    queues: Mutex<Queues>,
     /// Wakes each [`Lane`].
-    news: [Notify; 2],
-}
-
-#[derive(Clone, Copy)]
-pub(super) enum Lane {
-    AnyBatch,
-    FullBatch,
-}
-
-impl Lane {
-    pub(super) const ALL: [Self; 2] = [Self::AnyBatch, Self::FullBatch];
-
-    /// How many gates must wait before this lane commits.
-    const fn min_rows(self) -> usize {
-        match self {
-            Self::AnyBatch => 1,
-            Self::FullBatch => MAX_ROWS,
-        }
-    }
-}
-
-/// The gates that have something to commit. Each is here at most once, which bounds the queue.
-#[derive(Default)]
-struct Queue {
-    gates: VecDeque<Arc<Gate>>,
-    is_closed: bool,
+    news: [Notify; Lane::ALL.len()],
+    pub(super) held_up: HeldUp,
+    /// How many commits with writes have succeeded.
+    successes: AtomicU32,
 }
 
 /// The gates of one commit, and the write of each.
@@ -63,6 +49,7 @@ struct Batch {
     /// Gates remain only if the task is dropped during a commit, because the nest shuts down.
     gates: Abandoned,
     writes: Vec<Write>,
+    bytes: usize,
 }
 
 /// Gates that give up their changes, and fail their answers, when this value is dropped.
@@ -70,57 +57,51 @@ struct Batch {
 pub(crate) struct Abandoned(Vec<Arc<Gate>>);
 
 impl Committer {
-    pub(super) fn enqueue(&self, gate: Arc<Gate>) {
-        let mut queue = lock(&self.queue);
-        if queue.is_closed {
-            drop(queue);
-            return gate.abandon();
-        }
-        queue.gates.push_back(gate);
-        if let Some(lane) = Lane::ALL.into_iter().find(|it| it.min_rows() == queue.gates.len()) {
-            drop(queue);
-            self.news[lane as usize].notify_one();
+    pub(super) fn enqueue(&self, gate: Arc<Gate>, place: Place) {
+        let pushed = lock(&self.queues).push(gate, place);
+        match pushed {
+            Ok(Some(ready)) => self.news[ready as usize].notify_one(),
+            Ok(None) => {}
+            Err(gate) => gate.abandon(),
         }
     }
 
-    /// How many birds wait for their commit to begin.
+    /// How many birds wait for their commit to begin, apart from those that are held up.
     pub(super) fn len(&self) -> usize {
-        lock(&self.queue).gates.len()
+        let queues = lock(&self.queues);
+        queues.len(Lane::Small) + queues.len(Lane::Large)
     }
 
     pub(super) fn is_closed(&self) -> bool {
-        lock(&self.queue).is_closed
+        lock(&self.queues).is_closed()
     }
 
     pub(super) fn close(&self) -> Abandoned {
-        let closed = Queue { gates: VecDeque::new(), is_closed: true };
-        let queue = std::mem::replace(&mut *lock(&self.queue), closed);
+        let gates = lock(&self.queues).close();
         self.news.iter().for_each(Notify::notify_one);
-        Abandoned(queue.gates.into())
+        Abandoned(gates)
     }
 
     pub(super) async fn run(storage: Arc<Storage>, lane: Lane) {
-        let (mut max_rows, mut pause) = (MAX_ROWS, FIRST_PAUSE);
-        while let Some(mut batch) =
-            storage.committer.next_batch(lane, max_rows, pause > FIRST_PAUSE).await
-        {
-            match commit(&storage, &batch).await {
+        let (committer, mut pause, mut is_failing) = (&storage.committer, FIRST_PAUSE, false);
+        while let Some(batch) = committer.next_batch(lane, is_failing).await {
+            match commit(&storage, lane, &batch).await {
                 Ok(accepted) => {
-                    (max_rows, pause) = ((max_rows * 2).min(MAX_ROWS), FIRST_PAUSE);
+                    (pause, is_failing) = (FIRST_PAUSE, false);
+                    committer.successes.fetch_add((!accepted.is_empty()).into(), Ordering::Relaxed);
+                    lock(&committer.queues).widen(lane);
                     batch.finish(&storage, &accepted);
                 }
                 Err(error) => {
-                    // The cause may lie in one row, for example on a damaged page, or the batch may
-                    // be too large to commit in time. Smaller batches let the other rows pass.
-                    if matches!(
-                        error.kind(),
-                        StoreErrorKind::Corrupt | StoreErrorKind::OutcomeUnknown
-                    ) {
-                        max_rows = (batch.writes.len() / 2).max(1);
+                    let is_outage = lane != Lane::Apart && error.culprits().is_none();
+                    is_failing |= is_outage;
+                    // Otherwise the next batch is smaller, or lacks the culprit.
+                    let must_pause = is_outage || lane == Lane::Apart || batch.writes.is_empty();
+                    committer.on_failed(lane, batch, &error);
+                    if must_pause {
+                        tokio::time::sleep(pause).await;
+                        pause = (pause * 2).min(LAST_PAUSE);
                     }
-                    batch.gates.0.drain(..).for_each(|gate| gate.on_failed(&error));
-                    tokio::time::sleep(pause).await;
-                    pause = (pause * 2).min(LAST_PAUSE);
                 }
             }
         }
@@ -128,37 +109,73 @@ impl Committer {
 
     /// Waits for something to commit. While commits fail, returns an empty batch instead of waiting,
     /// so that the nest notices the end of the outage even if its birds have given up.
-    async fn next_batch(&self, lane: Lane, max_rows: usize, is_failing: bool) -> Option<Batch> {
+    async fn next_batch(&self, lane: Lane, is_failing: bool) -> Option<Batch> {
         loop {
-            let (mut batch, mut bytes, mut later) = (Batch::default(), 0, Vec::new());
-            let mut gates: VecDeque<_> = {
-                let mut queue = lock(&self.queue);
-                let is_ready = is_failing || queue.gates.len() >= lane.min_rows();
-                let count = if is_ready { queue.gates.len().min(max_rows) } else { 0 };
-                (!queue.is_closed).then(|| queue.gates.drain(..count).collect())?
-            };
-            if gates.is_empty() && !is_failing {
+            let gates = lock(&self.queues).take(lane, is_failing)?;
+            if gates.is_empty() {
+                if is_failing {
+                    return Some(Batch::default());
+                }
                 self.news[lane as usize].notified().await;
                 continue;
             }
-            let mut names = HashSet::with_capacity(gates.len());
-            while let Some(gate) = gates.pop_front() {
-                // A name has two gates if a request stops a bird while an instance still writes.
-                if bytes >= MAX_BYTES || !names.insert(gate.name().clone()) {
-                    later.push(gate);
-                } else if let Some(write) = gate.begin_commit() {
-                    bytes += write.row.record.len() + write.changes.weight();
-                    batch.writes.push(write);
-                    batch.gates.0.push(gate);
+            let batch = self.fill(lane, gates);
+            if !batch.writes.is_empty() {
+                return Some(batch);
+            }
+        }
+    }
+
+    /// Makes a batch of these gates, and queues those again that don't fit.
+    fn fill(&self, lane: Lane, gates: Vec<Arc<Gate>>) -> Batch {
+        let (mut batch, mut later) = (Batch::default(), Vec::new());
+        let mut names = HashSet::with_capacity(gates.len());
+        for gate in gates {
+            // A name has two gates if a request stops a bird while an instance still writes.
+            if batch.bytes >= MAX_BYTES || !names.insert(gate.name().clone()) {
+                later.push(gate);
+            } else if let Some(write) = gate.begin_commit() {
+                let bytes = write.weight();
+                match lane.passes_on(bytes) {
+                    Some(Lane::Apart) => gate.set_apart(Cause::Size(bytes)),
+                    Some(other) => gate.requeue(None, Place::Last(other)),
+                    None => {
+                        batch.bytes += bytes;
+                        batch.writes.push(write);
+                        batch.gates.0.push(gate);
+                    }
                 }
             }
-            if !later.is_empty() {
-                let mut queue = lock(&self.queue);
-                later.into_iter().rev().for_each(|gate| queue.gates.push_front(gate));
-                self.news[Lane::AnyBatch as usize].notify_one();
-            }
-            if !batch.writes.is_empty() || (is_failing && self.len() == 0) {
-                return Some(batch);
+        }
+        later.into_iter().rev().for_each(|gate| self.enqueue(gate, Place::First(lane)));
+        batch
+    }
+
+    /// Queues the gates of a failed batch again, so that the next batches narrow down the cause.
+    fn on_failed(&self, lane: Lane, mut batch: Batch, error: &StoreError) {
+        let gates = std::mem::take(&mut batch.gates.0);
+        if gates.is_empty() || !error.may_be_due_to_batch() {
+            return gates.iter().for_each(|gate| match lane {
+                Lane::Apart => gate.set_apart(Cause::Error(error.clone())),
+                _ => gate.requeue(Some(error), Place::Last(lane)),
+            });
+        }
+        let (named, rows) = (error.culprits().unwrap_or_default(), gates.len());
+        let (culprits, others): (Vec<_>, Vec<_>) =
+            gates.iter().partition(|gate| rows == 1 || named.contains(gate.name()));
+        if culprits.is_empty() || (rows == 1 && error.culprits().is_none()) {
+            lock(&self.queues).narrow(lane, rows / 2);
+        } else if lane == Lane::Apart && !others.is_empty() {
+            // The culprits wait right behind the others.
+            lock(&self.queues).narrow(lane, others.len());
+        }
+        others.iter().rev().for_each(|gate| gate.requeue(Some(error), Place::First(lane)));
+        let successes = self.successes.load(Ordering::Relaxed);
+        for gate in culprits {
+            // Unless the store says so, only the success of others shows that it works.
+            match error.culprits().is_some() || lane == Lane::Apart || gate.fails_alone(successes) {
+                true => gate.set_apart(Cause::Error(error.clone())),
+                false => gate.requeue(Some(error), Place::Last(lane)),
             }
         }
     }
@@ -188,11 +205,16 @@ impl Drop for Abandoned {
     }
 }
 
-async fn commit(storage: &Storage, batch: &Batch) -> Result<Vec<bool>, StoreError> {
-    let (Batch { gates, writes }, begun) = (batch, storage.now());
+async fn commit(storage: &Storage, lane: Lane, batch: &Batch) -> Result<Vec<bool>, StoreError> {
+    let (Batch { gates, writes, bytes }, begun) = (batch, storage.now());
     let unwritten = |why: String| StoreError::new(StoreErrorKind::Unavailable, why);
+    let effort = match lane {
+        Lane::Small | Lane::FullBatch => Effort::Small(*bytes),
+        Lane::Large => Effort::Large(*bytes),
+        Lane::Apart => Effort::Apart(*bytes),
+    };
     let accepted = storage
-        .run(Operation::Commit, |store, flock| {
+        .run_with(Operation::Commit, effort, |store, flock| {
             Box::pin(async move {
                 if storage.history.is_in_question(storage) {
                     storage.history.look(storage).await.map_err(|it| unwritten(it.to_string()))?;

@@ -7,7 +7,7 @@
 
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, MutexGuard};
 use std::task::Waker;
 use std::time::Duration;
 
@@ -15,10 +15,11 @@ use bytes::Bytes;
 use flock_proto::{BirdName, Time};
 use tokio::sync::oneshot;
 
+use crate::durable::committer::{Cause, Lane, Place};
 use crate::durable::headroom::Reported;
 use crate::durable::history::Lineage;
 use crate::durable::reminders::PendingChange;
-use crate::durable::storage::Storage;
+use crate::durable::storage::{Operation, Storage};
 use crate::durable::version::Version;
 use crate::error::CallError;
 use crate::runtime::lock;
@@ -75,6 +76,8 @@ struct State {
     held: VecDeque<HeldAnswer>,
     /// Whether the committer has this gate, in its queue or in a batch.
     is_queued: bool,
+    /// Whether the flight is among those that are [held up](Gate::set_apart).
+    is_held_up: bool,
     /// Why nothing more will be committed.
     closed: Option<String>,
     pending: Vec<PendingChange>,
@@ -103,6 +106,8 @@ struct Flight {
     may_have_landed: bool,
     /// Whether an attempt has ended with an unknown outcome.
     is_in_doubt: bool,
+    /// See [`Gate::fails_alone`].
+    failed_alone: Option<u32>,
 }
 
 /// An answer that waits for a commit.
@@ -222,13 +227,18 @@ impl Gate {
     }
 
     /// Reads the row, and returns its record if it is still this instance's. If not, closes the gate.
+    /// A large record is read only if it `is_needed`.
     pub(crate) async fn check_row(
         self: &Arc<Self>,
         newest: impl Fn() -> u64,
+        is_needed: impl Fn() -> bool,
     ) -> Result<Option<Bytes>, StoreError> {
         let (storage, oldest) = (&self.storage, self.last_committed());
         storage.patiently(|| storage.history.verify(storage)).await?;
-        let row = storage.load_patiently(&self.name).await?;
+        let row = match storage.patiently(|| storage.reads.preview(&self.name)).await? {
+            Some(it) if it.omitted > 0 && is_needed() => storage.load_patiently(&self.name).await?,
+            preview => preview.map(|it| it.row),
+        };
         let stamp = row.as_ref().map(|row| row.stamp);
         let is_own = self.is_own(stamp, oldest..=newest()) && !self.is_outdated();
         if !is_own {
@@ -363,8 +373,9 @@ impl Gate {
             let row = Row::new(name, species, stamp, version.status, wake_at, record);
             let seen = self.stamp_of(self.last_committed());
             let write = Write { seen, row, changes: version.changes };
-            let (may_have_landed, is_in_doubt) = (false, false);
-            state.flight = Some(Flight { number, write, since, may_have_landed, is_in_doubt });
+            let (may_have_landed, is_in_doubt, failed_alone) = (false, false, None);
+            state.flight =
+                Some(Flight { number, write, since, may_have_landed, is_in_doubt, failed_alone });
         }
         let first_look_up = state.first_look_up;
         let flight = state.flight.as_mut()?;
@@ -400,20 +411,44 @@ impl Gate {
         self.advance(state);
     }
 
-    /// Schedules another attempt at the write from [`Self::begin_commit`].
-    pub(super) fn on_failed(self: &Arc<Self>, error: &StoreError) {
+    /// Schedules another attempt at the write from [`Self::begin_commit`]. Without an error, none was
+    /// made.
+    pub(super) fn requeue(self: &Arc<Self>, error: Option<&StoreError>, place: Place) {
         let mut state = lock(&self.state);
         state.is_queued = false;
         if let Some(flight) = &mut state.flight {
-            flight.is_in_doubt |= error.kind() == StoreErrorKind::OutcomeUnknown;
+            flight.is_in_doubt |=
+                error.is_some_and(|it| it.kind() == StoreErrorKind::OutcomeUnknown);
             flight.may_have_landed = flight.is_in_doubt;
         }
-        self.advance(state);
+        self.advance_to(state, place);
+    }
+
+    /// Like [`Self::requeue`], for a write that must not hold up others.
+    pub(super) fn set_apart(self: &Arc<Self>, cause: Cause) {
+        self.storage.committer.held_up.note(self, cause.clone());
+        lock(&self.state).is_held_up = true;
+        self.requeue(cause.error(), Place::Last(Lane::Apart));
+    }
+
+    /// Notes that the write has failed in a batch of its own. Returns whether it has done so before,
+    /// at another number of the nest's successful commits.
+    pub(super) fn fails_alone(&self, successes: u32) -> bool {
+        let mut state = lock(&self.state);
+        let before = state.flight.as_mut().and_then(|it| it.failed_alone.replace(successes));
+        before.is_some_and(|before| before != successes)
+    }
+
+    /// The store's error, if this gate's commit has been failing for longer than calls wait.
+    pub(super) fn lasting_error(&self) -> Option<StoreError> {
+        let own = self.storage.committer.held_up.lasting_error(self);
+        own.or_else(|| self.storage.lasting_error(Operation::Commit))
     }
 
     /// Stops trying to commit, and fails the answers that are held.
     pub(crate) fn abandon(self: &Arc<Self>) {
-        let why = self.storage.problem().unwrap_or_else(|| "it was too slow".into());
+        let why = self.lasting_error().map(|it| it.to_string()).or_else(|| self.storage.problem());
+        let why = why.unwrap_or_else(|| "it was too slow".into());
         self.close(format!("the bird ended before the store took its changes: {why}"));
     }
 
@@ -423,9 +458,13 @@ impl Gate {
         self.advance(state);
     }
 
+    fn advance(self: &Arc<Self>, state: MutexGuard<'_, State>) {
+        self.advance_to(state, Place::Last(Lane::Small));
+    }
+
     /// Does what a change of `state` calls for: queues the next commit, releases or fails answers,
     /// and wakes the bird.
-    fn advance(self: &Arc<Self>, mut state: std::sync::MutexGuard<'_, State>) {
+    fn advance_to(self: &Arc<Self>, mut state: MutexGuard<'_, State>, place: Place) {
         let (committed, is_closed) = (self.last_committed(), state.closed.is_some());
         let ready = match is_closed {
             true => state.held.len(),
@@ -434,6 +473,10 @@ impl Gate {
         let ready: Vec<_> = state.held.drain(..ready).collect();
         let ready: Vec<_> =
             ready.into_iter().map(|it| (state.verdict(&it, committed), it)).collect();
+        if state.is_held_up && (is_closed || state.flight.is_none()) {
+            state.is_held_up = false;
+            self.storage.committer.held_up.forget(self);
+        }
         let has_work = !is_closed && (state.flight.is_some() || state.next.is_some());
         #[cfg(feature = "testing")]
         if let Some(time) = self.storage.test_time()
@@ -448,7 +491,7 @@ impl Gate {
         let task = must_wake.then(|| state.task.clone()).flatten();
         drop(state);
         if must_queue {
-            self.storage.committer.enqueue(self.clone());
+            self.storage.committer.enqueue(self.clone(), place);
         }
         for (verdict, held) in ready {
             // Releasing an answer encodes or drops it, which runs the user's code.

@@ -18,7 +18,7 @@ use crate::durable::loader::Id;
 use crate::durable::receipts::{OUTBOX_RECEIPT_LIFE, OutboxReceipt};
 use crate::durable::storage::{Operation, Storage};
 use crate::runtime::lock;
-use crate::store::{MARKER_LIFE, StoreError, StoreErrorKind};
+use crate::store::{Bounds, MARKER_LIFE, StoreError, StoreErrorKind};
 
 /// A proxy can change servers without any error. So the nest also looks this often, until its
 /// witnesses have this age.
@@ -127,8 +127,8 @@ impl History {
     /// Notes the end of an operation that began in `era`. Once the store is back, each instance compares
     /// its row, which another nest may have written. Until then, birds answer reads from memory.
     pub(super) fn note_operation(&self, storage: &Storage, era: u64, error: Option<&StoreError>) {
-        match error.map(StoreError::kind) {
-            Some(StoreErrorKind::Corrupt) => {}
+        match error {
+            Some(it) if it.kind() == StoreErrorKind::Corrupt || it.culprits().is_some() => {}
             Some(_) => _ = self.failures.fetch_add(1, SeqCst),
             None if self.reached.fetch_max(era, SeqCst) < era => storage.trust.begin_epoch(),
             None => {}
@@ -225,10 +225,10 @@ impl History {
         let commits: Vec<_> = commits.into_iter().map(|(it, _)| it).chain(anchor).collect();
         if !commits.is_empty() {
             let names: BTreeSet<_> = commits.iter().map(|it| it.name.clone()).collect();
-            let rows = store.load(flock, &Vec::from_iter(names)).await?;
+            let rows = store.preview(flock, &Vec::from_iter(names), Bounds::new(0, 0)).await?;
             lock(&self.state).anchor = commits.first().cloned();
             for lineage in &commits {
-                let row = rows.iter().find(|row| row.name == lineage.name);
+                let row = rows.iter().map(|it| &it.row).find(|row| row.name == lineage.name);
                 self.compare(storage, lineage, row.map(|row| row.stamp));
             }
         }

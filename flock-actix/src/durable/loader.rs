@@ -2,22 +2,24 @@
 //! the next batch.
 
 use std::collections::{BTreeMap, VecDeque};
-use std::sync::atomic::Ordering;
 use std::sync::{Arc, Mutex};
 
-use bytes::Bytes;
-use flock_proto::BirdName;
 use tokio::sync::{Notify, oneshot};
 
-use crate::durable::storage::{Operation, Storage};
+use crate::durable::storage::Storage;
 use crate::runtime::lock;
-use crate::store::{Row, StoreError, StoreErrorKind};
+use crate::store::{StoreError, StoreErrorKind};
 
 const MAX_IDS: usize = 256;
 
 /// Names something that the store can be asked for.
 pub(super) trait Id: Clone + Ord + Send + Sync + 'static {
     type Found: Clone + Send + Sync;
+
+    /// Whether a batch with these has enough bytes.
+    fn is_enough<'a>(_ids: impl Iterator<Item = &'a Self>) -> bool {
+        false
+    }
 
     fn read(
         storage: &Storage,
@@ -26,6 +28,8 @@ pub(super) trait Id: Clone + Ord + Send + Sync + 'static {
 }
 
 type Reader<I> = oneshot::Sender<Result<Option<<I as Id>::Found>, StoreError>>;
+
+type Batch<I> = BTreeMap<I, Vec<Reader<I>>>;
 
 type Queue<I> = VecDeque<(I, Reader<I>)>;
 
@@ -63,32 +67,49 @@ impl<I: Id> Loader<I> {
     }
 
     pub(super) async fn run(self: Arc<Self>, storage: Arc<Storage>) {
-        while let Some(batch) = self.next_batch().await {
+        let mut max_ids = MAX_IDS;
+        while let Some(batch) = self.next_batch(max_ids).await {
             let ids: Vec<_> = batch.keys().cloned().collect();
-            let all = I::read(&storage, &ids).await;
-            let is_damaged = all.as_ref().is_err_and(|it| it.kind() == StoreErrorKind::Corrupt);
+            let mut all = I::read(&storage, &ids).await;
+            match &all {
+                // One row must not hide the others, so smaller batches try them again.
+                Err(error) if ids.len() > 1 && error.may_be_due_to_batch() => {
+                    max_ids = ids.len() / 2;
+                    // Readers don't wait for a store that hangs a second time.
+                    if error.kind() != StoreErrorKind::OutcomeUnknown {
+                        self.put_back(batch);
+                        continue;
+                    }
+                }
+                Err(_) => {}
+                Ok(_) => max_ids = (max_ids + max_ids / 4 + 1).min(MAX_IDS),
+            }
             for (id, readers) in batch {
-                // One damaged row must not hide the others, so each is then read by itself.
-                let own = match is_damaged && ids.len() > 1 {
-                    true => Some(I::read(&storage, std::slice::from_ref(&id)).await),
-                    false => None,
-                };
-                let found = own.as_ref().unwrap_or(&all).as_ref().map(|all| all.get(&id));
-                for reader in readers {
+                let found = all.as_mut().map(|all| all.remove(&id)).map_err(|it| it.clone());
+                for (found, reader) in std::iter::repeat_n(found, readers.len()).zip(readers) {
                     // The send fails if the reader has stopped waiting.
-                    let _ = reader.send(found.map(Option::<&_>::cloned).map_err(Clone::clone));
+                    let _ = reader.send(found);
                 }
             }
         }
     }
 
-    async fn next_batch(&self) -> Option<BTreeMap<I, Vec<Reader<I>>>> {
+    fn put_back(&self, batch: Batch<I>) {
+        if let Some(queue) = &mut *lock(&self.queue) {
+            for (id, readers) in batch {
+                readers.into_iter().for_each(|reader| queue.push_front((id.clone(), reader)));
+            }
+        }
+    }
+
+    async fn next_batch(&self, max_ids: usize) -> Option<Batch<I>> {
         loop {
-            let mut batch = BTreeMap::<_, Vec<_>>::new();
+            let mut batch = Batch::<I>::new();
             {
                 let mut queue = lock(&self.queue);
                 let queue = queue.as_mut()?;
-                while batch.len() < MAX_IDS
+                while batch.len() < max_ids
+                    && !I::is_enough(batch.keys())
                     && let Some((id, reader)) = queue.pop_front()
                 {
                     if !reader.is_closed() {
@@ -101,30 +122,5 @@ impl<I: Id> Loader<I> {
             }
             self.news.notified().await;
         }
-    }
-}
-
-impl Id for BirdName {
-    type Found = Row;
-
-    async fn read(storage: &Storage, names: &[Self]) -> Result<BTreeMap<Self, Row>, StoreError> {
-        let rows = storage.run(Operation::Read, |store, flock| store.load(flock, names)).await?;
-        storage.counters.rows_read.fetch_add(rows.len() as u64, Ordering::Relaxed);
-        Ok(rows.into_iter().map(|row| (row.name.clone(), row)).collect())
-    }
-}
-
-/// The name of a bird, and the key of one of its receipts.
-impl Id for (BirdName, Bytes) {
-    type Found = Bytes;
-
-    async fn read(storage: &Storage, ids: &[Self]) -> Result<BTreeMap<Self, Bytes>, StoreError> {
-        let values =
-            storage.run(Operation::Read, |store, flock| store.receipts(flock, ids)).await?;
-        if values.len() != ids.len() {
-            let why = "the store's `receipts` didn't return one result for each key";
-            return Err(StoreError::new(StoreErrorKind::Misconfigured, why));
-        }
-        Ok(ids.iter().zip(values).filter_map(|(id, it)| Some((id.clone(), it?))).collect())
     }
 }

@@ -38,8 +38,13 @@ impl Outage {
         lane.running += 1;
     }
 
+    pub(super) fn end(&mut self, operation: Operation, now: Time) {
+        let lane = &mut self.0[operation as usize];
+        (lane.running, lane.progress) = (lane.running.saturating_sub(1), now);
+    }
+
     /// Records how an operation ended. Returns an event if the outage begins or ends with it.
-    pub(super) fn end(
+    pub(super) fn note(
         &mut self,
         operation: Operation,
         now: Time,
@@ -49,7 +54,6 @@ impl Outage {
         let lane = &mut self.0[operation as usize];
         let since = lane.error.as_ref().map_or(now, |(_, since)| *since);
         lane.error = error.map(|error| (error.clone(), since));
-        (lane.running, lane.progress) = (lane.running.saturating_sub(1), now);
         match (failed_before, self.error()) {
             (false, Some((error, _))) => Some(Event::StoreFails { why: error.to_string() }),
             (true, None) => Some(Event::StoreWorks),

@@ -11,12 +11,13 @@ use flock_proto::{BirdName, Event, Histogram, NestName, Time};
 use tokio::time::{sleep, timeout};
 
 use crate::directory::Directory;
-use crate::durable::committer::{Abandoned, Committer, Lane};
+use crate::durable::committer::{Abandoned, Committer, Lane, Summary};
 use crate::durable::history::{History, Witnesses};
 use crate::durable::loader::Loader;
 pub(crate) use crate::durable::outage::Operation;
 use crate::durable::outage::Outage;
 use crate::durable::outbox::backlog::Backlog;
+use crate::durable::reads::Reads;
 use crate::durable::record;
 use crate::durable::reminders::since_1970;
 use crate::durable::row_end::AnnouncedDeletions;
@@ -37,11 +38,22 @@ pub(crate) const PATIENCE: Duration = Duration::from_secs(2);
 /// The pause before a failed read is repeated.
 pub(crate) const READ_AGAIN_AFTER: Duration = Duration::from_millis(100);
 
-/// An operation without a result for this long is dropped. The stores of this crate give up sooner.
+/// An operation without a result for this long is dropped. The stores of this crate give up sooner,
+/// unless it makes progress.
 const OPERATION_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// How many entries of a map one read returns.
-const ENTRIES_AT_ONCE: usize = 2048;
+/// An operation gets one more second for this many bytes.
+const SLOWEST_BYTES_PER_SECOND: usize = 64 << 10;
+
+/// What an operation asks of the store, with its number of bytes if that is known.
+#[derive(Clone, Copy)]
+pub(super) enum Effort {
+    Small(usize),
+    /// It may take long although the store works.
+    Large(usize),
+    /// It may also fail although the store works.
+    Apart(usize),
+}
 
 pub(crate) struct Storage {
     pub(crate) flock: String,
@@ -56,8 +68,7 @@ pub(crate) struct Storage {
     pub(super) warnings: Warnings,
     /// When this nest opened the store, by its own clock.
     pub(crate) opened: Time,
-    rows: Arc<Loader<BirdName>>,
-    receipts: Arc<Loader<(BirdName, Bytes)>>,
+    pub(crate) reads: Reads,
     pub(super) witnesses: Arc<Loader<Witnesses>>,
     outage: Mutex<Outage>,
     clock: Clock,
@@ -101,8 +112,7 @@ impl Storage {
             deletions: AnnouncedDeletions::default(),
             warnings: Warnings::default(),
             opened: clock.now(),
-            rows: Loader::new(),
-            receipts: Loader::new(),
+            reads: Reads::new(),
             witnesses: Loader::new(),
             outage: Mutex::default(),
             clock,
@@ -119,16 +129,14 @@ impl Storage {
         }
         loads_on.spawn(History::watch(Arc::downgrade(self)));
         loads_on.spawn(self.witnesses.clone().run(self.clone()));
-        loads_on.spawn(self.rows.clone().run(self.clone()));
-        loads_on.spawn(self.receipts.clone().run(self.clone()));
+        self.reads.start(self, loads_on);
     }
 
     /// Gives up all commits and loads, because the nest shuts down. No commit begins after this
     /// call. The answers that were held are dropped with the returned value.
     pub(crate) fn close(&self) -> Abandoned {
         self.witnesses.close();
-        self.rows.close();
-        self.receipts.close();
+        self.reads.close();
         self.committer.close()
     }
 
@@ -197,6 +205,11 @@ impl Storage {
         self.committer.len()
     }
 
+    /// The birds whose commits fail or wait alone.
+    pub(crate) fn held_up(&self) -> Option<Summary> {
+        self.committer.held_up.summary(self.now())
+    }
+
     /// What is wrong with the store at the moment, if anything.
     pub(crate) fn problem(&self) -> Option<String> {
         lock(&self.outage).problem(self.now())
@@ -214,7 +227,21 @@ impl Storage {
         operation: Operation,
         begin: impl FnOnce(&'a dyn Store, &'a str) -> StoreFuture<'a, T>,
     ) -> Result<T, StoreError> {
-        lock(&self.outage).begin(operation, self.now());
+        self.run_with(operation, Effort::Small(0), begin).await
+    }
+
+    pub(super) async fn run_with<'a, T>(
+        &'a self,
+        operation: Operation,
+        effort: Effort,
+        begin: impl FnOnce(&'a dyn Store, &'a str) -> StoreFuture<'a, T>,
+    ) -> Result<T, StoreError> {
+        let (Effort::Small(bytes) | Effort::Large(bytes) | Effort::Apart(bytes)) = effort;
+        let limit =
+            OPERATION_TIMEOUT + Duration::from_secs((bytes / SLOWEST_BYTES_PER_SECOND) as u64);
+        if let Effort::Small(_) = effort {
+            lock(&self.outage).begin(operation, self.now());
+        }
         let era = self.history.era(self);
         // The store may be the user's code. Its panic must not end the task that serves all birds.
         let mut future = std::pin::pin!(async { begin(&*self.store, &self.flock).await });
@@ -222,22 +249,44 @@ impl Storage {
             Ok(polled) => polled.map(Ok),
             Err(panic) => Poll::Ready(Err(format!("the store {panic}"))),
         });
-        let late = |_| Err(format!("the store hasn't answered for {OPERATION_TIMEOUT:?}"));
-        let result = timeout(OPERATION_TIMEOUT, future).await.unwrap_or_else(late);
+        let late = |_| Err(format!("the store hasn't answered for {limit:?}"));
+        let result = timeout(limit, future).await.unwrap_or_else(late);
         let result =
             result.unwrap_or_else(|why| Err(StoreError::new(StoreErrorKind::OutcomeUnknown, why)));
         let error = result.as_ref().err();
         self.history.note_operation(self, era, error);
         self.counters.errors[operation as usize]
             .fetch_add(error.is_some().into(), Ordering::Relaxed);
-        let event = lock(&self.outage).end(operation, self.now(), error);
+        let event = self.note_end(operation, effort, error);
         event.into_iter().for_each(|event| self.report(event));
         result
     }
 
+    fn note_end(
+        &self,
+        operation: Operation,
+        effort: Effort,
+        error: Option<&StoreError>,
+    ) -> Option<Event> {
+        let (mut outage, now) = (lock(&self.outage), self.now());
+        if let Effort::Small(_) = effort {
+            outage.end(operation, now);
+        }
+        // Such a commit is reported with its bird, unless a smaller batch succeeds.
+        let has_culprits = error.is_some_and(|it| it.culprits().is_some());
+        match (effort, operation) {
+            (Effort::Apart(_), _) => None,
+            (_, Operation::Commit) if has_culprits => None,
+            _ => outage.note(operation, now, error),
+        }
+    }
+
     /// Reads a bird's row. The read begins after this call, so it sees all earlier commits.
     pub(crate) async fn load(&self, name: &BirdName) -> Result<Option<Row>, StoreError> {
-        self.rows.load(name.clone()).await
+        match self.reads.preview(name).await? {
+            Some(preview) => self.reads.complete(preview).await,
+            None => Ok(None),
+        }
     }
 
     /// Reads receipts of a bird, in the order of the keys. The reads begin after this call.
@@ -246,7 +295,7 @@ impl Storage {
         name: &BirdName,
         keys: &[Bytes],
     ) -> Result<Vec<Option<Bytes>>, StoreError> {
-        let reads = keys.iter().map(|key| self.receipts.load((name.clone(), key.clone())));
+        let reads = keys.iter().map(|key| self.reads.receipts.load((name.clone(), key.clone())));
         let mut values = Vec::with_capacity(keys.len());
         for read in reads.collect::<Vec<_>>() {
             values.push(read.await?);
@@ -259,28 +308,7 @@ impl Storage {
         name: &BirdName,
         key: Bytes,
     ) -> Result<Option<Bytes>, StoreError> {
-        self.receipts.load((name.clone(), key)).await
-    }
-
-    /// Reads the map that belongs to this row. Returns `None` if the row has changed meanwhile.
-    pub(crate) async fn entries(
-        &self,
-        row: &Row,
-    ) -> Result<Option<Vec<(Bytes, Bytes)>>, StoreError> {
-        let mut entries: Vec<(Bytes, Bytes)> = Vec::new();
-        loop {
-            let after = entries.last().map(|(key, _)| key.clone()).unwrap_or_default();
-            let read = self.run(Operation::Read, |store, flock| {
-                store.entries(flock, &row.name, &after, ENTRIES_AT_ONCE)
-            });
-            let page = read.await?;
-            let is_last = page.len() < ENTRIES_AT_ONCE;
-            entries.extend(page);
-            if is_last {
-                let is_same = self.load(&row.name).await?.is_some_and(|it| it.stamp == row.stamp);
-                return Ok(is_same.then_some(entries));
-            }
-        }
+        self.reads.receipts.load((name.clone(), key)).await
     }
 
     /// Like [`Self::load`], but tries again for as long as [`PATIENCE`] lasts.

@@ -131,6 +131,9 @@ async fn ready(state: State) -> HttpResponse {
         crate::Problem::StoreNeedsAttention { .. } => {
             "the store needs attention; see the log\n".to_owned()
         }
+        crate::Problem::CommitsHeldUp { birds, .. } => {
+            format!("birds whose commits are held up: {birds}; see the log\n")
+        }
         crate::Problem::NotHatched { species, .. } => {
             format!("birds of species {species} couldn't hatch; see the log\n")
         }

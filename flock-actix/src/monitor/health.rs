@@ -145,6 +145,17 @@ pub enum Problem {
         /// What is wrong, and what to do.
         why: String,
     },
+    /// The commits of some birds have been failing or waiting for 2 s, apart from the others. For
+    /// example, another transaction has locked their rows. The nest keeps trying.
+    #[non_exhaustive]
+    CommitsHeldUp {
+        /// How many birds wait.
+        birds: usize,
+        /// The bird that has waited longest.
+        first: BirdName,
+        /// Why that bird waits, and what to do.
+        why: String,
+    },
 }
 
 impl Flock {
@@ -185,6 +196,9 @@ impl Flock {
         }
         for (species, birds) in plane.all_species().map(|it| (it.name, it.outage.birds())) {
             problems.extend((birds > 0).then_some(Problem::HatchesFail { species, birds }));
+        }
+        if let Some(it) = plane.storage.get().and_then(|it| it.held_up()) {
+            problems.push(Problem::CommitsHeldUp { birds: it.birds, first: it.first, why: it.why });
         }
         let rollback = plane.storage.get().and_then(|it| it.history.last_rollback());
         let rollback = rollback.filter(|at| plane.now().since(*at) < ROLLBACK_SHOWN_FOR);
@@ -273,6 +287,12 @@ impl fmt::Display for Problem {
             Self::StoreNeedsAttention { why } => {
                 write!(f, "the store needs attention: {}", Shown(why))
             }
+            Self::CommitsHeldUp { birds, first, why } => write!(
+                f,
+                "birds whose commits are held up: {birds}; {} has waited longest: {}",
+                Shown(first.as_str()),
+                Shown(why)
+            ),
             Self::StoreWentBack => write!(
                 f,
                 "the store has lost commits in the last hour, so answered changes are gone; check \

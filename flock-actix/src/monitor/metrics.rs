@@ -174,6 +174,8 @@ fn store(out: &mut Writer<'_>, storage: &Storage) -> fmt::Result {
     let rows = rows.map(|(name, it)| (name, counters.errors[it as usize].load(Relaxed)));
     out.counters("store_errors", "Failed operations of the store.", ["operation"], rows)?;
     out.gauge("store_backlog", "Birds that wait for their commit to begin.", storage.backlog())?;
+    let held_up = storage.held_up().map_or(0, |it| it.birds);
+    out.gauge("store_held_up_birds", "Birds whose commits fail or wait alone.", held_up)?;
     let rollbacks = storage.history.rollbacks();
     out.counter("store_rollbacks", "Times that the store has lost confirmed commits.", rollbacks)?;
     let superseded = counters.superseded.load(Relaxed);

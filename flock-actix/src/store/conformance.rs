@@ -64,6 +64,7 @@ const CHECKS: &[(&str, Check)] = checks![
     changes::entries_are_replaced_removed_and_cleared,
     changes::a_store_with_named_maps_clears_ranges_and_takes_long_keys,
     changes::entries_come_in_pages_in_the_order_of_their_bytes,
+    changes::bounded_reads_leave_out_only_what_they_may,
     changes::receipts_outlive_their_row_until_they_expire,
     changes::a_marker_with_a_wake_up_does_not_expire,
     queries::due_birds_are_selected_by_time_species_and_slot,

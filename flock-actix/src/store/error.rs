@@ -1,6 +1,6 @@
 //! How an operation of a store fails.
 
-use flock_proto::Shown;
+use flock_proto::{BirdName, Shown};
 
 /// Why an operation of a [`Store`](super::Store) failed. The text says what to do, and never
 /// contains a password.
@@ -9,6 +9,7 @@ use flock_proto::Shown;
 pub struct StoreError {
     kind: StoreErrorKind,
     text: String,
+    culprits: Option<Box<[BirdName]>>,
 }
 
 /// What is true after a [`StoreError`].
@@ -30,7 +31,34 @@ pub enum StoreErrorKind {
 impl StoreError {
     /// Makes an error. `text` is shown in logs, in errors of calls and on the live page.
     pub fn new(kind: StoreErrorKind, text: impl Into<String>) -> Self {
-        Self { kind, text: text.into() }
+        Self { kind, text: text.into(), culprits: None }
+    }
+
+    /// Says that the store works, and that the cause lies in this batch: in the rows of these `birds`,
+    /// or without any, in its size or in a row that the store can't name.
+    ///
+    /// Flock then reports no outage of its commits. It tries these birds apart from the others, or
+    /// halves the batch.
+    #[must_use]
+    pub fn due_to(self, birds: impl IntoIterator<Item = BirdName>) -> Self {
+        Self { culprits: Some(birds.into_iter().collect()), ..self }
+    }
+
+    /// The birds that were passed to [`due_to`](Self::due_to), if it was called.
+    pub fn culprits(&self) -> Option<&[BirdName]> {
+        self.culprits.as_deref()
+    }
+
+    /// Whether a smaller batch may succeed. A page may be damaged, or the time may have run out.
+    pub(crate) const fn may_be_due_to_batch(&self) -> bool {
+        self.culprits.is_some()
+            || matches!(self.kind, StoreErrorKind::Corrupt | StoreErrorKind::OutcomeUnknown)
+    }
+
+    /// Puts the store's name in front of the text.
+    #[cfg(any(feature = "postgres", feature = "sqlite-system"))]
+    pub(super) fn of(self, store: impl std::fmt::Display) -> Self {
+        Self { text: format!("{store}: {self}"), ..self }
     }
 
     /// Returns what is true after this error.

@@ -11,8 +11,9 @@ use crate::store::Row;
 /// A nest counts as running if its row is younger than this. It renews the row every 2 s.
 pub(super) const RUNNING_FOR: Duration = Duration::from_secs(10);
 
-/// How many rows one read returns. Each may have megabytes.
+/// How many rows one read returns. It takes no further row once their values have [`PAGE_BYTES`].
 pub(super) const PAGE: i64 = 200;
+pub(super) const PAGE_BYTES: i64 = 4 << 20;
 
 /// A table that outlives the nests.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -4,22 +4,26 @@
 //! no lock, and a session has no state that a pooler such as PgBouncer could lose.
 //!
 //! - `url`, `options`: split the URL into options. `settings`, `tls_settings`: what those mean.
-//! - `pool`: lends connections, and limits the time of an operation.
+//! - `pool`: lends connections, and ends an operation that makes no progress. `activity`: tells that.
 //! - `supply`: keeps idle connections, and makes new ones.
 //! - `connection`: finds a server that accepts writes. `login`: finds the current password.
 //! - `tls`, `channel_binding`: encrypt a connection, and check the server.
 //! - `schema`: creates the tables, and checks their format.
 //! - `place`, `access`: check that a session has the right tables, and may use all their rows.
 //! - `queries`: calls the function of each operation, which is in one of the `.sql` files.
+//! - `bounded`: the reads that are bounded in bytes. `locks`: whose lock has failed a commit.
 //! - `changes`: the arguments for the entries and receipts of a commit.
 //! - `transfer`: one long transaction that reads or fills all tables. Nests don't use it.
 //! - `failure`: says what an error of PostgreSQL means.
 
 mod access;
+mod activity;
+mod bounded;
 mod changes;
 mod channel_binding;
 mod connection;
 mod failure;
+mod locks;
 mod login;
 mod options;
 mod place;
@@ -46,9 +50,10 @@ use crate::runtime::lock;
 use crate::store::credentials::Credentials;
 use crate::store::postgres::connection::Dialer;
 use crate::store::postgres::pool::{Lane, Pool};
+use crate::store::postgres::schema::Functions;
 use crate::store::{
-    Capabilities, DueQuery, ListedBird, ListedNest, NestRow, Row, Store, StoreError, StoreFuture,
-    WakeUp, Write, sql,
+    Bounds, Capabilities, DueQuery, ListedBird, ListedNest, NestRow, Preview, Row, Store,
+    StoreError, StoreFuture, WakeUp, Write, sql,
 };
 
 /// After this time, the log says which server a start waits for.
@@ -58,14 +63,18 @@ const SLOW_START: Duration = Duration::from_secs(1);
 pub(super) struct PostgresStore {
     pool: Pool,
     warnings: Once,
-    capabilities: Mutex<Capabilities>,
+    functions: Mutex<Functions>,
 }
 
 impl PostgresStore {
     /// Doesn't connect.
     pub(super) fn new(url: &str, credentials: Credentials) -> Result<Self, StoreError> {
         let pool = Pool::new(Dialer::new(url, credentials)?)?;
-        Ok(Self { pool, warnings: Once::new(), capabilities: Mutex::default() })
+        Ok(Self { pool, warnings: Once::new(), functions: Mutex::default() })
+    }
+
+    fn functions(&self) -> Functions {
+        *lock(&self.functions)
     }
 
     /// Waits for a first connection. Unlike an operation, this may take all of `connect_timeout`.
@@ -89,7 +98,10 @@ impl PostgresStore {
 
 impl Store for PostgresStore {
     fn capabilities(&self) -> Capabilities {
-        *lock(&self.capabilities)
+        match self.functions() >= Functions::ForNamedMaps {
+            true => Capabilities::NAMED_MAPS,
+            false => Capabilities::NONE,
+        }
     }
 
     fn open(&self) -> StoreFuture<'_, ()> {
@@ -99,9 +111,9 @@ impl Store for PostgresStore {
             let open =
                 |db: connection::Db| async move { schema::open(&db, dialer.settings()).await };
             // As a read, so that a failure is never an unknown outcome: opening can be repeated.
-            let (place, capabilities) = self.pool.run(Lane::Read, open).await?;
+            let (place, functions) = self.pool.run(Lane::Read, open).await?;
             dialer.opened.get_or_init(|| place);
-            *lock(&self.capabilities) = capabilities;
+            *lock(&self.functions) = functions;
             Ok(())
         })
     }
@@ -114,9 +126,23 @@ impl Store for PostgresStore {
         self.pool.run(Lane::Read, move |db| async move { queries::load(&db, flock, names).await })
     }
 
+    fn preview<'a>(
+        &'a self,
+        flock: &'a str,
+        names: &'a [BirdName],
+        bounds: Bounds,
+    ) -> StoreFuture<'a, Vec<Preview>> {
+        self.pool.run(Lane::Read, move |db| async move {
+            bounded::preview((&db, self.functions()), flock, names, bounds).await
+        })
+    }
+
     fn commit<'a>(&'a self, flock: &'a str, writes: &'a [Write]) -> StoreFuture<'a, Vec<bool>> {
-        self.pool
-            .run(Lane::Write, move |db| async move { queries::commit(&db, flock, writes).await })
+        let is_huge = writes.iter().any(|write| write.weight() > Write::HUGE);
+        let lane = if is_huge { Lane::HugeWrite } else { Lane::Write };
+        self.pool.run_longer(lane, sql::time_for(writes), move |db| async move {
+            queries::commit((&db, self.functions()), flock, writes).await
+        })
     }
 
     fn entries<'a>(
@@ -126,8 +152,18 @@ impl Store for PostgresStore {
         after: &'a [u8],
         limit: usize,
     ) -> StoreFuture<'a, Vec<(Bytes, Bytes)>> {
+        self.entries_within(flock, name, after, Bounds::new(limit, usize::MAX))
+    }
+
+    fn entries_within<'a>(
+        &'a self,
+        flock: &'a str,
+        name: &'a BirdName,
+        after: &'a [u8],
+        bounds: Bounds,
+    ) -> StoreFuture<'a, Vec<(Bytes, Bytes)>> {
         self.pool.run(Lane::Read, move |db| async move {
-            queries::entries(&db, flock, name, after, limit).await
+            bounded::entries(&db, flock, name, after, bounds).await
         })
     }
 
@@ -136,8 +172,18 @@ impl Store for PostgresStore {
         flock: &'a str,
         wanted: &'a [(BirdName, Bytes)],
     ) -> StoreFuture<'a, Vec<Option<Bytes>>> {
-        self.pool
-            .run(Lane::Read, move |db| async move { queries::receipts(&db, flock, wanted).await })
+        self.receipts_within(flock, wanted, usize::MAX)
+    }
+
+    fn receipts_within<'a>(
+        &'a self,
+        flock: &'a str,
+        wanted: &'a [(BirdName, Bytes)],
+        bytes: usize,
+    ) -> StoreFuture<'a, Vec<Option<Bytes>>> {
+        self.pool.run(Lane::Read, move |db| async move {
+            bounded::receipts(&db, flock, wanted, bytes).await
+        })
     }
 
     fn due<'a>(&'a self, flock: &'a str, query: &'a DueQuery) -> StoreFuture<'a, Vec<WakeUp>> {

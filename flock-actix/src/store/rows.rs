@@ -92,9 +92,17 @@ pub struct Write {
 }
 
 impl Write {
+    /// A write of a greater [weight](Self::weight) can take seconds, so no other must wait for it.
+    pub(crate) const HUGE: usize = 2 << 20;
+
     /// Makes a write of a row alone.
     pub fn new(seen: Option<i64>, row: Row) -> Self {
         Self { seen, row, changes: Changes::default() }
+    }
+
+    /// An estimate of the work for the store, in bytes.
+    pub(crate) fn weight(&self) -> usize {
+        self.row.record.len() + self.changes.weight()
     }
 }
 

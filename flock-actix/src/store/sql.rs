@@ -4,15 +4,19 @@ use std::time::{Duration, Instant};
 
 use flock_proto::{BirdName, Shown};
 
-use crate::store::{DueQuery, Status, StoreError, StoreErrorKind};
+use crate::store::{DueQuery, Status, StoreError, StoreErrorKind, Write};
 
 /// The number in the store's format table: the oldest format that a build must understand to use
 /// the store. A store with a different number is refused. It is 1 for stores of format 2 as well,
 /// because that format only adds tables, which older builds can ignore.
 pub(super) const FORMAT: i32 = 1;
 
-/// How long an operation may take, including every wait for a lock or a connection.
+/// How long an operation may go without progress, including every wait for a lock or a connection.
 pub(super) const OPERATION_LIMIT: Duration = Duration::from_secs(5);
+
+/// The least work that a commit gets done in a second, in [bytes](Write::weight), while it shows no
+/// progress: on the disk, or in the buffers of a link.
+const UNSEEN_BYTES_PER_SECOND: f64 = (512 << 10) as f64;
 
 /// How many deletion markers, and how many receipts, one transaction removes. Commits wait for no
 /// more than that.
@@ -20,6 +24,12 @@ pub(super) const EXPIRED_AT_ONCE: u16 = 1000;
 
 /// After this time, `expire` leaves the remaining rows for its next call.
 const EXPIRY_LIMIT: Duration = Duration::from_secs(2);
+
+/// How much longer than [`OPERATION_LIMIT`] this commit may go without progress.
+pub(super) fn time_for(writes: &[Write]) -> Duration {
+    let bytes: usize = writes.iter().map(Write::weight).sum();
+    Duration::from_secs_f64(bytes as f64 / UNSEEN_BYTES_PER_SECOND)
+}
 
 /// Refuses tables of another version.
 pub(super) fn check_format(found: i32) -> Result<(), StoreError> {
@@ -91,10 +101,5 @@ pub(super) fn damaged(how: impl std::fmt::Display) -> StoreError {
 impl StoreError {
     pub(super) fn unavailable(text: impl Into<String>) -> Self {
         Self::new(StoreErrorKind::Unavailable, text)
-    }
-
-    /// Puts the store's name in front of the text.
-    pub(super) fn of(self, store: impl std::fmt::Display) -> Self {
-        Self::new(self.kind(), format!("{store}: {self}"))
     }
 }

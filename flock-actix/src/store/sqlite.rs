@@ -29,8 +29,8 @@ use crate::store::sqlite::failure::Failure;
 use crate::store::sqlite::location::Location;
 use crate::store::sqlite::worker::Worker;
 use crate::store::{
-    Capabilities, DueQuery, ListedBird, ListedNest, NestRow, Row, Store, StoreError, StoreFuture,
-    WakeUp, Write, sql,
+    Bounds, Capabilities, DueQuery, ListedBird, ListedNest, NestRow, Preview, Row, Store,
+    StoreError, StoreFuture, WakeUp, Write, sql,
 };
 
 /// A longer log is reported. It shrinks to half of this whenever SQLite can start it anew.
@@ -91,13 +91,23 @@ impl Store for SqliteStore {
     }
 
     fn load<'a>(&'a self, flock: &'a str, names: &'a [BirdName]) -> StoreFuture<'a, Vec<Row>> {
+        let whole = self.preview(flock, names, Bounds::new(0, usize::MAX));
+        Box::pin(async { Ok(whole.await?.into_iter().map(|it| it.row).collect()) })
+    }
+
+    fn preview<'a>(
+        &'a self,
+        flock: &'a str,
+        names: &'a [BirdName],
+        bounds: Bounds,
+    ) -> StoreFuture<'a, Vec<Preview>> {
         let names = names.to_vec();
-        run(&self.reader, flock, move |db, flock| queries::load(db, flock, names))
+        run(&self.reader, flock, move |db, flock| queries::preview(db, flock, names, bounds))
     }
 
     fn commit<'a>(&'a self, flock: &'a str, writes: &'a [Write]) -> StoreFuture<'a, Vec<bool>> {
-        let writes = writes.to_vec();
-        run(&self.writer, flock, move |db, flock| queries::commit(db, flock, &writes))
+        let (longer, flock, writes) = (sql::time_for(writes), flock.to_owned(), writes.to_vec());
+        Box::pin(self.writer.run_longer(longer, move |db| queries::commit(db, &flock, &writes)))
     }
 
     fn entries<'a>(
@@ -107,9 +117,19 @@ impl Store for SqliteStore {
         after: &'a [u8],
         limit: usize,
     ) -> StoreFuture<'a, Vec<(Bytes, Bytes)>> {
+        self.entries_within(flock, name, after, Bounds::new(limit, usize::MAX))
+    }
+
+    fn entries_within<'a>(
+        &'a self,
+        flock: &'a str,
+        name: &'a BirdName,
+        after: &'a [u8],
+        bounds: Bounds,
+    ) -> StoreFuture<'a, Vec<(Bytes, Bytes)>> {
         let (name, after) = (name.clone(), after.to_vec());
         run(&self.reader, flock, move |db, flock| {
-            changes::entries(db, (flock, name.as_str()), &after, limit)
+            changes::entries(db, (flock, name.as_str()), &after, bounds)
         })
     }
 
@@ -118,9 +138,18 @@ impl Store for SqliteStore {
         flock: &'a str,
         wanted: &'a [(BirdName, Bytes)],
     ) -> StoreFuture<'a, Vec<Option<Bytes>>> {
+        self.receipts_within(flock, wanted, usize::MAX)
+    }
+
+    fn receipts_within<'a>(
+        &'a self,
+        flock: &'a str,
+        wanted: &'a [(BirdName, Bytes)],
+        bytes: usize,
+    ) -> StoreFuture<'a, Vec<Option<Bytes>>> {
         let wanted = wanted.to_vec();
         run(&self.reader, flock, move |db, flock| {
-            changes::receipts(db, flock, &wanted, queries::now())
+            changes::receipts(db, flock, &wanted, bytes, queries::now())
         })
     }
 

@@ -426,15 +426,15 @@ fn gone(is_first_hatch: bool) -> InstanceEnd {
 /// between the reads.
 async fn find(
     storage: &Storage,
-    BirdEntry { name, .. }: &BirdEntry,
+    entry: &BirdEntry,
     request: Option<u64>,
     is_first_hatch: bool,
 ) -> Result<Option<Found>, StoreError> {
-    let era = storage.history.era(storage);
+    let (name, era) = (&entry.name, storage.history.era(storage));
     // A rollback that is noticed later would supersede this instance, too.
     storage.history.verify(storage).await?;
     let epoch = storage.trust.epoch(storage.now());
-    let row = storage.load(name).await?;
+    let (row, entries) = storage.reads.bird(name, entry.with(|it| it.take_looked_up())).await?;
     let may_be_over = row.as_ref().map_or(!is_first_hatch, |row| row.status != Status::Live);
     let is_over = match request.filter(|_| may_be_over) {
         Some(key) => {
@@ -453,8 +453,8 @@ async fn find(
     if is_over && storage.load(name).await? != row {
         return Ok(None);
     }
-    let entries = match row.as_ref().filter(|row| Record::has_map(&row.record)) {
-        Some(row) => storage.entries(row).await?,
+    let entries = match &row {
+        Some(row) => storage.reads.map(storage, row, entries).await?,
         None => Some(Vec::new()),
     };
     Ok(entries.map(|entries| Found { row, entries, epoch, era, is_over }))

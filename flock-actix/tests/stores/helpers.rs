@@ -142,7 +142,7 @@ pub(crate) fn skip(missing: &str) {
 
 /// Runs each operation whose cost must not depend on the number of rows, on [`MANY_ROWS`].
 pub(crate) async fn use_a_large_store(store: &Arc<dyn Store>) {
-    use flock_actix::store::{DueQuery, MARKER_LIFE, WakeUp};
+    use flock_actix::store::{Bounds, DueQuery, MARKER_LIFE, WakeUp};
     assert_eq!(stamp(store, "bird-70000").await, Ok(Some(1)));
     assert_eq!(put(store, "bird-70000", Some(1), 1).await, Ok(true));
     assert_eq!(put(store, "bird-70000", None, 2).await, Ok(false));
@@ -160,6 +160,8 @@ pub(crate) async fn use_a_large_store(store: &Arc<dyn Store>) {
 
     let (bird, key) = (name("bird-70000"), Bytes::from_static(b"key"));
     assert_eq!(store.entries(FLOCK, &bird, &[], 10).await.unwrap().len(), 1);
+    let preview = store.preview(FLOCK, std::slice::from_ref(&bird), Bounds::new(10, 9999)).await;
+    assert_eq!(preview.unwrap()[0].entries.as_ref().map(Vec::len), Some(1));
     assert!(store.receipts(FLOCK, &[(bird, key.clone())]).await.unwrap()[0].is_some());
     let mut change = with_changes(write("bird-70000", Some(1), 1));
     change.changes.clears_entries = true;

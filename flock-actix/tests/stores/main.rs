@@ -2,16 +2,19 @@
 
 #[path = "../common/authority.rs"]
 mod authority;
+mod bulk;
 mod conformance;
 mod fences;
 mod format_2;
 mod format_3;
 mod formats;
 mod helpers;
+mod link;
 #[path = "../common/log.rs"]
 #[allow(dead_code, reason = "these tests wait for lines without blocking")]
 mod log;
 mod logins;
+mod one_row;
 mod pgbouncer;
 mod polling;
 mod postgres;
@@ -19,6 +22,7 @@ mod postgres_access;
 mod postgres_faults;
 mod postgres_tls;
 mod postgres_urls;
+mod shelf;
 mod sqlite;
 #[cfg(target_os = "linux")]
 mod sqlite_resources;

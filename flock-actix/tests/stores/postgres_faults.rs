@@ -10,15 +10,20 @@ use crate::helpers::{
 use crate::postgres::sessions;
 
 /// Lets another session run `sql`, and keep its locks until [`release`].
-fn hold(server: &Postgres, sql: &str) {
+pub(crate) fn hold(server: &Postgres, sql: &str) {
     server.query(&format!("BEGIN; {sql}; PREPARE TRANSACTION 'held'")).unwrap();
 }
 
-fn release(server: &Postgres) {
+pub(crate) fn release(server: &Postgres) {
     server.query("ROLLBACK PREPARED 'held'").unwrap();
 }
 
-const CAN_HOLD: &str = "max_prepared_transactions = 1";
+pub(crate) const CAN_HOLD: &str = "max_prepared_transactions = 1";
+
+/// Lets commits wait for a lock long enough for a test to see them.
+fn wait_longer(server: &Postgres) {
+    server.query("ALTER FUNCTION flock_try_commit SET lock_timeout = 3000").unwrap();
+}
 
 async fn until_blocked(server: &Postgres, count: usize) {
     let blocked = async || sessions(server, "wait_event_type = 'Lock'") == count;
@@ -43,6 +48,7 @@ async fn commits_survive_a_kill_and_the_store_connects_again() {
 async fn a_commit_whose_session_ends_has_an_unknown_outcome() {
     let Some(server) = postgres(CAN_HOLD) else { return };
     let store = open(&server.url()).await;
+    wait_longer(&server);
     hold(&server, "LOCK flock_birds");
     let (result, ()) = tokio::join!(put(&store, "a", None, 1), async {
         until_blocked(&server, 1).await;
@@ -79,6 +85,7 @@ async fn a_locked_row_fails_commits_without_effect_and_does_not_delay_loads() {
     let store = open(&server.url()).await;
     put(&store, "a", None, 1).await.unwrap();
     put(&store, "b", None, 1).await.unwrap();
+    wait_longer(&server);
     hold(&server, "SELECT FROM flock_birds FOR UPDATE");
     let mut commits = Box::pin(async {
         tokio::join!(put(&store, "a", Some(1), 2), put(&store, "b", Some(1), 2))
@@ -94,6 +101,24 @@ async fn a_locked_row_fails_commits_without_effect_and_does_not_delay_loads() {
     assert_fails(commits.await.0, Unavailable, "lock timeout");
     release(&server);
     assert_eq!(put(&store, "a", Some(1), 4).await, Ok(true));
+}
+
+#[tokio::test]
+async fn a_commit_names_the_birds_whose_rows_are_locked_but_none_for_a_locked_table() {
+    let Some(server) = postgres(CAN_HOLD) else { return };
+    let (store, odd) = (open(&server.url()).await, "it's \\x27 é");
+    store.commit(FLOCK, &[write(odd, None, 1), write("b", None, 1)]).await.unwrap();
+    let batch = [write(odd, Some(1), 2), write("b", Some(1), 2), write("new", None, 1)];
+    for (lock, culprits) in [
+        ("SELECT FROM flock_birds WHERE name <> 'b' FOR SHARE", Some(&[name(odd)][..])),
+        ("LOCK flock_birds IN SHARE MODE", None),
+    ] {
+        hold(&server, lock);
+        let error = store.commit(FLOCK, &batch).await.unwrap_err();
+        assert_eq!((error.kind(), error.culprits()), (Unavailable, culprits), "{error}");
+        release(&server);
+        assert_eq!(stamp(&store, "b").await, Ok(Some(1)));
+    }
 }
 
 #[tokio::test]
@@ -118,6 +143,7 @@ async fn a_range_is_cleared_of_what_was_written_while_the_commit_waited() {
     // What a late attempt of that commit does, if it was the first of a map.
     let repeat = "UPDATE flock_birds SET stamp = 1; DELETE FROM flock_entries;
                   INSERT INTO flock_entries VALUES ('hotel', 'a', 'key', 'value')";
+    wait_longer(&server);
     hold(&server, repeat);
     let writes = [clearing_a_range(write("a", Some(1), 2))];
     let (result, ()) = tokio::join!(store.commit(FLOCK, &writes), async {

@@ -65,6 +65,7 @@ const FAULTS: &[(&str, &[Series])] = &[
     ("FlockBirdsNotHatched", &[("flock_failed_hatches_total{species='room'}", COUNTS)]),
     ("FlockLabelMissing", &[("flock_missing_labels{}", RISES)]),
     ("FlockStoreFails", &[("flock_store_up{}", DROPS)]),
+    ("FlockCommitsHeldUp", &[("flock_store_held_up_birds{}", RISES)]),
     ("FlockStoreWentBack", &[("flock_store_rollbacks_total{}", COUNTS)]),
     ("FlockOutboxStuck", &[("flock_outbox_age_seconds{}", "0x19 60+60x20 0x100")]),
     ("FlockThreadBlocked", &[("flock_blocked_threads{}", RISES)]),

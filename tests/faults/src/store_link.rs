@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use flock_actix::BirdName;
 use flock_actix::store::{
-    Bytes, Capabilities, DueQuery, ListedBird, ListedNest, NestRow, Row, Store, StoreError,
-    StoreErrorKind, StoreFuture, StoreSource, WakeUp, Write,
+    Bounds, Bytes, Capabilities, DueQuery, ListedBird, ListedNest, NestRow, Preview, Row, Store,
+    StoreError, StoreErrorKind, StoreFuture, StoreSource, WakeUp, Write,
 };
 
 use crate::nest::lock;
@@ -80,9 +80,18 @@ impl Store for StoreLink {
     }
 
     fn load<'a>(&'a self, flock: &'a str, names: &'a [BirdName]) -> StoreFuture<'a, Vec<Row>> {
+        self.pass(|it| it.load(flock, names))
+    }
+
+    fn preview<'a>(
+        &'a self,
+        flock: &'a str,
+        names: &'a [BirdName],
+        bounds: Bounds,
+    ) -> StoreFuture<'a, Vec<Preview>> {
         let residents = names.iter().filter(|it| it.as_str().starts_with("resident"));
         lock(&self.state).residents_read += residents.count() as u64;
-        self.pass(|it| it.load(flock, names))
+        self.pass(move |it| it.preview(flock, names, bounds))
     }
 
     fn commit<'a>(&'a self, flock: &'a str, writes: &'a [Write]) -> StoreFuture<'a, Vec<bool>> {

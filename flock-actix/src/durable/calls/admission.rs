@@ -134,7 +134,7 @@ impl Admission {
             self.look = None;
             return true;
         }
-        if let Some(error) = storage.lasting_error(Operation::Commit).filter(|_| is_full) {
+        if is_full && let Some(error) = turns.gate().lasting_error() {
             inbox.fail_calls(Need::Row, &error);
         }
         let look = self.look.take().filter(|look| !look.is_elapsed());
@@ -231,10 +231,11 @@ impl Admission {
         let storage = turns.gate().storage();
         let epoch = storage.trust.epoch(storage.now());
         Box::pin(async move {
-            let Some(record) = turns.gate().check_row(|| turns.version()).await? else {
+            let inherits = || !turns.parts().row.exists();
+            let Some(record) = turns.gate().check_row(|| turns.version(), inherits).await? else {
                 return Ok(Finding::OtherRow);
             };
-            if !turns.parts().row.exists() {
+            if inherits() {
                 turns.parts().outbox.follow_inherited(&record);
             }
             Ok(Finding::OwnRow(epoch, messages))

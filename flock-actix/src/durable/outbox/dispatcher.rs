@@ -67,7 +67,7 @@ impl Dispatcher {
             // After an interruption, the store may no longer have these messages.
             let era = storage.history.era(storage);
             if era != shared.checked.get() {
-                match gate.check_row(|| turns.version()).await {
+                match gate.check_row(|| turns.version(), || false).await {
                     Ok(Some(_)) => shared.checked.set(era),
                     Err(_) if !turns.is_halted() && !transport.is_closed() => continue,
                     _ => return,

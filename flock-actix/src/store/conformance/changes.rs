@@ -8,7 +8,7 @@ use tokio::time::Instant;
 
 use crate::store::conformance::queries::pause;
 use crate::store::conformance::trial::{Trial, Verdict, row, same, same_list};
-use crate::store::{Capabilities, Changes, Receipt, Row, Status, Write};
+use crate::store::{Bounds, Capabilities, Changes, Receipt, Row, Status, Write};
 
 const YEAR: Duration = Duration::from_secs(365 * 86_400);
 
@@ -137,6 +137,48 @@ pub(super) async fn a_marker_with_a_wake_up_does_not_expire(trial: Trial) -> Ver
     trial.expect_stored("a marker with a wake-up", from_ref(&waiting)).await?;
     trial.write(Some(1), &marker("a", 2, None)).await?;
     expire_marker(&trial, "a").await
+}
+
+pub(super) async fn bounded_reads_leave_out_only_what_they_may(trial: Trial) -> Verdict {
+    let (long, mut many) = ("x".repeat(90), Changes::default());
+    for key in ["a", "b", "c", "d"] {
+        many.absorb(put(key, "123456789"));
+        many.absorb(receipt(key, &long, YEAR));
+    }
+    let mut few = put("y", "");
+    few.absorb(put("x", "1"));
+    let large = Row { record: long.repeat(2).into(), ..row("large", 1) };
+    let writes = [
+        write("few", None, 1, few),
+        write("heavy", None, 1, put("k", &long.repeat(2))),
+        Write::new(None, large),
+        write("many", None, 1, many),
+        Write::new(None, row("none", 1)),
+    ];
+    trial.commit(&writes).await?;
+
+    let (store, flock) = (trial.reader(), &trial.flock);
+    let names = writes.iter().map(|it| it.row.name.clone()).chain([row("absent", 0).name]);
+    let mut previews = store.preview(flock, &Vec::from_iter(names), Bounds::new(3, 100)).await?;
+    previews.sort_by(|a, b| a.row.name.cmp(&b.row.name));
+    same("the number of previews", previews.len(), writes.len())?;
+    for (preview, Write { row, .. }) in previews.into_iter().zip(&writes) {
+        let omitted =
+            if preview.omitted > 0 && row.record.len() > 100 { row.record.len() } else { 0 };
+        let expected = Row { record: row.record.slice(omitted..), ..row.clone() };
+        same("a preview", (preview.row, preview.omitted), (expected, omitted))?;
+        if let Some(found) = preview.entries {
+            same_list("its entries", found, &entries(&trial, row.name.as_str()).await?)?;
+        }
+    }
+
+    let (all, name) = (entries(&trial, "many").await?, row("many", 0).name);
+    let page = store.entries_within(flock, &name, b"a", Bounds::new(3, 15)).await?;
+    same_list("a page of 15 bytes", page.clone(), &all[1..=page.len().clamp(2, 3)])?;
+    let wanted = ["z", "a", "b", "c"].map(|key| (name.clone(), bytes(key)));
+    let found = store.receipts_within(flock, &wanted, 100).await?;
+    let all = [None, Some(bytes(&long)), Some(bytes(&long)), Some(bytes(&long))];
+    same_list("receipts of 100 bytes", found.clone(), &all[..found.len().clamp(3, 4)])
 }
 
 async fn expire_marker(trial: &Trial, name: &str) -> Verdict {

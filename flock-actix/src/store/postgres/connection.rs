@@ -11,6 +11,7 @@ use tokio_postgres::config::{LoadBalanceHosts, SslMode, SslNegotiation};
 use tokio_postgres::{Client, Config};
 
 use crate::store::credentials::Credentials;
+use crate::store::postgres::activity::Activity;
 use crate::store::postgres::failure::Failure;
 use crate::store::postgres::login::Logins;
 use crate::store::postgres::place::Place;
@@ -154,7 +155,8 @@ impl Dialer {
             result => result?,
         };
 
-        let (keep_open, dropped) = oneshot::channel();
+        let ((keep_open, dropped), activity) = (oneshot::channel(), Activity::new());
+        let driver = activity.clone().watch(driver);
         tokio::spawn(async move {
             tokio::select! {
                 // The driver ends by itself once the client is gone and the server has answered.
@@ -164,6 +166,7 @@ impl Dialer {
         });
         Ok(Connection {
             client: Arc::new(client),
+            activity,
             _keep_open: keep_open,
             _count: self.count.clone(),
         })
@@ -174,6 +177,7 @@ impl Dialer {
 #[derive(Debug)]
 pub(super) struct Connection {
     client: Db,
+    pub(super) activity: Activity,
     _keep_open: oneshot::Sender<()>,
     _count: Arc<()>,
 }

@@ -28,6 +28,10 @@ impl Failure {
         )
     }
 
+    pub(super) fn is_lock_timeout(&self) -> bool {
+        self.code() == Some(&SqlState::LOCK_NOT_AVAILABLE)
+    }
+
     /// Whether the handshake has failed, or `pg_hba.conf` has refused the connection.
     pub(super) fn may_be_due_to_tls(&self) -> bool {
         self.tls_error().is_some()
@@ -73,7 +77,8 @@ impl Failure {
                 && !error.code().code().starts_with("08")
                 && error.code() != &SqlState::T_R_STATEMENT_COMPLETION_UNKNOWN
         });
-        if is_rolled_back {
+        let has_culprits = matches!(&self, Self::Store(error) if error.culprits().is_some());
+        if is_rolled_back || has_culprits {
             return self.without_effect();
         }
         StoreError::new(StoreErrorKind::OutcomeUnknown, self.text())
@@ -88,6 +93,12 @@ impl Failure {
         let remedy = match (code, code.get(..2).unwrap_or_default()) {
             ("XX001" | "XX002", _) => return damaged(text),
             ("53100", _) => return StoreError::unavailable(format!("{text}. Free some space")),
+            ("57014", _) => {
+                let text = format!("{text}. If one bird causes this, raise `statement_timeout`");
+                return StoreError::unavailable(text).due_to([]);
+            }
+            // A trigger has refused a row.
+            (_, "P0") => return StoreError::unavailable(text).due_to([]),
             (_, "28") => "Check the URL's user and password, and the server's pg_hba.conf",
             (_, "3D") => "Create the database, or correct the URL",
             (_, "3F") => "Create the schema and grant USAGE on it, or correct `search_path`",
@@ -96,7 +107,9 @@ impl Failure {
             (_, "0A" | "22" | "23" | "54") => "Check the database's settings and Flock's tables",
             _ => return StoreError::unavailable(text),
         };
-        StoreError::misconfigured(format!("{text}. {remedy}"))
+        let error = StoreError::misconfigured(format!("{text}. {remedy}"));
+        let is_due_to_values = ["22", "23", "54"].iter().any(|class| code.starts_with(class));
+        if is_due_to_values { error.due_to([]) } else { error }
     }
 
     pub(super) fn code(&self) -> Option<&SqlState> {

@@ -1,9 +1,10 @@
-//! Lends connections, and limits the time of an operation.
+//! Lends connections, and ends an operation that makes no progress.
 //!
 //! The connections run on a thread of their own. So a commit is sent whole, and a connection is
 //! looked after, even while a bird blocks the caller's runtime.
 
 use std::sync::Arc;
+use std::time::Duration;
 use std::{io, thread};
 
 use tokio::runtime::{self, Handle};
@@ -17,7 +18,7 @@ use crate::store::postgres::supply::Supply;
 use crate::store::sql::OPERATION_LIMIT;
 use crate::store::{StoreError, StoreFuture};
 
-/// How many operations of one lane run at a time, each on a connection.
+/// How many reads, and how many ordinary writes, run at a time, each on a connection.
 const LANE_WIDTH: usize = 2;
 
 /// Reads and writes wait separately, so that a load never waits for a commit.
@@ -25,13 +26,15 @@ const LANE_WIDTH: usize = 2;
 pub(super) enum Lane {
     Read,
     Write,
+    /// Commits with a huge write, one at a time.
+    HugeWrite,
 }
 
 #[derive(Debug)]
 pub(super) struct Pool {
     pub(super) supply: Arc<Supply>,
-    reads: Semaphore,
-    writes: Semaphore,
+    /// Indexed by [`Lane`].
+    turns: [Semaphore; 3],
     /// Dropping this ends the thread, and with it all connections.
     _keep_running: oneshot::Sender<()>,
 }
@@ -43,8 +46,7 @@ impl Pool {
         })?;
         Ok(Self {
             supply: Supply::new(dialer, runtime),
-            reads: Semaphore::new(LANE_WIDTH),
-            writes: Semaphore::new(LANE_WIDTH),
+            turns: [LANE_WIDTH, LANE_WIDTH, 1].map(Semaphore::new),
             _keep_running: keep_running,
         })
     }
@@ -58,19 +60,36 @@ impl Pool {
     where
         F: Future<Output = Result<T, Failure>> + Send,
     {
+        self.run_longer(lane, Duration::ZERO, query)
+    }
+
+    /// Like [`Self::run`], for a statement during which the connection may be silent for longer.
+    pub(super) fn run_longer<'a, T: Send, F>(
+        &'a self,
+        lane: Lane,
+        longer: Duration,
+        query: impl Fn(Db) -> F + Send + Sync + 'a,
+    ) -> StoreFuture<'a, T>
+    where
+        F: Future<Output = Result<T, Failure>> + Send,
+    {
         Box::pin(async move {
-            let result = self.run_in_time(lane, query).await;
+            let result = self.run_in_time(lane, OPERATION_LIMIT + longer, query).await;
             result.map_err(|error| error.of(self.supply.dialer.settings()))
         })
     }
 
-    async fn run_in_time<T, F>(&self, lane: Lane, query: impl Fn(Db) -> F) -> Result<T, StoreError>
+    async fn run_in_time<T, F>(
+        &self,
+        lane: Lane,
+        silence: Duration,
+        query: impl Fn(Db) -> F,
+    ) -> Result<T, StoreError>
     where
         F: Future<Output = Result<T, Failure>>,
     {
         let deadline = Instant::now() + OPERATION_LIMIT;
-        let turns = if lane == Lane::Read { &self.reads } else { &self.writes };
-        let ready = async { (turns.acquire().await, self.supply.take().await) };
+        let ready = async { (self.turns[lane as usize].acquire().await, self.supply.take().await) };
         let Ok((_turn, connection)) = timeout_at(deadline, ready).await else {
             return Err(Failure::TimedOut.without_effect());
         };
@@ -78,8 +97,8 @@ impl Pool {
         // dropped or runs out of time closes it, and nobody gets it with a statement in progress.
         let connection = connection?;
         let failure = loop {
-            let result = timeout_at(deadline, query(connection.client())).await;
-            match result.unwrap_or(Err(Failure::TimedOut)) {
+            let result = connection.activity.unless_silent(silence, query(connection.client()));
+            match result.await.unwrap_or(Err(Failure::TimedOut)) {
                 Ok(value) => {
                     self.supply.give_back(connection);
                     return Ok(value);
@@ -88,12 +107,17 @@ impl Pool {
                 Err(failure) => break failure,
             }
         };
-        self.supply.on_failure();
         let db = connection.client();
-        if let Ok(Some(error)) = timeout_at(deadline, access::explain(&db, &failure)).await {
-            return Err(error);
+        let error = match timeout_at(deadline, access::explain(&db, &failure)).await {
+            Ok(Some(error)) => error,
+            _ if lane == Lane::Read => failure.without_effect(),
+            _ => failure.in_write(),
+        };
+        match error.culprits() {
+            Some(_) => self.supply.give_back(connection),
+            None => self.supply.on_failure(),
         }
-        Err(if lane == Lane::Read { failure.without_effect() } else { failure.in_write() })
+        Err(error)
     }
 }
 

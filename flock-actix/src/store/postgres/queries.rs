@@ -2,35 +2,23 @@
 
 use std::time::Duration;
 
-use bytes::Bytes;
 use flock_proto::BirdName;
 use tokio_postgres::Client;
 use tokio_postgres::types::{ToSql, Type};
 
-use crate::store::postgres::access;
 use crate::store::postgres::changes::Columns;
 use crate::store::postgres::failure::Failure;
+use crate::store::postgres::schema::Functions;
+use crate::store::postgres::{access, locks};
 use crate::store::sql::{
     EXPIRED_AT_ONCE, age, damaged, integer, page_start, parse_name, parse_status, status_text,
 };
-use crate::store::{DueQuery, ListedBird, ListedNest, NestRow, Row, WakeUp, Write};
+use crate::store::{DueQuery, ListedBird, ListedNest, NestRow, Row, StoreError, WakeUp, Write};
 
 pub(super) type Values<'a> = [(&'a (dyn ToSql + Sync), Type)];
 
 /// No row is older than this, and the time this long ago is still within `timestamptz`.
 const A_THOUSAND_YEARS: Duration = Duration::from_secs(1000 * 365 * 24 * 3600);
-
-/// Returns one row, so that the answer fits into the socket's buffer even if the nest freezes.
-const COMMIT: &str = "SELECT ARRAY(SELECT flock_commit($1, $2, $3, $4, $5, $6, $7, $8, $9))";
-
-const COMMIT_WITH_CHANGES: &str = "
-    SELECT flock_change($1, ARRAY(SELECT flock_commit($1, $2, $3, $4, $5, $6, $7, $8, $9)),
-        $10, $11, $12, $13, $14, $15, $16, $17, $18, $19, $20, $21, $22)";
-
-const COMMIT_WITH_RANGES: &str = "
-    SELECT flock_change($1,
-        flock_clear($1, ARRAY(SELECT flock_commit($1, $2, $3, $4, $5, $6, $7, $8, $9)), $23, $24, $25, $26),
-        $10, $11, $12, $13, $14, $15, $16, $17, $18, $19, $20, $21, $22)";
 
 /// Row-level security can be turned on at any time. A last row without a name says that it is.
 const LOAD: &str = "
@@ -39,7 +27,27 @@ const LOAD: &str = "
         OR row_security_active('flock_entries') OR row_security_active('flock_receipts')";
 
 pub(super) async fn commit(
+    (db, functions): (&Client, Functions),
+    flock: &str,
+    writes: &[Write],
+) -> Result<Vec<bool>, Failure> {
+    let prefix = if functions == Functions::ForBatches { "flock_try" } else { "flock" };
+    match write(db, prefix, flock, writes).await {
+        Err(failure) if failure.is_lock_timeout() => {
+            let text = format!("{}. End the transaction that holds the lock", failure.text());
+            match locks::locked_birds(db, flock, writes).await {
+                Ok(birds) => Err(StoreError::unavailable(text).due_to(birds).into()),
+                Err(_) => Err(failure),
+            }
+        }
+        result => result,
+    }
+}
+
+/// `prefix` begins the names of the functions.
+async fn write(
     db: &Client,
+    prefix: &str,
     flock: &str,
     writes: &[Write],
 ) -> Result<Vec<bool>, Failure> {
@@ -60,15 +68,18 @@ pub(super) async fn commit(
     let changes = Columns::of(sorted.iter().map(|(_, write)| *write));
     let mut values: Vec<_> =
         values.iter().cloned().chain(changes.iter().flat_map(Columns::values)).collect();
-    let sql = match changes.as_ref().map(Columns::ranges) {
-        None => COMMIT,
-        Some(None) => COMMIT_WITH_CHANGES,
-        Some(Some(ranges)) => {
-            values.extend(ranges);
-            COMMIT_WITH_RANGES
-        }
-    };
-    let places: Vec<i64> = db.query_typed_one(sql, &values).await?.try_get(0)?;
+    // One row, so that the answer fits into the socket's buffer even if the nest freezes.
+    let mut sql = format!("ARRAY(SELECT {prefix}_commit($1, $2, $3, $4, $5, $6, $7, $8, $9))");
+    if let Some(ranges) = changes.as_ref().and_then(Columns::ranges) {
+        values.extend(ranges);
+        sql = format!("{prefix}_clear($1, {sql}, $23, $24, $25, $26)");
+    }
+    if changes.is_some() {
+        let columns = "$10, $11, $12, $13, $14, $15, $16, $17, $18, $19, $20, $21, $22";
+        sql = format!("{prefix}_change($1, {sql}, {columns})");
+    }
+    let places: Vec<i64> =
+        db.query_typed_one(&format!("SELECT {sql}"), &values).await?.try_get(0)?;
     let mut accepted = vec![false; writes.len()];
     for place in places {
         let write = usize::try_from(place).ok().and_then(|it| sorted.get(it.checked_sub(1)?));
@@ -90,51 +101,28 @@ pub(super) async fn load(
     names: &[BirdName],
 ) -> Result<Vec<Row>, Failure> {
     let names: Vec<_> = names.iter().map(BirdName::as_str).collect();
-    let mut rows =
-        db.query_typed(LOAD, &[(&flock, Type::TEXT), (&names, Type::TEXT_ARRAY)]).await?;
+    let values: &Values<'_> = &[(&flock, Type::TEXT), (&names, Type::TEXT_ARRAY)];
+    birds(db, LOAD, values).await?.iter().map(bird).collect()
+}
+
+/// Runs a query that ends like [`LOAD`].
+pub(super) async fn birds(
+    db: &Client,
+    sql: &str,
+    values: &Values<'_>,
+) -> Result<Vec<tokio_postgres::Row>, Failure> {
+    let mut rows = db.query_typed(sql, values).await?;
     if rows.pop_if(|last| matches!(last.try_get::<_, Option<&str>>(0), Ok(None))).is_some() {
         access::check_row_security(db).await?;
     }
-    let read = |row: &tokio_postgres::Row| {
-        let (name, status) = (parse_name(row.try_get(0)?)?, parse_status(row.try_get(3)?)?);
-        let record: Vec<u8> = row.try_get(5)?;
-        Ok(Row::new(name, row.try_get(1)?, row.try_get(2)?, status, row.try_get(4)?, record))
-    };
-    rows.iter().map(read).collect()
+    Ok(rows)
 }
 
-pub(super) async fn entries(
-    db: &Client,
-    flock: &str,
-    name: &BirdName,
-    after: &[u8],
-    limit: usize,
-) -> Result<Vec<(Bytes, Bytes)>, Failure> {
-    let values: &Values<'_> = &[
-        (&flock, Type::TEXT),
-        (&name.as_str(), Type::TEXT),
-        (&after, Type::BYTEA),
-        (&integer(limit), Type::INT8),
-    ];
-    select(db, "SELECT * FROM flock_load_entries($1, $2, $3, $4)", values, |row| {
-        Ok((Bytes::copy_from_slice(row.try_get(0)?), Bytes::copy_from_slice(row.try_get(1)?)))
-    })
-    .await
-}
-
-pub(super) async fn receipts(
-    db: &Client,
-    flock: &str,
-    wanted: &[(BirdName, Bytes)],
-) -> Result<Vec<Option<Bytes>>, Failure> {
-    let (names, keys): (Vec<_>, Vec<_>) =
-        wanted.iter().map(|(name, key)| (name.as_str(), &key[..])).unzip();
-    let values: &Values<'_> =
-        &[(&flock, Type::TEXT), (&names, Type::TEXT_ARRAY), (&keys, Type::BYTEA_ARRAY)];
-    select(db, "SELECT * FROM flock_load_receipts($1, $2, $3)", values, |row| {
-        Ok(row.try_get::<_, Option<&[u8]>>(0)?.map(Bytes::copy_from_slice))
-    })
-    .await
+/// Reads the columns of [`LOAD`]. A record that was left out is empty.
+pub(super) fn bird(row: &tokio_postgres::Row) -> Result<Row, Failure> {
+    let (name, status) = (parse_name(row.try_get(0)?)?, parse_status(row.try_get(3)?)?);
+    let record = row.try_get::<_, Option<Vec<u8>>>(5)?.unwrap_or_default();
+    Ok(Row::new(name, row.try_get(1)?, row.try_get(2)?, status, row.try_get(4)?, record))
 }
 
 pub(super) async fn due(

@@ -2,12 +2,13 @@
 
 use tokio_postgres::Client;
 use tokio_postgres::error::SqlState;
+use tokio_postgres::types::Type;
 
+use crate::store::StoreError;
 use crate::store::postgres::failure::Failure;
 use crate::store::postgres::place::Place;
 use crate::store::postgres::settings::Settings;
 use crate::store::sql::{check_format, damaged, log_opening};
-use crate::store::{Capabilities, StoreError};
 
 /// The first version with `plan_cache_mode`.
 const OLDEST_SERVER: i32 = 120_000;
@@ -29,6 +30,15 @@ const TRY_PERMISSIONS: &str = "
     DELETE FROM flock_receipts WHERE false;
     DELETE FROM flock_nests WHERE false;";
 
+const TRY_CLEARING: &str = "SELECT flock_clear('', '{}', '{}', '{}', '{}', '{}')";
+
+/// The server checks the permissions although it calls none of the functions.
+const TRY_BATCHES: &str = "
+    SELECT flock_try_commit('', '{}', '{}', '{}', '{}', '{}', '{}', '{}', '{}'), flock_preview('', '{}', 0, 0),
+        flock_try_change('', '{}', '{}', '{}', '{}', '{}', '{}', '{}', '{}', '{}', '{}', '{}', '{}', '{}', '{}'),
+        flock_try_clear('', '{}', '{}', '{}', '{}', '{}')
+    LIMIT 0";
+
 /// Fails if any schema has the tables. The lock orders users who start together; its key is "Flck".
 const ONLY_THE_FIRST: &str = "
     SET TRANSACTION ISOLATION LEVEL READ COMMITTED;
@@ -42,6 +52,15 @@ const ONLY_THE_FIRST: &str = "
 const BESIDE_THE_FIRST: &str = "
     SELECT set_config('search_path', relnamespace::regnamespace::text, true)
     FROM pg_class WHERE oid = 'flock_format'::regclass;";
+
+/// The functions that a user can call. Each variant includes those before it.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Functions {
+    #[default]
+    Required,
+    ForNamedMaps,
+    ForBatches,
+}
 
 pub(super) async fn check_server(db: &Client) -> Result<(), Failure> {
     let sql = "SELECT pg_is_in_recovery(), current_setting('transaction_read_only')::boolean,
@@ -67,10 +86,7 @@ pub(super) async fn check_server(db: &Client) -> Result<(), Failure> {
 }
 
 /// Creates the tables that are missing, and logs where they are.
-pub(super) async fn open(
-    db: &Client,
-    settings: &Settings,
-) -> Result<(Place, Capabilities), Failure> {
+pub(super) async fn open(db: &Client, settings: &Settings) -> Result<(Place, Functions), Failure> {
     let sql = "SELECT source = 'client' FROM pg_settings WHERE name = 'search_path'";
     let url_names_schema =
         settings.schema.is_some() || db.query_typed_one(sql, &[]).await?.try_get(0)?;
@@ -83,7 +99,7 @@ pub(super) async fn open(
     let is_new = created?;
     create(db, [BESIDE_THE_FIRST, include_str!("schema-2.sql")], || has_entries(db)).await?;
     db.batch_execute(TRY_PERMISSIONS).await?;
-    let capabilities = extend(db).await?;
+    let functions = extend(db).await?;
     log_opening(is_new, format_args!("{settings}, {place}"));
     if !place.others.is_empty() && (is_new || !url_names_schema) {
         tracing::warn!(
@@ -92,17 +108,23 @@ pub(super) async fn open(
             place.others
         );
     }
-    Ok((place, capabilities))
+    Ok((place, functions))
 }
 
 /// Creates what is optional. A user who may not do so keeps all that version 0.1.2 can do.
-async fn extend(db: &Client) -> Result<Capabilities, Failure> {
-    match create(db, [BESIDE_THE_FIRST, include_str!("schema-3.sql")], || can_clear(db)).await {
-        Err(error) if error.code() == Some(&SqlState::INSUFFICIENT_PRIVILEGE) => {
-            Ok(Capabilities::NONE)
+async fn extend(db: &Client) -> Result<Functions, Failure> {
+    let steps = [
+        (Functions::ForNamedMaps, include_str!("schema-3.sql"), "flock_clear", TRY_CLEARING),
+        (Functions::ForBatches, include_str!("schema-batches.sql"), "flock_preview", TRY_BATCHES),
+    ];
+    let mut found = Functions::Required;
+    for (functions, sql, name, trial) in steps {
+        match create(db, [BESIDE_THE_FIRST, sql], || can_call(db, name, trial)).await {
+            Err(error) if error.code() == Some(&SqlState::INSUFFICIENT_PRIVILEGE) => break,
+            created => found = created.and(Ok(functions))?,
         }
-        created => created.and(Ok(Capabilities::NAMED_MAPS)),
     }
+    Ok(found)
 }
 
 /// Runs the SQL of one format, unless its tables exist. Returns whether it has created them.
@@ -126,12 +148,12 @@ async fn has_entries(db: &Client) -> Result<bool, Failure> {
     Ok(db.query_typed_one(sql, &[]).await?.try_get(0)?)
 }
 
-/// Whether the database has the function `flock_clear`. Fails if it has, but this user may not call it.
-async fn can_clear(db: &Client) -> Result<bool, Failure> {
-    let sql = "SELECT to_regproc('flock_clear') IS NOT NULL";
-    let exists = db.query_typed_one(sql, &[]).await?.try_get(0)?;
+/// Whether the database has this function. Fails if it has, but this user may not run `trial`.
+async fn can_call(db: &Client, function: &str, trial: &str) -> Result<bool, Failure> {
+    let sql = "SELECT to_regproc($1) IS NOT NULL";
+    let exists = db.query_typed_one(sql, &[(&function, Type::TEXT)]).await?.try_get(0)?;
     if exists {
-        db.batch_execute("SELECT flock_clear('', '{}', '{}', '{}', '{}', '{}')").await?;
+        db.batch_execute(trial).await?;
     }
     Ok(exists)
 }

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use tokio_postgres::types::Type;
 
 use crate::store::credentials::Credentials;
-use crate::store::items::{Item, PAGE, Piece, RUNNING_FOR, Table};
+use crate::store::items::{Item, PAGE, PAGE_BYTES, Piece, RUNNING_FOR, Table};
 use crate::store::postgres::connection::{Connection, Dialer};
 use crate::store::postgres::failure::Failure;
 use crate::store::postgres::queries::{Values, column, select};
@@ -84,7 +84,7 @@ impl Transaction {
     ) -> Result<Vec<Item>, StoreError> {
         let sql = match table {
             Table::Birds => {
-                "SELECT name, record, species, stamp, status, wake_at FROM flock_birds
+                "SELECT name, record AS value, species, stamp, status, wake_at FROM flock_birds
                  WHERE flock = $1 AND name > $2 ORDER BY name LIMIT $4"
             }
             Table::Entries => {
@@ -99,7 +99,12 @@ impl Transaction {
         };
         let values: &Values<'_> =
             &[(&flock, Type::TEXT), (&name, Type::TEXT), (&key, Type::BYTEA), (&PAGE, Type::INT8)];
-        self.run(select(&self.connection.client(), sql, values, |row| item(table, row))).await
+        let sql = format!(
+            "SELECT * FROM (
+                 SELECT *, sum(octet_length(value)) OVER (ROWS UNBOUNDED PRECEDING) AS bytes FROM ({sql}) AS page
+             ) AS page WHERE bytes - octet_length(value) < {PAGE_BYTES}"
+        );
+        self.run(select(&self.connection.client(), &sql, values, |row| item(table, row))).await
     }
 
     /// Returns how many of the rows were new.

@@ -4,9 +4,9 @@ use bytes::Bytes;
 use flock_proto::BirdName;
 use rusqlite::{Connection, OptionalExtension as _};
 
-use crate::store::Changes;
 use crate::store::sql::{EXPIRED_AT_ONCE, integer};
 use crate::store::sqlite::failure::Failure;
+use crate::store::{Bounds, Changes};
 
 pub(super) fn apply(
     db: &Connection,
@@ -47,33 +47,67 @@ pub(super) fn entries(
     db: &Connection,
     (flock, name): (&str, &str),
     after: &[u8],
-    limit: usize,
+    bounds: Bounds,
 ) -> Result<Vec<(Bytes, Bytes)>, Failure> {
     let mut select = db.prepare_cached(
         "SELECT key, value FROM flock_entries WHERE flock = ?1 AND name = ?2 AND key > ?3
          ORDER BY key LIMIT ?4",
     )?;
-    let page = select.query_and_then((flock, name, after, integer(limit)), |row| {
-        Ok((bytes(row, 0)?, bytes(row, 1)?))
-    })?;
-    page.collect()
+    let mut rows = select.query((flock, name, after, integer(bounds.entries)))?;
+    let (mut page, mut size) = (Vec::new(), 0);
+    while (page.is_empty() || size < bounds.bytes)
+        && let Some(row) = rows.next()?
+    {
+        let (key, value) = (bytes(row, 0)?, bytes(row, 1)?);
+        size += key.len() + value.len();
+        page.push((key, value));
+    }
+    Ok(page)
+}
+
+/// Returns all entries of a bird, unless they exceed `bounds`. `length` doesn't read a value.
+pub(super) fn few_entries(
+    db: &Connection,
+    (flock, name): (&str, &str),
+    bounds: Bounds,
+) -> Result<Option<Vec<(Bytes, Bytes)>>, Failure> {
+    let mut select = db.prepare_cached(
+        "SELECT count(*), coalesce(sum(bytes), 0) FROM (
+             SELECT length(key) + length(value) AS bytes FROM flock_entries
+             WHERE flock = ?1 AND name = ?2 LIMIT ?3)",
+    )?;
+    let values = (flock, name, integer(bounds.entries.saturating_add(1)));
+    match select.query_row(values, |row| Ok((row.get::<_, i64>(0)?, row.get::<_, i64>(1)?)))? {
+        (0, _) => Ok(Some(Vec::new())),
+        (count, size) if count > integer(bounds.entries) || size > integer(bounds.bytes) => {
+            Ok(None)
+        }
+        _ => entries(db, (flock, name), &[], bounds).map(Some),
+    }
 }
 
 pub(super) fn receipts(
     db: &Connection,
     flock: &str,
     wanted: &[(BirdName, Bytes)],
+    most_bytes: usize,
     now: i64,
 ) -> Result<Vec<Option<Bytes>>, Failure> {
     let mut select = db.prepare_cached(
         "SELECT value FROM flock_receipts
          WHERE flock = ?1 AND name = ?2 AND key = ?3 AND +expires_at > ?4",
     )?;
-    let find = |(name, key): &(BirdName, Bytes)| {
+    let (mut found, mut size) = (Vec::with_capacity(wanted.len()), 0);
+    for (name, key) in wanted {
         let values = (flock, name.as_str(), &key[..], now);
-        Ok(select.query_row(values, |row| bytes(row, 0)).optional()?)
-    };
-    wanted.iter().map(find).collect()
+        let value = select.query_row(values, |row| bytes(row, 0)).optional()?;
+        size += value.as_ref().map_or(0, Bytes::len);
+        found.push(value);
+        if size >= most_bytes {
+            break;
+        }
+    }
+    Ok(found)
 }
 
 /// Returns how many receipts it has removed.

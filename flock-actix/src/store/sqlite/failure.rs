@@ -36,7 +36,9 @@ impl Failure {
                     "{error}. The file and its folder must not be read-only for this user"
                 ))
             }
-            Some(ErrorCode::TooBig) => StoreError::misconfigured("a row exceeds SQLite's 1 GB"),
+            Some(ErrorCode::TooBig) => {
+                StoreError::misconfigured("a row exceeds SQLite's 1 GB").due_to([])
+            }
             // `Unknown` is SQLite's general error, here for a missing table or index. An error
             // without a code is a missing column, or a value of the wrong type.
             Some(ErrorCode::DatabaseCorrupt | ErrorCode::Unknown) | None => damaged(error),

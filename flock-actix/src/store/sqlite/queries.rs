@@ -12,7 +12,9 @@ use crate::store::sql::{
 };
 use crate::store::sqlite::changes;
 use crate::store::sqlite::failure::Failure;
-use crate::store::{DueQuery, ListedBird, ListedNest, NestRow, Row, WakeUp, Write};
+use crate::store::{
+    Bounds, DueQuery, ListedBird, ListedNest, NestRow, Preview, Row, WakeUp, Write,
+};
 
 /// The usual write. SQLite rewrites the index entries of every column that an `UPDATE` sets, even
 /// to its old value, so this sets none that is indexed.
@@ -54,21 +56,29 @@ pub(super) fn commit(db: &Connection, flock: &str, writes: &[Write]) -> Result<V
     writes.iter().map(write).collect()
 }
 
-pub(super) fn load(
+pub(super) fn preview(
     db: &Connection,
     flock: &str,
     names: Vec<BirdName>,
-) -> Result<Vec<Row>, Failure> {
+    bounds: Bounds,
+) -> Result<Vec<Preview>, Failure> {
     let mut select = db.prepare_cached(
-        "SELECT species, stamp, status, wake_at, record FROM flock_birds
-         WHERE flock = ?1 AND name = ?2",
+        "SELECT species, stamp, status, wake_at, CASE WHEN length(record) <= ?3 THEN record ELSE x'' END,
+             length(record)
+         FROM flock_birds WHERE flock = ?1 AND name = ?2",
     )?;
     let mut found = Vec::with_capacity(names.len());
     for name in names {
-        if let Some(row) = select.query([flock, name.as_str()])?.next()? {
+        if let Some(row) = select.query((flock, name.as_str(), integer(bounds.bytes)))?.next()? {
             let status = parse_status(&row.get::<_, String>(2)?)?;
             let record: Vec<u8> = row.get(4)?;
-            found.push(Row::new(name, row.get(0)?, row.get(1)?, status, row.get(3)?, record));
+            let omitted = (row.get::<_, u32>(5)? as usize).saturating_sub(record.len());
+            let entries = match omitted == 0 && bounds.entries > 0 {
+                true => changes::few_entries(db, (flock, name.as_str()), bounds)?,
+                false => None,
+            };
+            let row = Row::new(name, row.get(0)?, row.get(1)?, status, row.get(3)?, record);
+            found.push(Preview::new(row, omitted, entries));
         }
     }
     Ok(found)

@@ -4,7 +4,7 @@ use std::fs::File;
 
 use rusqlite::{Connection, params};
 
-use crate::store::items::{Item, PAGE, Piece, RUNNING_FOR, Table};
+use crate::store::items::{Item, PAGE, PAGE_BYTES, Piece, RUNNING_FOR, Table};
 use crate::store::sql::{integer, parse_name, parse_status, status_text};
 use crate::store::sqlite::database::{Database, Role};
 use crate::store::sqlite::failure::Failure;
@@ -65,7 +65,17 @@ impl Transaction {
                  WHERE flock = ?1 AND (name, key) > (?2, ?3) ORDER BY name, key LIMIT ?4"
             }
         };
-        self.run(|db| select(db, sql, (flock, name, key, PAGE), |row| item(table, row)))
+        self.run(|db| {
+            let (mut select, mut page, mut bytes) = (db.prepare_cached(sql)?, Vec::new(), 0);
+            let mut rows = select.query((flock, name, key, PAGE))?;
+            while bytes < PAGE_BYTES
+                && let Some(row) = rows.next()?
+            {
+                bytes += integer(row.get_ref(1)?.as_bytes().map_or(0, <[u8]>::len));
+                page.push(item(table, row)?);
+            }
+            Ok(page)
+        })
     }
 
     /// Returns how many of the rows were new.

@@ -72,14 +72,27 @@ impl Worker {
         &self,
         query: impl FnOnce(&Connection) -> Result<T, Failure> + Send + 'static,
     ) -> Result<T, StoreError> {
-        let (sender, result) = oneshot::channel();
+        self.run_longer(Duration::ZERO, query).await
+    }
+
+    /// Like [`Self::run`], for a query that may take longer once it has begun.
+    pub(super) async fn run_longer<T: Send + 'static>(
+        &self,
+        longer: Duration,
+        query: impl FnOnce(&Connection) -> Result<T, Failure> + Send + 'static,
+    ) -> Result<T, StoreError> {
+        let (sender, mut result) = oneshot::channel();
         let ticket = self.0.push(Box::new(move |database| {
             let result = database.and_then(|database| database.transact(query));
             Box::new(move || drop(sender.send(result)))
         }));
-        let result = match timeout(OPERATION_LIMIT, result).await {
-            Ok(Ok(result)) => result,
-            _ => Err(ticket.give_up()),
+        let result = match timeout(OPERATION_LIMIT, &mut result).await {
+            Ok(result) => result.unwrap_or_else(|_| Err(ticket.give_up(true))),
+            Err(_) if ticket.take_back() => Err(ticket.give_up(false)),
+            Err(_) => match timeout(longer, result).await {
+                Ok(Ok(result)) => result,
+                _ => Err(ticket.give_up(true)),
+            },
         };
         result.map_err(|error| error.of(&self.0.location))
     }
@@ -170,8 +183,7 @@ impl Ticket<'_> {
         position.and_then(|position| jobs.remove(position)).is_some()
     }
 
-    fn give_up(&self) -> StoreError {
-        let has_begun = !self.take_back();
+    fn give_up(&self, has_begun: bool) -> StoreError {
         let slow = format!(
             "there was no answer within {OPERATION_LIMIT:?}. The disk is slow, or another program \
              has a transaction open"

@@ -1,0 +1,104 @@
+//! The reads that are bounded in bytes. The server tells the size of a value without reading it.
+
+use bytes::Bytes;
+use flock_proto::BirdName;
+use tokio_postgres::Client;
+use tokio_postgres::types::Type;
+
+use crate::store::postgres::failure::Failure;
+use crate::store::postgres::queries::{Values, bird, birds, select};
+use crate::store::postgres::schema::Functions;
+use crate::store::sql::integer;
+use crate::store::{Bounds, Preview};
+
+const PREVIEW: &str = "SELECT * FROM flock_preview($1, $2, $3, $4)";
+
+/// Has no entries, because a second function would see a later moment.
+const PREVIEW_BY_LOAD: &str = "
+    SELECT name, species, stamp, status, wake_at, CASE WHEN octet_length(record) <= $4 THEN record END,
+        octet_length(record), NULL::bytea[] FROM flock_load($1, $2)
+    UNION ALL SELECT NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL WHERE row_security_active('flock_birds')
+        OR row_security_active('flock_entries') OR row_security_active('flock_receipts')";
+
+const ENTRIES: &str = "
+    SELECT key, value FROM (
+        SELECT key, value, sum(octet_length(key) + octet_length(value))
+            OVER (ROWS BETWEEN UNBOUNDED PRECEDING AND 1 PRECEDING) AS earlier
+        FROM flock_load_entries($1, $2, $3, $4) AS entry (key, value)) AS page
+    WHERE earlier IS NULL OR earlier < $5";
+
+const RECEIPTS: &str = "
+    SELECT value FROM (
+        SELECT value, sum(octet_length(value)) OVER (ROWS BETWEEN UNBOUNDED PRECEDING AND 1 PRECEDING) AS earlier
+        FROM flock_load_receipts($1, $2, $3) AS value) AS page
+    WHERE earlier IS NULL OR earlier < $4";
+
+pub(super) async fn preview(
+    (db, functions): (&Client, Functions),
+    flock: &str,
+    names: &[BirdName],
+    bounds: Bounds,
+) -> Result<Vec<Preview>, Failure> {
+    let names: Vec<_> = names.iter().map(BirdName::as_str).collect();
+    let values: &Values<'_> = &[
+        (&flock, Type::TEXT),
+        (&names, Type::TEXT_ARRAY),
+        (&i64::from(u32::try_from(bounds.entries).unwrap_or(u32::MAX)), Type::INT8),
+        (&integer(bounds.bytes), Type::INT8),
+    ];
+    let sql = if functions == Functions::ForBatches { PREVIEW } else { PREVIEW_BY_LOAD };
+    let read = |found: &tokio_postgres::Row| {
+        let row = bird(found)?;
+        let size = usize::try_from(found.try_get::<_, i32>(6)?).unwrap_or(0);
+        let omitted = size.saturating_sub(row.record.len());
+        Ok(Preview::new(row, omitted, found.try_get::<_, Option<_>>(7)?.map(pairs)))
+    };
+    birds(db, sql, values).await?.iter().map(read).collect()
+}
+
+fn pairs(keys_and_values: Vec<&[u8]>) -> Vec<(Bytes, Bytes)> {
+    let pairs = keys_and_values.as_chunks().0.iter();
+    let mut pairs: Vec<_> = pairs.map(|it| it.map(Bytes::copy_from_slice).into()).collect();
+    pairs.sort_unstable();
+    pairs
+}
+
+pub(super) async fn entries(
+    db: &Client,
+    flock: &str,
+    name: &BirdName,
+    after: &[u8],
+    bounds: Bounds,
+) -> Result<Vec<(Bytes, Bytes)>, Failure> {
+    let values: &Values<'_> = &[
+        (&flock, Type::TEXT),
+        (&name.as_str(), Type::TEXT),
+        (&after, Type::BYTEA),
+        (&integer(bounds.entries), Type::INT8),
+        (&integer(bounds.bytes), Type::INT8),
+    ];
+    select(db, ENTRIES, values, |row| {
+        Ok((Bytes::copy_from_slice(row.try_get(0)?), Bytes::copy_from_slice(row.try_get(1)?)))
+    })
+    .await
+}
+
+pub(super) async fn receipts(
+    db: &Client,
+    flock: &str,
+    wanted: &[(BirdName, Bytes)],
+    bytes: usize,
+) -> Result<Vec<Option<Bytes>>, Failure> {
+    let (names, keys): (Vec<_>, Vec<_>) =
+        wanted.iter().map(|(name, key)| (name.as_str(), &key[..])).unzip();
+    let values: &Values<'_> = &[
+        (&flock, Type::TEXT),
+        (&names, Type::TEXT_ARRAY),
+        (&keys, Type::BYTEA_ARRAY),
+        (&integer(bytes), Type::INT8),
+    ];
+    select(db, RECEIPTS, values, |row| {
+        Ok(row.try_get::<_, Option<&[u8]>>(0)?.map(Bytes::copy_from_slice))
+    })
+    .await
+}

@@ -1,0 +1,42 @@
+//! Finds out whose lock has failed a commit.
+
+use flock_proto::BirdName;
+use tokio_postgres::{Client, SimpleQueryMessage};
+
+use crate::store::Write;
+use crate::store::postgres::failure::Failure;
+use crate::store::sql::parse_name;
+
+/// Returns the birds among `writes` whose rows another transaction has locked. Fails if a whole table
+/// is locked, which is no bird's fault.
+pub(super) async fn locked_birds(
+    db: &Client,
+    flock: &str,
+    writes: &[Write],
+) -> Result<Vec<BirdName>, Failure> {
+    let names: Vec<_> = writes.iter().map(|it| literal(it.row.name.as_str())).collect();
+    // One message, and so without parameters: only then do the settings count without a function, and
+    // without a transaction that a frozen nest could leave open.
+    let sql = format!(
+        "SET LOCAL lock_timeout = 1500; SET LOCAL enable_seqscan = off; SET LOCAL jit = off;
+         LOCK flock_birds, flock_entries, flock_receipts IN ROW EXCLUSIVE MODE;
+         SELECT wanted FROM unnest(ARRAY[{names}]::text[]) AS wanted
+         WHERE (SELECT true FROM flock_birds WHERE flock = {flock} AND name = wanted) AND (
+             SELECT true FROM flock_birds WHERE flock = {flock} AND name = wanted
+             FOR NO KEY UPDATE SKIP LOCKED) IS NULL",
+        names = names.join(","),
+        flock = literal(flock),
+    );
+    let mut locked = Vec::new();
+    for message in db.simple_query(&sql).await? {
+        if let SimpleQueryMessage::Row(row) = message {
+            locked.push(parse_name(row.try_get(0)?.unwrap_or_default())?);
+        }
+    }
+    Ok(locked)
+}
+
+/// Writes each byte as an escape, so that no text and no setting of the server can end the literal.
+fn literal(text: &str) -> String {
+    format!("E'{}'", text.bytes().map(|byte| format!("\\x{byte:02x}")).collect::<String>())
+}
