@@ -6,7 +6,7 @@ use harness::Postgres;
 
 use crate::helpers::{
     FLOCK, assert_fails, assert_refused, needs_attention, open, postgres, put, stamp, store, until,
-    until_logged,
+    until_logged, with_changes, write,
 };
 
 fn url_of(server: &Postgres, user: &str) -> String {
@@ -52,6 +52,19 @@ async fn the_tables_of_a_later_format_go_beside_the_first() {
     open(&server.url()).await;
     let sql = "SELECT DISTINCT schemaname FROM pg_tables WHERE tablename LIKE 'flock%'";
     assert_eq!(server.query(sql).unwrap(), "public");
+}
+
+#[tokio::test]
+async fn a_store_that_is_split_over_two_schemas_gets_no_second_tables() {
+    let Some(server) = postgres("") else { return };
+    server.query(include_str!("fixtures/format-1.sql")).unwrap();
+    // What version 0.1.2 does for a user with a schema of their own.
+    server.query("CREATE SCHEMA postgres").unwrap();
+    server.query(include_str!("../../src/store/postgres/schema-2.sql")).unwrap();
+    assert_refused(&format!("{}?schema=public", server.url()), "in the schema postgres").await;
+    let store = open(&server.url()).await;
+    assert_eq!(store.commit(FLOCK, &[with_changes(write("a", None, 1))]).await, Ok(vec![true]));
+    assert_eq!(server.query("SELECT count(*) FROM postgres.flock_entries").unwrap(), "1");
 }
 
 #[actix::test]

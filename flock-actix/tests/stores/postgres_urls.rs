@@ -90,6 +90,9 @@ async fn variables_complete_a_url_without_a_host_and_give_any_other_only_the_pas
     assert!(export("postgres:///", &variables).unwrap_err().contains("not support TLS"));
     let told = export(&format!("postgres://ada@127.0.0.1:{port}/postgres"), &variables).unwrap();
     assert!(told.contains("robin") && told.contains("PGOPTIONS is ignored"), "{told}");
+    let url = format!("{}?sslrootcert=", server.url());
+    let told = export(&url, &[("PGSSLROOTCERT", "system")]).unwrap();
+    assert!(told.contains("PGSSLROOTCERT is ignored, because the URL has an empty"), "{told}");
 }
 
 #[tokio::test]

@@ -114,13 +114,20 @@ impl Options {
         let has = |key: &str| self.given.get(key).is_some_and(|(_, value)| !value.is_empty());
         let has_host = has("host") || has("hostaddr");
         for (variable, key) in VARIABLES {
-            if env::var_os(variable).is_some_and(|it| !it.is_empty())
-                && !self.given.contains_key(key)
-            {
-                self.ignored.insert(key, variable);
-                if !has_host || matches!(key, "password" | "passfile") {
-                    self.add_variable(key);
+            if env::var_os(variable).is_none_or(|it| it.is_empty()) {
+                continue;
+            }
+            match self.given.get(key) {
+                None => {
+                    self.ignored.insert(key, variable);
+                    if !has_host || matches!(key, "password" | "passfile") {
+                        self.add_variable(key);
+                    }
                 }
+                Some((name, value)) if value.is_empty() => self.warnings.push(format!(
+                    "{variable} is ignored, because the URL has an empty `{name}`. Fill that in"
+                )),
+                Some(_) => {}
             }
         }
     }

@@ -48,9 +48,10 @@ const ONLY_THE_FIRST: &str = "
         IF EXISTS (SELECT FROM pg_class WHERE relname = 'flock_format') THEN RAISE duplicate_table; END IF;
     END $$;";
 
-/// Without this, later tables would go to the first schema that the user searches.
+/// Without this, later tables would go to the first schema that the user searches. Version 0.1.2 has
+/// put them there, so the other schemas stay.
 const BESIDE_THE_FIRST: &str = "
-    SELECT set_config('search_path', relnamespace::regnamespace::text, true)
+    SELECT set_config('search_path', relnamespace::regnamespace::text || ',' || current_setting('search_path'), true)
     FROM pg_class WHERE oid = 'flock_format'::regclass;";
 
 /// The functions that a user can call. Each variant includes those before it.
@@ -97,7 +98,8 @@ pub(super) async fn open(db: &Client, settings: &Settings) -> Result<(Place, Fun
         place.check_no_second_store()?;
     }
     let is_new = created?;
-    create(db, [BESIDE_THE_FIRST, include_str!("schema-2.sql")], || has_entries(db)).await?;
+    create(db, [BESIDE_THE_FIRST, include_str!("schema-2.sql")], || has_entries(db, is_new))
+        .await?;
     db.batch_execute(TRY_PERMISSIONS).await?;
     let functions = extend(db).await?;
     log_opening(is_new, format_args!("{settings}, {place}"));
@@ -143,9 +145,22 @@ where
     }
 }
 
-async fn has_entries(db: &Client) -> Result<bool, Failure> {
-    let sql = "SELECT to_regclass('flock_entries') IS NOT NULL";
-    Ok(db.query_typed_one(sql, &[]).await?.try_get(0)?)
+/// Fails if the user doesn't find the table, but a schema has one that belongs to no store of its own.
+async fn has_entries(db: &Client, is_new: bool) -> Result<bool, Failure> {
+    let sql = "
+        SELECT to_regclass('flock_entries') IS NOT NULL, (
+            SELECT min(relnamespace::regnamespace::text) FROM pg_class AS c WHERE relname = 'flock_entries'
+            AND NOT EXISTS (SELECT FROM pg_class WHERE relname = 'flock_format' AND relnamespace = c.relnamespace))";
+    let row = db.query_typed_one(sql, &[]).await?;
+    match (row.try_get(0)?, row.try_get::<_, Option<&str>>(1)?) {
+        (false, Some(schema)) if !is_new => Err(StoreError::misconfigured(format!(
+            "the maps and receipts of this store may be in the schema {schema}, which the user \
+             doesn't search. Add it to `search_path`, or move `flock_entries`, `flock_receipts` and \
+             their functions beside `flock_birds` with `ALTER … SET SCHEMA`"
+        ))
+        .into()),
+        (exists, _) => Ok(exists),
+    }
 }
 
 /// Whether the database has this function. Fails if it has, but this user may not run `trial`.
