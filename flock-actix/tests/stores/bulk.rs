@@ -1,8 +1,7 @@
 //! What was written can be read back: reads are bounded in bytes, and what makes progress finishes.
 
-use std::sync::Arc;
-
-use flock_actix::store::{Bounds, Bytes, Receipt, Store};
+use flock_actix::store::transfer::{Session, Table};
+use flock_actix::store::{Bounds, Bytes, Receipt};
 use futures_util::future::join_all;
 use harness::{PATIENCE, TempDir};
 
@@ -69,7 +68,8 @@ async fn reads_shrink_until_the_server_no_longer_cancels_them() {
 }
 
 /// The conformance checks allow a store to return more.
-async fn assert_bounded(store: &Arc<dyn Store>, has_entries: bool) {
+async fn assert_bounded(url: &str, has_entries: bool) {
+    let store = open(url).await;
     let (mut small, mut large) = (with_changes(write("small", None, 1)), write("large", None, 1));
     small.row.record.truncate(8);
     let keys = ["a", "b", "c"].map(Bytes::from);
@@ -92,20 +92,26 @@ async fn assert_bounded(store: &Arc<dyn Store>, has_entries: bool) {
     assert_eq!(page.unwrap().len(), 2);
     let wanted = keys.map(|key| (large.clone(), key));
     assert_eq!(store.receipts_within(FLOCK, &wanted, 1000).await.unwrap().len(), 2);
+
+    let mut heavy = ["a", "b", "c"].map(|bird| write(bird, None, 1));
+    heavy.iter_mut().for_each(|it| it.row.record = vec![7; 2 << 20].into());
+    store.commit(FLOCK, &heavy).await.unwrap();
+    let export = Session::for_reading(&url.into()).await.unwrap();
+    assert_eq!(export.read(FLOCK, Table::Birds, None).await.unwrap().len(), 2);
 }
 
 #[tokio::test]
 async fn sqlite_keeps_the_bounds_of_a_read() {
     let dir = TempDir::new().unwrap();
-    assert_bounded(&open(&format!("sqlite:{}/flock.db", dir.path().display())).await, true).await;
+    assert_bounded(&format!("sqlite:{}/flock.db", dir.path().display()), true).await;
 }
 
 #[tokio::test]
 async fn postgres_keeps_the_bounds_of_a_read_also_without_its_optional_functions() {
     let Some(server) = postgres("") else { return };
-    assert_bounded(&open(&server.url()).await, true).await;
+    assert_bounded(&server.url(), true).await;
     let user = "CREATE USER ada; GRANT ALL ON ALL TABLES IN SCHEMA public TO ada;
-                REVOKE EXECUTE ON FUNCTION flock_try_change FROM PUBLIC; TRUNCATE flock_birds";
+                REVOKE EXECUTE ON FUNCTION flock_try_change FROM PUBLIC; DELETE FROM flock_birds";
     server.query(user).unwrap();
-    assert_bounded(&open(&server.url().replace("//postgres@", "//ada@")).await, false).await;
+    assert_bounded(&server.url().replace("//postgres@", "//ada@"), false).await;
 }
