@@ -1,6 +1,7 @@
 //! Decides which calls may start a bird on demand.
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 use flock_proto::{BirdName, FirstCall, Hlc, Input, Local, NestId};
 
@@ -8,6 +9,7 @@ use crate::delivery::DataPlane;
 use crate::delivery::bird_entry::BirdEntry;
 use crate::delivery::envelope::{CallInfo, Envelope};
 use crate::delivery::stored_names::WAKE;
+use crate::durable::storage::Storage;
 use crate::error::CallError;
 use crate::older;
 use crate::runtime::panics::caught;
@@ -39,9 +41,23 @@ impl DataPlane {
     /// the store or to start it on demand.
     pub(super) fn want(&self, entry: &Arc<BirdEntry>, info: &CallInfo) {
         match self.storage_for(info) {
-            Some(storage) => self.look_up(storage, entry, *info),
+            Some(storage) => match self.guess(storage, &entry.name, info) {
+                Some(call) => self.nest.submit(Input::FirstCall(call)),
+                None => self.look_up(storage, entry, *info),
+            },
             None => self.want_unstored(entry.name.clone(), info),
         }
+    }
+
+    /// The request for a durable bird on demand, without a look at its row. The instance reads that
+    /// anyway, and gives the name back if the row has labels or another species.
+    ///
+    /// Only in a uniform flock does the nest that guesses also run the bird, and so learn of a mistake.
+    fn guess(&self, storage: &Storage, name: &BirdName, info: &CallInfo) -> Option<FirstCall> {
+        let may_guess = !self.species(info.species)?.needs_look_ups.load(Ordering::Relaxed)
+            && self.view.load().is_uniform()
+            && storage.problem().is_none();
+        may_guess.then(|| self.first_call(name, info).ok())?
     }
 
     /// Whether this call may wake its bird from the store, as far as is known.

@@ -45,6 +45,9 @@ pub(crate) struct Species {
     pub(crate) has_checkpoints: bool,
     /// Returns the wire name of a message that the species accepts.
     pub(crate) message: fn(MessageId) -> Option<&'static str>,
+    /// Set once a bird on demand has found a row with labels, or of another species. From then on,
+    /// rows are looked up before their birds are asked for.
+    pub(crate) needs_look_ups: AtomicBool,
     pub(crate) hatch_limit: HatchLimit,
     pub(crate) save_limit: SaveLimit,
     pub(crate) outage: Outage,

@@ -87,6 +87,7 @@ pub(crate) fn species<B: Bird>() -> Species {
         message_of_type: message_of_type::<B>,
         hatch_limit: HatchLimit::default(),
         save_limit: SaveLimit::default(),
+        needs_look_ups: false.into(),
         outage: Outage::default(),
         restarts: Default::default(),
     }

@@ -152,7 +152,7 @@ impl StoredBird {
         let has_row = row.as_ref().is_some_and(|row| row.status == Status::Live);
         if let Some(row) = row.as_ref().filter(|row| row.species != species.name) {
             return Err(match has_row {
-                true => InstanceEnd::Displaced(SpeciesId::of(&row.species)),
+                true => self.displaced(species, &row.species),
                 false => InstanceEnd::NotHatched(format!(
                     "the store keeps the state of a stopped bird of species {} under this name; \
                      erase it with `Flock::delete`",
@@ -220,8 +220,14 @@ impl StoredBird {
         let is_same = self.origin.request.is_none_or(|key| record.birth == Birth::Start(key));
         match is_same && record.labels == self.origin.labels {
             true => Ok(record),
-            false => Err(InstanceEnd::Displaced(SpeciesId::of(species.name))),
+            false => Err(self.displaced(species, species.name)),
         }
+    }
+
+    /// Ends an instance that has found a live row of another bird, whose species is `stored`.
+    fn displaced(&self, species: &Species, stored: &str) -> InstanceEnd {
+        species.needs_look_ups.fetch_or(self.origin.request.is_none(), Ordering::Relaxed);
+        InstanceEnd::Displaced(SpeciesId::of(stored))
     }
 
     /// Checks that a name without a live row may get a new bird. The registry's record can outlast a

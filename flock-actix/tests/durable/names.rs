@@ -58,6 +58,29 @@ async fn the_name_of_a_sleeping_bird_is_taken_for_every_species() {
 }
 
 #[actix::test]
+async fn a_call_by_id_finds_a_sleeping_bird_with_labels_or_of_another_species() {
+    for is_labelled in [true, false] {
+        let describe = |nest: flock_actix::Builder| {
+            nest.label("gpu").idle_after::<List>(SOON).idle_after::<Vault>(SOON)
+        };
+        let bench = Bench::with(2, describe).await;
+        let expected = if is_labelled {
+            let list = bench.nest(0).start::<List>("list-1", 1).on("gpu").await.unwrap();
+            push(&list, 7).await
+        } else {
+            bench.nest(0).start::<Vault>("list-1", "ada".into()).await.unwrap();
+            Err(CallError::WrongSpecies { actual: Some("vault".into()) })
+        };
+        let row = bench.store.row("list-1").await;
+        for nest in 0..2 {
+            bench.all_asleep().await;
+            assert_eq!(run(&bench.list(nest, 1), []).await, expected);
+        }
+        assert_eq!(bench.store.row("list-1").await, row);
+    }
+}
+
+#[actix::test]
 async fn a_failed_first_hatch_creates_no_row() {
     let bench = Bench::new(1).await;
     let start = bench.nest(0).start::<Vault>("vault", "nobody".into()).await;

@@ -4,6 +4,7 @@
 mod authority;
 mod bulk;
 mod conformance;
+mod costs;
 mod fences;
 mod format_2;
 mod format_3;
