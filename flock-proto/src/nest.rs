@@ -192,6 +192,7 @@ impl Nest {
             Input::Leave { req } => self.on_leave(req),
             Input::Rebalance { req } => self.on_rebalance(req),
             Input::Weigh { req, weight } => self.on_weigh(req, weight),
+            Input::Withhold(species) => self.on_withhold(species),
             Input::Forget { req, nest } => Gossip::declare_gone(&mut self.io, req, &nest),
             Input::Departed { name, fence, crashes, snapshot } => {
                 if self.birds.on_departed(&mut self.io, name.clone(), fence, crashes, snapshot) {

@@ -63,8 +63,8 @@
 //!
 //! Calls are routed by name and species alone (`calls/call_route.rs`), and the core corrects a
 //! wrong guess. A rule can't make a bird run twice, on two conditions. It must read only what the
-//! view's fingerprint covers. And it may move a name only to a nest that has joined or gained
-//! weight, or from one that has left or lost weight, as `Ring::may_gain` assumes.
+//! view's fingerprint covers. And between two uniform views, it may move a name only to a nest that has
+//! joined or gained weight, or from one that has left or lost weight, as `Ring::may_gain` assumes.
 //!
 //! Released nests must compute the same owners and fingerprints as new ones. So a nest must
 //! announce in its `Profile` that it supports the rule, and `Placement::new` and `fingerprint`

@@ -31,3 +31,4 @@ mod standby;
 mod stories;
 mod streaming;
 mod suspensions;
+mod withholding;

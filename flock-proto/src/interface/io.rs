@@ -159,6 +159,10 @@ pub enum Input {
         /// The new weight. More than [`MAX_WEIGHT`](crate::MAX_WEIGHT) counts as `MAX_WEIGHT`.
         weight: u32,
     },
+    /// This nest can't serve these species at the moment, so their birds move to other nests, whatever
+    /// the limits on moves. Replaces the earlier list. A species drops out of it as soon as no other
+    /// member can run it: see [`Nest::withheld`](crate::Nest::withheld).
+    Withhold(Vec<SpeciesId>),
     /// A user reports that a member is gone for good. This nest no longer dials that member, and
     /// leaves it out when computing a [majority](crate::Policy::Majority).
     Forget {

@@ -388,6 +388,12 @@ impl Nest {
         self.io.peers().is_unproven(member)
     }
 
+    /// The species that this nest leaves to other nests: see
+    /// [`Input::Withhold`](crate::Input::Withhold).
+    pub fn withheld(&self) -> Vec<crate::SpeciesId> {
+        self.io.peers().withheld.iter().copied().collect()
+    }
+
     /// Lists the seeds that lead to other nests, each with the result of its last dial.
     pub fn other_seeds(&self) -> Vec<(String, String)> {
         self.seeds.other_seeds(&self.io)

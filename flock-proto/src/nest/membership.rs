@@ -7,6 +7,7 @@
 //! - `views.rs`: from the list of members to the view.
 //! - `rebalance.rs`, `plain_ring.rs`: when this nest takes its share, and when the ring's rule
 //!   changes.
+//! - `withholding.rs`: the species that this nest leaves to others for a while.
 //!
 //! The results are written to `Peers`. The failure detector (SWIM) and the table of cards are in
 //! `crate::membership`.
@@ -18,3 +19,4 @@ pub(super) mod names;
 mod plain_ring;
 pub(super) mod rebalance;
 pub(super) mod views;
+pub(super) mod withholding;

@@ -216,10 +216,10 @@ impl Departures {
         }
     }
 
-    /// Whether moves are throttled. They aren't while this nest leaves, or while birds may have two
-    /// instances after a partition.
+    /// Whether moves are throttled. They aren't while this nest leaves or withholds a species, or while
+    /// birds may have two instances after a partition.
     fn may_delay_moves(&self, peers: &Peers) -> bool {
-        peers.state == NestState::Up && !self.reunited
+        peers.state == NestState::Up && peers.withheld.is_empty() && !self.reunited
     }
 
     fn move_reason(&self, peers: &Peers) -> MoveReason {

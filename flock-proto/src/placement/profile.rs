@@ -10,7 +10,7 @@ use crate::SpeciesId;
 use crate::bugs::{Bug, planted};
 use crate::older::{durable_label, is_durable_label, join_labels, split_labels};
 
-/// What a nest can run. Only `keeps_plain_ring` and `version` change while the nest runs.
+/// What a nest can run. Its labels and its zone don't change while it runs.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(from = "WireProfile", into = "WireProfile")]
 pub struct Profile {

@@ -294,6 +294,12 @@ impl World {
         req
     }
 
+    /// The nest on `host` leaves the species of the simulated birds to the others, or takes it back.
+    pub fn withhold(&mut self, host: usize, withholds: bool) {
+        self.checks.on_disturbance();
+        self.feed(host, Input::Withhold(withholds.then_some(SPECIES).into_iter().collect()));
+    }
+
     pub(super) const fn next_req(&mut self) -> ReqId {
         self.next_req += 1;
         ReqId(self.next_req)

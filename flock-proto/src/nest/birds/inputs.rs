@@ -77,6 +77,7 @@ impl Birds {
             | Input::Leave { .. }
             | Input::Rebalance { .. }
             | Input::Weigh { .. }
+            | Input::Withhold(_)
             | Input::Forget { .. }
             | Input::Departed { .. }
             | Input::Observed { .. }

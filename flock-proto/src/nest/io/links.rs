@@ -109,7 +109,15 @@ impl Io {
         }
     }
 
-    pub(crate) fn send_profile(&mut self, to: NestId) {
+    /// Call this after a change of this nest's profile. Members without a link get it every second.
+    pub(crate) fn announce_profile(&mut self) {
+        self.peers.note_change();
+        for peer in self.peers.linked().collect::<Vec<_>>() {
+            self.send_profile(peer);
+        }
+    }
+
+    fn send_profile(&mut self, to: NestId) {
         if let Some(profile) = self.peers.profile.as_deref().cloned() {
             self.send(to, &Frame::Profile(profile));
         }

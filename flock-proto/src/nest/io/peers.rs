@@ -11,8 +11,8 @@ use crate::nest::io::dials::Failure;
 use crate::nest::io::links::Link;
 use crate::registry::Vector;
 use crate::{
-    Config, DialFailure, Features, Me, Member, NestId, NestName, NestState, Profile, Time, Via,
-    View,
+    Config, DialFailure, Features, Me, Member, NestId, NestName, NestState, Profile, SpeciesId,
+    Time, Via, View,
 };
 
 /// The nests of the flock, and the links to them.
@@ -44,6 +44,8 @@ pub(crate) struct Peers {
     pub(crate) features: NestMap<Features>,
     /// This nest's species, labels and zone.
     pub(crate) profile: Option<Arc<Profile>>,
+    /// The species that this nest can run, but leaves out of its profile.
+    pub(crate) withheld: BTreeSet<SpeciesId>,
     /// The species, labels and zone of each nest in `features`.
     pub(crate) profiles: NestMap<Arc<Profile>>,
     /// The linked peers and members against which this nest has no objection.
@@ -74,6 +76,7 @@ impl Peers {
             failed: BTreeMap::new(),
             features: NestMap::new(),
             profile,
+            withheld: BTreeSet::new(),
             profiles: NestMap::new(),
             admitted: BTreeSet::new(),
             proven: has_store.then(BTreeSet::new),

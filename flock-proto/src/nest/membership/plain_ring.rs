@@ -46,9 +46,6 @@ impl Balance {
         let profile = Arc::make_mut(profile);
         profile.keeps_plain_ring = keeps;
         profile.version += 1;
-        io.peers_mut().note_change();
-        for peer in io.peers().linked().collect::<Vec<_>>() {
-            io.send_profile(peer);
-        }
+        io.announce_profile();
     }
 }

@@ -5,8 +5,9 @@ use std::sync::Arc;
 use crate::nest::Nest;
 use crate::nest::membership::admission::{Verdict, judge};
 use crate::nest::membership::names::Names;
+use crate::nest::membership::withholding;
 use crate::wire::{Card, Roster};
-use crate::{Answer, Effect, Member, NestId, NestState, Profile, ReqId};
+use crate::{Answer, Effect, Member, NestId, NestState, Profile, ReqId, SpeciesId};
 
 impl Nest {
     pub(crate) fn on_roster(&mut self, from: NestId, roster: Roster) {
@@ -102,6 +103,10 @@ impl Nest {
         self.balance.set_weight(weight);
         self.gossip.write_card(&mut self.io, &self.balance);
         self.io.answer(req, Answer::Weighed);
+    }
+
+    pub(crate) fn on_withhold(&mut self, species: Vec<SpeciesId>) {
+        withholding::withhold(&mut self.io, species.into_iter().collect());
     }
 
     /// Judges the nest that published `card`, and excludes it if necessary. Returns whether the

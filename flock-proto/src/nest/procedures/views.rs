@@ -3,18 +3,19 @@
 use std::sync::Arc;
 
 use crate::nest::Nest;
+use crate::nest::membership::withholding;
 use crate::wire::Card;
 use crate::{Effect, NestId, NestState, View};
 
 impl Nest {
     /// Takes this nest's share of the birds, or changes the placement rule, if the wait for that is
-    /// over.
+    /// over. Also takes back the withheld species that have lost their other hosts.
     pub(crate) fn rebalance_if_due(&mut self) {
         let taken = self.balance.take_share(&mut self.io, self.birds.registry());
         if taken.share {
             self.gossip.write_card(&mut self.io, &self.balance);
         }
-        if taken.share || taken.rule {
+        if withholding::review(&mut self.io) || taken.share || taken.rule {
             self.refresh_view();
         }
     }
