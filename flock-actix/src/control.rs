@@ -6,11 +6,13 @@
 //! - `pending_requests`: the requests that the core hasn't answered yet.
 //! - `events`: distributes events to the log and to readers.
 //! - `directory`: passes the store's table of nests to the core and the links.
+//! - `lost_store`: leaves the durable birds to other nests while only this one can't use the store.
 //! - `status`: what health checks need to know about the core.
 
 pub(crate) mod core_handle;
 pub(crate) mod directory;
 pub(crate) mod events;
+pub(crate) mod lost_store;
 pub(crate) mod nest_actor;
 mod pending_requests;
 pub(crate) mod status;

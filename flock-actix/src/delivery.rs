@@ -26,6 +26,7 @@
 //! - `deadlines`: enforces deadlines, retries messages and expires entries.
 //! - `ageing`: the entries without an instance, which `deadlines` checks.
 //! - `relay`: forwards calls between other nests, and tracks them.
+//! - `store_probes`: asks another nest whether it can use the store.
 //! - `unproven`: sends back the calls of members that may have another store.
 //!
 //! Birds:
@@ -84,6 +85,7 @@ pub(crate) mod send;
 pub(crate) mod service;
 pub(crate) mod species;
 pub(crate) mod stats;
+pub(crate) mod store_probes;
 pub(crate) mod stored_names;
 pub(crate) mod unanswered_calls;
 mod unproven;

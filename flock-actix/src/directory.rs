@@ -35,6 +35,9 @@ use crate::store::{MARKER_LIFE, NestRow, Store, StoreError, StoreErrorKind, Stor
 /// How often a nest renews its row, and how often it reads the table.
 const RENEW_EVERY: Duration = Duration::from_secs(2);
 
+/// The pause after a failed renewal. It is short, so that all nests notice the end of an outage together.
+const RENEW_AGAIN_AFTER: Duration = Duration::from_millis(500);
+
 /// The pause after each reading of the table, so that handshakes can't flood the store.
 const MIN_PAUSE: Duration = Duration::from_millis(10);
 
@@ -59,6 +62,8 @@ pub(crate) struct Directory {
     row: NestRow,
     /// When the row was first written.
     entered: OnceLock<Instant>,
+    /// When this nest is last known to have written to the store.
+    written: Mutex<Instant>,
     pub(crate) standing: Mutex<Standing>,
     pub(crate) upkeep: Mutex<Upkeep>,
     /// Whether the row was withdrawn. Locked during each write, so that no renewal overtakes the
@@ -93,6 +98,7 @@ impl Directory {
             flock,
             row,
             entered: OnceLock::new(),
+            written: Mutex::new(Instant::now()),
             standing: Mutex::default(),
             upkeep: Mutex::default(),
             is_withdrawn: tokio::sync::Mutex::new(false),
@@ -125,6 +131,16 @@ impl Directory {
         *lock(&self.members) = members.filter(|name| name.as_str() != self.row.name).collect();
     }
 
+    /// Notes that the store has just taken a write of this nest.
+    pub(crate) fn note_write(&self) {
+        *lock(&self.written) = Instant::now();
+    }
+
+    /// The time since the store has last taken a write of this nest, which tries every two seconds.
+    pub(crate) fn unwritten_for(&self) -> Duration {
+        lock(&self.written).elapsed()
+    }
+
     /// A running nest on this store that reads only records of an older format than this one.
     pub(crate) fn nest_before_format(&self, format: u8) -> Option<NestName> {
         self.listing().nest_before_format(format, &lock(&self.members))
@@ -149,9 +165,11 @@ impl Directory {
         };
         // Three loops, because a write that waits for the disk must not delay a handshake.
         let renew = async {
+            let mut pause = RENEW_EVERY;
             loop {
-                sleep(RENEW_EVERY).await;
+                sleep(pause).await;
                 let renewed = self.announce().await;
+                pause = if renewed.is_ok() { RENEW_EVERY } else { RENEW_AGAIN_AFTER };
                 lock(&self.upkeep).on_renewal(renewed.as_ref().err());
                 log(renewed);
             }
@@ -225,7 +243,7 @@ impl Directory {
         if *is_withdrawn {
             return Ok(());
         }
-        in_time(self.store.announce(&self.flock, &self.row)).await
+        in_time(self.store.announce(&self.flock, &self.row)).await.inspect(|()| self.note_write())
     }
 
     async fn read(&self) -> Result<Arc<Listing>, StoreError> {

@@ -29,9 +29,9 @@ use tracing::Instrument;
 
 use crate::bird::Bird;
 use crate::control::core_handle::Core;
-use crate::control::directory;
 use crate::control::events::{Events, Hub};
 use crate::control::nest_actor::NestActor;
+use crate::control::{directory, lost_store};
 use crate::delivery::receive::FrameReceiver;
 use crate::delivery::species::SpeciesTable;
 use crate::delivery::{self, DataPlane};
@@ -601,6 +601,7 @@ impl Builder {
             let _ = plane.side_thread.set(executors.at(None).clone());
         }
         directory::start(&core, &links, executors, listener.is_some());
+        executors.at(None).spawn(lost_store::watch(plane.clone(), core.clone()));
         if let Some(listener) = listener {
             links.accept(listener);
             links.keep_alive();

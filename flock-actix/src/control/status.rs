@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::time::Instant;
 
-use flock_proto::{LostNest, Nest, NestName, NestState, Time, Via};
+use flock_proto::{LostNest, Nest, NestName, NestState, SpeciesId, Time, Via};
 
 use crate::delivery::DataPlane;
 use crate::durable::trust::Contact;
@@ -29,6 +29,8 @@ pub(crate) struct Status {
     pub(crate) lost: Vec<LostNest>,
     /// The members that may have another store.
     pub(crate) unproven: Vec<NestName>,
+    /// The durable species that this nest leaves to others, because it has lost the store.
+    pub(crate) withheld: Vec<SpeciesId>,
     /// The state of each known nest, and when this nest saw it enter that state.
     pub(crate) states: BTreeMap<NestName, (&'static str, Time)>,
 }
@@ -45,6 +47,7 @@ impl Status {
         self.lost = nest.lost_nests();
         let unproven = view.members().iter().filter(|it| nest.is_unproven(it.id));
         self.unproven = unproven.map(|it| it.name.clone()).collect();
+        self.note_withheld(nest.withheld());
         self.unplaced = if older::may_include_0_1_0(&view) { 0 } else { nest.unplaced() };
         let members = view.members().iter().map(|member| {
             let state = match member.state {
@@ -61,6 +64,18 @@ impl Status {
             (name.clone(), unchanged.copied().unwrap_or((state, now)))
         });
         self.states = all.collect();
+    }
+
+    fn note_withheld(&mut self, species: Vec<SpeciesId>) {
+        match (self.withheld.is_empty(), species.is_empty()) {
+            (true, false) => tracing::warn!(
+                "this nest can't use the store although other nests can, and leaves its durable \
+                 birds to them; check its way to the database, and its password"
+            ),
+            (false, true) => tracing::info!("this nest takes durable birds again"),
+            _ => {}
+        }
+        self.withheld = species;
     }
 }
 

@@ -11,6 +11,7 @@ use serde::de::DeserializeOwned;
 use crate::delivery::DataPlane;
 use crate::delivery::envelope::{CallInfo, Envelope};
 use crate::delivery::reply::ReplyTo;
+use crate::delivery::store_probes::{self, HAS_STORE};
 use crate::error::CallError;
 use crate::transport::interface::DataLink;
 
@@ -92,6 +93,9 @@ impl DataPlane {
         #[cfg(feature = "testing")]
         if head.message == PING {
             return reply.fail(CallError::NotHeard);
+        }
+        if head.message == HAS_STORE {
+            return store_probes::answer(self, reply);
         }
         self.service.on_call(self, head.message, body, reply);
     }

@@ -55,6 +55,16 @@ impl Listing {
         self.rows.contains_key(&id)
     }
 
+    /// Whether the reading began no longer ago than this.
+    pub(crate) fn is_within(&self, span: Duration) -> bool {
+        self.begun.is_some_and(|it| it.elapsed() <= span)
+    }
+
+    /// Whether a nest of this name had written its row within `span` before the reading.
+    pub(crate) fn has_written(&self, nest: &NestName, span: Duration) -> bool {
+        self.rows.values().any(|it| it.row.name == nest.as_str() && it.age < span)
+    }
+
     /// The rows that were certainly written after `time`. In a copy of a store, the rows of the
     /// original's nests only grow older.
     pub(crate) fn written_after(&self, time: Instant) -> impl Iterator<Item = &NestRow> {

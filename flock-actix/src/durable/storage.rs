@@ -58,7 +58,7 @@ pub(super) enum Effort {
 pub(crate) struct Storage {
     pub(crate) flock: String,
     pub(crate) store: Arc<dyn Store>,
-    directory: Option<Arc<Directory>>,
+    pub(crate) directory: Option<Arc<Directory>>,
     pub(crate) trust: Trust,
     pub(crate) history: History,
     pub(crate) counters: StoreCounters,

@@ -26,8 +26,8 @@ pub struct Health {
     /// state of other nests.
     pub alive: bool,
     /// Becomes true once all members have acknowledged this nest. Becomes false again when the nest
-    /// begins to leave. See also [`Builder::ready_when_alone`](crate::Builder::ready_when_alone)
-    /// and [`Problem::Refused`].
+    /// begins to leave. See also [`Builder::ready_when_alone`](crate::Builder::ready_when_alone),
+    /// [`Problem::Refused`] and [`Problem::StoreLost`].
     pub ready: bool,
     /// What is wrong at the moment. A nest can be ready even if it has problems.
     pub problems: Vec<Problem>,
@@ -156,6 +156,13 @@ pub enum Problem {
         /// Why that bird waits, and what to do.
         why: String,
     },
+    /// This nest has lost the store while other nests had it, and leaves its durable birds to them. It
+    /// isn't ready until it has had the store again for a while, and the birds return.
+    #[non_exhaustive]
+    StoreLost {
+        /// The wire names of the species that run on the other nests.
+        species: Vec<&'static str>,
+    },
 }
 
 impl Flock {
@@ -174,6 +181,9 @@ impl Flock {
         let directory = self.parts().directory.as_ref();
         let refusals = directory.map(|it| lock(&it.standing).refusals()).unwrap_or_default();
         let is_refused = !refusals.is_empty();
+        let withheld = status.withheld.iter().filter_map(|id| plane.species(*id));
+        let species: Vec<_> = withheld.map(|it| it.name).collect();
+        let has_lost_store = !species.is_empty();
         let problems = [
             (!alive).then_some(Problem::Stuck),
             (!status.has_settled).then_some(Problem::Joining),
@@ -185,6 +195,7 @@ impl Flock {
             status.lacks_quorum.then_some(Problem::NoQuorum),
             status.lacks_species.then_some(Problem::UnknownSpecies),
             (status.unplaced > 0).then_some(Problem::NoEligibleNest { birds: status.unplaced }),
+            has_lost_store.then_some(Problem::StoreLost { species }),
             plane.storage.get().and_then(|it| it.problem()).map(|why| Problem::StoreFails { why }),
         ];
         let mut problems: Vec<_> = problems.into_iter().flatten().collect();
@@ -212,6 +223,7 @@ impl Flock {
             && status.has_settled
             && !leaves
             && !is_refused
+            && !has_lost_store
             && (!is_alone || plane.settings.ready_when_alone);
         Health { alive, ready, problems }
     }
@@ -284,6 +296,12 @@ impl fmt::Display for Problem {
             Self::StoreFails { why } => {
                 write!(f, "the store fails, so calls to durable birds wait or fail: {}", Shown(why))
             }
+            Self::StoreLost { species } => write!(
+                f,
+                "this nest has lost the store while other nests had it, and leaves these species to \
+                 them until the store has worked for a while: {}",
+                species.join(", ")
+            ),
             Self::StoreNeedsAttention { why } => {
                 write!(f, "the store needs attention: {}", Shown(why))
             }

@@ -154,6 +154,8 @@ impl Restarter {
         end: InstanceEnd,
     ) -> InstanceEnd {
         self.entry().with(|state| state.enter(BirdPhase::Ending));
+        // Calls in progress may be waiting for a commit, too.
+        self.stored::<B>().into_iter().for_each(StoredBird::give_up_if_store_is_lost);
         let (ended, state) = self.finish(&mut instance, &end).await;
         let is_stored = self.loaded::<B>().is_some_and(Loaded::may_have_row);
         let would_go_on = matches!(end, InstanceEnd::Departed(..) | InstanceEnd::Outdated);

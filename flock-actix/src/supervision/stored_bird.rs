@@ -328,7 +328,7 @@ impl StoredBird {
         self.was_superseded = matches!(halt, Some(Halt::Superseded));
         let bird = self.entry.name.clone();
         match halt {
-            Some(Halt::Superseded) => {
+            Some(Halt::Superseded) if !self.has_lost_store() => {
                 self.storage.counters.superseded.fetch_add(1, Ordering::Relaxed);
                 self.storage.report(Event::Superseded(bird));
             }
@@ -342,14 +342,31 @@ impl StoredBird {
     /// Waits for the last commit of a bird that leaves this nest. If the store takes longer than
     /// the drain timeout, the changes that no caller has seen are given up.
     pub(super) async fn drain(&self) {
-        let plane = &self.entry.home;
+        let (plane, last_commit) = (&self.entry.home, self.last_commit());
+        self.give_up_if_store_is_lost();
         tokio::select! {
             biased;
-            () = self.last_commit() => {}
+            () = last_commit => {}
             () = plane.out_of_time(Instant::now() + plane.settings.drain_timeout) => {
                 self.instance.iter().for_each(|it| it.turns.gate().abandon());
             }
         }
+    }
+
+    /// Gives up the changes that no caller has seen, if the bird leaves because this nest has lost the
+    /// store. Waiting for their commit would only keep the bird from a nest that has it.
+    pub(super) fn give_up_if_store_is_lost(&self) {
+        if self.has_lost_changes() && self.has_lost_store() {
+            self.instance.iter().for_each(|it| it.turns.gate().abandon());
+        }
+    }
+
+    fn has_lost_store(&self) -> bool {
+        let view = self.entry.home.view();
+        let profile = view.member(view.me()).and_then(|me| me.profile.as_ref());
+        let offers =
+            |it: &Species| profile.is_none_or(|own| own.is_durable(SpeciesId::of(it.name)));
+        !self.entry.species().is_none_or(offers) && self.storage.problem().is_some()
     }
 
     /// Marks the row as stopped if the bird ends for good, or erases it if a deletion has stopped the

@@ -15,6 +15,7 @@ mod link;
 #[allow(dead_code, reason = "these tests wait for lines without blocking")]
 mod log;
 mod logins;
+mod lost_store;
 mod one_row;
 mod pgbouncer;
 mod polling;

@@ -3,8 +3,10 @@
 //!
 //! - `pair`: the two nests.
 //! - `format_3`: what version 0.1.2 can't read, and methods that fail.
+//! - `lost_store`: the current nest's packets to PostgreSQL vanish.
 
 mod format_3;
+mod lost_store;
 mod pair;
 
 use flock_actix::{CallError, FollowError};

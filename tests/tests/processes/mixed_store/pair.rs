@@ -18,7 +18,7 @@ pub(super) const BOTH: [&str; 2] = ["released", "current"];
 
 pub(super) struct Pair {
     pub(super) nests: Nests,
-    store: String,
+    pub(super) store: String,
 }
 
 /// Runs a test on a new SQLite file and on a new PostgreSQL database, with the names of the two

@@ -1,0 +1,85 @@
+//! Leaves the durable birds to the other nests while they can use the store and this nest can't.
+//!
+//! The core *withholds* the durable species for that time. Their birds then move, and the other nests
+//! divide the slots of reminders among themselves, because both follow the nests' profiles.
+//!
+//! - `verdict`: decides when that begins and ends.
+
+mod verdict;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use flock_proto::{Input, Member, Needs, NestId, SpeciesId, View};
+use tokio::task::JoinSet;
+use tokio::time::{Instant, sleep};
+
+use crate::control::core_handle::Core;
+use crate::control::lost_store::verdict::Verdict;
+use crate::delivery::{DataPlane, store_probes};
+use crate::runtime::lock;
+
+const LOOK_EVERY: Duration = Duration::from_millis(500);
+
+/// How many hosts of a species are asked at a time. In an outage of the store, all nests ask.
+const ASKED: usize = 4;
+
+/// Runs until the nest shuts down. Ends at once if the nest has no store.
+pub(crate) async fn watch(plane: Arc<DataPlane>, core: Arc<Core>) {
+    let Some(storage) = plane.storage.get() else { return };
+    let Some(directory) = &storage.directory else { return };
+    let (mut verdict, mut rows) = (Verdict::default(), 0);
+    let (mut probes, mut asked) = (JoinSet::new(), BTreeSet::new());
+    for round in 0.. {
+        sleep(LOOK_EVERY).await;
+        if plane.is_closed() {
+            return;
+        }
+        // On a slow link, the renewal of this nest's row may wait behind its commits.
+        let written = storage.counters.rows_written.load(Ordering::Relaxed);
+        if std::mem::replace(&mut rows, written) != written {
+            directory.note_write();
+        }
+        let now = Instant::now();
+        for (peer, answer) in std::iter::from_fn(|| probes.try_join_next()).flatten() {
+            asked.remove(&peer);
+            verdict.on_answer(peer, answer, now);
+        }
+        let withheld = lock(&core.status).withheld.clone();
+        if !verdict.on_tick(now, directory.unwritten_for(), !withheld.is_empty()) {
+            continue;
+        }
+        let hosts = other_hosts(&plane.view(), &plane);
+        let wanted = verdict.to_withhold(now, &withheld, &hosts);
+        if wanted != withheld {
+            plane.nest.submit(Input::Withhold(wanted));
+        }
+        for (&species, hosts) in &hosts {
+            // A host that has said yes is asked again, and the others take turns.
+            let (sure, rest): (Vec<_>, Vec<_>) =
+                hosts.iter().partition(|it| verdict.says_yes(**it));
+            let turns =
+                rest.iter().cycle().skip(round * ASKED % rest.len().max(1)).take(rest.len());
+            for &peer in sure.iter().chain(turns).take(ASKED).filter(|it| asked.insert(**it)) {
+                let plane = plane.clone();
+                probes.spawn(async move { (peer, store_probes::ask(&plane, peer, species).await) });
+            }
+        }
+    }
+}
+
+/// For each durable species of this nest, the other members that could take its birds.
+fn other_hosts(view: &View, plane: &DataPlane) -> BTreeMap<SpeciesId, Vec<NestId>> {
+    let durable = plane.all_species().filter(|it| it.rules.durable);
+    let hosts_of = |species| {
+        let can_take = |it: &&Member| {
+            it.id != view.me()
+                && view.is_eligible(it.id, Needs::new(species, &[]))
+                && it.profile.as_ref().is_some_and(|profile| profile.is_durable(species))
+        };
+        (species, view.members().iter().filter(can_take).map(|it| it.id).collect())
+    };
+    durable.map(|it| hosts_of(SpeciesId::of(it.name))).collect()
+}

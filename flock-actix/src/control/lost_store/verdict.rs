@@ -1,0 +1,158 @@
+//! Decides when a nest withholds its durable species, and when it takes them back.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use flock_proto::{NestId, SpeciesId};
+use tokio::time::Instant;
+
+/// A nest writes every 2 s. After this time without a write, it asks the others.
+const DOUBT_AFTER: Duration = Duration::from_secs(3);
+
+/// For this long another nest must have the store while this one lacks it. When an outage of all nests
+/// ends, one may need 5 s more than another: for a connection that hangs, or for its pause after a refusal.
+const ALONE_FOR: Duration = Duration::from_secs(6);
+
+/// The store must work for this long before the birds return. The time doubles with each relapse, up to
+/// [`LAST_TRIAL`].
+const FIRST_TRIAL: Duration = Duration::from_secs(10);
+const LAST_TRIAL: Duration = Duration::from_secs(160);
+
+/// The trial begins anew after this time without a write. A slow store must be able to pass it.
+const INTERRUPTED_AFTER: Duration = Duration::from_secs(5);
+
+/// A loss within this time after the birds have returned is a relapse.
+const RELAPSE_WITHIN: Duration = Duration::from_secs(600);
+
+#[derive(Debug, Default)]
+pub(super) struct Verdict {
+    is_in_doubt: bool,
+    /// Since when the store has worked without an interruption.
+    works_since: Option<Instant>,
+    /// The last answer of each nest that was asked.
+    answers: BTreeMap<NestId, Answer>,
+    trial: Duration,
+    is_withholding: bool,
+    returned: Option<Instant>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Answer {
+    /// The nest has had the store at all answers from the first to the last of these times.
+    Yes(Instant, Instant),
+    No,
+}
+
+impl Verdict {
+    /// Returns whether there is anything to decide.
+    pub(super) fn on_tick(&mut self, now: Instant, unwritten: Duration, withholds: bool) -> bool {
+        let is_in_doubt = unwritten >= DOUBT_AFTER;
+        if std::mem::replace(&mut self.is_in_doubt, is_in_doubt) != is_in_doubt {
+            self.answers.clear();
+        }
+        self.works_since = (unwritten < INTERRUPTED_AFTER).then(|| self.works_since.unwrap_or(now));
+        match (std::mem::replace(&mut self.is_withholding, withholds), withholds) {
+            (false, true) if self.returned.is_some_and(|at| now < at + RELAPSE_WITHIN) => {
+                self.trial = (self.trial * 2).min(LAST_TRIAL);
+            }
+            (false, true) => self.trial = FIRST_TRIAL,
+            (true, false) => self.returned = Some(now),
+            _ => {}
+        }
+        is_in_doubt || withholds
+    }
+
+    /// `has_store` is `None` if the nest hasn't answered.
+    pub(super) fn on_answer(&mut self, nest: NestId, has_store: Option<bool>, now: Instant) {
+        let answer = match (has_store, self.answers.remove(&nest)) {
+            (Some(true), Some(Answer::Yes(first, _))) => Answer::Yes(first, now),
+            (Some(true), _) => Answer::Yes(now, now),
+            (Some(false), _) => Answer::No,
+            (None, _) => return,
+        };
+        self.answers.insert(nest, answer);
+    }
+
+    pub(super) fn says_yes(&self, nest: NestId) -> bool {
+        matches!(self.answers.get(&nest), Some(Answer::Yes(..)))
+    }
+
+    /// The species to withhold from now on. `hosts` has the other nests that can run each.
+    pub(super) fn to_withhold(
+        &self,
+        now: Instant,
+        withheld: &[SpeciesId],
+        hosts: &BTreeMap<SpeciesId, Vec<NestId>>,
+    ) -> Vec<SpeciesId> {
+        let has_passed = self.works_since.is_some_and(|since| now >= since + self.trial);
+        let is_better = |nest| match self.answers.get(nest) {
+            Some(&Answer::Yes(first, last)) => last == now && last >= first + ALONE_FOR,
+            _ => false,
+        };
+        let lacks_store = |nest| self.answers.get(nest) == Some(&Answer::No);
+        let species = hosts.iter().filter(|(species, hosts)| match self.is_in_doubt {
+            true => withheld.contains(species) || hosts.iter().any(is_better),
+            // If the others have lost the store meanwhile, the birds needn't wait for the trial.
+            false => withheld.contains(species) && !has_passed && !hosts.iter().all(lacks_store),
+        });
+        species.map(|(species, _)| *species).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::ops::Range;
+
+    use crate::control::lost_store::verdict::*;
+
+    /// The seconds in which a nest withholds its species, if it and its peer lack the store in these.
+    fn withheld(own: &[Range<u64>], peers: &[Range<u64>]) -> Vec<Range<u64>> {
+        let (mut verdict, start, peer) = (Verdict::default(), Instant::now(), NestId(2));
+        let hosts = BTreeMap::from([(SpeciesId(1), vec![peer])]);
+        let (mut species, mut spans) = (Vec::new(), Vec::<Range<u64>>::new());
+        for second in 0..2000 {
+            let now = start + Duration::from_secs(second);
+            let lack = |spans: &[Range<u64>]| {
+                spans.iter().find(|it| it.contains(&second)).map_or(0, |it| second - it.start)
+            };
+            verdict.on_answer(peer, Some(lack(peers) < 5), now);
+            if verdict.on_tick(now, Duration::from_secs(lack(own)), !species.is_empty()) {
+                species = verdict.to_withhold(now, &species, &hosts);
+            }
+            match spans.last_mut() {
+                _ if species.is_empty() => {}
+                Some(last) if last.end == second => last.end += 1,
+                _ => spans.push(second..second + 1),
+            }
+        }
+        spans
+    }
+
+    #[test]
+    fn a_short_loss_moves_nothing_and_a_long_one_ends_with_a_trial() {
+        assert_eq!(withheld(&[10..19, 100..130], &[]), [110..140; 1]);
+    }
+
+    #[test]
+    fn an_outage_of_all_moves_nothing_even_if_it_begins_sooner_and_ends_later_here() {
+        assert_eq!(withheld(&[10..105, 200..300], &[12..100, 200..300]), []);
+    }
+
+    #[test]
+    fn a_store_that_comes_and_goes_brings_no_bird_back() {
+        assert_eq!(withheld(&[0..20, 24..40, 44..60], &[]), [10..70; 1]);
+    }
+
+    #[test]
+    fn each_relapse_doubles_the_trial_up_to_a_limit_until_the_store_has_worked_for_long() {
+        let losses = [0, 50, 100, 200, 400, 600, 1500].map(|start| start..start + 20);
+        let trials =
+            withheld(&losses, &[]).into_iter().zip(losses).map(|(it, loss)| it.end - loss.end);
+        assert_eq!(trials.collect::<Vec<_>>(), [10, 20, 40, 80, 160, 160, 10]);
+    }
+
+    #[test]
+    fn the_trial_is_skipped_if_only_this_nest_has_the_store() {
+        assert_eq!(withheld(&[0..30, 200..201], &[20..100, 200..201]), [10..31; 1]);
+    }
+}
