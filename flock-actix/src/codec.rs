@@ -14,6 +14,7 @@
 //! - `write`: encodes messages and answers. `read`: decodes all values.
 //! - `kept`: encodes the values that nests store.
 //! - `digest`: tells whether two encoded messages are the same.
+//! - `weight`: estimates the memory of a value.
 
 mod digest;
 mod format;
@@ -21,12 +22,14 @@ mod kept;
 mod read;
 #[cfg(test)]
 mod tests;
+mod weight;
 mod write;
 
 pub(crate) use crate::codec::digest::digest;
 pub(crate) use crate::codec::format::{Format, is_readable};
 pub(crate) use crate::codec::kept::{Kept, encode_args, keep};
 pub(crate) use crate::codec::read::decode;
+pub(crate) use crate::codec::weight::weigh;
 #[cfg(any(test, all(feature = "testing", feature = "noise")))]
 pub(crate) use crate::codec::write::encode;
 pub(crate) use crate::codec::write::encode_for;

@@ -116,6 +116,7 @@ use crate::delivery::species::{Species, SpeciesTable};
 use crate::delivery::unproven::Unproven;
 use crate::durable::storage::Storage;
 use crate::error::CallError;
+use crate::memory::{self, Budget};
 use crate::older;
 use crate::runtime::clock::{Clock, SystemClock};
 use crate::runtime::lock;
@@ -143,6 +144,8 @@ pub(crate) struct Settings {
     pub(crate) leave_timeout: Duration,
     /// Maximum size of a bird's state that is sent to another nest, in bytes.
     pub(crate) snapshot_bytes: usize,
+    /// The nest's budget of memory.
+    pub(crate) memory_bytes: usize,
     /// How long this nest keeps forwarding a bird's calls after the bird has moved away.
     pub(crate) forward_for: Duration,
     /// Default deadline of calls. Also the longest time that a cast may take to reach its bird.
@@ -180,6 +183,7 @@ impl Default for Settings {
             drain_timeout: Duration::from_secs(5),
             leave_timeout: Duration::from_secs(30),
             snapshot_bytes: 1 << 20,
+            memory_bytes: memory::default_budget(),
             forward_for: Duration::from_secs(30),
             call_deadline: Duration::from_secs(5),
             keep_keys_for: Duration::from_secs(24 * 3600),
@@ -215,6 +219,7 @@ pub(crate) struct DataPlane {
     heard: AtomicU64,
     wall: Clock,
     pub(crate) pulse: Pulse,
+    pub(crate) memory: Arc<Budget>,
     pub(crate) table: BirdTable,
     /// Set after construction, because creating the links requires the data plane.
     pub(crate) links: OnceLock<Arc<dyn Links>>,
@@ -273,6 +278,7 @@ impl DataPlane {
         Arc::new(Self {
             name,
             species,
+            memory: Budget::new(settings.memory_bytes),
             settings,
             nest,
             me: AtomicU64::new(view.me().0),

@@ -89,8 +89,6 @@ pub(crate) struct FeedCounts {
     pub(crate) snapshots: AtomicU64,
     /// How often a follower or a whole nest has fallen too far behind.
     pub(crate) lags: AtomicU64,
-    /// The weight of all queued records.
-    pub(crate) queued: Arc<AtomicUsize>,
 }
 
 impl Feeds {

@@ -116,6 +116,7 @@
 // - `codec`: encodes and decodes messages.
 // - `transport`: the connections between nests. `security`: keys, certificates and encryption.
 // - `directory`: the store's table of nests. `store`: the databases that keep durable birds.
+// - `memory`: the budget of memory, beyond which idle birds sleep early.
 // - `spans`: the spans for traces.
 // - `runtime`: the sockets, threads and clock of a nest, real or simulated. `error`: the errors
 //   that programs see.
@@ -137,6 +138,7 @@ mod flock;
 mod http;
 #[cfg(feature = "http")]
 mod inspector;
+mod memory;
 mod monitor;
 mod older;
 #[cfg(doctest)]

@@ -1,5 +1,5 @@
 //! [`Settings`], the one definition of what can be set from outside a program. Uses `security`,
-//! `store` and `runtime`.
+//! `store`, `memory` and `runtime`.
 //!
 //! - `field`: the macro that turns the definition into a struct and a table of its fields.
 //! - `kinds`: how each kind of value is written, and its limits.
@@ -21,6 +21,7 @@ use std::time::Duration;
 
 use flock_proto::{MAX_WEIGHT, Policy, Rebalancing};
 
+use crate::memory::MAX_BUDGET;
 #[cfg(feature = "tls")]
 use crate::security::certificates::Tls;
 #[cfg(feature = "noise")]
@@ -140,6 +141,8 @@ settings! {
         restarts: u32 as kinds::Count<0, 1_000_000>,
         /// The time in which the restarts count.
         restart_window: Duration as kinds::Span,
+        /// See [`Builder::memory_bytes`](crate::Builder::memory_bytes).
+        memory_bytes: usize as kinds::Size<MAX_BUDGET>,
         /// See [`Builder::snapshot_bytes`](crate::Builder::snapshot_bytes).
         snapshot_bytes: usize as kinds::Size<{ MAX_SNAPSHOT_BYTES as u64 }>,
         /// See [`Builder::inbox_bytes`](crate::Builder::inbox_bytes).

@@ -24,6 +24,7 @@
 //!
 //! - `stored_bird`: loads the row before each instance, and waits for the last commit after it.
 //! - `alarm`: fires the bird's reminders.
+//! - `footprint`: counts the instance against the nest's budget of memory.
 
 mod alarm;
 pub(crate) mod bird_supervisor;
@@ -31,6 +32,7 @@ mod bird_task;
 mod checkpointer;
 mod drain;
 mod failures;
+mod footprint;
 mod hatch;
 mod hatch_reports;
 mod idle_save;

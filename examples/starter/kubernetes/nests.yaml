@@ -53,6 +53,10 @@ spec:
             - { name: FLOCK_STORE_FILE, value: /etc/starter/store }
             - { name: FLOCK_KEY_FILE, value: /etc/starter/key }
             - { name: FLOCK_TOKEN_FILE, value: /etc/starter/token }
+            # Half of the limit below is the budget for awake birds. All inboxes together may take 16 times
+            # this size.
+            - { name: FLOCK_INBOX_BYTES, value: 4 MiB }
+            - { name: FLOCK_STANDBY_BYTES, value: 32 MiB }
           volumeMounts:
             - { name: secrets, mountPath: /etc/starter, readOnly: true }
           # The service listens once its nest has joined. A nest may wait a minute for its name.

@@ -602,6 +602,7 @@ impl Builder {
         }
         directory::start(&core, &links, executors, listener.is_some());
         executors.at(None).spawn(lost_store::watch(plane.clone(), core.clone()));
+        executors.at(None).spawn(core.clone().until_closed(plane.memory.clone().enforce()));
         if let Some(listener) = listener {
             links.accept(listener);
             links.keep_alive();

@@ -227,6 +227,15 @@ impl Core {
         // Never fails, because the sender exists as long as `self`.
         let _ = self.closed.subscribe().wait_for(|closed| *closed).await;
     }
+
+    /// Runs `work` for as long as the queue is open.
+    pub(crate) async fn until_closed(self: Arc<Self>, work: impl Future<Output = ()>) {
+        tokio::select! {
+            biased;
+            () = self.closed() => {}
+            () = work => {}
+        }
+    }
 }
 
 impl CoreMessage {

@@ -27,10 +27,6 @@ pub(crate) fn start(core: &Arc<Core>, links: &Arc<Links>, executors: &Executors,
                 links.check_relayed(listing);
             }
         });
-        tokio::select! {
-            biased;
-            () = core.closed() => {}
-            () = maintained => {}
-        }
+        core.clone().until_closed(maintained).await;
     });
 }

@@ -13,7 +13,12 @@ use crate::feeds::Feeds;
 use crate::feeds::record::Record;
 use crate::feeds::replica::{Cursor, Over};
 use crate::feeds::wire::Presence;
+use crate::memory::{Charge, Usage};
 use crate::runtime::lock;
+
+/// The unread snapshots of a nest may weigh this much, or a quarter of its budget. Beyond that, only the
+/// followers that are being read keep theirs. The others call again when they are read.
+const MAX_UNREAD: usize = 64 << 20;
 
 /// The call of a follower.
 pub(crate) struct Request {
@@ -42,14 +47,22 @@ struct State {
     /// Whether the nest is to call the bird for this follower, or is doing so.
     is_waiting: bool,
     /// What the reader gets when its cursor has no further record: first `start`, then `end`.
-    start: Option<Box<(Cursor, Start)>>,
+    start: Option<Box<(Cursor, Option<Unread>)>>,
     end: Option<Box<FollowError>>,
+    /// Whether the reader has come to wait for `start`.
+    is_awaited: bool,
     waker: Option<Waker>,
 }
 
 pub(crate) struct Start {
     pub(crate) snapshot: Bytes,
     pub(crate) present: Record,
+}
+
+/// A snapshot that waits for its reader.
+struct Unread {
+    start: Start,
+    _charge: Charge,
 }
 
 impl Follower {
@@ -76,7 +89,8 @@ impl Follower {
         (state.join_id, state.made) = (Some(join_id), made.max(state.made));
         // A replica that closed before this point has found the follower still waiting.
         let (is_closed, is_stopped) = (cursor.is_closed(), cursor.is_stopped());
-        let (unread, waker) = (state.start.replace(Box::new((cursor, start))), state.waker.take());
+        let kept = self.keep(start, std::mem::take(&mut state.is_awaited));
+        let (unread, waker) = (state.start.replace(Box::new((cursor, kept))), state.waker.take());
         drop(state);
         drop(unread);
         Feeds::of(&self.plane).counts.snapshots.fetch_add(1, Ordering::Relaxed);
@@ -86,6 +100,13 @@ impl Follower {
         } else if is_closed {
             Feeds::of(&self.plane).calls.repeat(&self.plane, [(self.clone(), join_id)], None);
         }
+    }
+
+    fn keep(&self, start: Start, is_awaited: bool) -> Option<Unread> {
+        let (budget, bytes) = (&self.plane.memory, start.snapshot.len());
+        let has_room = budget.used_by(Usage::Snapshots) + bytes <= MAX_UNREAD.min(budget.limit / 4);
+        (is_awaited || has_room)
+            .then(|| Unread { start, _charge: Charge::new(budget, Usage::Snapshots, bytes) })
     }
 
     /// Ends the follower because its bird was stopped, unless it has a newer cursor.
@@ -146,7 +167,7 @@ pub(crate) enum Read<E> {
 impl Reader {
     /// Begins to follow a bird.
     pub(crate) fn new(plane: &Arc<DataPlane>, request: Request) -> Self {
-        let state = Mutex::new(State { made: plane.hlc(), ..State::default() });
+        let state = Mutex::new(State { made: plane.hlc(), is_awaited: true, ..State::default() });
         let follower = Arc::new(Follower { plane: plane.clone(), request, state });
         Feeds::of(plane).counts.followers.fetch_add(1, Ordering::Relaxed);
         follower.set_waiting(&mut lock(&follower.state), true);
@@ -173,26 +194,33 @@ impl Reader {
             };
             self.is_over = true;
             if over == Over::Lagged {
-                let plane = &self.follower.plane;
-                Feeds::of(plane).counts.lags.fetch_add(1, Ordering::Relaxed);
-                Feeds::of(plane).calls.repeat(
-                    plane,
-                    [(self.follower.clone(), cursor.join_id)],
-                    None,
-                );
+                Feeds::of(&self.follower.plane).counts.lags.fetch_add(1, Ordering::Relaxed);
+                self.call_again();
             }
         }
         let mut state = lock(&self.follower.state);
         if let Some(start) = state.start.take() {
             drop(state);
-            let (cursor, start) = *start;
-            (self.cursor, self.is_over) = (Some(cursor), false);
+            let (cursor, unread) = *start;
+            (self.cursor, self.is_over) = (Some(cursor), unread.is_none());
+            let Some(Unread { start, .. }) = unread else {
+                self.call_again();
+                return self.poll(waker);
+            };
             return Poll::Ready(Read::Start(Box::new(start)));
         }
         if let Some(error) = &state.end {
             return Poll::Ready(Read::End(error.clone()));
         }
-        state.waker = Some(waker.clone());
+        (state.waker, state.is_awaited) = (Some(waker.clone()), true);
         Poll::Pending
+    }
+
+    /// Asks for a snapshot that replaces the cursor.
+    #[cold]
+    fn call_again(&self) {
+        let plane = &self.follower.plane;
+        let lost = self.cursor.as_ref().map(|cursor| (self.follower.clone(), cursor.join_id));
+        Feeds::of(plane).calls.repeat(plane, lost, None);
     }
 }

@@ -192,10 +192,7 @@ impl PullServers {
         nest: NestId,
         subscription: u64,
     ) -> Arc<PullServer> {
-        let queue = Queue {
-            items: VecDeque::new(),
-            backlog: Backlog::new(&Feeds::of(plane).counts.queued),
-        };
+        let queue = Queue { items: VecDeque::new(), backlog: Backlog::new(&plane.memory) };
         let mut servers = lock(&self.0);
         let newest = servers.range((nest, 0)..=(nest, u64::MAX)).next_back();
         let open = newest.map(|(_, server)| server.clone()).filter(|it| !it.is_closed());

@@ -101,7 +101,7 @@ impl Replica {
         subscription: u64,
         ended: Arc<EndedFollowers>,
     ) -> Arc<Self> {
-        let backlog = Backlog::new(&Feeds::of(plane).counts.queued);
+        let backlog = Backlog::new(&plane.memory);
         let state = Mutex::new(State {
             feed: None,
             present: BTreeMap::new(),

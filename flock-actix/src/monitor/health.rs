@@ -9,6 +9,7 @@ use crate::delivery::failed_hatches::RecentFailures;
 use crate::delivery::missing_labels::MissingLabel;
 use crate::durable::outbox::backlog::Stall;
 use crate::flock::Flock;
+use crate::memory::describe_excess;
 use crate::runtime::lock;
 
 /// The control thread updates the nest's status every second. After this time without an update,
@@ -163,6 +164,15 @@ pub enum Problem {
         /// The wire names of the species that run on the other nests.
         species: Vec<&'static str>,
     },
+    /// The nest exceeds its [budget of memory](crate::Builder::memory_bytes), and for 5 s no bird could
+    /// sleep: all are busy, are followed, or have no idle time.
+    #[non_exhaustive]
+    OverBudget {
+        /// The estimated memory in use, in bytes.
+        used: usize,
+        /// The budget, in bytes.
+        budget: usize,
+    },
 }
 
 impl Flock {
@@ -217,6 +227,8 @@ impl Flock {
         problems.extend(plane.storage.get().and_then(|it| stalled(&it.outboxes.stalls(it.now()))));
         let troubles = directory.map(|it| lock(&it.upkeep).troubles()).unwrap_or_default();
         problems.extend(troubles.into_iter().map(|why| Problem::StoreNeedsAttention { why }));
+        let (excess, budget) = (plane.memory.lasting_excess(), plane.memory.limit);
+        problems.extend(excess.map(|used| Problem::OverBudget { used, budget }));
         let blocked = lock(&plane.stats.blocked).clone();
         problems.extend(blocked.into_iter().map(|(by, time)| Problem::Blocked { by, time }));
         let ready = alive
@@ -311,6 +323,7 @@ impl fmt::Display for Problem {
                 Shown(first.as_str()),
                 Shown(why)
             ),
+            Self::OverBudget { used, budget } => f.write_str(&describe_excess(*used, *budget)),
             Self::StoreWentBack => write!(
                 f,
                 "the store has lost commits in the last hour, so answered changes are gone; check \

@@ -18,6 +18,7 @@ use crate::delivery::species::Restart;
 use crate::durable::storage::{Operation, Storage};
 use crate::feeds::{FeedCounts, Feeds};
 use crate::flock::Flock;
+use crate::memory::{Budget, Usage};
 use crate::monitor::census::{Calls, Census};
 use crate::monitor::health::Problem;
 use crate::monitor::metrics::writer::Writer;
@@ -73,6 +74,7 @@ impl Collector for NestCollector {
         process(out, plane)?;
         calls(out, plane)?;
         feeds(out, &Feeds::of(plane).counts)?;
+        memory(out, &plane.memory)?;
         plane.storage.get().map_or(Ok(()), |storage| store(out, storage))?;
         let read = |nest: &Nest| CoreFigures {
             counters: nest.counters(),
@@ -158,8 +160,17 @@ fn feeds(out: &mut Writer<'_>, counts: &FeedCounts) -> fmt::Result {
     let rows = rows.map(|(outcome, count)| (outcome, count.load(Relaxed)));
     out.counters("feed_events", "Events of this nest's birds.", ["outcome"], rows)?;
     out.counter("feed_snapshots", "Snapshots for followers.", counts.snapshots.load(Relaxed))?;
-    out.counter("feed_lags", "Followers or nests that fell behind.", counts.lags.load(Relaxed))?;
-    out.gauge("feed_queue_bytes", "Events that wait to be read.", counts.queued.load(Relaxed))
+    out.counter("feed_lags", "Followers or nests that fell behind.", counts.lags.load(Relaxed))
+}
+
+fn memory(out: &mut Writer<'_>, budget: &Budget) -> fmt::Result {
+    let (birds, snapshots) = (budget.used_by(Usage::Birds), budget.used_by(Usage::Snapshots));
+    out.gauge("memory_budget_bytes", "The budget for birds, events and snapshots.", budget.limit)?;
+    out.gauge("durable_bird_bytes", "Memory of the awake durable birds, estimated.", birds)?;
+    out.gauge("feed_queue_bytes", "Events that wait to be read.", budget.used_by(Usage::Events))?;
+    out.gauge("feed_snapshot_bytes", "Snapshots that wait to be read.", snapshots)?;
+    let early = budget.early_sleeps.load(Relaxed);
+    out.counter("early_sleeps", "Idle times that the budget has cut short.", early)
 }
 
 fn store(out: &mut Writer<'_>, storage: &Storage) -> fmt::Result {

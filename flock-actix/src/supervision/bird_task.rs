@@ -277,6 +277,7 @@ impl Restarter {
         let entry = self.entry().clone();
         let species = entry.home.species(const { SpeciesId::of(B::SPECIES) });
         if B::DURABLE {
+            self.unless_ended(entry.home.memory.room()).await?;
             self.load::<B>(species).await?;
         }
         let limit = species.map(|species| &species.hatch_limit);

@@ -1,10 +1,13 @@
 //! Notices that an instance has had no messages and no work for a while, and queues it for its turn to
 //! save. The bird goes on running in that queue, and leaves it when it has something to do.
+//!
+//! A durable bird also joins the queue before its time if the nest's budget of memory asks it to.
 
 use std::pin::Pin;
 use std::rc::Rc;
 use std::sync::Arc;
-use std::task::{Context as TaskContext, Poll};
+use std::sync::atomic::Ordering;
+use std::task::{Context as TaskContext, Poll, Waker};
 use std::time::Duration;
 
 use actix::Context;
@@ -17,6 +20,7 @@ use crate::delivery::bird_entry::BirdEntry;
 use crate::delivery::ending::Ending;
 use crate::delivery::save_limit::SaveTurn;
 use crate::delivery::unanswered_calls::LazyInFlight;
+use crate::memory::{Budget, Candidacy};
 use crate::older;
 use crate::supervision::idle_save::IdleSave;
 
@@ -29,7 +33,9 @@ pub(super) struct IdleTimer {
     /// `None` until the first poll.
     sleep: Option<Pin<Box<Sleep>>>,
     /// The ticks since the bird was last busy.
-    pub(super) quiet_ticks: u32,
+    quiet_ticks: u32,
+    /// Set if the bird is durable. Another bird may rely on its idle time to keep its state.
+    early: Option<Candidacy>,
     /// Set while the bird waits for its turn to save.
     turn: Option<Pin<Box<dyn Future<Output = SaveTurn>>>>,
     /// Dropping this cancels the last save, which must not outlive the instance.
@@ -39,7 +45,19 @@ pub(super) struct IdleTimer {
 impl IdleTimer {
     pub(super) fn new(idle_after: Duration) -> Box<Self> {
         let tick = (idle_after / TICKS).max(Duration::from_millis(1));
-        Box::new(Self { tick, sleep: None, quiet_ticks: 0, turn: None, _save: None })
+        Box::new(Self { tick, sleep: None, quiet_ticks: 0, early: None, turn: None, _save: None })
+    }
+
+    /// Notes that the bird is in use.
+    #[inline]
+    pub(super) fn touch(&mut self) {
+        self.quiet_ticks = 0;
+        self.early.iter().for_each(Candidacy::touch);
+    }
+
+    /// Lets the budget ask this bird to sleep, which would free these bytes.
+    pub(super) fn may_sleep_early(&mut self, budget: &Budget, bytes: usize, task: &Waker) {
+        self.early.get_or_insert_with(|| budget.enlist(task)).set_bytes(bytes);
     }
 
     /// Returns true if the bird has begun to save. Must always be called from the same task.
@@ -52,20 +70,17 @@ impl IdleTimer {
         task: &mut TaskContext<'_>,
     ) -> bool {
         if self.sleep.as_ref().is_none_or(|sleep| sleep.is_elapsed()) {
-            self.tick(const { SpeciesId::of(B::SPECIES) }, entry, in_flight, task);
+            self.tick(entry, task);
+            self.queue_if_idle(const { SpeciesId::of(B::SPECIES) }, entry, in_flight);
+        } else if B::DURABLE && self.is_asked() && self.turn.is_none() {
+            self.queue_if_idle(const { SpeciesId::of(B::SPECIES) }, entry, in_flight);
         }
         self.turn.is_some() && self.poll_turn(actor, entry, in_flight, task)
     }
 
-    fn tick(
-        &mut self,
-        species: SpeciesId,
-        entry: &BirdEntry,
-        in_flight: &LazyInFlight,
-        task: &mut TaskContext<'_>,
-    ) {
+    fn tick(&mut self, entry: &BirdEntry, task: &mut TaskContext<'_>) {
         if entry.take_touch() {
-            self.quiet_ticks = 0;
+            self.touch();
         }
         self.quiet_ticks = self.quiet_ticks.saturating_add(self.sleep.is_some().into());
         // `unconstrained` makes the poll register the timer even if the task has used up its tokio
@@ -73,6 +88,12 @@ impl IdleTimer {
         let mut next = tokio::task::unconstrained(self.sleep.insert(Box::pin(sleep(self.tick))));
         if Pin::new(&mut next).poll(task).is_ready() {
             task.waker().wake_by_ref();
+        }
+    }
+
+    fn queue_if_idle(&mut self, species: SpeciesId, entry: &BirdEntry, in_flight: &LazyInFlight) {
+        if self.is_asked() && entry.take_touch() {
+            self.touch();
         }
         if self.is_idle(entry, in_flight)
             && self.turn.is_none()
@@ -98,19 +119,28 @@ impl IdleTimer {
             return false;
         };
         self.quiet_ticks = 0;
+        if self.early.as_ref().is_some_and(Candidacy::begin_to_save) {
+            entry.home.memory.early_sleeps.fetch_add(1, Ordering::Relaxed);
+        }
         let in_flight = in_flight.get_or_init(Rc::default).clone();
         self._save = Some(IdleSave::begin(actor, entry.clone(), in_flight, turn));
         true
     }
 
-    /// Whether the idle time has passed. It begins anew if the bird is busy now.
+    /// Whether the idle time has passed, or the budget cuts it short. It begins anew if the bird is busy
+    /// now.
     fn is_idle(&mut self, entry: &BirdEntry, in_flight: &LazyInFlight) -> bool {
         // Calls can't start birds beside a nest of version 0.1.0, so an idle bird must keep
         // running.
         let has_work = in_flight.get().is_some_and(|it| it.has_work());
         if !entry.may_sleep() || has_work || older::may_include_0_1_0(&entry.home.view()) {
-            self.quiet_ticks = 0;
+            self.touch();
         }
-        self.quiet_ticks > TICKS
+        self.quiet_ticks > TICKS || self.is_asked()
+    }
+
+    #[inline]
+    fn is_asked(&self) -> bool {
+        self.early.as_ref().is_some_and(Candidacy::is_asked)
     }
 }

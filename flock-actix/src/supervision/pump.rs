@@ -26,6 +26,7 @@ use crate::feeds::Feeds;
 use crate::spans;
 use crate::supervision::alarm::{self, Alarm};
 use crate::supervision::checkpointer::Checkpointer;
+use crate::supervision::footprint::Footprint;
 use crate::supervision::idle_timer::IdleTimer;
 use crate::supervision::stored_bird::Loaded;
 
@@ -49,6 +50,7 @@ struct Durable {
     turns: Rc<Turns>,
     admission: Admission,
     alarm: Alarm,
+    footprint: Footprint,
 }
 
 impl<B: Bird> ActorFuture<B> for Pump {
@@ -69,6 +71,7 @@ impl<B: Bird> ActorFuture<B> for Pump {
         }
         if B::DURABLE {
             this.handle_durably(bird, ctx, task);
+            this.count_memory(task);
         } else {
             this.handle_messages(bird, ctx, task);
         }
@@ -95,9 +98,10 @@ impl Pump {
         checkpointer: Option<Checkpointer>,
         loaded: Option<&Loaded>,
     ) -> Self {
-        let durable = loaded.map(|Loaded { turns, epoch, .. }| {
+        let durable = loaded.map(|Loaded { turns, epoch, args, .. }| {
             let (admission, alarm) = (Admission::new(*epoch), Alarm::default());
-            Box::new(Durable { turns: turns.clone(), admission, alarm })
+            let footprint = Footprint::new(&entry.home.memory, size_of::<B>() + args.len());
+            Box::new(Durable { turns: turns.clone(), admission, alarm, footprint })
         });
         let species = entry.home.species(const { SpeciesId::of(B::SPECIES) });
         let idle = species.and_then(|it| it.rules.idle_after).map(IdleTimer::new);
@@ -114,7 +118,9 @@ impl Pump {
         ctx: &mut Context<B>,
         task: &mut TaskContext<'_>,
     ) {
-        let Some(Durable { turns, admission, alarm }) = self.durable.as_deref_mut() else { return };
+        let Some(Durable { turns, admission, alarm, .. }) = self.durable.as_deref_mut() else {
+            return;
+        };
         if !ctx.waiting() {
             turns.on_running();
         }
@@ -130,7 +136,7 @@ impl Pump {
                 self.may_have_waited = true;
                 return admission.begin(Need::Row, turns, &*self.entry, task);
             }
-            self.idle.iter_mut().for_each(|idle| idle.quiet_ticks = 0);
+            self.idle.iter_mut().for_each(|idle| idle.touch());
             if alarm::fire((turns, task.waker()), (bird, ctx), plane, in_flight).is_pending() {
                 // Messages wait, too, or they could replace the reminder again and again.
                 self.may_have_waited = true;
@@ -139,11 +145,21 @@ impl Pump {
         }
         let version = turns.version();
         self.handle_messages(bird, ctx, task);
-        let Some(Durable { turns, admission, alarm }) = self.durable.as_deref_mut() else { return };
+        let Some(Durable { turns, admission, alarm, .. }) = self.durable.as_deref_mut() else {
+            return;
+        };
         admission.end_poll(turns, &*self.entry);
         // A handler may have set a reminder, which needs a timer.
         if turns.version() != version && alarm.is_due(turns, task) {
             task.waker().wake_by_ref();
+        }
+    }
+
+    #[inline]
+    fn count_memory(&mut self, task: &TaskContext<'_>) {
+        let Some(Durable { turns, footprint, .. }) = self.durable.as_deref_mut() else { return };
+        if let (Some(bytes), Some(idle)) = (footprint.update(turns), &mut self.idle) {
+            idle.may_sleep_early(&self.entry.home.memory, bytes, task.waker());
         }
     }
 
@@ -208,7 +224,7 @@ impl Pump {
             }
             may_have_waited |= more;
             if let Some(idle) = &mut self.idle {
-                idle.quiet_ticks = 0;
+                idle.touch();
             }
             if may_have_waited
                 && envelope.is_over(*now.get_or_insert_with(|| self.entry.home.now()))

@@ -15,10 +15,12 @@
 //! - `till`: a bird with a feed, slow reminders and a shared state. `effects`: nothing leaves before
 //!   its commit. `limits`: birds that outgrow their limits.
 //! - `failover`: a store that loses commits.
+//! - `budget`: birds that sleep early, because memory has a budget.
 //! - `timers`: birds that note the time. `time`: `TestFlock::advance`.
 
 mod bench;
 mod birds;
+mod budget;
 mod clerk;
 mod deletions;
 mod deliver;

@@ -3,7 +3,7 @@
 use actix::prelude::*;
 use flock_actix::testing::TestFlock;
 use flock_actix::{
-    Bird, CallError, Chirp, Feed, FollowError, Hatching, Publishes, RequestError, bird,
+    Bird, CallError, Chirp, Feed, Follow, FollowError, Hatching, Publishes, RequestError, bird,
 };
 
 use crate::bench::{bird_on, catch_up, eventually, flock, metric, next, soon};
@@ -165,4 +165,32 @@ async fn only_so_many_followers_recover_at_a_time_and_all_do_in_the_end() {
     for follower in &mut followers {
         assert_eq!(next(follower).await, "start 0");
     }
+}
+
+#[tokio::test]
+async fn unread_snapshots_stay_within_the_budget_and_their_followers_stay_and_recover() {
+    let flock = TestFlock::with(2, |nest| nest.species::<Board>().memory_bytes(4 * MIB)).await;
+    let (board, nest, mut followers) = (&bird_on::<Board>(&flock, 0)[1], flock.nest(1), Vec::new());
+    for number in 0..20 {
+        let follow = board.follow(Ballast(MIB / 4)).present_as(&number.to_string(), String::new());
+        followers.push(soon(follow).await.unwrap());
+        followers[number].next().await.unwrap();
+    }
+    board.do_send(AddAnd::Panic);
+    eventually(async || metric(nest, "flock_feed_snapshots_total").await == 40).await;
+    let unread = metric(nest, "flock_feed_snapshot_bytes").await as usize;
+    assert!((MIB / 2..=MIB).contains(&unread), "{unread}");
+    assert_eq!(board.send(Look).await.unwrap().present.len(), 20);
+
+    for follower in &mut followers {
+        while !matches!(soon(follower.next()).await.unwrap(), Follow::Start { .. }) {}
+    }
+    assert_eq!(metric(nest, "flock_feed_snapshot_bytes").await, 0);
+    let count = board.send(Add(1, 0)).await.unwrap();
+    for follower in &mut followers {
+        while !matches!(soon(follower.next()).await.unwrap(), Follow::Event(it) if it.0 == count) {}
+    }
+    eventually(async || board.send(Look).await.unwrap().followers == 20).await;
+    let seen = board.send(Look).await.unwrap();
+    assert!(seen.changes.iter().all(|it| !it.starts_with('-')), "{:?}", seen.changes);
 }

@@ -66,6 +66,18 @@ fn check_variables(variables: &Variables) {
     }
 }
 
+/// Checks that the nest's budget and its full queues leave room for the program in a container of this
+/// size.
+fn check_memory(variables: &Variables, limit: &str) {
+    const PROGRAM: usize = 128 << 20;
+    let limit = Settings::from_vars([("FLOCK_MEMORY_BYTES", limit)]).unwrap().memory_bytes.unwrap();
+    let settings = Settings::from_vars(variables).unwrap();
+    let budget = settings.memory_bytes.unwrap_or(limit / 2);
+    let inboxes = 16 * settings.inbox_bytes.expect("the default doesn't fit");
+    let checkpoints = settings.standby_bytes.expect("the default doesn't fit");
+    assert!(budget + inboxes + checkpoints + PROGRAM <= limit, "{settings:?}");
+}
+
 async fn nest() -> Flock {
     Flock::builder("starter").http("127.0.0.1:0").http_token(TOKEN).local().await.unwrap()
 }
@@ -106,6 +118,8 @@ async fn the_compose_file_configures_three_nests_for_its_database() {
         let (service, mut variables) = (&services[name], image_variables());
         variables.extend(Variables::deserialize(&service["environment"]).unwrap());
         check_variables(&variables);
+        // Docker's `m` is a MiB.
+        check_memory(&variables, &text(&service["mem_limit"]).replace('m', "Mi"));
         assert_eq!(variables["FLOCK_NEST"], name);
         assert_eq!(
             variables["FLOCK_STORE"],
@@ -143,6 +157,7 @@ fn the_pods_get_their_secrets_as_files_that_a_nest_accepts() {
         variables.insert(text(&variable["name"]).to_owned(), value);
     }
     check_variables(&variables);
+    check_memory(&variables, text(&container["resources"]["limits"]["memory"]));
 }
 
 #[tokio::test]

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use crate::api::builder::Builder;
+use crate::memory::MAX_BUDGET;
 use crate::settings::{MAX_DELIVERY_DAYS, MAX_KEY_DAYS, MAX_SNAPSHOT_BYTES, Settings};
 
 /// The upper limit of [`Builder::drain_timeout`], so that adding it to the current time can't
@@ -38,6 +39,17 @@ impl Builder {
         self
     }
 
+    /// Sets this nest's budget of memory for its awake [durable](crate::Stored) birds, and for the events
+    /// and snapshots that wait for followers. Beyond it, durable birds that are idle sleep before their
+    /// [time](Self::idle_after). No call fails because of the budget.
+    ///
+    /// Default: half of the container's limit, or of the machine's memory. That is known only on Linux;
+    /// other systems have no budget unless you set one. The upper limit is 1 TiB.
+    pub const fn memory_bytes(mut self, budget: usize) -> Self {
+        self.chosen.memory_bytes = Some(budget);
+        self
+    }
+
     /// Gives the core and the data plane the chosen values, and fills in their defaults for the
     /// others. Afterwards `self.chosen` describes the nest.
     pub(super) fn apply_settings(&mut self) {
@@ -47,6 +59,7 @@ impl Builder {
         core.moves_at_once = chosen.moves_at_once.unwrap_or(core.moves_at_once);
         core.moves_per_second = chosen.moves_per_second;
         chosen.snapshot_bytes = chosen.snapshot_bytes.map(|it| it.min(MAX_SNAPSHOT_BYTES));
+        chosen.memory_bytes = chosen.memory_bytes.map(|it| (it as u64).min(MAX_BUDGET) as usize);
         limit(&mut chosen.drain_timeout, MAX_DRAIN_DAYS);
         limit(&mut chosen.keep_keys_for, MAX_KEY_DAYS);
         limit(&mut chosen.deliver_within, MAX_DELIVERY_DAYS);
@@ -68,6 +81,7 @@ impl Builder {
         settle(&mut chosen.ready_when_alone, &mut plane.ready_when_alone);
         settle(&mut chosen.restarts, &mut plane.restarts);
         settle(&mut chosen.restart_window, &mut plane.restart_window);
+        settle(&mut chosen.memory_bytes, &mut plane.memory_bytes);
         settle(&mut chosen.snapshot_bytes, &mut plane.snapshot_bytes);
         settle(&mut chosen.inbox_bytes, &mut plane.inbox.bytes);
         settle(&mut chosen.keep_keys_for, &mut plane.keep_keys_for);

@@ -82,6 +82,11 @@ impl Maps {
         }
     }
 
+    /// About how much memory the entries take, with their nodes and the tables of their sizes.
+    pub(crate) const fn weight(&self) -> usize {
+        self.usage.entries * 96 + self.usage.bytes * 2
+    }
+
     /// Makes the open turn write the entries of this map that have changed.
     pub(crate) fn write(&mut self, MapId(place): MapId) {
         self.is_changed = true;

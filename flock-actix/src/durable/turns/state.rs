@@ -27,6 +27,8 @@ pub(crate) struct StatePart {
     prepared: Option<State>,
     /// What undoing goes back to while a new bird has no sealed state.
     initial: Option<Bytes>,
+    /// The length of the sealed state when the value was last weighed, and that weight.
+    weighed: (usize, usize),
 }
 
 /// The state with its type.
@@ -40,6 +42,8 @@ pub(crate) struct Typed<T> {
 trait Value {
     fn encode(&self, gate: &Gate) -> Result<State, Unsealed>;
     fn can_restore(&self) -> bool;
+    /// `None` while a future holds a guard.
+    fn weigh(&self) -> Option<usize>;
     fn restore(&self, bytes: &[u8]) -> Result<(), String>;
 }
 
@@ -51,6 +55,18 @@ impl StatePart {
 
     pub(crate) fn attach<T: Serialize + DeserializeOwned + 'static>(&mut self, value: Typed<T>) {
         self.value = Some(Box::new(value));
+    }
+
+    /// About how much memory the value and its sealed bytes take. The value is weighed again only when the
+    /// length of those has changed by an eighth.
+    pub(crate) fn weight(&mut self) -> usize {
+        let length = self.sealed.as_ref().map_or(0, |it| it.value.len());
+        if length.abs_diff(self.weighed.0) > self.weighed.0 / 8
+            && let Some(weight) = self.value.as_ref().and_then(|it| it.weigh())
+        {
+            self.weighed = (length, weight);
+        }
+        length + self.weighed.1
     }
 
     /// Makes the open turn write the state. Call this before the value changes.
@@ -65,7 +81,14 @@ impl StatePart {
 impl Participant for StatePart {
     fn load(bird: &mut Committed) -> Self {
         let sealed = bird.record.state.take();
-        Self { sealed, value: None, is_written: false, prepared: None, initial: None }
+        Self {
+            sealed,
+            value: None,
+            is_written: false,
+            prepared: None,
+            initial: None,
+            weighed: (0, 0),
+        }
     }
 
     fn has_changes(&self) -> bool {
@@ -123,6 +146,10 @@ impl<T: Serialize + DeserializeOwned> Value for Typed<T> {
 
     fn can_restore(&self) -> bool {
         self.decode.is_some()
+    }
+
+    fn weigh(&self) -> Option<usize> {
+        Some(codec::weigh(&*self.value.try_borrow().ok()?))
     }
 
     fn restore(&self, bytes: &[u8]) -> Result<(), String> {

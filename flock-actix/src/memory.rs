@@ -1,0 +1,180 @@
+//! The nest's budget of memory. Uses only `runtime`.
+//!
+//! The budget counts estimates, and not the memory of the process. That includes the application's, and
+//! doesn't shrink when birds sleep, because the allocator keeps what is freed.
+//!
+//! - `idle_birds`: chooses the birds that sleep early.
+//! - `machine`: how much memory the process may use.
+
+mod idle_birds;
+mod machine;
+
+use std::sync::atomic::Ordering::Relaxed;
+use std::sync::atomic::{AtomicU64, AtomicUsize};
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use tokio::sync::Notify;
+use tokio::time::{Instant, sleep};
+
+pub(crate) use crate::memory::idle_birds::Candidacy;
+use crate::memory::idle_birds::{Candidates, Requests};
+use crate::runtime::lock;
+
+/// The largest budget, which is also the default where the machine's memory is unknown.
+pub(crate) const MAX_BUDGET: u64 = 1 << 40;
+
+/// The pause between two searches for idle birds. It grows while they free nothing.
+const FIRST_PAUSE: Duration = Duration::from_millis(10);
+const LAST_PAUSE: Duration = Duration::from_secs(1);
+
+/// Hatches wait for room at most this long, and only if a bird has ended within [`FREEING_FOR`].
+const HATCHES_WAIT: Duration = Duration::from_secs(1);
+const FREEING_FOR: Duration = Duration::from_millis(500);
+
+/// The nest reports a problem if it is over its budget, and nothing was freed for this long.
+const STUCK_AFTER: Duration = Duration::from_secs(5);
+
+/// What the budget counts.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Usage {
+    /// The durable birds that are awake.
+    Birds,
+    /// The events that wait for followers or for other nests.
+    Events,
+    /// The snapshots that followers haven't read yet.
+    Snapshots,
+}
+
+#[derive(Debug)]
+pub(crate) struct Budget {
+    pub(crate) limit: usize,
+    /// Indexed by [`Usage`].
+    used: [AtomicUsize; 3],
+    is_exceeded: Notify,
+    candidates: Arc<Candidates>,
+    /// While the budget is exceeded: since when, or when a bird last made room.
+    progress: Mutex<Option<Instant>>,
+    pub(crate) early_sleeps: AtomicU64,
+}
+
+/// Counts bytes against a budget until it is dropped.
+#[derive(Debug)]
+pub(crate) struct Charge {
+    pub(crate) budget: Arc<Budget>,
+    usage: Usage,
+    bytes: usize,
+}
+
+/// Half of what the process may use. The rest is for the application, for queues, and for what the
+/// estimates miss.
+pub(crate) fn default_budget() -> usize {
+    let bytes = machine::available().map_or(MAX_BUDGET, |all| (all / 2).min(MAX_BUDGET));
+    usize::try_from(bytes >> 20 << 20).unwrap_or(usize::MAX)
+}
+
+impl Budget {
+    pub(crate) fn new(limit: usize) -> Arc<Self> {
+        Arc::new(Self {
+            limit,
+            used: Default::default(),
+            is_exceeded: Notify::new(),
+            candidates: Arc::default(),
+            progress: Mutex::default(),
+            early_sleeps: AtomicU64::new(0),
+        })
+    }
+
+    pub(crate) fn used_by(&self, usage: Usage) -> usize {
+        self.used[usage as usize].load(Relaxed)
+    }
+
+    fn used(&self) -> usize {
+        self.used.iter().map(|it| it.load(Relaxed)).sum()
+    }
+
+    /// Lets the bird of this task be asked to sleep early.
+    pub(crate) fn enlist(&self, task: &std::task::Waker) -> Candidacy {
+        self.candidates.enlist(task)
+    }
+
+    /// Resolves when another bird may hatch. Birds could otherwise wake faster than others can save.
+    pub(crate) async fn room(&self) {
+        let must_wait = || {
+            self.used().saturating_sub(self.limit) > self.limit / 8
+                && lock(&self.progress).is_none_or(|at| at.elapsed() < FREEING_FOR)
+        };
+        let mut waited = Duration::ZERO;
+        while waited < HATCHES_WAIT && must_wait() {
+            sleep(FIRST_PAUSE).await;
+            waited += FIRST_PAUSE;
+        }
+    }
+
+    /// The bytes in use, if they exceed the budget and no bird can sleep.
+    pub(crate) fn lasting_excess(&self) -> Option<usize> {
+        let is_stuck = lock(&self.progress).is_some_and(|at| at.elapsed() >= STUCK_AFTER);
+        Some(self.used()).filter(|used| is_stuck && *used > self.limit)
+    }
+
+    /// Asks idle birds to sleep whenever the budget is exceeded, for ever.
+    pub(crate) async fn enforce(self: Arc<Self>) {
+        let mut requests = Requests::default();
+        loop {
+            self.is_exceeded.notified().await;
+            let (mut progress, mut is_reported) = (Instant::now(), false);
+            while let Some(excess @ 1..) = self.used().checked_sub(self.limit) {
+                if requests.review() {
+                    progress = Instant::now();
+                }
+                *lock(&self.progress) = Some(progress);
+                // A little more than needed, so that not each hatch causes a search.
+                requests.ask(&self.candidates, excess + self.limit / 64);
+                if let Some(used) = self.lasting_excess().filter(|_| !is_reported) {
+                    is_reported = true;
+                    tracing::warn!("{}", describe_excess(used, self.limit));
+                }
+                sleep((progress.elapsed() / 4).clamp(FIRST_PAUSE, LAST_PAUSE)).await;
+            }
+            *lock(&self.progress) = None;
+        }
+    }
+}
+
+pub(crate) fn describe_excess(used: usize, budget: usize) -> String {
+    format!(
+        "this nest holds about {used} bytes, more than its budget of {budget}, and no bird can sleep; \
+         raise `Builder::memory_bytes`, add nests, or give durable species an idle time"
+    )
+}
+
+impl Charge {
+    pub(crate) fn new(budget: &Arc<Budget>, usage: Usage, bytes: usize) -> Self {
+        let mut charge = Self { budget: budget.clone(), usage, bytes: 0 };
+        charge.set(bytes);
+        charge
+    }
+
+    pub(crate) const fn bytes(&self) -> usize {
+        self.bytes
+    }
+
+    pub(crate) fn set(&mut self, bytes: usize) {
+        let (before, budget) = (std::mem::replace(&mut self.bytes, bytes), &*self.budget);
+        let used = &budget.used[self.usage as usize];
+        if bytes < before {
+            used.fetch_sub(before - bytes, Relaxed);
+        } else if bytes > before {
+            used.fetch_add(bytes - before, Relaxed);
+            if budget.used() > budget.limit {
+                budget.is_exceeded.notify_one();
+            }
+        }
+    }
+}
+
+impl Drop for Charge {
+    fn drop(&mut self) {
+        self.set(0);
+    }
+}

@@ -1,0 +1,74 @@
+//! How much memory the process may use: that of the machine, or the limit of its container. Linux only.
+
+use std::fs::read_to_string;
+use std::path::Path;
+
+/// `None` if it is unknown.
+pub(super) fn available() -> Option<u64> {
+    available_below(Path::new("/"))
+}
+
+fn available_below(root: &Path) -> Option<u64> {
+    let groups = read_to_string(root.join("proc/self/cgroup")).unwrap_or_default();
+    let limits = groups.lines().filter_map(|line| limit_of_group(root, line));
+    limits.chain(physical(root)).min()
+}
+
+/// `line` is `0::PATH` with version 2 of control groups, and `NUMBER:CONTROLLERS:PATH` with version 1.
+fn limit_of_group(root: &Path, line: &str) -> Option<u64> {
+    let (controllers, path) = line.split_once(':')?.1.split_once(':')?;
+    let (mount, file) = match controllers {
+        "" => ("sys/fs/cgroup", "memory.max"),
+        _ if controllers.split(',').any(|it| it == "memory") => {
+            ("sys/fs/cgroup/memory", "memory.limit_in_bytes")
+        }
+        _ => return None,
+    };
+    // The limit may be that of a parent, such as a pod. And a container may have its own group mounted as
+    // the root, although the path is the host's.
+    let groups = Path::new(path.trim_start_matches('/')).ancestors();
+    let limit = |group| read_to_string(root.join(mount).join(group).join(file)).ok();
+    groups.filter_map(|group| limit(group)?.trim().parse().ok()).min()
+}
+
+fn physical(root: &Path) -> Option<u64> {
+    let sizes = read_to_string(root.join("proc/meminfo")).ok()?;
+    let total = sizes.lines().find_map(|line| line.strip_prefix("MemTotal:"))?;
+    total.trim().strip_suffix(" kB")?.parse::<u64>().ok()?.checked_mul(1024)
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::memory::machine::*;
+
+    /// `limits` are files below `/sys/fs/cgroup`. The machine has 8,192 bytes.
+    fn available_with(groups: &str, limits: &[(&str, &str)]) -> Option<u64> {
+        let root = harness::TempDir::new().expect("a folder");
+        let limits = limits.iter().map(|(file, text)| (format!("sys/fs/cgroup/{file}"), *text));
+        let own =
+            [("proc/self/cgroup".into(), groups), ("proc/meminfo".into(), "MemTotal:  8 kB\n")];
+        for (file, text) in limits.chain(own) {
+            let path = root.path().join(file);
+            std::fs::create_dir_all(path.parent().expect("a parent")).expect("a folder");
+            std::fs::write(path, text).expect("a file");
+        }
+        available_below(root.path())
+    }
+
+    #[test]
+    fn the_lowest_limit_of_the_group_its_parents_and_the_machine_counts() {
+        assert_eq!(available_with("0::/\n", &[("memory.max", "512\n")]), Some(512));
+        assert_eq!(available_with("0::/\n", &[("memory.max", "max\n")]), Some(8192));
+        let pod = [("pod/memory.max", "600\n"), ("pod/nest/memory.max", "700\n")];
+        assert_eq!(available_with("0::/pod/nest\n", &pod), Some(600));
+        assert_eq!(available_with("0::/other\n", &pod), Some(8192));
+        assert_eq!(available_below(Path::new("/no/such/root")), None);
+    }
+
+    #[test]
+    fn version_1_of_control_groups_is_read_although_the_path_is_the_hosts() {
+        let groups = "5:cpu,cpuacct:/docker/a1\n4:memory:/docker/a1\n0::/\n";
+        let limit = |text| available_with(groups, &[("memory/memory.limit_in_bytes", text)]);
+        assert_eq!((limit("512\n"), limit("9223372036854771712\n")), (Some(512), Some(8192)));
+    }
+}
