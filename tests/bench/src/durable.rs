@@ -16,7 +16,7 @@
 mod bare;
 mod birds;
 mod commits;
-mod database;
+pub(super) mod database;
 pub(super) mod faults;
 mod instructions;
 pub(super) mod nest;

@@ -36,6 +36,7 @@
 //! - `durable`: durable birds, compared with bare SQL and with other birds.
 //! - `durable::faults`: whether durable birds lose an answered call while nests and stores fail.
 //! - `durable::once`: what keys, the outbox and a large map cost.
+//! - `lists`: a change in a state of many structs, and the memory of millions of durable birds.
 //! - `feeds`: feeds and presence, compared with a plain TCP fan-out and with calls.
 //! - `examples`: a million transfers in the bank example, and the latency that the rate limiter
 //!   example adds.
@@ -50,6 +51,7 @@ mod feeds;
 mod figures;
 mod idle;
 mod kill;
+mod lists;
 mod local;
 mod membership;
 mod model;
@@ -117,6 +119,8 @@ const BENCHES: &[Bench] = &[
     durable::BENCH,
     durable::faults::BENCH,
     durable::once::BENCH,
+    lists::change::BENCH,
+    lists::memory::BENCH,
     feeds::BENCH,
     examples::BANK,
     examples::LIMITER,

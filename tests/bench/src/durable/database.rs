@@ -8,14 +8,14 @@ use flock_faults::Store;
 use harness::{Postgres, TempDir};
 
 /// Dropping the value removes the data.
-pub(super) struct Database {
+pub(crate) struct Database {
     /// `None` for SQLite.
     pub(super) server: Option<Postgres>,
     pub(super) folder: TempDir,
 }
 
 impl Database {
-    pub(super) fn new(store: Store) -> Result<Self> {
+    pub(crate) fn new(store: Store) -> Result<Self> {
         let folder = TempDir::new()?;
         let stat = Command::new("stat").args(["-f", "-c", "%T"]).arg(folder.path()).output();
         let kind = String::from_utf8(stat.context("cannot run `stat`")?.stdout)?;
@@ -29,7 +29,7 @@ impl Database {
         Ok(Self { server: server.transpose()?, folder })
     }
 
-    pub(super) fn url(&self) -> String {
+    pub(crate) fn url(&self) -> String {
         let file = || format!("sqlite:{}", self.file().display());
         self.server.as_ref().map_or_else(file, Postgres::url)
     }
