@@ -36,7 +36,7 @@ pub use crate::wire::requests::{
     Responses,
 };
 pub use crate::wire::trace::TraceContext;
-pub use crate::wire::walk::{MAX_DEPTH, check_payload};
+pub use crate::wire::walk::{MAX_DEPTH, MAX_VALUES, check_payload};
 
 /// The former name of [`InstanceKey`].
 #[deprecated(since = "0.1.2", note = "renamed to `InstanceKey`")]

@@ -64,6 +64,10 @@ impl Depth {
         }
     }
 
+    pub(super) const fn levels(self) -> u8 {
+        self.levels
+    }
+
     /// Returns the nesting depth after entering a `Some`.
     #[inline]
     pub(super) fn in_some(self) -> Result<Self, Error> {

@@ -5,11 +5,12 @@
 //! programs parse the bytes of a [`SnapshotError`](crate::SnapshotError) as ordinary MessagePack.
 
 use bytes::Bytes;
+use flock_proto::wire::{MAX_DEPTH, MAX_VALUES};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use crate::codec::format::{Format, NIL};
-use crate::codec::write::{Encoded, read_back, write_value};
+use crate::codec::write::{Encoded, Notes, read_back, write_value};
 use crate::older;
 
 /// An encoded value that is to be stored.
@@ -28,7 +29,7 @@ pub(crate) fn keep<T: Serialize + DeserializeOwned>(
 ) -> Result<Kept, String> {
     let Encoded(scratch) = &mut Encoded::empty();
     let notes = write_value(scratch, Format::Plain, value)?;
-    let plain = older::check_plain(scratch, notes.some_became_none)
+    let plain = check_plain(scratch, &notes)
         .and_then(|()| read_back::<T>(scratch, &notes))
         .and_then(|back| {
             // A type that calls `is_human_readable` can decode successfully and still come back
@@ -51,6 +52,16 @@ pub(crate) fn keep<T: Serialize + DeserializeOwned>(
     let is_nil = scratch.as_slice() == [NIL];
     let bytes = if is_nil { Bytes::from_static(&[NIL]) } else { Bytes::copy_from_slice(scratch) };
     Ok(Kept { bytes, flaw })
+}
+
+/// Checks the limits of version 0.1.0. That walks through all the bytes, so it is done only if the value may
+/// exceed one. Whether the bytes are well-formed shows when they are read back.
+fn check_plain(bytes: &[u8], notes: &Notes) -> Result<(), String> {
+    let is_small = usize::from(notes.levels) <= MAX_DEPTH && bytes.len() <= MAX_VALUES;
+    if is_small && !notes.some_became_none {
+        return Ok(());
+    }
+    older::check_plain(bytes, notes.some_became_none)
 }
 
 /// Whether two values encode to the same bytes, ignoring the order of the bytes. The order is

@@ -351,6 +351,21 @@ fn stored_values_are_plain_if_nests_of_the_first_release_can_read_them() {
     assert!(kept.flaw.is_none() && kept.bytes[0] != 0xc1);
 }
 
+#[test]
+fn stored_values_are_plain_only_within_the_limits_of_the_first_release() {
+    #[derive(Serialize, Deserialize)]
+    enum Nested {
+        List(Vec<Nested>),
+        End(u8),
+    }
+    // Each list adds two levels, and the end one.
+    let nested = |lists| (0..lists).fold(Nested::End(0), |inner, _| Nested::List(vec![inner]));
+    let is_plain = |kept: Result<super::Kept, String>| kept.unwrap().bytes[0] != 0xc1;
+    assert!(is_plain(keep(Extended, &vec![nested(15)])));
+    assert!(!is_plain(keep(Extended, &nested(16))));
+    assert!(!is_plain(keep(Extended, &vec![(); 4 << 20])));
+}
+
 /// Like `Uuid`: bytes, or text in human-readable formats.
 struct Id(u8);
 

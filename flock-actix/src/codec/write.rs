@@ -139,6 +139,8 @@ pub(super) struct Notes {
     pub(super) asked_for_humans: Cell<bool>,
     /// The value contains a `u128` or `i128`.
     pub(super) wide_number: bool,
+    /// How deep its lists and maps are nested.
+    pub(super) levels: u8,
 }
 
 /// Appends an encoded value to `out`.
@@ -185,14 +187,16 @@ impl<'w> Writer<'w> {
     fn variant(self, name: &str) -> Result<Self, Error> {
         self.output.bytes.push(VARIANT);
         write_text(&mut self.output.bytes, name)?;
-        Ok(Self::new(self.output, self.depth.in_list()?))
+        let depth = self.output.enter(self.depth)?;
+        Ok(Self::new(self.output, depth))
     }
 
     /// Starts a list, map or struct. `said` is the expected number of elements or entries. If it
     /// turns out to be wrong, the written length is corrected at the end.
     #[inline]
     fn begin(self, kind: Kind, said: usize) -> Result<Parts<'w>, Error> {
-        Parts::begin(self.output, self.depth.in_list()?, kind, said)
+        let depth = self.output.enter(self.depth)?;
+        Parts::begin(self.output, depth, kind, said)
     }
 
     /// Writes a 128-bit number as 16 bytes. The extended format uses this method only for numbers
@@ -439,6 +443,12 @@ impl<'w> Serializer for Writer<'w> {
 }
 
 impl Output {
+    /// Returns the depth within a list or map that begins at `depth`.
+    #[inline]
+    fn enter(&mut self, depth: Depth) -> Result<Depth, Error> {
+        depth.in_list().inspect(|it| self.notes.levels = self.notes.levels.max(it.levels()))
+    }
+
     /// Rewrites a serde_json number from a map to an ordinary number, if that is lossless.
     /// serde_json encodes numbers as maps if its feature `arbitrary_precision` is on. Builds
     /// without the feature can't decode these maps as numbers.

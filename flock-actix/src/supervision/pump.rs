@@ -4,7 +4,7 @@
 //! because a crash destroys the mailbox. The inbox survives a crash, and the next instance reads
 //! it.
 
-use std::pin::Pin;
+use std::pin::{Pin, pin};
 use std::rc::Rc;
 use std::sync::Arc;
 use std::task::{Context as TaskContext, Poll};
@@ -34,6 +34,10 @@ use crate::supervision::stored_bird::Loaded;
 /// tasks.
 const MESSAGES_PER_POLL: usize = 64;
 
+/// A durable bird also yields once it has encoded this much of its state. The store then commits the first
+/// changes while the bird makes the next, and the other birds of the thread get their turn.
+const STATE_BYTES_PER_POLL: u64 = 128 << 10;
+
 pub(super) struct Pump {
     entry: Arc<BirdEntry>,
     in_flight: Rc<LazyInFlight>,
@@ -51,6 +55,14 @@ struct Durable {
     admission: Admission,
     alarm: Alarm,
     footprint: Footprint,
+}
+
+impl Durable {
+    #[inline]
+    fn has_encoded_enough(&self, since_version: u64) -> bool {
+        let versions = self.turns.version() - since_version;
+        versions > 0 && versions * self.turns.parts().state.length() as u64 >= STATE_BYTES_PER_POLL
+    }
 }
 
 impl<B: Bird> ActorFuture<B> for Pump {
@@ -190,6 +202,8 @@ impl Pump {
         // handled at once, so it needs no check.
         let mut may_have_waited = std::mem::replace(&mut self.may_have_waited, true);
         let mut now = None;
+        let first_version =
+            self.durable.as_ref().filter(|_| B::DURABLE).map(|it| it.turns.version());
         for _ in 0..MESSAGES_PER_POLL {
             // The bird can't handle messages while an `AtomicResponse` has exclusive access to it,
             // or while the actor is stopping. The context polls this future again afterwards, so no
@@ -202,6 +216,13 @@ impl Pump {
             let must_yield = |it: &Durable| it.turns.machine().must_yield();
             if B::DURABLE && self.durable.as_deref().is_some_and(must_yield) {
                 break;
+            }
+            if let Some((durable, since)) = self.durable.as_deref().zip(first_version)
+                && durable.has_encoded_enough(since)
+            {
+                // A bird that wakes itself would run again before the committer.
+                let _ = pin!(tokio::task::yield_now()).poll(task);
+                return;
             }
             let (envelope, more) = self.entry.pop(task.waker());
             let Some(envelope) = envelope.or_else(|| more.then(|| self.pop_while_ending())?) else {

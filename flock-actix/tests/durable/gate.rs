@@ -182,3 +182,20 @@ async fn a_long_poll_shares_the_fate_of_the_turn_that_answers_it() {
     run(&list, [Push(2), Announce, Panic]).await.unwrap_err();
     assert_eq!(poll.await, Err(CallError::Crashed));
 }
+
+#[actix::test]
+async fn a_bird_with_a_large_state_begins_a_commit_before_it_has_emptied_its_inbox() {
+    let bench = Bench::new(1).await;
+    let list = bench.list(0, 1);
+    run(&list, [Grow(20_000)]).await.unwrap();
+    let before = bench.store.memory.commits();
+    // The other calls arrive while the first one holds the bird.
+    let first = list.send(Atomically(vec![], vec![])).deadline(PATIENCE).at_once();
+    let send = |number| list.send(Do(vec![Push(number)])).deadline(PATIENCE).at_once();
+    let calls: Vec<_> = (0..8).map(send).collect();
+    first.await.unwrap();
+    for call in calls {
+        call.await.unwrap();
+    }
+    assert!(bench.store.memory.commits() > before + 2);
+}

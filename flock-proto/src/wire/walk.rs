@@ -10,7 +10,7 @@ pub const MAX_DEPTH: usize = 32;
 
 /// Nests of release 0.1.0 reject a payload with more values than this. Each element of a list
 /// counts as a value.
-const MAX_VALUES: usize = 4 << 20;
+pub const MAX_VALUES: usize = 4 << 20;
 
 /// A control frame's body may contain `FEW + length / BYTES_EACH` values, not counting field names.
 /// Valid frames stay far below this limit, because most of their values are numbers that take nine

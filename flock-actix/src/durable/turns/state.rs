@@ -57,10 +57,15 @@ impl StatePart {
         self.value = Some(Box::new(value));
     }
 
+    /// The length of the sealed bytes.
+    pub(crate) fn length(&self) -> usize {
+        self.sealed.as_ref().map_or(0, |it| it.value.len())
+    }
+
     /// About how much memory the value and its sealed bytes take. The value is weighed again only when the
     /// length of those has changed by an eighth.
     pub(crate) fn weight(&mut self) -> usize {
-        let length = self.sealed.as_ref().map_or(0, |it| it.value.len());
+        let length = self.length();
         if length.abs_diff(self.weighed.0) > self.weighed.0 / 8
             && let Some(weight) = self.value.as_ref().and_then(|it| it.weigh())
         {
