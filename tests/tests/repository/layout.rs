@@ -141,7 +141,8 @@ fn imports(code: &str) -> Vec<(bool, String)> {
     let parts: Vec<_> = code.split("use ").collect();
     let pairs = parts.windows(2).filter_map(|pair| {
         let before = pair[0].rsplit('\n').next().unwrap_or_default().trim_start();
-        let is_public = before.starts_with("pub");
+        // Not a name that ends in these letters, such as `Cause`.
+        let is_public = before.starts_with("pub") && before.ends_with(' ');
         let (tree, _) = pair[1].split_once(';')?;
         (is_public || before.is_empty()).then(|| (is_public, tree.to_owned()))
     });
