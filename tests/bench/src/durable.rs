@@ -4,6 +4,7 @@
 //! What is measured:
 //!
 //! - `commits`: many birds, one call at a time, and one hot bird.
+//! - `requests`: against one `UPDATE` for each request. `costs`: round trips and WAL.
 //! - `instructions`: reads, and calls to birds that aren't durable.
 //! - `sleepers`: millions of sleeping birds.
 //! - `faults`: the bench `durable-faults`. `once`: the bench `once`.
@@ -16,11 +17,13 @@
 mod bare;
 mod birds;
 mod commits;
+mod costs;
 pub(super) mod database;
 pub(super) mod faults;
 mod instructions;
 pub(super) mod nest;
 pub(super) mod once;
+mod requests;
 mod sleepers;
 
 use std::time::Duration;
@@ -34,11 +37,12 @@ pub(super) const BENCH: Bench = Bench {
     name: "durable",
     what: "durable birds, compared with bare SQL and with other birds; keeps its data in TMPDIR",
     options: &[
-        ("--only", "many,single,hot,instructions,sleepers"),
+        ("--only", "many,single,hot,requests,costs,instructions,sleepers"),
         ("--stores", "sqlite,postgres"),
         ("--rounds", "5"),
         ("--seconds", "2"),
         ("--birds", "4096"),
+        ("--population", "100000"),
         ("--calls", "25600"),
         ("--sleepers", "10000000"),
     ],
@@ -48,10 +52,12 @@ pub(super) const BENCH: Bench = Bench {
 type Part = fn(Store, &Run<'_>, &mut Figures) -> anyhow::Result<()>;
 
 /// The parts that run once for each store.
-const PARTS: [(&str, Part); 4] = [
+const PARTS: [(&str, Part); 6] = [
     ("many", commits::many),
     ("single", commits::single),
     ("hot", commits::hot),
+    ("requests", requests::measure),
+    ("costs", costs::measure),
     ("sleepers", sleepers::measure),
 ];
 
@@ -61,6 +67,7 @@ struct Run<'a> {
     /// How long each side of a comparison runs in a round.
     span: Duration,
     birds: u64,
+    population: u64,
     calls: u64,
     sleepers: u64,
     progress: &'a Progress,
@@ -76,6 +83,7 @@ fn run(options: &Options, progress: &Progress) -> anyhow::Result<Report> {
         rounds: options.get::<std::num::NonZero<usize>>("--rounds")?.get(),
         span: options.seconds("--seconds")?,
         birds: options.get("--birds")?,
+        population: options.get("--population")?,
         calls: options.get("--calls")?,
         sleepers: options.get("--sleepers")?,
         progress,

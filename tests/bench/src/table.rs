@@ -36,6 +36,7 @@ const COMMANDS: &[(&str, &[&str])] = &[
         "durable --only many,single,hot --rounds 3 --seconds 1",
         &["many: calls per", "for a call (p50)"],
     ),
+    ("durable --only requests,costs --stores postgres --rounds 3 --seconds 1", &[""]),
     ("once --only keys,outbox --rounds 3 --seconds 1", &["keyed calls per"]),
     ("feeds --only deliveries,latency --rounds 3", &[]),
     ("demand", &[]),

@@ -10,7 +10,7 @@ use tokio_postgres::types::{ToSql, Type};
 use tokio_postgres::{Client, NoTls, Statement};
 
 use super::database::Database;
-use super::nest::{FLOCK, Load, Nest, Speed};
+use super::nest::{FLOCK, Load, Nest, Species, Speed};
 use crate::calls::meter::median;
 
 /// In the order of the ids, in which the callers take the birds.
@@ -26,7 +26,7 @@ const SQLITE_UPDATE: &str = "
 
 /// What the PostgreSQL store executes.
 pub(super) const FUNCTION: &str =
-    "SELECT ARRAY(SELECT flock_commit($1, $2, $3, $4, $5, $6, $7, $8, $9))";
+    "SELECT ARRAY(SELECT flock_try_commit($1, $2, $3, $4, $5, $6, $7, $8, $9))";
 
 /// Does less than [`FUNCTION`]: it can't create rows, and the batches of two nests could deadlock.
 pub(super) const ONE_UPDATE: &str = "
@@ -61,7 +61,12 @@ impl Bare {
     pub(super) fn new(store: Store, birds: u64, sql: &str) -> Result<Self> {
         let database = Database::new(store)?;
         let mut nest = Nest::start(&database)?;
-        nest.run(Load { is_durable: true, birds, callers: birds.min(256), span: Duration::ZERO })?;
+        nest.run(Load {
+            species: Species::Durable,
+            birds,
+            callers: birds.min(256),
+            span: Duration::ZERO,
+        })?;
         nest.leave()?;
         let (connection, rows) = match store {
             Store::Sqlite => open_sqlite(&database)?,

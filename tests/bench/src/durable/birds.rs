@@ -1,13 +1,14 @@
-//! The birds of the bench. Each has a count.
+//! The birds of the bench. Their states are made of structs, as those of applications are.
 
+use std::hash::{BuildHasher as _, RandomState};
 use std::time::Duration;
 
 use actix::prelude::*;
-use flock_actix::{Bird, ById, Hatching, Reminder, Stored, bird};
+use flock_actix::{Bird, ById, Hatching, Reminder, Stored, StoredMap, bird};
 use serde::{Deserialize, Serialize};
-use serde_bytes::ByteBuf;
 
-const STATE_BYTES: usize = 1024;
+/// So many items have 1 KiB.
+const ITEMS: u64 = 14;
 
 /// No reminder becomes due during a run.
 const REMIND_AFTER: Duration = Duration::from_secs(7 * 24 * 3600);
@@ -24,7 +25,25 @@ pub(super) struct Get;
 #[derive(Serialize, Deserialize)]
 pub(super) struct State {
     count: u64,
-    filling: ByteBuf,
+    items: Vec<Item>,
+}
+
+/// Has about 72 bytes when it is encoded.
+#[derive(Serialize, Deserialize)]
+struct Item {
+    id: u64,
+    title: String,
+    done: bool,
+    tags: Vec<String>,
+    price: u32,
+}
+
+impl Item {
+    fn new(id: u64) -> Self {
+        let (title, tags) =
+            (format!("item number {id} of the list"), vec!["a".into(), "bb".into()]);
+        Self { id, title, done: false, tags, price: 1 }
+    }
 }
 
 impl State {
@@ -36,8 +55,7 @@ impl State {
 
 impl Default for State {
     fn default() -> Self {
-        let filling = (0..STATE_BYTES).map(|at| (at * at % 251) as u8).collect::<Vec<_>>().into();
-        Self { count: 0, filling }
+        Self { count: 0, items: (0..ITEMS).map(Item::new).collect() }
     }
 }
 
@@ -96,6 +114,85 @@ impl Handler<Add> for Volatile {
 
     fn handle(&mut self, _: Add, _: &mut Context<Self>) -> u64 {
         self.0.add()
+    }
+}
+
+/// A durable bird with a list of items and a map. It begins with one item. Each [`Add`] changes the next.
+pub(super) struct List {
+    items: Stored<Vec<Item>>,
+    past: StoredMap<u64, Item>,
+    next: usize,
+}
+
+/// Replaces the items. Each title gets `noise` random characters.
+#[derive(Clone, Copy, Message, Serialize, Deserialize)]
+#[rtype(result = "()")]
+pub(super) struct Fill {
+    pub(super) items: u64,
+    pub(super) noise: u64,
+}
+
+/// Adds this many entries to the map.
+#[derive(Message, Serialize, Deserialize)]
+#[rtype(result = "()")]
+pub(super) struct Insert(pub(super) u64);
+
+bird!(List as "list", durable { Add, Fill, Insert });
+
+impl Actor for List {
+    type Context = Context<Self>;
+}
+
+impl Bird for List {
+    type Args = u64;
+
+    async fn hatch(_: u64, bird: &Hatching) -> anyhow::Result<Self> {
+        Ok(Self { items: bird.state()?, past: bird.map()?, next: 0 })
+    }
+}
+
+impl ById for List {
+    const PREFIX: &str = "list-";
+}
+
+impl Handler<Add> for List {
+    type Result = u64;
+
+    fn handle(&mut self, _: Add, _: &mut Context<Self>) -> u64 {
+        let mut items = self.items.write();
+        if items.is_empty() {
+            items.push(Item::new(0));
+        }
+        self.next = (self.next + 1) % items.len();
+        items[self.next].price += 1;
+        items[self.next].price.into()
+    }
+}
+
+impl Handler<Fill> for List {
+    type Result = ();
+
+    fn handle(&mut self, Fill { items, noise }: Fill, _: &mut Context<Self>) {
+        let random = RandomState::new();
+        let item = |id| {
+            let mut item = Item::new(id);
+            item.title.extend(
+                (0..noise).map(|at| char::from(33 + (random.hash_one((id, at)) % 94) as u8)),
+            );
+            item
+        };
+        *self.items.write() = (0..items).map(item).collect();
+    }
+}
+
+impl Handler<Insert> for List {
+    type Result = ();
+
+    fn handle(&mut self, Insert(count): Insert, _: &mut Context<Self>) {
+        let first = self.past.read().len() as u64;
+        for id in (first..).take(count as usize) {
+            self.past.insert(id, Item::new(id));
+        }
     }
 }
 

@@ -1,4 +1,4 @@
-//! Calls that change a state of 1 KiB. Flock and its baselines take turns in each round, and each
+//! Calls that change a state of 1 KiB, made of structs. Flock and its baselines take turns in each round, and each
 //! figure is the median over the rounds.
 
 use std::ffi::OsString;
@@ -10,7 +10,7 @@ use harness::retry;
 
 use super::bare::{Bare, FUNCTION, ONE_UPDATE};
 use super::database::Database;
-use super::nest::{Load, Nest};
+use super::nest::{Load, Nest, Species};
 use super::{Figures, Run, median};
 
 const CALLERS: u64 = 1024;
@@ -27,7 +27,7 @@ const STATISTICS_LAG: Duration = Duration::from_secs(3);
 pub(super) fn many(store: Store, run: &Run<'_>, figures: &mut Figures) -> Result<()> {
     ensure!(run.birds > 0, "--birds must be at least 1");
     let (birds, span) = (run.birds, run.span);
-    let load = Load { is_durable: true, birds, callers: CALLERS.min(birds), span };
+    let load = Load { species: Species::Durable, birds, callers: CALLERS.min(birds), span };
     let mut bare = Bare::new(store, birds, FUNCTION)?;
     let simplest = (store == Store::Postgres).then(|| Bare::new(store, birds, ONE_UPDATE));
     let mut simplest = simplest.transpose()?;
@@ -49,7 +49,7 @@ pub(super) fn many(store: Store, run: &Run<'_>, figures: &mut Figures) -> Result
 
 /// One call at a time, against a commit of one row.
 pub(super) fn single(store: Store, run: &Run<'_>, figures: &mut Figures) -> Result<()> {
-    let load = Load { is_durable: true, birds: 1, callers: 1, span: run.span };
+    let load = Load { species: Species::Durable, birds: 1, callers: 1, span: run.span };
     let (mut bare, database) = (Bare::new(store, 1, FUNCTION)?, Database::new(store)?);
     let mut nest = warm_nest(&database, load)?;
     let rounds = run
@@ -68,11 +68,12 @@ pub(super) fn single(store: Store, run: &Run<'_>, figures: &mut Figures) -> Resu
 
 /// One bird with many callers, against a bird that isn't durable, and against a commit of one row.
 pub(super) fn hot(store: Store, run: &Run<'_>, figures: &mut Figures) -> Result<()> {
-    let load = Load { is_durable: true, birds: 1, callers: CALLERS, span: run.span };
+    let load = Load { species: Species::Durable, birds: 1, callers: CALLERS, span: run.span };
     let (mut bare, database) = (Bare::new(store, 1, FUNCTION)?, Database::new(store)?);
     let mut nest = warm_nest(&database, load)?;
     let rounds = run.repeat(&figures.heading, || {
-        let (durable, volatile) = (nest.run(load)?, nest.run(Load { is_durable: false, ..load })?);
+        let (durable, volatile) =
+            (nest.run(load)?, nest.run(Load { species: Species::Volatile, ..load })?);
         Ok((durable.per_second, volatile.per_second, bare.run(1, run.span)?.p50_ms))
     })?;
     let ratio = median(&rounds, |it| it.0 / it.1);

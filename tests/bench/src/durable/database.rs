@@ -16,6 +16,11 @@ pub(crate) struct Database {
 
 impl Database {
     pub(crate) fn new(store: Store) -> Result<Self> {
+        Self::with(store, "")
+    }
+
+    /// `settings` are further lines for `postgresql.conf`.
+    pub(super) fn with(store: Store, settings: &str) -> Result<Self> {
         let folder = TempDir::new()?;
         let stat = Command::new("stat").args(["-f", "-c", "%T"]).arg(folder.path()).output();
         let kind = String::from_utf8(stat.context("cannot run `stat`")?.stdout)?;
@@ -25,7 +30,8 @@ impl Database {
             std::env::temp_dir().display()
         );
         // The harness turns `fsync` off. With it, all settings for durability are the defaults.
-        let server = (store == Store::Postgres).then(|| Postgres::start_with("fsync = on"));
+        let server = (store == Store::Postgres)
+            .then(|| Postgres::start_with(&format!("fsync = on\n{settings}")));
         Ok(Self { server: server.transpose()?, folder })
     }
 

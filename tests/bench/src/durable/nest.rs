@@ -11,7 +11,7 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
-use super::birds::{Add, Durable, Get, Sleeper, Volatile};
+use super::birds::{Add, Durable, Fill, Get, Insert, List, Sleeper, Volatile};
 use super::database::Database;
 use crate::calls::meter::median;
 use crate::talk::Talk;
@@ -26,11 +26,18 @@ pub(super) struct Nest(Talk);
 /// birds as callers, no two callers share a bird, so each call writes a row.
 #[derive(Clone, Copy, Serialize, Deserialize)]
 pub(super) struct Load {
-    pub(super) is_durable: bool,
+    pub(super) species: Species,
     pub(super) birds: u64,
     pub(super) callers: u64,
     /// Each caller also goes on until it has called all its birds.
     pub(super) span: Duration,
+}
+
+#[derive(Clone, Copy, Serialize, Deserialize)]
+pub(super) enum Species {
+    Durable,
+    Volatile,
+    List,
 }
 
 /// The result of a [`Load`], or of the same work in bare SQL.
@@ -45,6 +52,8 @@ pub(super) struct Speed {
 #[derive(Serialize, Deserialize)]
 enum Order {
     Run(Load),
+    Fill(u64, Fill),
+    Insert(u64, u64),
     Remind(u64),
     Wake(Vec<u64>),
     Leave,
@@ -70,6 +79,16 @@ impl Nest {
 
     pub(super) fn run(&mut self, load: Load) -> Result<Speed> {
         self.ask(&Order::Run(load))
+    }
+
+    /// Replaces the items of this list.
+    pub(super) fn fill(&mut self, id: u64, fill: Fill) -> Result<()> {
+        self.ask(&Order::Fill(id, fill))
+    }
+
+    /// Adds entries to the map of this list.
+    pub(super) fn insert(&mut self, id: u64, entries: u64) -> Result<()> {
+        self.ask(&Order::Insert(id, entries))
     }
 
     /// Gives this sleeper the count 1 and a reminder.
@@ -101,7 +120,8 @@ fn serve() -> Result<()> {
     let (system, mut lines) = (actix::System::new(), io::stdin().lines());
     let url: String = serde_json::from_str(&lines.next().context("no URL")??)?;
     let nest = Flock::builder(FLOCK).bind("127.0.0.1:0").store(url);
-    let nest = nest.species::<Durable>().species::<Volatile>().species::<Sleeper>();
+    let nest =
+        nest.species::<Durable>().species::<Volatile>().species::<List>().species::<Sleeper>();
     let flock = system.block_on(nest.join())?;
     println!("joined");
     for line in lines {
@@ -112,8 +132,13 @@ fn serve() -> Result<()> {
 
 async fn execute(flock: &Flock, order: Order) -> Result<serde_json::Value> {
     Ok(match order {
-        Order::Run(load) if load.is_durable => json!(run::<Durable>(flock, load).await?),
-        Order::Run(load) => json!(run::<Volatile>(flock, load).await?),
+        Order::Run(load) => json!(match load.species {
+            Species::Durable => run::<Durable>(flock, load).await?,
+            Species::Volatile => run::<Volatile>(flock, load).await?,
+            Species::List => run::<List>(flock, load).await?,
+        }),
+        Order::Fill(id, fill) => json!(flock.by_id::<List>(id)?.send(fill).await?),
+        Order::Insert(id, count) => json!(flock.by_id::<List>(id)?.send(Insert(count)).await?),
         Order::Remind(id) => json!(flock.by_id::<Sleeper>(id)?.send(Add).await?),
         Order::Wake(ids) => {
             let mut times = Vec::new();

@@ -50,7 +50,7 @@ fn run(options: &Options, progress: &Progress) -> Result<Report> {
     let rounds = options.get::<std::num::NonZero<usize>>("--rounds")?.get();
     let (birds, span) =
         (options.get::<std::num::NonZero<u64>>("--birds")?.get(), options.seconds("--seconds")?);
-    let run = Run { rounds, span, birds, calls: 0, sleepers: 0, progress };
+    let run = Run { rounds, span, birds, population: 0, calls: 0, sleepers: 0, progress };
     let mut figures = Figures::default();
     for part in options.text("--only").split(',') {
         for store in stores(options)? {
