@@ -37,6 +37,7 @@ const COMMANDS: &[(&str, &[&str])] = &[
         &["many: calls per", "for a call (p50)"],
     ),
     ("durable --only requests,costs --stores postgres --rounds 3 --seconds 1", &[""]),
+    ("change", &["µs"]),
     ("once --only keys,outbox --rounds 3 --seconds 1", &["keyed calls per"]),
     ("feeds --only deliveries,latency --rounds 3", &[]),
     ("demand", &[]),
