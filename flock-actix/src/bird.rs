@@ -12,6 +12,7 @@
 //! - `gated_answers`: ends the turns of a durable bird's handlers, and holds their answers.
 //! - `undelivered`: the message as which one from the outbox returns.
 //! - `stored`: the state of a durable bird. `stored_map`: the maps beside it.
+//! - `job`: work in the outside world that a durable bird starts.
 //! - `versioned`: the version and upgrade of a state's type.
 //! - `feed`: the events that a bird publishes to its followers.
 //! - `migrate`: birds whose state moves with them to another nest.
@@ -31,6 +32,7 @@ mod feed;
 pub(crate) mod fields;
 pub(crate) mod gated_answers;
 pub(crate) mod hatching;
+pub(crate) mod job;
 pub(crate) mod macros;
 pub(crate) mod message_handler;
 pub(crate) mod method;
@@ -303,6 +305,9 @@ pub trait Hears<M: Wire>: Bird + Handler<M> {
     /// Set if a method handles the message.
     #[doc(hidden)]
     const METHOD: Option<method::Method<Self, M>> = None;
+    /// Set if that method takes the result of a job.
+    #[doc(hidden)]
+    const JOB: Option<job::JobType> = None;
 }
 
 /// Implemented for each species whose birds a store keeps.

@@ -6,11 +6,13 @@
 //! - `request`: a call, from `BirdRef::send` to its outcome.
 //! - `durable_call`: a call with a key, or one that reads fresh state.
 //! - `outbox`: a message that a durable bird sends through its state.
+//! - `ask`: a call that a durable bird makes as a job.
 //! - `recipient`: a reference to a bird of any species that accepts a certain message.
 //! - `follow`: begins to follow a bird. `following`: the stream of a follower.
 //! - `measurement`: records calls for metrics and traces.
 //! - `router`: the `Router`, an actor that calls birds for other actors, and its messages.
 
+pub(crate) mod ask;
 pub(crate) mod bird_ref;
 pub(crate) mod durable_call;
 pub(crate) mod follow;

@@ -13,6 +13,7 @@
 //!   committed.
 //! - `committer`: commits the changes of many birds together, and repeats failed commits.
 //! - `outbox`: delivers the messages that a bird has committed.
+//! - `jobs`: the jobs that a bird has committed, and their slots on this nest.
 //!
 //! What they work with:
 //!
@@ -30,6 +31,7 @@ mod committer;
 pub(crate) mod gate;
 pub(crate) mod headroom;
 pub(crate) mod history;
+pub(crate) mod jobs;
 pub(crate) mod key_space;
 mod loader;
 mod outage;

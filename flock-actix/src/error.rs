@@ -4,9 +4,11 @@
 //! anyhow does with `{error:#}`.
 //!
 //! - `feeds`: the errors of followers and of publishing.
+//! - `jobs`: why a bird couldn't start a job.
 //! - `method`: the error that a method returns to its caller.
 
 mod feeds;
+mod jobs;
 mod method;
 mod wire;
 
@@ -17,6 +19,7 @@ use std::net::SocketAddr;
 use flock_proto::{BirdName, CheckpointFailure, NameError, NestName, Shown};
 
 pub use crate::error::feeds::{FollowError, PublishError};
+pub use crate::error::jobs::JobError;
 pub use crate::error::method::MethodError;
 use crate::store::StoreError;
 

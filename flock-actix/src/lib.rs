@@ -101,6 +101,7 @@
 // module with a folder begins with a list of its files.
 //
 // - `api`: what a program calls on `Flock`: build, start, stop, find, leave, rebalance.
+// - `jobs`: the public names for jobs.
 // - `http`: probes, the JSON API and the live page. `inspector`: the state of the whole flock.
 // - `settings`: what can be set from outside a program.
 // - `monitor`: health and metrics.
@@ -151,6 +152,7 @@ mod spans;
 mod supervision;
 mod transport;
 
+pub mod jobs;
 pub mod store;
 #[cfg(feature = "testing")]
 pub mod testing;
@@ -214,6 +216,7 @@ pub use prometheus_client;
 pub mod __private {
     pub use crate::bird::expansion::*;
     pub use crate::bird::fields::Part;
+    pub use crate::bird::job::JobType;
     pub use crate::bird::method::{Method, Returned, handle_with};
     pub use crate::bird::versioned::{Registered, StateType};
     pub use crate::bird::{

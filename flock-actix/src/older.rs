@@ -15,7 +15,7 @@
 //! | 0.1.1 | A nest answers `NotHeard` to a follower, a keyed call or a withdrawal, and relays the calls of a feed by name. | `feeds/follow_calls.rs`, `feeds/pull_server.rs`, `durable/outbox/attempts.rs` |
 //! | 0.1.1 | The HTTP API lacks newer routes, parameters and figures. | `bin/flockctl/commands/status.rs`, `inspector/birds.rs`, `inspector/report.rs` |
 //! | 0.1.1 | `/api/config` repeats some settings under their former names. | `released_fields` in `api/builder/http.rs` |
-//! | 0.1.2 | No bird begins to use named maps, or sends a message that never gives up. | the callers of `Storage::older_nest` |
+//! | 0.1.2 | No bird begins to use named maps, starts a job, or sends a message that never gives up. | the callers of `Storage::nest_before_format` |
 //! | 0.1.2 | The reasons for which a bird refuses a keyed call or an outbox message share codes with errors. | `Refusal` in `durable/calls/terms.rs` |
 //! | 0.1.2 | A nest can't say whether it has the store, so it is asked to wake a bird that doesn't exist. | `delivery/store_probes.rs` |
 //!

@@ -6,6 +6,7 @@ mod callers;
 pub(crate) mod clock;
 pub(crate) mod heap;
 pub(crate) mod host;
+pub(crate) mod job_threads;
 pub(crate) mod loan;
 pub(crate) mod log_interest;
 pub(crate) mod panics;

@@ -3,7 +3,7 @@
 //! Uses `delivery` to wake a bird, and `control` to read the registry. A call wakes its bird by
 //! itself: see `delivery::stored_names`.
 //!
-//! - `reminders`: wakes the birds whose reminders are due.
+//! - `reminders`: wakes the birds whose reminders or jobs are due. `search`: where it looks for them.
 //! - `outboxes`: delivers the messages of birds that can't wake.
 //! - `residents`: starts the birds without an idle time again after all nests were down.
 //! - `share`: which nest looks after which birds.
@@ -13,6 +13,7 @@ pub(crate) mod outboxes;
 mod pace;
 mod reminders;
 mod residents;
+mod search;
 mod share;
 
 use std::sync::Arc;
@@ -32,6 +33,7 @@ pub(crate) fn start(
 ) {
     let pace = Arc::new(Pace::new(plane.clone(), storage.clone()));
     thread.spawn(reminders::wake_when_due(pace.clone()));
+    thread.spawn(reminders::wake_for_unknown_jobs(pace.clone()));
     for species in plane.all_species().filter(|species| species.rules.durable) {
         if species.rules.idle_after.is_none() {
             thread.spawn(residents::keep_running(pace.clone(), core.clone(), species.name));

@@ -3,12 +3,16 @@
 //! All spans have the level `DEBUG`, and their target is this module. If the level were `INFO`,
 //! every program with default log settings would pay for two spans per call.
 
+use bytes::Bytes;
 use flock_proto::wire::TraceContext;
 use flock_proto::{BirdName, NestName};
 use tracing::field::Empty;
 use tracing::{Level, Span, debug_span};
 
 use crate::runtime::log_interest::may_want_debug;
+
+/// A job drops a longer `tracestate`.
+const MAX_STORED_STATE: usize = 512;
 
 /// Whether the subscriber may want Flock's spans.
 #[inline(always)]
@@ -82,6 +86,53 @@ pub(crate) fn handler(
     span
 }
 
+/// The current span in the form that a job stores: the ids of trace and span, the flags, and
+/// `tracestate`. `None` if it isn't part of an OpenTelemetry trace.
+pub(crate) fn current() -> Option<Bytes> {
+    let current = are_on().then(|| Parent::Local(Span::current()))?;
+    let TraceContext { trace, span, flags, state } = current.context()?;
+    let state = if state.len() <= MAX_STORED_STATE { state.as_bytes() } else { &[] };
+    Some([&trace[..], &span, &[flags], state].concat().into())
+}
+
+fn stored_parent(stored: Option<&Bytes>) -> Option<Parent> {
+    let (trace, rest) = stored?.split_first_chunk()?;
+    let (span, rest) = rest.split_first_chunk()?;
+    let (flags, state) = rest.split_first()?;
+    let state = String::from_utf8_lossy(state).into_owned();
+    Some(Parent::Detached(TraceContext { trace: *trace, span: *span, flags: *flags, state }))
+}
+
+/// The span of an attempt at a job, below the one that has started the job.
+#[cfg_attr(not(feature = "otel"), expect(unused_variables, reason = "no span is stored"))]
+pub(crate) fn attempt(parent: Option<&Bytes>, bird: &BirdName, job: &str, attempt: u32) -> Span {
+    let span = debug_span!(
+        parent: None,
+        "flock.job",
+        bird = bird.as_str(),
+        job,
+        attempt,
+        outcome = Empty,
+        otel.status_code = Empty
+    );
+    #[cfg(feature = "otel")]
+    if let Some(Parent::Detached(context)) = stored_parent(parent) {
+        otel::set_parent(&span, &context);
+    }
+    span
+}
+
+/// The span of the method that takes a job's result. So the next job stays in the trace, too.
+pub(crate) fn result(
+    parent: Option<&Bytes>,
+    (nest, bird): (&NestName, &BirdName),
+    species: &str,
+    message_type: &str,
+) -> Span {
+    let span = || handler(stored_parent(parent).as_ref(), nest, bird, species, message_type);
+    if are_on() { span() } else { Span::none() }
+}
+
 pub(crate) fn hatch(nest: &NestName, bird: &BirdName, species: &str, attempt: u32) -> Span {
     let (nest, bird) = (nest.as_str(), bird.as_str());
     debug_span!(
@@ -103,7 +154,7 @@ pub(crate) fn join(flock: &str, nest: Option<&str>) -> Span {
     debug_span!("flock.join", flock, nest, outcome = Empty, otel.status_code = Empty)
 }
 
-/// Records the outcome of a call, a hatch or a join. `failure` is `None` after a success.
+/// Records the outcome of a call, an attempt, a hatch or a join. `failure` is `None` after a success.
 pub(crate) fn finish(span: &Span, failure: Option<&str>) {
     span.record("outcome", failure.unwrap_or("ok"));
     if failure.is_some() {

@@ -25,6 +25,7 @@
 //! - `stored_bird`: loads the row before each instance, and waits for the last commit after it.
 //! - `alarm`: fires the bird's reminders.
 //! - `footprint`: counts the instance against the nest's budget of memory.
+//! - `jobs`: runs the bird's jobs, and passes their results to it.
 
 mod alarm;
 pub(crate) mod bird_supervisor;
@@ -39,6 +40,7 @@ mod idle_save;
 mod idle_timer;
 mod instance;
 mod instance_ends;
+mod jobs;
 mod last_turn;
 mod pump;
 mod restart_limit;

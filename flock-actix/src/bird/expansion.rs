@@ -21,6 +21,8 @@ pub use crate::bird::expansion::error_text::{ByDebug, ByDisplay, ByName, NoError
 pub use crate::bird::expansion::notice::{CheckNotice, Notice, NoticeOutput};
 pub use crate::bird::expansion::unit_as_empty::UnitAsEmpty;
 use crate::bird::fields::{FromHatching, Hatch, Part};
+use crate::bird::job::done::Done;
+use crate::bird::job::{Job, JobType};
 use crate::store::Capabilities;
 
 /// Finds out which traits a concrete type implements. An inherent constant takes precedence over that
@@ -48,6 +50,11 @@ impl<T: Hatch> Probe<T> {
     pub const NEEDS: Capabilities = T::FIELDS_NEED;
 }
 
+impl<J: Job> Probe<Done<J>> {
+    /// The job whose result this message is.
+    pub const JOB: Option<JobType> = Some(JobType::of::<J>());
+}
+
 /// The constants of a [`Probe`] whose type lacks the trait.
 pub trait Otherwise {
     /// Without `Message`.
@@ -58,6 +65,8 @@ pub trait Otherwise {
     const PART: Part = Part::Other;
     /// Without `Hatch`.
     const NEEDS: Capabilities = Capabilities::NONE;
+    /// For any message but `Done`.
+    const JOB: Option<JobType> = None;
 }
 
 impl<T> Otherwise for Probe<T> {}

@@ -16,7 +16,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use tokio::sync::{Notify, oneshot};
 
-use crate::bird::method::Returned;
+use crate::bird::method::{Returned, note_stop};
 use crate::delivery::reply::AnswerTo;
 use crate::delivery::unanswered_calls::InFlight;
 use crate::durable::calls::claims::Claimed;
@@ -51,6 +51,7 @@ pub(crate) fn finish_method<R: Serialize + DeserializeOwned + Send + 'static>(
     mut answer_to: AnswerTo<R>,
     Returned { answer, error }: Returned<R>,
 ) {
+    note_stop(turns, is_stopping);
     let is_kept = if let Some((claim, reply)) = answer_to.take_claim() {
         Claimed { claim, reply, since }.finish_method(turns, &answer, error)
     } else {

@@ -111,11 +111,7 @@ impl Hatching {
     /// # Errors
     /// This nest has no such value.
     pub fn data<T: 'static>(&self) -> anyhow::Result<&T> {
-        let value = self.entry.home.settings.data.iter().rev().find_map(|it| it.downcast_ref());
-        let name = std::any::type_name::<T>();
-        value.ok_or_else(|| {
-            anyhow::anyhow!("this nest has no `{name}`; add one with `Builder::data`")
-        })
+        self.entry.home.settings.data()
     }
 
     /// Returns a handle to the flock. The bird may store the handle, which doesn't keep the nest

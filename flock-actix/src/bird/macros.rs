@@ -28,7 +28,8 @@
 /// A method takes `&self` or `&mut self`, owned serde values, and optionally `&mut Context<Self>`. It
 /// returns any serde type. In a durable bird, `Err` undoes the turn: see also
 /// [`MethodError`](crate::MethodError). A method that takes [`Due<T>`](crate::Due),
-/// [`Reminder`](crate::Reminder) or [`Undelivered<M>`](crate::Undelivered) handles that message.
+/// [`Reminder`](crate::Reminder), [`Undelivered<M>`](crate::Undelivered) or
+/// [`Done<J>`](crate::jobs::Done) handles that message.
 ///
 /// The block may also have the hooks of `Actor`, and the functions and constants of `Bird`. Without
 /// `hatch`, the struct must derive [`Hatch`](macro@crate::Hatch). Helpers belong in another block.

@@ -13,6 +13,7 @@ use flock_proto::{MessageId, SpeciesId};
 use tokio::sync::oneshot;
 
 use crate::bird::gated_answers;
+use crate::bird::job::JobType;
 use crate::bird::method::{Returned, warn_of_unheard_error};
 use crate::bird::traced_response;
 use crate::bird::{Bird, Hears, Migration, Wire};
@@ -77,6 +78,7 @@ pub struct MessageHandler<B: Actor<Context = Context<B>>> {
     message_type: TypeId,
     id: MessageId,
     pub(crate) is_method: bool,
+    pub(crate) job: Option<JobType>,
     run: fn(&mut B, &mut Context<B>, &LazyInFlight, BoxedCall),
     /// Set if the species is durable, whose reminders don't pass through the inbox.
     fire: Option<Fire<B>>,
@@ -101,13 +103,14 @@ impl<B: Actor<Context = Context<B>>> MessageHandler<B> {
             name: B::NAME,
             id: B::ID,
             is_method: B::METHOD.is_some(),
+            job: B::JOB,
             message_type: TypeId::of::<M>(),
             run: handle_encoded::<B, M>,
             fire: if B::DURABLE { Some(fire::<B, M>) } else { None },
         }
     }
 
-    /// Runs the handler for the encoded message of a reminder.
+    /// Runs the handler for the encoded message of a reminder, or for the result of a job.
     pub(crate) fn fire(
         &self,
         bird: &mut B,

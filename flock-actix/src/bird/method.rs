@@ -1,6 +1,6 @@
 //! Methods: handlers whose turn is undone if they return an error.
 
-use actix::{ActorContext, Context, Message, MessageResult};
+use actix::{Actor, ActorContext, Context, Message, MessageResult};
 use flock_proto::Shown;
 
 use crate::bird::{Hears, Wire};
@@ -33,6 +33,7 @@ pub fn handle_with<B: Hears<M>, M: Wire>(
     turns.end(End::Keep);
     let was_running = !ctx.state().stopping();
     let Returned { answer, error } = activity::handling(B::ID, || method(bird, message, ctx));
+    note_stop(&turns, was_running && ctx.state().stopping());
     let how = End::of_method(error.is_some());
     if let Some(why) = turns.end(how).or(error) {
         warn_of_unheard_error(B::SPECIES, B::NAME, &why);
@@ -42,6 +43,28 @@ pub fn handle_with<B: Hears<M>, M: Wire>(
         }
     }
     MessageResult(answer)
+}
+
+/// Ends the turn of a method that Flock itself has called. Returns why it was undone, if it was.
+pub(crate) fn end_notice<B: Actor<Context = Context<B>>>(
+    turns: &Turns,
+    ctx: &Context<B>,
+    error: Option<String>,
+) -> Option<String> {
+    note_stop(turns, ctx.state().stopping());
+    let error = turns.end(End::of_method(error.is_some())).or(error);
+    if error.is_some() && ctx.state().stopping() {
+        turns.undo_stop();
+    }
+    error
+}
+
+/// Call this before a method's turn ends. It can't be sealed if it stops a bird that has jobs.
+#[inline]
+pub(super) fn note_stop(turns: &Turns, is_stopping: bool) {
+    if is_stopping && !turns.parts().jobs.all().list.is_empty() {
+        turns.change(|parts, _| parts.jobs.note_stop());
+    }
 }
 
 #[cold]

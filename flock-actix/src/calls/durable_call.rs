@@ -24,7 +24,7 @@ use crate::store::Status;
 
 /// The default deadline of a keyed call. It outlasts the time that nests take to declare one dead,
 /// even under a quorum policy.
-const KEYED_DEADLINE: Duration = Duration::from_secs(30);
+pub(super) const KEYED_DEADLINE: Duration = Duration::from_secs(30);
 
 /// The pause before a keyed call is repeated. It doubles each time, up to [`LAST_PAUSE`].
 const FIRST_PAUSE: Duration = Duration::from_millis(5);

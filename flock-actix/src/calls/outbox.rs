@@ -9,6 +9,7 @@ use crate::bird::{Durable, Hears, Stored, Wire};
 use crate::calls::bird_ref::BirdRef;
 use crate::codec::{self, Format};
 use crate::durable::outbox::{MAX_MESSAGE, OutboxMessage};
+use crate::durable::record::WITH_NAMED_MAPS;
 use crate::error::OutboxError;
 
 /// The result of a message that an outbox can take.
@@ -95,7 +96,7 @@ impl<T> Stored<T> {
             );
         }
         if (returns_as.is_none() || <M::Result as NoAnswer>::MAY_FAIL)
-            && let Some(nest) = self.turns.gate().storage().older_nest()
+            && let Some(nest) = self.turns.gate().storage().nest_before_format(WITH_NAMED_MAPS)
         {
             return Err(OutboxError::OldNest(nest));
         }

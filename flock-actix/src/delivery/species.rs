@@ -10,6 +10,7 @@ use flock_proto::{MessageId, SpeciesId, Time};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 use crate::delivery::save_limit::SaveLimit;
+use crate::durable::jobs::slots::JobKind;
 use crate::runtime::lock;
 
 /// A gap of more than this starts a new `Outage`. The gap is the time since a bird was last added
@@ -34,6 +35,8 @@ pub(crate) struct Species {
     pub(crate) shows_state: bool,
     /// Whether a method handles any of its messages, so that turns can be undone in place.
     pub(crate) has_methods: bool,
+    /// The types of job whose results it takes, also under their former names.
+    pub(crate) jobs: Vec<JobKind>,
     pub(crate) needs: crate::store::Capabilities,
     pub(crate) args_of_name: Option<ArgsOfName>,
     /// The message id of `Reminder`, if the species handles reminders.

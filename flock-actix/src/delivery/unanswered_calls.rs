@@ -102,14 +102,14 @@ impl InFlight {
         self.open.count()
     }
 
-    /// Whether a call is in progress, or something still has to be merged, committed or delivered.
+    /// Whether a call is in progress, or something still has to be merged, committed, delivered or run.
     pub(crate) fn has_work(&self) -> bool {
         self.calls() > 0
             || !self.merges.borrow().is_empty()
             || self
                 .turns
                 .as_ref()
-                .is_some_and(|turns| !turns.is_committed() || turns.parts().outbox.has_work())
+                .is_some_and(|turns| !turns.is_committed() || turns.machine().has_work())
     }
 
     /// Whether the process was frozen since the instance began to hatch.

@@ -18,6 +18,8 @@ pub(crate) enum Limit {
     OutboxBytes,
     MessagesForOne,
     BytesForOne,
+    Jobs,
+    JobBytes,
 }
 
 /// The limits that an instance has reported, with one bit for each.
@@ -47,6 +49,8 @@ impl Limit {
             Self::OutboxBytes => "bytes in its outbox",
             Self::MessagesForOne => "messages for one receiver",
             Self::BytesForOne => "bytes of messages for one receiver",
+            Self::Jobs => "jobs",
+            Self::JobBytes => "bytes of jobs",
         }
     }
 }

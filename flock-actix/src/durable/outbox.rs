@@ -96,6 +96,12 @@ pub(crate) struct EncodedUndelivered {
     pub(crate) why: String,
 }
 
+/// When a row is due for work that a running bird has had since this time. Rounded, so that most commits
+/// of a busy bird leave the store's index of due rows alone.
+pub(super) const fn found_after(since: i64) -> i64 {
+    (since / WAKE_AFTER).saturating_add(2).saturating_mul(WAKE_AFTER)
+}
+
 impl Outbox {
     pub(crate) fn new(id: u64) -> Box<Self> {
         Box::new(Self { id, last: 0, messages: BTreeMap::new() })
@@ -168,11 +174,9 @@ impl Outbox {
         self.messages.values().filter_map(|messages| Some(messages.0.front()?.sent_at)).min()
     }
 
-    /// Rounded, so that most commits of a busy sender leave the store's index of due rows alone. No
-    /// message counts as sent after `now`, whichever clock gave it its time.
+    /// No message counts as sent after `now`, whichever clock gave it its time.
     pub(super) fn wake_at(&self, now: i64) -> Option<i64> {
-        let sent_at = self.oldest()?.min(now);
-        Some((sent_at / WAKE_AFTER).saturating_add(2).saturating_mul(WAKE_AFTER))
+        Some(found_after(self.oldest()?.min(now)))
     }
 
     /// The outbox of a deleted bird. No message may return to a later bird of that name.

@@ -3,19 +3,24 @@
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
+use crate::durable::jobs::JobList;
+use crate::durable::jobs::queue::Queue;
 use crate::durable::outbox::Outbox;
 use crate::durable::reminders::ReminderList;
 use crate::store::Status;
 
 /// The greatest first byte of a record. A build refuses a greater one, because it would drop the
 /// fields that it doesn't know when it writes the record back.
-pub(crate) const FORMAT: u8 = 3;
+pub(crate) const FORMAT: u8 = 4;
 
 /// The first format with maps and outboxes.
 const WITH_MAPS: u8 = 2;
 
 /// The first format with named maps, and with messages that never give up.
-const WITH_NAMED_MAPS: u8 = 3;
+pub(crate) const WITH_NAMED_MAPS: u8 = 3;
+
+/// The first format with jobs.
+pub(crate) const WITH_JOBS: u8 = 4;
 
 /// All that the store keeps about a bird, apart from the columns of its row.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -37,6 +42,9 @@ pub(crate) struct Record {
     /// Whether the entries may belong to several maps.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) has_named_maps: bool,
+    /// `None` while the bird has no job.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) jobs: Option<Box<JobList>>,
 }
 
 /// Tells a bird from earlier and later birds of the same name.
@@ -75,12 +83,15 @@ impl Record {
             outbox: None,
             has_map: false,
             has_named_maps: false,
+            jobs: None,
         }
     }
 
     /// What a stopped bird keeps.
     pub(super) fn stopped(self) -> Self {
-        Self { args: Bytes::new(), reminders: self.reminders.only_returns(), ..self }
+        let (reminders, jobs) =
+            (self.reminders.only_returns(), self.jobs.and_then(JobList::stopped));
+        Self { args: Bytes::new(), reminders, jobs, ..self }
     }
 
     /// What a deletion marker keeps: the outbox messages that are still on their way.
@@ -89,9 +100,11 @@ impl Record {
         Some(Self { outbox: Some(outbox), ..Self::new(self.birth, Bytes::new(), Vec::new()) })
     }
 
-    pub(super) fn wake_at(&self, status: Status, now: impl FnOnce() -> i64) -> Option<i64> {
+    pub(super) fn wake_at(&self, status: Status, now: impl Fn() -> i64) -> Option<i64> {
         let reminder = self.reminders.wake_at().filter(|_| status == Status::Live);
-        reminder.into_iter().chain(self.outbox.as_ref().and_then(|it| it.wake_at(now()))).min()
+        let outbox = self.outbox.as_ref().and_then(|it| it.wake_at(now()));
+        let time = reminder.into_iter().chain(outbox).min().map(Queue::outside);
+        self.jobs.as_ref().map_or(time, |jobs| jobs.wake_at(status, time, now()))
     }
 
     pub(crate) fn encode(&self) -> Bytes {
@@ -106,6 +119,7 @@ impl Record {
     /// The lowest format that has all these fields, so that older builds can run other birds.
     fn format(&self) -> u8 {
         match &self.outbox {
+            _ if self.jobs.is_some() => WITH_JOBS,
             _ if self.has_named_maps => WITH_NAMED_MAPS,
             Some(outbox) if outbox.messages().any(|it| it.never_gives_up) => WITH_NAMED_MAPS,
             None if !self.has_map => 1,
@@ -154,7 +168,7 @@ mod tests {
         let mut bytes = record().encode().to_vec();
         assert_eq!(Record::decode(&bytes), Ok(record()));
         bytes[0] = FORMAT + 1;
-        assert!(Record::decode(&bytes).is_err_and(|why| why.contains("has format 4")));
+        assert!(Record::decode(&bytes).is_err_and(|why| why.contains("has format 5")));
     }
 
     #[test]

@@ -49,6 +49,14 @@ impl Schedule {
     pub fn every(self, period: Duration) -> Self {
         Self { every: Some(period.max(MIN_PERIOD)), ..self }
     }
+
+    /// The first time, in microseconds since 1970.
+    pub(crate) fn first_time(self, now: i64) -> i64 {
+        match self.first {
+            First::At(at) => micros(at.duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default()),
+            First::After(time) => now.saturating_add(micros(time)),
+        }
+    }
 }
 
 impl From<SystemTime> for Schedule {
@@ -131,12 +139,14 @@ fn span(micros: i64) -> Duration {
     Duration::from_micros(micros.try_into().unwrap_or(0))
 }
 
+/// The time that is this many microseconds after 1970.
+pub(crate) fn system_time(micros: i64) -> SystemTime {
+    SystemTime::UNIX_EPOCH + span(micros)
+}
+
 impl StoredReminder {
     pub(crate) fn new(name: BirdName, when: Schedule, value: Option<Value>, now: i64) -> Self {
-        let due = match when.first {
-            First::At(at) => micros(at.duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default()),
-            First::After(time) => now.saturating_add(micros(time)),
-        };
+        let due = when.first_time(now);
         let setting = Setting { version: 0, is_relative: matches!(when.first, First::After(_)) };
         let every = when.every.map(micros);
         Self { name, due, every, value, retry: None, is_return: false, setting }
@@ -176,7 +186,7 @@ impl StoredReminder {
     }
 
     pub(crate) fn due_time(&self) -> SystemTime {
-        SystemTime::UNIX_EPOCH + span(self.due)
+        system_time(self.due)
     }
 
     pub(crate) fn period(&self) -> Option<Duration> {

@@ -57,6 +57,9 @@ impl<'a> RowEnd<'a> {
         gate.set_deadline(self.deadline);
         let committed = gate.commit_alone(version).await;
         if matches!(committed, Ok(()) | Err(CallError::OutcomeUnknown)) {
+            if let Some(jobs) = Record::decode(&row.record).ok().and_then(|it| it.jobs) {
+                jobs.report_end(self.storage, self.name, matches!(self.goal, Goal::Erase(_)));
+            }
             (self.has_effect, self.replaced) = (true, Some(row.species));
         }
         match committed {

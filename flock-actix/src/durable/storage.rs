@@ -13,17 +13,18 @@ use tokio::time::{sleep, timeout};
 use crate::directory::Directory;
 use crate::durable::committer::{Abandoned, Committer, Lane, Summary};
 use crate::durable::history::{History, Witnesses};
+use crate::durable::jobs::slots::NestJobs;
 use crate::durable::loader::Loader;
 pub(crate) use crate::durable::outage::Operation;
 use crate::durable::outage::Outage;
 use crate::durable::outbox::backlog::Backlog;
 use crate::durable::reads::Reads;
-use crate::durable::record;
 use crate::durable::reminders::since_1970;
 use crate::durable::row_end::AnnouncedDeletions;
 use crate::durable::trust::Trust;
 use crate::durable::warnings::Warnings;
 use crate::runtime::clock::{Clock, SystemClock};
+use crate::runtime::host::Host;
 use crate::runtime::lock;
 use crate::runtime::panics::caught;
 #[cfg(feature = "testing")]
@@ -64,6 +65,7 @@ pub(crate) struct Storage {
     pub(crate) counters: StoreCounters,
     pub(super) committer: Committer,
     pub(crate) outboxes: Backlog,
+    pub(crate) jobs: NestJobs,
     pub(crate) deletions: AnnouncedDeletions,
     pub(super) warnings: Warnings,
     /// When this nest opened the store, by its own clock.
@@ -109,6 +111,7 @@ impl Storage {
             counters: StoreCounters::default(),
             committer: Committer::default(),
             outboxes: Backlog::default(),
+            jobs: NestJobs::default(),
             deletions: AnnouncedDeletions::default(),
             warnings: Warnings::default(),
             opened: clock.now(),
@@ -186,10 +189,22 @@ impl Storage {
         self.agreed_ahead.store(ahead, Ordering::Relaxed);
     }
 
-    /// A nest on this store that can't read records of the newest format. It couldn't run such a bird,
-    /// and would lose its outbox when deleting it.
-    pub(crate) fn older_nest(&self) -> Option<NestName> {
-        self.directory.as_ref()?.nest_before_format(record::FORMAT)
+    /// A nest on this store that can't read records of this format. It couldn't run such a bird, and
+    /// would lose its outbox when deleting it.
+    pub(crate) fn nest_before_format(&self, format: u8) -> Option<NestName> {
+        self.directory.as_ref()?.nest_before_format(format)
+    }
+
+    pub(crate) const fn host(&self) -> &Host {
+        &self.system_clock.host
+    }
+
+    /// Whether a test is moving the time, so that nothing may wait for real time to pass.
+    pub(crate) fn is_time_simulated(&self) -> bool {
+        #[cfg(feature = "testing")]
+        return self.test_time().is_some_and(|it| it.shared.calendar().stands_at.is_some());
+        #[cfg(not(feature = "testing"))]
+        false
     }
 
     pub(crate) fn random(&self) -> u64 {

@@ -4,7 +4,7 @@
 //!
 //! - `machine`: the phases of an instance, and the one way to end a turn.
 //! - `participant`: the interface of all that a turn can change, and their list.
-//! - `state`, `maps`, `reminders`, `outbox`, `receipts`, `events`, `row`: the participants.
+//! - `state`, `maps`, `reminders`, `outbox`, `jobs`, `receipts`, `events`, `row`: the participants.
 //! - `entries`: one map with its types. `firing`: the reminder that is being handled. `at_risk`: the
 //!   handlers that nothing repeats.
 //! - `discards`: which turns have seen changes that were discarded.
@@ -17,6 +17,7 @@ mod discards;
 pub(crate) mod entries;
 mod events;
 pub(crate) mod firing;
+mod jobs;
 pub(crate) mod machine;
 pub(crate) mod maps;
 mod outbox;

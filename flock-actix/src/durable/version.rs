@@ -71,7 +71,7 @@ impl Version {
     }
 
     /// Returns the row's `wake_at` and `record`.
-    pub(super) fn columns(&self, now: impl FnOnce() -> i64) -> (Option<i64>, Bytes) {
+    pub(super) fn columns(&self, now: impl Fn() -> i64) -> (Option<i64>, Bytes) {
         match &self.content {
             Content::Record(record) => (record.wake_at(self.status, now), record.encode()),
             Content::Columns(wake_at, record) => (*wake_at, record.clone()),

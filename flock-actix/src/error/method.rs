@@ -63,6 +63,11 @@ macro_rules! from_flock_errors {
     (@all $error:ty, $convert:expr) => {
         $crate::from_flock_errors!(@each $error, $convert,
             CallError CheckpointError FollowError NameError OutboxError PublishError RequestError);
+        impl ::core::convert::From<$crate::jobs::JobError> for $error {
+            fn from(error: $crate::jobs::JobError) -> Self {
+                ($convert)(error)
+            }
+        }
     };
     // One generic impl would conflict with the enum's other `From` impls.
     (@each $error:ty, $convert:expr, $($source:ident)*) => {

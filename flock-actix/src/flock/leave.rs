@@ -85,6 +85,10 @@ impl NestParts {
     /// The threads keep running.
     async fn hand_over(&self) -> Result<Departure, RequestError> {
         tracing::info!("this nest is leaving the flock");
+        if let Some(storage) = self.plane.storage.get() {
+            // The rest of the time is for the birds' calls, their last commits and their moves.
+            storage.jobs.begin_leave(self.plane.settings.leave_timeout / 3 * 2);
+        }
         let answer = self.core.ask(ANSWER_DEADLINE, |req, _| Input::Leave { req }).await?;
         let left_behind = match answer {
             Answer::Left { left_behind } => left_behind,

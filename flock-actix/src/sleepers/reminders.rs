@@ -1,5 +1,5 @@
-//! Wakes the birds whose reminders are due, or whose outboxes hold old messages. A bird that is awake
-//! looks after both by itself.
+//! Wakes the birds whose reminders or jobs are due, or whose outboxes hold old messages. A bird that is
+//! awake looks after all these by itself.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -11,13 +11,15 @@ use tokio::time::sleep;
 
 use crate::durable::storage::Operation;
 use crate::sleepers::pace::Pace;
+use crate::sleepers::search::{PAGE, Search};
 use crate::sleepers::share;
-use crate::store::{DueQuery, WakeUp};
+use crate::store::WakeUp;
 
 /// The pause between two searches for due rows.
 const POLL_EVERY: Duration = Duration::from_millis(250);
 
-const PAGE: usize = 256;
+/// The pause between two searches for jobs that this build doesn't know.
+const UNKNOWN_JOBS_EVERY: Duration = Duration::from_secs(15);
 
 /// How many wake-ups a nest remembers for each species. Further birds that stay due are woken in
 /// every pass, as fast as the pace allows.
@@ -41,30 +43,32 @@ struct Attempts {
     pass: u64,
 }
 
-/// Asks the store about all species at once. Each that has due rows gets a pass of its own, so that a
-/// long pass delays no other species.
+/// Asks the store about all searches at once. Each that has rows gets a pass of its own, so that a long
+/// pass delays no other.
 pub(super) async fn wake_when_due(pace: Arc<Pace>) {
     let durable = pace.plane.all_species().filter(|species| species.rules.durable);
-    let mut idle: Vec<_> = durable.map(|species| (species.name, Woken::default())).collect();
+    let searches = durable.flat_map(|species| Search::all_of(species, &pace.storage));
+    let mut idle: Vec<_> = searches.map(|search| (search, Woken::default())).collect();
     let mut passes = JoinSet::new();
     while !pace.plane.is_closed() && idle.len() + passes.len() > 0 {
         idle.extend(std::iter::from_fn(|| passes.try_join_next()).flatten());
-        let queries: Vec<_> = idle.iter().map(|(species, _)| first_page(&pace, species)).collect();
+        let asked: Vec<_> = idle.extract_if(.., |(search, _)| search.wants_more(&pace)).collect();
+        let queries: Vec<_> = asked.iter().map(|(search, _)| search.first_page(&pace)).collect();
         let poll = pace.storage.run(Operation::Read, |store, flock| store.any_due(flock, &queries));
         if !queries.is_empty() {
-            // After an error each species asks for itself, so that one damaged row can't stop the others.
+            // After an error each search asks for itself, so that one damaged row can't stop the others.
             let found = poll.await.unwrap_or_default();
-            for (n, (species, mut woken)) in std::mem::take(&mut idle).into_iter().enumerate() {
+            for (n, (search, mut woken)) in asked.into_iter().enumerate() {
                 if found.get(n) == Some(&false) {
-                    idle.push((species, Woken::default()));
+                    idle.push((search, Woken::default()));
                     continue;
                 }
                 let pace = pace.clone();
                 passes.spawn(async move {
-                    if pass(&pace, species, &mut woken).await.is_some() {
+                    if pass(&pace, &search, &mut woken).await.is_some() {
                         woken.end_pass();
                     }
-                    (species, woken)
+                    (search, woken)
                 });
             }
         }
@@ -72,15 +76,23 @@ pub(super) async fn wake_when_due(pace: Arc<Pace>) {
     }
 }
 
-fn first_page(pace: &Pace, species: &str) -> DueQuery {
-    let slots = share::slots(&pace.plane.view(), SpeciesId::of(species));
-    DueQuery::new(species.into(), slots, pace.storage.system_time(), None, PAGE)
+/// Wakes the birds whose jobs this build doesn't know. Their reminders would otherwise wait for ever.
+pub(super) async fn wake_for_unknown_jobs(pace: Arc<Pace>) {
+    sleep(UNKNOWN_JOBS_EVERY).await;
+    while !pace.plane.is_closed() {
+        for species in pace.plane.all_species().filter(|species| species.rules.durable) {
+            for search in Search::others_of(species, &pace).await.unwrap_or_default() {
+                pass(&pace, &search, &mut Woken::default()).await;
+            }
+        }
+        sleep(UNKNOWN_JOBS_EVERY).await;
+    }
 }
 
-/// Goes once through the rows that are due now. Returns `None` if the store fails.
-async fn pass(pace: &Pace, species: &'static str, woken: &mut Woken) -> Option<()> {
-    let (Pace { plane, storage, .. }, id) = (pace, SpeciesId::of(species));
-    let mut query = first_page(pace, species);
+/// Goes once through the rows of a search, or until it wants no more. Returns `None` if the store fails.
+async fn pass(pace: &Pace, search: &Search, woken: &mut Woken) -> Option<()> {
+    let (Pace { plane, storage, .. }, id) = (pace, SpeciesId::of(search.species));
+    let mut query = search.first_page(pace);
     loop {
         query.slots = share::slots(&plane.view(), id);
         let seen = plane.hlc();
@@ -89,6 +101,9 @@ async fn pass(pace: &Pace, species: &'static str, woken: &mut Woken) -> Option<(
         query.after = page.last().cloned();
         let is_last = page.len() < PAGE || plane.is_closed();
         for due in page {
+            if !search.wants_more(pace) {
+                return Some(());
+            }
             if woken.may_wake(&due, plane.now()) {
                 pace.wake(due.name, id, seen).await;
             }

@@ -6,11 +6,11 @@ use std::sync::Arc;
 use std::task::{Context as TaskContext, Poll, Waker, ready};
 use std::time::Duration;
 
-use actix::{ActorContext, Context};
+use actix::Context;
 use tokio::time::{Sleep, sleep};
 
-use crate::bird::Bird;
 use crate::bird::message_handler::Fired;
+use crate::bird::{Bird, method};
 use crate::codec::{self, Format};
 use crate::delivery::DataPlane;
 use crate::delivery::due::EncodedDue;
@@ -39,7 +39,8 @@ impl Alarm {
         wake_at.is_some_and(|at| self.poll(at, turns, task))
     }
 
-    fn poll(&mut self, at: i64, turns: &Turns, task: &mut TaskContext<'_>) -> bool {
+    /// Whether this time has come. If not, the bird's task is woken when it has.
+    pub(super) fn poll(&mut self, at: i64, turns: &Turns, task: &mut TaskContext<'_>) -> bool {
         let left = at.saturating_sub(turns.gate().storage().system_time());
         let Ok(left @ 1..) = u64::try_from(left) else { return true };
         if self.timer.as_ref().is_none_or(|(set_for, timer)| *set_for != at || timer.is_elapsed()) {
@@ -77,11 +78,7 @@ pub(super) fn fire<B: Bird>(
             outcome(task)
         }),
         Ok(Fired::Method(error)) => {
-            let error = turns.end(End::of_method(error.is_some())).or(error);
-            if error.is_some() && ctx.state().stopping() {
-                turns.undo_stop();
-            }
-            known(error.map(Failure::Retry))
+            known(method::end_notice(turns, ctx, error).map(Failure::Retry))
         }
         Err(why) => known(Some(Failure::Unfinished(why))),
     };

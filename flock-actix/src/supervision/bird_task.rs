@@ -5,12 +5,13 @@
 
 use std::future::{Future, poll_fn};
 use std::pin::Pin;
+use std::rc::Rc;
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use bytes::Bytes;
-use flock_proto::{BirdName, EndWhy, Input, SpeciesId, Why};
+use flock_proto::{BirdName, EndWhy, Input, SpeciesId, Suspension, Why};
 use tokio::time::timeout;
 
 use crate::bird::Bird;
@@ -28,6 +29,8 @@ use crate::supervision::failures::Failures;
 use crate::supervision::hatch::Hatch;
 use crate::supervision::hatch_reports;
 use crate::supervision::instance::{Fault, Instance};
+use crate::supervision::jobs::JobRunner;
+use crate::supervision::jobs::attempts::Attempts;
 use crate::supervision::restart_limit::CrashLog;
 use crate::supervision::stored_bird::{Loaded, StoredBird};
 use crate::supervision::watchdog::RunningBird;
@@ -143,10 +146,19 @@ pub(super) struct Rare {
     merges: Vec<Bytes>,
     /// Set if the bird is durable.
     stored: Option<Box<StoredBird>>,
+    /// Set if the bird has jobs, or can start some.
+    attempts: Option<Rc<Attempts>>,
     /// For a species that rehatches: whether the next instance replaces a superseded one.
     pub(super) is_superseded: bool,
     /// For a species that rehatches: when the last hatch began.
     pub(super) thaw: Thaw,
+}
+
+impl Rare {
+    #[inline]
+    fn has_news(&self) -> bool {
+        !self.merges.is_empty() || self.attempts.as_ref().is_some_and(|it| it.delays_move())
+    }
 }
 
 impl Restarter {
@@ -375,8 +387,9 @@ impl Restarter {
     ) -> Result<(Instance<B>, bool), InstanceEnd> {
         let new = |checkpoints| Checkpointer::new(checkpoints, self.commands.fence.clone());
         let checkpointer = self.checkpoints.clone().map(new);
+        let jobs = self.job_runner::<B>();
         let mut instance =
-            Instance::new(bird, self.entry().clone(), checkpointer, self.loaded::<B>());
+            Instance::new(bird, self.entry().clone(), checkpointer, self.loaded::<B>(), jobs);
         if let Some(rare) = &mut self.rare {
             (rare.failures, rare.is_superseded) = (None, false);
             if B::REHATCHES {
@@ -392,6 +405,15 @@ impl Restarter {
             Poll::Ready(Err(fault)) => Err(fault.into()),
             polled => Ok((instance, polled.is_ready())),
         }
+    }
+
+    fn job_runner<B: Bird>(&mut self) -> Option<Box<JobRunner>> {
+        let turns = self.loaded::<B>()?.turns.clone();
+        if self.species::<B>()?.jobs.is_empty() && turns.parts().jobs.all().list.is_empty() {
+            return None;
+        }
+        let attempts = self.rare().attempts.get_or_insert_default().clone();
+        Some(JobRunner::new(turns, attempts, self.entry().clone(), self.flock.clone()))
     }
 
     /// Lets the instance handle messages, and reports the bird's first hatch on this nest.
@@ -426,7 +448,7 @@ impl Restarter {
         instance: &mut Instance<B>,
         cx: &mut Context<'_>,
     ) -> Poll<InstanceEnd> {
-        if self.commands.has_news() || self.rare.as_ref().is_some_and(|it| !it.merges.is_empty()) {
+        if self.commands.has_news() || self.rare.as_deref().is_some_and(Rare::has_news) {
             let end = self.poll_commands(cx);
             self.merge_into(instance);
             if end.is_ready() {
@@ -446,7 +468,12 @@ impl Restarter {
     /// command for `merge_into`.
     fn poll_commands(&mut self, cx: &Context<'_>) -> Poll<InstanceEnd> {
         loop {
-            return Poll::Ready(match ready!(self.commands.poll(cx)) {
+            let Poll::Ready(command) = self.commands.poll(cx) else {
+                let Some(attempts) = self.attempts() else { return Poll::Pending };
+                let moves = attempts.poll_move(self.plane().settings.drain_timeout, cx.waker());
+                return moves.map(|why| InstanceEnd::Departed(why, None));
+            };
+            return Poll::Ready(match command {
                 Some(Command::Merge(state)) => {
                     self.rare().merges.push(state);
                     let (name, fence) = (self.name().clone(), self.commands.fence());
@@ -456,12 +483,25 @@ impl Restarter {
                 Some(Command::End(why)) => InstanceEnd::Stopped(why, None),
                 Some(Command::Idle) if self.entry().cancel_idle_end() => continue,
                 Some(Command::Idle) => InstanceEnd::Idle,
+                Some(Command::Depart(why)) if self.waits_for_jobs(why) => continue,
                 Some(Command::Depart(why)) => InstanceEnd::Departed(why, None),
                 Some(Command::Rehatch) => InstanceEnd::Outdated,
                 // The command queue is closed, because the nest is shutting down.
                 None => InstanceEnd::Stopped(EndWhy::Stopped, None),
             });
         }
+    }
+
+    fn attempts(&self) -> Option<&Attempts> {
+        self.rare.as_ref()?.attempts.as_deref()
+    }
+
+    /// Whether the bird goes on running for now, although it was told to depart.
+    fn waits_for_jobs(&self, why: Suspension) -> bool {
+        let Some(count) = self.attempts().and_then(|it| it.delay_move(why)) else { return false };
+        tracing::debug!(bird = %self.name(), "the bird's move waits for {count} of its jobs");
+        self.plane().nest.submit(Input::Lingers { name: self.name().clone() });
+        true
     }
 
     /// Passes the snapshots from pending `Merge` commands to `instance`, which merges them into the

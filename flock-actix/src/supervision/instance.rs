@@ -24,6 +24,7 @@ use crate::durable::turns::machine::{End, Halt};
 use crate::runtime::activity;
 use crate::runtime::panics::{caught, explained};
 use crate::supervision::checkpointer::Checkpointer;
+use crate::supervision::jobs::JobRunner;
 use crate::supervision::pump::Pump;
 use crate::supervision::stored_bird::Loaded;
 use crate::supervision::watchdog::RunningBird;
@@ -71,6 +72,7 @@ impl<B: Bird> Instance<B> {
         entry: Arc<BirdEntry>,
         checkpointer: Option<Checkpointer>,
         loaded: Option<&Loaded>,
+        jobs: Option<Box<JobRunner>>,
     ) -> Self {
         let (mut ctx, in_flight) = (Context::new(), Rc::<LazyInFlight>::default());
         if let Some(Loaded { turns, era, .. }) = loaded {
@@ -78,7 +80,7 @@ impl<B: Bird> Instance<B> {
             dispatcher::start(turns, entry.home.clone(), *era);
             in_flight.get_or_init(|| InFlight::durable(turns.clone()));
         }
-        ctx.spawn(Pump::new::<B>(entry, in_flight.clone(), checkpointer, loaded));
+        ctx.spawn(Pump::new::<B>(entry, in_flight.clone(), checkpointer, loaded, jobs));
         Self { context: Some(ctx.into_future(bird)), in_flight }
     }
 

@@ -28,6 +28,7 @@ use crate::supervision::alarm::{self, Alarm};
 use crate::supervision::checkpointer::Checkpointer;
 use crate::supervision::footprint::Footprint;
 use crate::supervision::idle_timer::IdleTimer;
+use crate::supervision::jobs::JobRunner;
 use crate::supervision::stored_bird::Loaded;
 
 /// How many messages the bird handles per poll before yielding to its other futures and to other
@@ -54,6 +55,7 @@ struct Durable {
     turns: Rc<Turns>,
     admission: Admission,
     alarm: Alarm,
+    jobs: Option<Box<JobRunner>>,
     footprint: Footprint,
 }
 
@@ -109,11 +111,12 @@ impl Pump {
         in_flight: Rc<LazyInFlight>,
         checkpointer: Option<Checkpointer>,
         loaded: Option<&Loaded>,
+        jobs: Option<Box<JobRunner>>,
     ) -> Self {
         let durable = loaded.map(|Loaded { turns, epoch, args, .. }| {
             let (admission, alarm) = (Admission::new(*epoch), Alarm::default());
             let footprint = Footprint::new(&entry.home.memory, size_of::<B>() + args.len());
-            Box::new(Durable { turns: turns.clone(), admission, alarm, footprint })
+            Box::new(Durable { turns: turns.clone(), admission, alarm, jobs, footprint })
         });
         let species = entry.home.species(const { SpeciesId::of(B::SPECIES) });
         let idle = species.and_then(|it| it.rules.idle_after).map(IdleTimer::new);
@@ -122,8 +125,8 @@ impl Pump {
         Self { entry, in_flight, idle, checkpointer, durable, may_have_waited: true }
     }
 
-    /// Fires a reminder of a durable bird, and handles its messages, unless it must wait for its
-    /// store.
+    /// Fires a reminder of a durable bird, and sees to its messages and jobs, unless it must wait for
+    /// its store.
     fn handle_durably<B: Bird>(
         &mut self,
         bird: &mut B,
@@ -157,10 +160,13 @@ impl Pump {
         }
         let version = turns.version();
         self.handle_messages(bird, ctx, task);
-        let Some(Durable { turns, admission, alarm, .. }) = self.durable.as_deref_mut() else {
+        let Some(Durable { turns, admission, alarm, jobs, .. }) = self.durable.as_deref_mut() else {
             return;
         };
         admission.end_poll(turns, &*self.entry);
+        if let Some(jobs) = jobs {
+            jobs.poll((bird, ctx), self.in_flight.get_or_init(Rc::default), task);
+        }
         // A handler may have set a reminder, which needs a timer.
         if turns.version() != version && alarm.is_due(turns, task) {
             task.waker().wake_by_ref();

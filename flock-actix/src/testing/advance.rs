@@ -45,11 +45,11 @@ pub struct Advanced {
 
 impl TestFlock {
     /// Moves the [clock](crate::Clock) of all nests forward by `span`. Stops at each time at which a
-    /// reminder or an outbox message is due, and waits for all that this causes. The clock stands still
+    /// reminder, a job or an outbox message is due, and waits for all that this causes. The clock stands still
     /// meanwhile, and runs on afterwards. With `Duration::ZERO`, it only waits.
     ///
-    /// Deadlines of calls, idle times and the timers of actix and tokio stay in real time. Keys expire
-    /// by this clock only in [the flock's own store](Self::store).
+    /// Deadlines of calls, time-outs of jobs, idle times and the timers of actix and tokio stay in real
+    /// time. Keys expire by this clock only in [the flock's own store](Self::store).
     ///
     /// # Panics
     /// - If the flock doesn't [settle in time](Self::settle_within), for example because the store is

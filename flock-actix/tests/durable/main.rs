@@ -16,11 +16,15 @@
 //!   its commit. `limits`: birds that outgrow their limits.
 //! - `failover`: a store that loses commits.
 //! - `budget`: birds that sleep early, because memory has a budget.
+//! - `buyer`: a bird with jobs. `jobs`: their results and policies. `job_moves`: jobs through moves,
+//!   ends and other builds. `job_slots`: jobs that wait. `asks`: calls as jobs.
 //! - `timers`: birds that note the time. `time`: `TestFlock::advance`.
 
+mod asks;
 mod bench;
 mod birds;
 mod budget;
+mod buyer;
 mod clerk;
 mod deletions;
 mod deliver;
@@ -31,6 +35,9 @@ mod evolution;
 mod failover;
 mod fresh;
 mod gate;
+mod job_moves;
+mod job_slots;
+mod jobs;
 mod keys;
 mod limits;
 mod lives;

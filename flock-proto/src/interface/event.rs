@@ -206,6 +206,35 @@ pub enum Event {
         /// The reminder's name.
         reminder: BirdName,
     },
+    /// An attempt at a job has failed, or the method that takes its result has. It is tried again.
+    JobFailed {
+        /// The bird that has started the job.
+        bird: BirdName,
+        /// The job's name.
+        job: BirdName,
+        /// The error.
+        why: String,
+    },
+    /// A job has ended without an output. Its bird gets that as its result.
+    JobGaveUp {
+        /// The bird that has started the job.
+        bird: BirdName,
+        /// The job's name.
+        job: BirdName,
+        /// The last error.
+        why: String,
+    },
+    /// A bird was stopped or deleted before it had the result of a job, which may have run.
+    JobLeft {
+        /// The bird that has started the job.
+        bird: BirdName,
+        /// The job's name.
+        job: BirdName,
+        /// The job's idempotency key.
+        key: String,
+        /// Whether the job is erased with its bird. If not, it waits for the next bird of this name.
+        is_erased: bool,
+    },
     /// Another instance of a durable bird has written its row. The instance on this nest drops what
     /// it hadn't committed, and the bird hatches again from the store. Also reported if a bird of a
     /// species that `rehatches` does so, because another instance may have run.
@@ -450,6 +479,22 @@ impl Event {
                 f,
                 "the handler of the reminder {reminder} of {bird} was cut off and won't run again, \
                  because it had changed the state before an await; check whether its work is done"
+            ),
+            Self::JobFailed { bird, job, why } => {
+                write!(f, "the job {job} of {bird} failed and will be tried again: {why}")
+            }
+            Self::JobGaveUp { bird, job, why } => {
+                write!(f, "the job {job} of {bird} has given up: {why}")
+            }
+            Self::JobLeft { bird, job, key, is_erased: true } => write!(
+                f,
+                "the unfinished job {job} with the key {key} was erased with {bird}; check whether \
+                 its work is done"
+            ),
+            Self::JobLeft { bird, job, key, is_erased: false } => write!(
+                f,
+                "{bird} was stopped, so its job {job} with the key {key} waits for the next bird of \
+                 this name"
             ),
             Self::Superseded(b) => write!(
                 f,

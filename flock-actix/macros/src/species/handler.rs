@@ -18,6 +18,15 @@ pub(super) fn implement(method: &Method, species: &Species) -> TokenStream {
             const _: #private::CheckNotice<#message, #output> = #private::CheckNotice::new(#is_durable);
         }
     });
+    let job = (method.kind == Kind::Notice).then(|| {
+        quote_spanned! {span=>
+            const JOB: ::core::option::Option<#private::JobType> = {
+                #[allow(unused_imports)]
+                use #private::Otherwise as _;
+                #private::Probe::<#message>::JOB
+            };
+        }
+    });
     quote_spanned! {span=>
         #(#cfgs)*
         const _: () = {
@@ -37,6 +46,7 @@ pub(super) fn implement(method: &Method, species: &Species) -> TokenStream {
                 const ID: #private::MessageId = #private::MessageId::of(#name);
                 const METHOD: ::core::option::Option<#private::Method<Self, #message>> =
                     ::core::option::Option::Some(__call);
+                #job
             }
 
             impl #private::actix::Handler<#message> for #bird {

@@ -18,7 +18,7 @@ use crate::syntax::{self, at, last_segment, named, take, without_self};
 const RESERVED: &str = "do_send follow is_bound keep_awake name recipient send \
                         clone clone_from clone_into eq into ne to_owned try_into";
 
-const AWAITS: &str = "a method is one turn, and can't await; send a message through the outbox, or \
+const AWAITS: &str = "a method is one turn, and can't await; start a job with `Stored::run`, or \
                       write a `Handler` that returns a future and list it in `handlers(…)`";
 const HELPER: &str = "If this is a helper and no message, move it to another `impl` block";
 
@@ -45,7 +45,7 @@ pub(super) enum Kind {
     Generated,
     /// The only argument is the message.
     Existing,
-    /// The only argument is a message that Flock sends: a reminder, or a return.
+    /// The only argument is a message that Flock sends: a reminder, a return or a job's result.
     Notice,
 }
 
@@ -180,7 +180,7 @@ fn is_marked(parameter: &PatType) -> bool {
 fn is_notice(parameter: &PatType) -> bool {
     last_segment(&parameter.ty).is_some_and(|it| match it.arguments.is_none() {
         true => it.ident == "Reminder",
-        false => it.ident == "Due" || it.ident == "Undelivered",
+        false => ["Due", "Undelivered", "Done"].iter().any(|name| it.ident == name),
     })
 }
 

@@ -1,9 +1,11 @@
-//! The messages that Flock itself sends to a method: reminders and returns.
+//! The messages that Flock itself sends to a method: reminders, returns and the results of jobs.
 
 use std::marker::PhantomData;
 
 use actix::Message;
 
+use crate::bird::job::Job;
+use crate::bird::job::done::Done;
 use crate::bird::undelivered::Undelivered;
 use crate::delivery::due::{Due, Retry};
 use crate::delivery::reminders::Reminder;
@@ -42,6 +44,12 @@ impl<M> Notice for Undelivered<M> {
     fn answer(_: Option<&str>) {}
 }
 
+impl<J: Job> Notice for Done<J> {
+    const NEEDS_STORE: bool = true;
+
+    fn answer(_: Option<&str>) {}
+}
+
 /// What the method of a [`Notice`] may return.
 #[diagnostic::on_unimplemented(
     message = "nobody would get this `{Self}`, because Flock itself calls the method",
@@ -73,7 +81,7 @@ impl<M: Notice, R: NoticeOutput> CheckNotice<M, R> {
     pub const fn new(is_durable: bool) -> Self {
         assert!(
             is_durable || !M::NEEDS_STORE,
-            "only a durable bird has an outbox; remove this method, or `in_memory`"
+            "only a durable bird has an outbox and jobs; remove this method, or `in_memory`"
         );
         assert!(
             is_durable || M::HOLDS_ERROR || !R::CAN_FAIL,

@@ -167,6 +167,9 @@ impl JournalEntry {
             | Event::ReminderFailed { bird, .. }
             | Event::HandlerAtRisk { bird, .. }
             | Event::ReminderCutOff { bird, .. }
+            | Event::JobFailed { bird, .. }
+            | Event::JobGaveUp { bird, .. }
+            | Event::JobLeft { bird, .. }
             | Event::StoreWentBack { bird }
             | Event::NearLimit { bird, .. }
             | Event::Superseded(bird)

@@ -113,6 +113,8 @@ const fn occurs_in_masses(event: &Event) -> bool {
             | Event::CallsInterrupted { .. }
             | Event::ReminderNotHeard(_)
             | Event::ReminderFailed { .. }
+            | Event::JobFailed { .. }
+            | Event::JobGaveUp { .. }
             | Event::StoreFails { .. }
             | Event::StoreWorks
             | Event::NearLimit { .. }
@@ -159,6 +161,9 @@ pub(super) const fn level(event: &Event) -> Level {
         | Event::ReminderFailed { .. }
         | Event::HandlerAtRisk { .. }
         | Event::ReminderCutOff { .. }
+        | Event::JobFailed { .. }
+        | Event::JobGaveUp { .. }
+        | Event::JobLeft { .. }
         | Event::StoreFails { .. }
         | Event::StoreWentBack { .. }
         | Event::NearLimit { .. }

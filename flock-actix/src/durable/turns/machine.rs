@@ -256,6 +256,7 @@ impl Machine {
         }
         if stops_bird && !self.is_halted() && self.parts.row.exists() {
             self.parts.row.status = Status::Stopped;
+            self.parts.jobs.report_stop(gate);
             self.version += 1;
             let out = self.unpublished.get_or_insert_default();
             out.has_version = true;
@@ -342,6 +343,11 @@ impl Machine {
     #[inline]
     pub(crate) const fn is_quiet(&self) -> bool {
         !self.is_dirty && !self.is_halted() && self.unpublished.is_none()
+    }
+
+    /// Whether the bird must stay awake for its outbox or its jobs.
+    pub(crate) fn has_work(&self) -> bool {
+        self.parts.outbox.has_work() || self.parts.jobs.has_work()
     }
 
     /// Whether the bird must yield before its next message: for a guard, or so that no commit grows

@@ -9,7 +9,7 @@ use xxhash_rust::xxh3::xxh3_64;
 use crate::durable::gate::Gate;
 use crate::durable::headroom::Limit;
 use crate::durable::key_space::KeySpace;
-use crate::durable::record::Record;
+use crate::durable::record::{Record, WITH_NAMED_MAPS};
 use crate::durable::turns::entries::{AnyEntries, unstorable};
 use crate::durable::turns::participant::{Committed, Participant, Turn, Unsealed};
 use crate::store::{Capabilities, Changes};
@@ -101,7 +101,9 @@ impl Maps {
     fn check_format(&self, gate: &Gate) -> Result<(), String> {
         if self.will_have_named() {
             gate.storage().store.capabilities().require(Capabilities::NAMED_MAPS)?;
-            if let Some(nest) = gate.storage().older_nest().filter(|_| !self.has_named) {
+            if let Some(nest) =
+                gate.storage().nest_before_format(WITH_NAMED_MAPS).filter(|_| !self.has_named)
+            {
                 return Err(format!(
                     "the nest {nest} runs a version of Flock without named maps; upgrade all nests"
                 ));

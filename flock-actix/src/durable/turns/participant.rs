@@ -95,6 +95,7 @@ participants! {
     state: super::state::StatePart,
     maps: super::maps::Maps,
     outbox: super::outbox::OutboxPart,
+    jobs: super::jobs::Jobs,
     receipts: super::receipts::Receipts,
     events: super::events::Events,
     row: super::row::RowPart,

@@ -1,4 +1,4 @@
-//! Surveys the store for reminders and outbox messages, and wakes the birds for which one is due.
+//! Surveys the store for reminders, jobs and outbox messages, and wakes the birds for which one is due.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -9,6 +9,8 @@ use tokio::task::JoinSet;
 use tokio::time::Instant;
 
 use crate::delivery::DataPlane;
+use crate::durable::jobs::Stage;
+use crate::durable::jobs::queue::Queue;
 use crate::durable::outbox::WAKE_AFTER;
 use crate::durable::outbox::test_attempts::holds_time_up;
 use crate::durable::record::Record;
@@ -74,9 +76,16 @@ impl Rows {
         row.wake_at?;
         let unreadable = |why| survey.overdue.push(format!("the row of {bird}: {why}"));
         let record = Record::decode(&row.record).map_err(unreadable).ok()?;
-        if let Some(first) = record.reminders.all().first().filter(|_| row.status == Status::Live) {
-            let what = format!("the reminder {:?} of {bird}", first.name.as_str());
-            match (u64::try_from(first.fires_at().saturating_sub(now)), self.why_unable(row)) {
+        let reminder =
+            record.reminders.all().first().map(|it| ("reminder", &it.name, it.fires_at()));
+        let jobs = record.jobs.iter().flat_map(|it| &it.list).map(|job| match job.stage {
+            Stage::Ended { until, .. } => ("job", &job.name, until),
+            Stage::Pausing { until } if job.ends_as.is_none() => ("job", &job.name, until),
+            _ => ("job", &job.name, now),
+        });
+        for (kind, name, at) in jobs.chain(reminder).filter(|_| row.status == Status::Live) {
+            let what = format!("the {kind} {:?} of {bird}", name.as_str());
+            match (u64::try_from(at.saturating_sub(now)), self.why_unable(row)) {
                 (Ok(left @ 1..), _) => survey.note_due(Duration::from_micros(left), bird),
                 (_, Some(why)) => survey.overdue.push(format!("{what}: {why}")),
                 (_, None) => due = Some(what),
@@ -111,23 +120,27 @@ impl Rows {
     }
 }
 
-/// Reads the rows that are due or may have messages, and the next one after them.
+/// Reads the rows that are due or may have messages, the next one after them, and those in the queues of
+/// jobs.
 async fn earliest_rows(storage: &Storage, species: &str, now: i64) -> Result<Vec<Row>, StoreError> {
-    let (Storage { store, flock, .. }, species, mut rows) = (storage, species.into(), Vec::new());
-    let mut query =
-        DueQuery { species, slots: 0..SLOTS, until: i64::MAX, after: None, limit: PAGE };
-    loop {
-        let page = store.due(flock, &query).await?;
-        let soon = page.partition_point(|it| it.at <= now + 2 * WAKE_AFTER);
-        let names: Vec<_> = page.iter().take(soon + 1).map(|it| it.name.clone()).collect();
-        if !names.is_empty() {
-            rows.extend(store.load(flock, &names).await?);
+    let (Storage { store, flock, .. }, mut rows) = (storage, Vec::new());
+    let queued = Queue::query(species, 0..SLOTS, Queue::ALL, PAGE);
+    let timed = DueQuery { after: None, until: *Queue::ALL.start(), ..queued.clone() };
+    for (mut query, until) in [(timed, now + 2 * WAKE_AFTER), (queued, i64::MAX)] {
+        loop {
+            let page = store.due(flock, &query).await?;
+            let soon = page.partition_point(|it| it.at <= until);
+            let names: Vec<_> = page.iter().take(soon + 1).map(|it| it.name.clone()).collect();
+            if !names.is_empty() {
+                rows.extend(store.load(flock, &names).await?);
+            }
+            if soon < PAGE {
+                break;
+            }
+            query.after = page.last().cloned();
         }
-        if soon < PAGE {
-            return Ok(rows);
-        }
-        query.after = page.last().cloned();
     }
+    Ok(rows)
 }
 
 /// Wakes a bird that `may_run`, and returns why it can't. Delivers the outbox of any other.

@@ -1,0 +1,184 @@
+//! Limits how many jobs of each type run on a nest, and counts them.
+
+use std::any::TypeId;
+use std::pin::Pin;
+use std::sync::atomic::{AtomicU32, AtomicU64, AtomicUsize, Ordering::Relaxed};
+use std::sync::{Arc, Mutex};
+use std::task::{Context, Poll};
+use std::time::Duration;
+
+use tokio::sync::{AcquireError, OwnedSemaphorePermit, Semaphore, watch};
+use tokio::time::Instant;
+
+use crate::durable::jobs::type_name;
+use crate::runtime::lock;
+
+/// After this many failed attempts in a row, each further one keeps its slot for [`REST`]. A provider
+/// that is down often fails at once, and a backlog would then use all of the nest's time.
+const FAILURES_BEFORE_REST: u32 = 32;
+const REST: Duration = Duration::from_secs(1);
+
+/// A type of job that a species can start.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct JobKind {
+    /// The wire name of its `Done`.
+    pub(crate) message: &'static str,
+    pub(crate) type_id: TypeId,
+    pub(crate) at_once: usize,
+}
+
+/// What the jobs of one nest share.
+#[derive(Debug, Default)]
+pub(crate) struct NestJobs {
+    types: Mutex<Vec<Arc<Slots>>>,
+    /// Set once the nest leaves: when the attempts that still run are interrupted.
+    leaves_at: watch::Sender<Option<Instant>>,
+}
+
+/// The slots of one type of job, which all species share.
+#[derive(Debug)]
+pub(crate) struct Slots {
+    pub(crate) name: &'static str,
+    kind: JobKind,
+    free: Arc<Semaphore>,
+    /// How many birds wait here while they are awake.
+    pub(crate) waiting: AtomicUsize,
+    pub(crate) running: AtomicUsize,
+    pub(crate) succeeded: AtomicU64,
+    pub(crate) failed: AtomicU64,
+    pub(crate) given_up: AtomicU64,
+    failures_in_a_row: AtomicU32,
+}
+
+/// Lets one attempt run, until it is dropped.
+pub(crate) struct Slot {
+    pub(crate) of: Arc<Slots>,
+    permit: Option<OwnedSemaphorePermit>,
+}
+
+/// A bird's place among those that wait for a slot.
+pub(crate) struct Waiter {
+    pub(crate) of: Arc<Slots>,
+    permit: Pin<Box<dyn Future<Output = Result<OwnedSemaphorePermit, AcquireError>>>>,
+}
+
+impl NestJobs {
+    pub(crate) fn slots(&self, kind: JobKind) -> Arc<Slots> {
+        let mut types = lock(&self.types);
+        if let Some(known) = types.iter().find(|it| it.kind.type_id == kind.type_id) {
+            return known.clone();
+        }
+        let slots = Arc::new(Slots::new(kind));
+        types.push(slots.clone());
+        slots
+    }
+
+    /// From now on no attempt begins, and those that run have this much time.
+    pub(crate) fn begin_leave(&self, within: Duration) {
+        self.leaves_at
+            .send_replace(Some(Instant::now() + within.min(Duration::from_secs(1 << 30))));
+    }
+
+    pub(crate) fn is_leaving(&self) -> bool {
+        self.leaves_at.borrow().is_some()
+    }
+
+    /// Resolves when the nest has begun to leave, with the time until which attempts may run.
+    pub(crate) async fn leave(&self) -> Instant {
+        let mut leaves_at = self.leaves_at.subscribe();
+        // `wait_for` can't fail, because `self` owns the sender.
+        let at = leaves_at.wait_for(Option::is_some).await.ok().and_then(|at| *at);
+        at.unwrap_or_else(Instant::now)
+    }
+}
+
+impl Slots {
+    fn new(kind: JobKind) -> Self {
+        Self {
+            name: type_name(kind.message),
+            kind,
+            free: Arc::new(Semaphore::new(kind.at_once)),
+            waiting: AtomicUsize::new(0),
+            running: AtomicUsize::new(0),
+            succeeded: AtomicU64::new(0),
+            failed: AtomicU64::new(0),
+            given_up: AtomicU64::new(0),
+            failures_in_a_row: AtomicU32::new(0),
+        }
+    }
+
+    /// Returns a slot if one is free and no bird waits for it.
+    pub(crate) fn try_take(self: &Arc<Self>) -> Option<Slot> {
+        self.free.clone().try_acquire_owned().ok().map(|permit| self.slot(permit))
+    }
+
+    pub(crate) fn wait(self: &Arc<Self>) -> Waiter {
+        self.waiting.fetch_add(1, Relaxed);
+        Waiter { of: self.clone(), permit: Box::pin(self.free.clone().acquire_owned()) }
+    }
+
+    fn slot(self: &Arc<Self>, permit: OwnedSemaphorePermit) -> Slot {
+        self.running.fetch_add(1, Relaxed);
+        Slot { of: self.clone(), permit: Some(permit) }
+    }
+
+    /// Whether so few birds wait here that sleeping ones should wake and join them.
+    pub(crate) fn wants_more(&self) -> bool {
+        self.waiting.load(Relaxed) < self.kind.at_once
+    }
+}
+
+impl Slot {
+    /// Frees the slot of an attempt that has come to its end. `may_pass` says whether it has failed with
+    /// an error that may pass.
+    pub(crate) fn free(mut self, may_pass: bool) {
+        let failures = &self.of.failures_in_a_row;
+        if !may_pass {
+            failures.store(0, Relaxed);
+        } else if failures.fetch_add(1, Relaxed) >= FAILURES_BEFORE_REST {
+            let permit = self.permit.take();
+            tokio::spawn(async move {
+                tokio::time::sleep(REST).await;
+                drop(permit);
+            });
+        }
+    }
+}
+
+impl Drop for Slot {
+    fn drop(&mut self) {
+        self.of.running.fetch_sub(1, Relaxed);
+    }
+}
+
+impl Waiter {
+    /// Don't poll again after `Ready`.
+    pub(crate) fn poll(&mut self, task: &mut Context<'_>) -> Poll<Slot> {
+        match self.permit.as_mut().poll(task) {
+            Poll::Ready(Ok(permit)) => Poll::Ready(self.of.slot(permit)),
+            // The semaphore is never closed.
+            Poll::Ready(Err(_)) | Poll::Pending => Poll::Pending,
+        }
+    }
+}
+
+impl Drop for Waiter {
+    fn drop(&mut self) {
+        self.of.waiting.fetch_sub(1, Relaxed);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::durable::jobs::slots::*;
+
+    #[actix::test]
+    async fn a_slot_rests_only_after_many_failures_in_a_row() {
+        let kind = JobKind { message: "Done<Charge>", type_id: TypeId::of::<()>(), at_once: 1 };
+        let slots = NestJobs::default().slots(kind);
+        let attempt = |fails| slots.try_take().map(|slot| slot.free(fails)).is_some();
+        let fail_often = || (0..FAILURES_BEFORE_REST).all(|_| attempt(true));
+        assert!(fail_often() && attempt(false) && fail_often() && attempt(true));
+        assert!(!attempt(false));
+    }
+}

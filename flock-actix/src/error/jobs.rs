@@ -1,0 +1,26 @@
+//! Why a bird couldn't start a job.
+
+use flock_proto::{NameError, NestName, Shown};
+
+/// Why [`Stored::run`](crate::Stored::run) has refused a job. Nothing has changed.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[non_exhaustive]
+pub enum JobError {
+    /// The bird has 64 jobs, or would have more than 1 MiB of them.
+    #[error("the bird has 64 jobs or 1 MiB of them; start the next when one has ended")]
+    TooMany,
+    /// The job can't be encoded and read back, or has more than 64 KiB.
+    #[error("the job can't be stored: {}", Shown(.0))]
+    NotEncodable(String),
+    /// The species has no method that takes [`Done`](crate::jobs::Done) with this type of job.
+    #[error(
+        "nothing would take the job's result; give the species a method that takes `Done<{0}>`"
+    )]
+    NoMethod(&'static str),
+    /// The job's name is invalid.
+    #[error("the job's name is invalid")]
+    BadName(#[from] NameError),
+    /// The named nest uses the store and runs an older version, which couldn't run the bird.
+    #[error("the nest {} runs a version of Flock without jobs; upgrade all nests", Shown(.0.as_str()))]
+    OldNest(NestName),
+}
